@@ -34,7 +34,11 @@ pub fn build(records: &[Record], producer: Option<Producer>) -> Bytes {
         .map(|record| record.timestamp)
         .max()
         .unwrap_or(-1);
-    let mut out = BytesMut::new();
+    // Nearly the size of most batches: growing step by step would copy each byte twice more.
+    let sizes = records
+        .iter()
+        .map(|it| it.value.as_ref().map_or(0, Bytes::len) + 32);
+    let mut out = BytesMut::with_capacity(HEAD_LEN + sizes.sum::<usize>());
     out.put_i64(0);
     out.put_i32(0);
     out.put_i32(-1);

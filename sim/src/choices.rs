@@ -15,8 +15,13 @@ impl Choices {
         keyed(seed, stream, actor, 0)
     }
 
-    /// The choices of this key.
-    pub(crate) fn of_key(key: [u8; 32]) -> Choices {
+    /// The choices of this key: seed, actor, which use, and the number of the site.
+    pub(crate) fn of_key(words: [u64; 4]) -> Choices {
+        let mut key = [0; 32];
+        for (bytes, word) in key.chunks_exact_mut(8).zip(words) {
+            bytes.copy_from_slice(&word.to_le_bytes());
+        }
+
         Choices {
             rng: ChaCha8Rng::from_seed(key),
         }
@@ -48,12 +53,7 @@ impl Choices {
 
 /// The choices of the n-th use of a site by an actor.
 pub fn keyed(seed: u64, site: &str, actor: u64, n: u64) -> Choices {
-    let mut key = [0; 32];
-    let words = [seed, actor, n, number_of(site)];
-    for (bytes, word) in key.chunks_exact_mut(8).zip(words) {
-        bytes.copy_from_slice(&word.to_le_bytes());
-    }
-    Choices::of_key(key)
+    Choices::of_key([seed, actor, n, number_of(site)])
 }
 
 /// A name as an actor: the path of a file, for one. FNV-1a, which stays the same everywhere.

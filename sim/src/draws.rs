@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::choices::{keyed, Choices};
+use crate::choices::Choices;
 
 pub use crate::choices::number_of;
 
@@ -12,7 +12,7 @@ pub use crate::choices::number_of;
 #[derive(Clone, Debug)]
 pub struct Draws {
     seed: u64,
-    used: BTreeMap<(u64, &'static str), u64>,
+    used: BTreeMap<(u64, u64), u64>,
 }
 
 impl Draws {
@@ -27,15 +27,17 @@ impl Draws {
     /// The next choice at this site for this actor. What is returned may be asked for several values: they
     /// are one use.
     pub fn of(&mut self, site: &'static str, actor: u64) -> Choices {
-        let used = self.used.entry((actor, site)).or_default();
+        let site = number_of(site);
+        let used = self.used.entry((site, actor)).or_default();
         *used += 1;
-        keyed(self.seed, site, actor, *used)
+        Choices::of_key([self.seed, actor, *used, site])
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::choices::keyed;
 
     #[test]
     fn a_draw_is_moved_by_no_other() {

@@ -12,6 +12,7 @@ mod choices;
 pub mod disk;
 pub mod draws;
 pub mod load;
+mod net;
 pub mod plan;
 pub mod planted;
 pub mod report;

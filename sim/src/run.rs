@@ -56,7 +56,7 @@ impl Run {
     }
 
     fn world(self) -> World {
-        let mut world = World::new(self.plan, self.knobs);
+        let mut world = World::new([self.plan], self.knobs);
         world.watch(self.watch);
         if self.keep {
             world.keep_trace();
@@ -99,7 +99,7 @@ impl Run {
 pub fn plainly(world: impl FnOnce() -> World) -> Report {
     let mut world = world();
     while world.step() != Step::Over {}
-    world.finish()
+    world.finish(0)
 }
 
 /// Run a plan inside madsim, whose virtual clock follows the world's: a stray clock, random draw or
@@ -110,7 +110,7 @@ pub fn inside_madsim(seed: u64, world: impl FnOnce() -> World) -> Report {
         let mut world = world();
         loop {
             match world.step() {
-                Step::Over => return world.finish(),
+                Step::Over => return world.finish(0),
                 Step::Idle => {}
                 Step::Passed(time) => madsim::time::advance(Duration::from_micros(time)),
             }

@@ -19,6 +19,9 @@ use madsim::time::TimeHandle;
 use crate::report::Report;
 use crate::world::{Step, World};
 
+/// The world's node whose shards are tasks: a plan has one.
+const NODE: usize = 0;
+
 /// Our simulator: counts the nodes that were reset.
 #[derive(Debug, Default)]
 pub struct Lives {
@@ -51,7 +54,7 @@ fn with<R>(cell: &Cell, act: impl FnOnce(&mut Shared) -> R) -> R {
 async fn shard_task(cell: Cell, life: u64, shard: usize) {
     poll_fn(|context| {
         with(&cell, |shared| {
-            shared.world.task_turn(life, shard);
+            shared.world.task_turn(NODE, life, shard);
             shared.waiting[shard] = Some(context.waker().clone());
             Poll::<()>::Pending
         })
@@ -72,15 +75,12 @@ async fn give_way() {
     .await;
 }
 
-fn begin(cell: &Cell, life: u64) -> NodeHandle {
+fn begin(cell: &Cell, (life, shards): (u64, usize)) -> NodeHandle {
     let node = Handle::current()
         .create_node()
         .name(format!("broker-life-{life}"))
         .build();
-    let shards = with(cell, |shared| {
-        shared.waiting = vec![None; shared.world.shards()];
-        shared.waiting.len()
-    });
+    with(cell, |shared| shared.waiting = vec![None; shards]);
     for shard in 0..shards {
         node.spawn(shard_task(cell.clone(), life, shard));
     }
@@ -92,16 +92,17 @@ pub fn as_tasks(seed: u64, world: impl FnOnce() -> World) -> Report {
     let runtime = Runtime::with_seed_and_config(seed, madsim::Config::default());
     runtime.add_simulator::<Lives>();
     runtime.block_on(async move {
-        let world = world().with_tasks();
+        let mut world = world();
+        world.leave_turns_to_tasks(NODE);
         let cell = Arc::new(Mutex::new(Shared {
             world,
             waiting: Vec::new(),
         }));
-        let mut node: Option<(u64, NodeHandle)> = None;
+        let mut node: Option<(_, NodeHandle)> = None;
         let mut killed = 0;
         loop {
             let step = with(&cell, |shared| shared.world.step());
-            let life = with(&cell, |shared| shared.world.life());
+            let life = with(&cell, |shared| shared.world.life(NODE));
             if node.as_ref().is_some_and(|(known, _)| Some(*known) != life) {
                 if let Some((_, gone)) = node.take() {
                     Handle::current().kill(gone.id());
@@ -112,7 +113,7 @@ pub fn as_tasks(seed: u64, world: impl FnOnce() -> World) -> Report {
                 node = Some((life, begin(&cell, life)));
             }
             with(&cell, |Shared { world, waiting }| {
-                let owed = world.owed().filter_map(|shard| waiting[shard].take());
+                let owed = world.owed(NODE).filter_map(|shard| waiting[shard].take());
                 owed.for_each(Waker::wake);
             });
             match step {
@@ -126,9 +127,9 @@ pub fn as_tasks(seed: u64, world: impl FnOnce() -> World) -> Report {
         with(&cell, |shared| {
             if reset != killed {
                 let text = format!("{killed} nodes were killed, {reset} reset");
-                shared.world.history.violate("madsim", text);
+                shared.world.violate(NODE, "madsim", text);
             }
-            shared.world.finish()
+            shared.world.finish(NODE)
         })
     })
 }

@@ -42,8 +42,16 @@ impl Shard {
         self.ledger.as_ref()?.durable_image()
     }
 
-    /// Assert the invariants; after `settle`, each turn in the simulator, sampled in the node.
+    /// Assert all invariants, after `settle`. Drivers do so every so many turns.
     pub fn check(&self) {
+        self.check_turn();
+        if self.storage.is_ready() {
+            self.storage.check_index();
+        }
+    }
+
+    /// Those of them for which nothing has to be built anew: the simulator asserts them after each turn.
+    pub fn check_turn(&self) {
         if self.storage.is_ready() {
             self.gateway.check();
             self.storage.check();

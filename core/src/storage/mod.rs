@@ -385,7 +385,7 @@ impl Storage {
         replicas().for_each(Replica::check);
         let jobs = replicas().filter(|replica| replica.job.is_some()).count();
         assert_eq!(jobs, self.journal.jobs, "write-behind jobs are miscounted");
-        self.replicas.check();
+
         self.journal.dropping.check();
         let needed = replicas().map(Replica::oldest_seq);
         let needed = needed.chain(self.ledger.map(|ledger| ledger.oldest_seq));
@@ -394,6 +394,11 @@ impl Storage {
         let oldest = ring.live.front().map_or(ring.next_seq, |block| block.seq);
         let gone = needed.filter(|seq| (1..oldest).contains(seq)).min();
         assert_eq!(gone, None, "a block that is needed may be overwritten");
+    }
+
+    /// Panics if the index over all partitions is not what they say.
+    pub fn check_index(&self) {
+        self.replicas.check();
     }
 
     /// What stands in tables that only work in progress fills. Every field is named, so that whoever adds a

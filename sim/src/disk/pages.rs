@@ -60,8 +60,14 @@ impl Pages {
         while !data.is_empty() {
             let from = at % PAGE;
             let (now, later) = data.split_at(data.len().min(PAGE - from));
-            let page = pages[at / PAGE].get_or_insert_with(|| Arc::new([0; PAGE]));
-            Arc::make_mut(page)[from..from + now.len()].copy_from_slice(now);
+            match &mut pages[at / PAGE] {
+                // Neither zeroes nor a copy are made only to be overwritten.
+                page if now.len() == PAGE => *page = Arc::<[u8]>::from(now).try_into().ok(),
+                page => {
+                    let page = page.get_or_insert_with(|| Arc::new([0; PAGE]));
+                    Arc::make_mut(page)[from..from + now.len()].copy_from_slice(now);
+                }
+            }
             (at, data) = (at + now.len(), later);
         }
     }

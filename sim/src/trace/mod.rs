@@ -113,7 +113,7 @@ impl fmt::Display for Event {
 }
 
 /// The trace of one run.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Trace {
     hash: Rolling,
     now_us: u64,

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use seedlog_core::api::PartitionFetched;
 use seedlog_core::error_code::ErrorCode;
 
+use super::cluster::Audit;
 use super::fork::{Fork, Reading};
-use super::{Audit, World};
+use super::view::View;
 use crate::check::part::Part;
 use crate::check::watch::Watch;
 use crate::load::client::Client;
@@ -15,15 +16,15 @@ use crate::load::ops::Op;
 use crate::load::records::read_batches;
 use crate::load::Role;
 
-impl World {
+impl View<'_> {
     /// Once every client is done, faults end and client 0 reads everything.
     pub(super) fn maybe_audit(&mut self) {
-        let judged = self.audit.is_some() || self.ending.has_begun();
+        let judged = self.progress.audit.is_some() || self.progress.ending.has_begun();
         if judged || !self.clients.iter().all(Client::is_done) {
             return;
         }
-        self.disk.heal();
-        self.troubles.heal(self.now_us);
+        self.node.disk.heal();
+        self.node.troubles.heal(self.now_us);
         self.clients[0].role = Role::Consumer;
         self.begin_audit();
     }
@@ -40,21 +41,26 @@ impl World {
                 },
             )
         });
-        self.audit = Some(parts.collect());
-        self.at(self.now_us + 1000, super::Event::Act { client: 0 });
+        self.progress.audit = Some(parts.collect());
+        self.at(self.now_us + 1000, super::event::Event::Act { client: 0 });
     }
 
     /// The last reader is done.
     pub(super) fn all_is_read(&self) -> bool {
         let open = |part: &Audit| part.end.is_none_or(|end| part.next < end);
-        let audit = self.audit.as_ref();
+        let audit = self.progress.audit.as_ref();
         audit.is_some_and(|audit| !audit.values().any(open))
     }
 
     /// What the last reader asks next.
     pub(super) fn audit_op(&mut self) -> Op {
         let open = |part: &Audit| part.end.is_none_or(|end| part.next < end);
-        let next = self.audit.iter().flatten().find(|(_, part)| open(part));
+        let next = self
+            .progress
+            .audit
+            .iter()
+            .flatten()
+            .find(|(_, part)| open(part));
         let (part, offset) = next.map_or(((0, 0), 0), |(part, audit)| (*part, audit.next));
         Op::Audit { part, offset }
     }
@@ -67,7 +73,12 @@ impl World {
         if offset < 0 {
             return self.audit_start(part, &fetched);
         }
-        let Some(audit) = self.audit.as_mut().and_then(|audit| audit.get_mut(&part)) else {
+        let Some(audit) = self
+            .progress
+            .audit
+            .as_mut()
+            .and_then(|audit| audit.get_mut(&part))
+        else {
             return;
         };
         match fetched.error {
@@ -104,7 +115,12 @@ impl World {
 
     /// The last reader was told where the log starts.
     fn audit_start(&mut self, part: Part, found: &PartitionFetched) {
-        let Some(audit) = self.audit.as_mut().and_then(|audit| audit.get_mut(&part)) else {
+        let Some(audit) = self
+            .progress
+            .audit
+            .as_mut()
+            .and_then(|audit| audit.get_mut(&part))
+        else {
             return;
         };
         match found.error {
@@ -122,9 +138,9 @@ impl World {
     /// Judge what the last reader found, and what the shards made of it.
     pub(super) fn keep_audit(&mut self) {
         self.compare_at_rest();
-        for (part, audit) in self.audit.take().unwrap_or_default() {
+        for (part, audit) in self.progress.audit.take().unwrap_or_default() {
             let Some(end) = audit.end else { continue };
-            let damaged = |offset: &&i64| self.troubles.is_damaged(part, **offset);
+            let damaged = |offset: &&i64| self.node.troubles.is_damaged(part, **offset);
             if let Some(offset) = audit.faulty.iter().find(|offset| !damaged(offset)) {
                 self.history.violate(
                     "storage-error",
@@ -154,7 +170,9 @@ impl World {
         });
         self.report.marks.insert("topic-made-again", again);
         self.report.marks.insert("keeper-read", back);
-        self.report.marks.insert("loose-lost", self.monitor.losses);
+        self.report
+            .marks
+            .insert("loose-lost", self.node.monitor.losses);
         let marks = std::mem::take(&mut self.history.marks);
         self.report.marks.extend(marks);
     }
@@ -162,7 +180,7 @@ impl World {
     /// 2.6: cut the power of a copy of the disk now, boot fresh shards on it, and look for everything
     /// that was acknowledged or seen.
     pub(super) fn power_cut_oracle(&mut self) {
-        if self.watch == Watch::ClientsOnly {
+        if self.settings.watch == Watch::ClientsOnly {
             return;
         }
         self.mark("power-cut-oracle");
@@ -171,7 +189,7 @@ impl World {
         if let Some(reason) = fork.fatal.take() {
             return self.history.violate("power-cut", reason);
         }
-        let loose = self.monitor.loose(None);
+        let loose = self.node.monitor.loose(None);
         let parts = self.history.partitions.keys().copied();
         for reading in fork.read_all(parts, &mut self.history.read_before) {
             if let Some(text) = self.judge_reading(&reading, &loose) {
@@ -190,7 +208,7 @@ impl World {
             part, start, end, ..
         } = *reading;
         let durable = loose.get(&part).copied().unwrap_or(i64::MAX);
-        let damaged = |at: &i64| self.troubles.is_damaged(part, *at);
+        let damaged = |at: &i64| self.node.troubles.is_damaged(part, *at);
         let known = self.history.part(part);
         let value = |offset: &i64| reading.value_at(*offset);
         let wrong = |(offset, known): &(i64, Option<u64>)| match value(offset) {

@@ -9,37 +9,40 @@ use seedlog_core::ids::{NodeId, ShardId, Uuid};
 use seedlog_core::limits::Limits;
 use seedlog_core::shard::{self, Shard};
 
-use super::{Broker, Event, World};
+use super::event::Event;
+use super::node::Broker;
+use super::view::View;
 use crate::disk::SimDisk;
 use crate::draws::Draws;
 use crate::plan::Choices;
 use crate::trace::{Actor, Kind};
 
-impl World {
+impl View<'_> {
     pub(super) fn start_broker(&mut self) {
-        if self.broker.is_some() {
+        if self.node.broker.is_some() {
             return;
         }
-        self.life += 1;
-        let life = self.life;
+        self.node.life += 1;
+        let life = self.node.life;
         self.trace
-            .event(Actor::Broker, Kind::Start, (life, &self.disk), || {
+            .event(Actor::Broker, Kind::Start, (life, &self.node.disk), || {
                 format!("life {life} starts")
             });
-        self.history.life = self.life;
-        self.starts_since = Some(self.now_us);
-        self.troubles.process_starts();
-        self.monitor.begins(self.now_us);
+        self.history.life = self.node.life;
+        self.node.starts_since = Some(self.now_us);
+        self.node.troubles.process_starts();
+        self.node.monitor.begins(self.now_us);
         self.look_at_clock();
-        let running = shards_to_run(self.wanted, &self.disk);
+        let running = shards_to_run(self.node.wanted, &self.node.disk);
         let count = usize::from(running);
-        let mut seeds = Choices::new(self.plan.seed, "incarnation", self.life);
-        self.broker = Some(Broker {
+        let mut seeds = Choices::new(self.plan.seed, "incarnation", self.node.life);
+        self.node.broker = Some(Broker {
             shards: Vec::new(),
             inboxes: vec![VecDeque::new(); count],
             scheduled: vec![false; count],
             full: vec![false; count],
             timers: vec![u64::MAX; count],
+            turns: vec![0; count],
             in_vain: vec![0; count],
             conns: BTreeMap::new(),
             lent: vec![None; count],
@@ -52,10 +55,14 @@ impl World {
             asked_us: 0,
         });
         for shard in 0..count {
-            let config = config((self.wanted, running), shard as u16, self.knobs);
+            let config = config(
+                (self.node.wanted, running),
+                shard as u16,
+                self.settings.knobs,
+            );
             let mut out = Effects::default();
             let booted = Shard::boot(config, seeds.seed(), self.now(), &mut out);
-            if let Some(broker) = &mut self.broker {
+            if let Some(broker) = &mut self.node.broker {
                 broker.shards.push(booted);
             }
             self.carry_out(shard, out);
@@ -64,31 +71,32 @@ impl World {
 
     /// The broker's process ends of itself.
     pub(super) fn stop_broker(&mut self) {
-        self.kill_broker(&mut self.draws_of("stop", self.life));
+        self.kill_broker(&mut self.draws_of("stop", self.node.life));
     }
 
     /// The broker's process is no more. What became of the disk operations it had under way is drawn.
     pub(super) fn kill_broker(&mut self, draws: &mut Draws) {
-        if self.broker.take().is_none() {
+        if self.node.broker.take().is_none() {
             return;
         }
         let open = self.disk_ops();
-        self.disk.abandon(&open, draws);
+        self.node.disk.abandon(&open, draws);
         self.mark_fired();
         self.trace
-            .event(Actor::Broker, Kind::Stop, self.life, || "gone".to_string());
-        self.prompt.clear();
-        self.monitor.forget_hosts();
-        self.life += 1;
-        self.history.life = self.life;
-        self.starts_since = None;
-        self.owed.clear();
-        self.queue
-            .retain(|_, event| !matches!(**event, Event::Disk { .. }));
+            .event(Actor::Broker, Kind::Stop, self.node.life, || {
+                "gone".to_string()
+            });
+        self.node.prompt.clear();
+        self.node.monitor.forget_hosts();
+        self.node.life += 1;
+        self.history.life = self.node.life;
+        self.node.starts_since = None;
+        self.node.owed.clear();
+        self.take_disk_events(u64::MAX);
         for client in 0..self.clients.len() {
             self.lose_connection(client);
         }
-        for shard in std::mem::take(&mut self.sync_lost) {
+        for shard in std::mem::take(&mut self.node.sync_lost) {
             self.lose_loose(Some(shard));
         }
         let after = self.draws.of("restart", 0).between(10_000, 200_000);
@@ -98,19 +106,15 @@ impl World {
     /// The disk operations under way, in the order asked for as far as they are of one file.
     fn disk_ops(&self) -> Vec<DiskRequest> {
         let open = |event: &Event| match event {
-            Event::Disk { life, op, .. } if *life == self.life => Some(op.request.clone()),
+            Event::Disk { life, op, .. } if *life == self.node.life => Some(op.request.clone()),
             _ => None,
         };
-        self.queue
-            .values()
-            .map(Box::as_ref)
-            .filter_map(open)
-            .collect()
+        self.events().filter_map(open).collect()
     }
 
     /// The disk as another process would find it if this one died now, with the power if `cut`.
     pub(super) fn fork_disk(&self, draws: &mut Draws, cut: bool) -> SimDisk {
-        let mut disk = self.disk.clone();
+        let mut disk = self.node.disk.clone();
         disk.abandon(&self.disk_ops(), draws);
         disk.heal();
         if cut {

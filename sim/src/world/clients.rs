@@ -6,13 +6,14 @@ use seedlog_core::ids::ConnId;
 use seedlog_net::server::Connection as Server;
 
 use super::broker::LIMITS;
-use super::link::Link;
-use super::{Event, World, STRAY_FROM_US};
+use super::event::Event;
+use super::view::View;
 use crate::choices::keyed;
 use crate::load::client::{Silent, Waiting};
 use crate::load::hello::Hello;
 use crate::load::moment::Moment;
 use crate::load::ops::{Known, Op};
+use crate::net::Link;
 use crate::trace::stray::{self, Stray};
 use crate::trace::{words, Actor, Kind};
 
@@ -28,7 +29,7 @@ const TOLD_US: u64 = 1_000;
 /// A shorter stop of the process is none to a shard, microseconds.
 const AWAY_US: u64 = 100_000;
 
-impl World {
+impl View<'_> {
     pub(super) fn at_client(&mut self, number: usize, conn: ConnId, bytes: Bytes) {
         (self.history.now_ms, self.history.now_us) = (self.right_ms(), self.now_us);
         let client = &mut self.clients[number];
@@ -61,21 +62,21 @@ impl World {
                 let text = format!("answer {correlation} came before {}", waiting.correlation);
                 return self.history.violate("wire", text);
             }
-            self.created |= matches!(waiting.op, Op::Create);
+            self.progress.created |= matches!(waiting.op, Op::Create);
             let at = Moment {
                 sent_us: waiting.sent_us,
                 now_us: self.now_us,
-                troubles: &self.troubles,
+                troubles: &self.node.troubles,
             };
-            client.answered(waiting.op, response, at, &mut self.history);
+            client.answered(waiting.op, response, at, self.history);
             if client.waiting.is_empty() {
                 let think = client.think_us();
                 self.at(self.now_us + think, Event::Act { client: number });
             }
         }
         self.audit_progress(number);
-        if self.history.acked_batches >= self.acked_at_oracle + BATCHES_PER_ORACLE {
-            self.acked_at_oracle = self.history.acked_batches;
+        if self.history.acked_batches >= self.progress.acked_at_oracle + BATCHES_PER_ORACLE {
+            self.progress.acked_at_oracle = self.history.acked_batches;
             self.power_cut_oracle();
         }
     }
@@ -84,7 +85,7 @@ impl World {
         if !self.clients[number].waiting.is_empty() {
             return;
         }
-        let auditing = self.audit.is_some() && number == 0;
+        let auditing = self.progress.audit.is_some() && number == 0;
         if auditing && self.all_is_read() {
             return;
         }
@@ -97,14 +98,14 @@ impl World {
         }
         let now_ms = self.right_ms();
         self.history.now_us = self.now_us;
-        let ops = match (auditing, self.created) {
+        let ops = match (auditing, self.progress.created) {
             (true, _) => vec![self.audit_op()],
             (false, true) => {
                 let client = &mut self.clients[number];
                 let topics = self.plan.topics.iter();
                 let topics: Vec<u32> = topics.map(|topic| topic.partitions).collect();
                 let left = client.left;
-                let ops = client.next_ops(&topics, &mut self.history, now_ms);
+                let ops = client.next_ops(&topics, self.history, now_ms);
                 self.report.size[3] += left - client.left;
                 ops
             }
@@ -185,16 +186,17 @@ impl World {
     }
 
     pub(super) fn connect(&mut self, number: usize) -> bool {
-        let n = self.connections[number];
+        let by_hash = self.diverges(Stray::HashOrder);
+        let n = self.progress.connections[number];
         let conn = ConnId((number as u64) << 32 | n);
-        let Some(broker) = self.broker.as_mut().filter(|broker| !broker.stopping) else {
+        let Some(broker) = self.node.broker.as_mut().filter(|broker| !broker.stopping) else {
             return false;
         };
-        self.connections[number] += 1;
+        self.progress.connections[number] += 1;
         let mut home = keyed(self.plan.seed, "home", number as u64, n);
-        let mut shard = home.below(u64::from(self.wanted)) as usize;
-        if self.traced.stray == Some(Stray::HashOrder) && self.now_us > STRAY_FROM_US {
-            shard = stray::by_hash((0..usize::from(self.wanted)).collect())[0];
+        let mut shard = home.below(u64::from(self.node.wanted)) as usize;
+        if by_hash {
+            shard = stray::by_hash((0..usize::from(self.node.wanted)).collect())[0];
         }
         let server = Server::new("sim".into(), 9092, LIMITS);
         broker.conns.insert(conn, Link::new(number, shard, server));
@@ -225,7 +227,7 @@ impl World {
         // (`note_lateness` in core).
         let since = now_us.saturating_sub(AWAY_US + TOLD_US);
         let unseen = link.reads_nothing(since);
-        let slow = slow || (unseen && self.paused_until > since);
+        let slow = slow || (unseen && self.node.paused_until > since);
         // Who has sent a whole request need not send more.
         let held_up = self.is_held_up(shard) && !self.is_known_whole(conn);
         self.drop_link(conn);
@@ -235,8 +237,8 @@ impl World {
         let silent = self.clients[client].silent;
         let failed = silent.is_some_and(|it| {
             it.bad
-                || self.troubles.writes_since(it.since_us, now_us)
-                || self.troubles.held_up(it.since_us, now_us, false)
+                || self.node.troubles.writes_since(it.since_us, now_us)
+                || self.node.troubles.held_up(it.since_us, now_us, false)
         });
         let (allowed, name) = match why {
             CloseReason::UnansweredFailure => (failed, "closed-unanswered"),

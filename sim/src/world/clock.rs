@@ -1,6 +1,12 @@
 //! The broker's wall clock is set wrong, and put right.
 
-use super::{Event, World};
+use seedlog_core::time::{Instant, Now};
+
+use super::event::Event;
+use super::view::View;
+use crate::trace::stray::{self, Stray};
+
+const WALL_START_MS: i64 = 1_700_000_000_000;
 
 /// A broker that is further behind refuses what honest clients send, and one that starts this far ahead forgets its
 /// producers (`producer.id.expiration.ms`): no broker could tell.
@@ -15,10 +21,22 @@ const JUMPS: [i64; 6] = [
     -30 * MINUTE_MS,
 ];
 
-impl World {
+impl View<'_> {
+    /// The time as the broker's machine has it.
+    pub(super) fn now(&self) -> Now {
+        let mut wall_ms = self.right_ms() + self.history.clock.ahead_ms();
+        if self.diverges(Stray::ClockRead) {
+            wall_ms += stray::machine_ms();
+        }
+        Now {
+            mono: Instant((self.now_us + 1) * 1000),
+            wall_ms,
+        }
+    }
+
     /// The right time, ms since 1970.
     pub(super) fn right_ms(&self) -> i64 {
-        super::WALL_START_MS + (self.now_us / 1000) as i64
+        WALL_START_MS + (self.now_us / 1000) as i64
     }
 
     pub(super) fn clock_jumps(&mut self, value: u64) {

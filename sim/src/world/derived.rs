@@ -8,24 +8,25 @@ use seedlog_core::shard::Shard;
 
 use super::fold::{replica, tables};
 use super::fork::Fork;
-use super::World;
+use super::view::View;
 use crate::check::watch::Watch;
 use crate::disk::SimDisk;
 
-impl World {
+impl View<'_> {
     /// At the end, if nothing moves.
     pub(super) fn compare_at_rest(&mut self) {
-        let ready =
-            |broker: &super::Broker| !broker.moving && broker.shards.iter().all(Shard::is_ready);
-        if self.broker.as_ref().is_some_and(ready) {
-            let disk = self.fork_disk(&mut self.draws_of("at-rest", self.life), false);
+        let ready = |broker: &super::node::Broker| {
+            !broker.moving && broker.shards.iter().all(Shard::is_ready)
+        };
+        if self.node.broker.as_ref().is_some_and(ready) {
+            let disk = self.fork_disk(&mut self.draws_of("at-rest", self.node.life), false);
             self.compare_with_replay(disk);
         }
     }
 
     /// At rest: shards booted from this copy of the disk hold what the live ones hold.
     pub(super) fn compare_with_replay(&mut self, disk: SimDisk) {
-        if self.watch == Watch::ClientsOnly {
+        if self.settings.watch == Watch::ClientsOnly {
             return;
         }
         let mut fork = Fork::boot(self, disk);
@@ -40,11 +41,11 @@ impl World {
     }
 
     fn replay_differs(&self, replayed: &[Shard]) -> Option<String> {
-        let live = &self.broker.as_ref()?.shards;
+        let live = &self.node.broker.as_ref()?.shards;
         let told = metadata_differs(live, replayed);
         told.or_else(|| {
             let parts = self.history.partitions.keys();
-            let mut whole = parts.filter(|part| !self.troubles.is_damaged(**part, -1));
+            let mut whole = parts.filter(|part| !self.node.troubles.is_damaged(**part, -1));
             whole.find_map(|part| {
                 let (live, replayed) = (replica(live, *part)?, replica(replayed, *part));
                 let differs = match replayed {

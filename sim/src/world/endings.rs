@@ -4,7 +4,8 @@
 use seedlog_core::log::journal::{FILE_HEADER, FILE_PRELUDE, PAGE};
 
 use super::ending::Stage;
-use super::{Event, World};
+use super::event::Event;
+use super::view::View;
 use crate::plan::{Choices, Ending};
 
 /// The broker stands idle this long before, so that its last block is attested: damage to one that
@@ -16,24 +17,24 @@ const IN_USE_US: u64 = 8_000_000;
 const VERSION_AT: usize = 11;
 const CRCS_AT: [usize; 2] = [FILE_PRELUDE, FILE_HEADER];
 
-impl World {
+impl View<'_> {
     /// Everything was read once. Wait for quiet, damage a journal, start again.
     pub(super) fn begin_ending(&mut self) {
-        if self.ending.stage == Stage::Before {
-            self.ending.stage = Stage::Quiet;
+        if self.progress.ending.stage == Stage::Before {
+            self.progress.ending.stage = Stage::Quiet;
             self.at(self.now_us + QUIET_US, Event::Ending);
         }
     }
 
     pub(super) fn ending(&mut self) {
-        if self.broker.is_none() || self.paused_until > self.now_us {
+        if self.node.broker.is_none() || self.node.paused_until > self.now_us {
             return self.at(self.now_us + QUIET_US, Event::Ending);
         }
-        if let Stage::InUse(file) = self.ending.stage.clone() {
+        if let Stage::InUse(file) = self.progress.ending.stage.clone() {
             self.stop_broker();
             return self.damaged_by(Ending::JournalRotInUse, file);
         }
-        let Some((kind, value)) = self.ending.wanted.take() else {
+        let Some((kind, value)) = self.progress.ending.wanted.take() else {
             return;
         };
         self.keep_audit();
@@ -41,28 +42,30 @@ impl World {
             self.stop_broker();
         }
         let mut choices = Choices::new(value, "ending", 0);
-        let shard = choices.below(u64::from(self.wanted));
+        let shard = choices.below(u64::from(self.node.wanted));
         let file = format!("journal/shard-{shard}.ring");
         match kind {
-            Ending::JournalRot | Ending::JournalRotInUse => self.disk.change(&file, &mut |bytes| {
-                let page = choices.below(bytes.len() as u64 / PAGE) * PAGE;
-                let at = page as usize + choices.below(512) as usize;
-                bytes[at] ^= 1 << choices.below(8);
-            }),
-            Ending::JournalLost => self.disk.lose(&file),
+            Ending::JournalRot | Ending::JournalRotInUse => {
+                self.node.disk.change(&file, &mut |bytes| {
+                    let page = choices.below(bytes.len() as u64 / PAGE) * PAGE;
+                    let at = page as usize + choices.below(512) as usize;
+                    bytes[at] ^= 1 << choices.below(8);
+                })
+            }
+            Ending::JournalLost => self.node.disk.lose(&file),
             Ending::JournalsLost => {
-                for (name, _) in self.disk.list("journal") {
-                    self.disk.lose(&format!("journal/{name}"));
+                for (name, _) in self.node.disk.list("journal") {
+                    self.node.disk.lose(&format!("journal/{name}"));
                 }
             }
             Ending::JournalCut => {
-                let bytes = self.disk.bytes(&file).unwrap_or_default();
+                let bytes = self.node.disk.bytes(&file).unwrap_or_default();
                 let used = bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0);
                 let len = choices.below(used as u64 + 1) as usize;
-                self.disk.lose(&file);
-                self.disk.put(&file, bytes.slice(..len));
+                self.node.disk.lose(&file);
+                self.node.disk.put(&file, bytes.slice(..len));
             }
-            Ending::NewerFormat => self.disk.change(&file, &mut |bytes| {
+            Ending::NewerFormat => self.node.disk.change(&file, &mut |bytes| {
                 for page in bytes.chunks_mut(PAGE as usize).take(2) {
                     page[VERSION_AT] += 1;
                     for at in CRCS_AT {
@@ -74,7 +77,7 @@ impl World {
         }
         self.mark(kind.name());
         if kind == Ending::JournalRotInUse {
-            self.ending.stage = Stage::InUse(file);
+            self.progress.ending.stage = Stage::InUse(file);
             return self.at(self.now_us + value % IN_USE_US, Event::Ending);
         }
         self.damaged_by(kind, file);
@@ -82,19 +85,19 @@ impl World {
 
     /// The broker is stopped and its file is damaged.
     fn damaged_by(&mut self, kind: Ending, file: String) {
-        let bytes = self.disk.bytes(&file);
-        self.ending.stage = Stage::Damaged(kind, file, bytes, 0);
+        let bytes = self.node.disk.bytes(&file);
+        self.progress.ending.stage = Stage::Damaged(kind, file, bytes, 0);
     }
 
     /// The broker halted on the damage. It must not have touched the file, and the next start, if
     /// somebody tries, must refuse as well.
     pub(super) fn refused(&mut self, reason: &str) {
-        let Stage::Damaged(kind, file, bytes, times) = &mut self.ending.stage else {
+        let Stage::Damaged(kind, file, bytes, times) = &mut self.progress.ending.stage else {
             return;
         };
         *times += 1;
         let (kind, again) = (*kind, *times < 2);
-        let changed = bytes.is_some() && self.disk.bytes(file) != *bytes;
+        let changed = bytes.is_some() && self.node.disk.bytes(file) != *bytes;
         if !reason.contains("journal/") {
             let text = format!("{}: the refusal names no file: {reason}", kind.name());
             self.history.violate("refusal", text);
@@ -107,18 +110,19 @@ impl World {
             return self.stop_broker();
         }
         self.mark("refused");
-        self.ending.stage = Stage::Over;
-        self.broker = None;
+        self.progress.ending.stage = Stage::Over;
+        self.node.broker = None;
     }
 
     /// The broker serves in spite of the damage: then everything must be there.
     pub(super) fn look_at_ending(&mut self) {
-        let ready = |broker: &super::Broker| broker.shards.iter().all(|shard| shard.is_ready());
-        let serves = self.ending.is_on() && self.broker.as_ref().is_some_and(ready);
+        let ready =
+            |broker: &super::node::Broker| broker.shards.iter().all(|shard| shard.is_ready());
+        let serves = self.progress.ending.is_on() && self.node.broker.as_ref().is_some_and(ready);
         if !serves {
             return;
         }
-        match &self.ending.stage {
+        match &self.progress.ending.stage {
             Stage::Damaged(Ending::NewerFormat, file, ..) => {
                 let text = format!("{file}: a newer format was taken for this one");
                 self.history.violate("format", text);
@@ -135,7 +139,7 @@ impl World {
             _ => {}
         }
         self.mark("served-on");
-        self.ending.stage = Stage::Before;
+        self.progress.ending.stage = Stage::Before;
         self.begin_audit();
     }
 }

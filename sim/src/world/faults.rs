@@ -5,8 +5,9 @@ use seedlog_core::contract::Input;
 use seedlog_core::disk::{DiskError, DiskOp, DiskRequest, DiskResult};
 use seedlog_core::ids::ShardId;
 
+use super::event::Event;
 use super::paths::part_of;
-use super::{Event, World};
+use super::view::View;
 use crate::check::part::Part;
 use crate::choices::keyed;
 use crate::disk::{path_of, Decayed};
@@ -16,13 +17,13 @@ use crate::plan::{Choices, Fault, FaultKind};
 /// A broker's first look at what retention takes comes no earlier.
 const RETENTION_US: u64 = 5_000_000;
 
-impl World {
+impl View<'_> {
     /// Partitions begin to move. They are interrupted as often as the fault says.
     pub(super) fn resharding(&mut self) {
         self.mark("reshard");
-        let (left, value) = self.cuts;
+        let (left, value) = self.node.cuts;
         if left > 0 {
-            self.cuts.0 -= 1;
+            self.node.cuts.0 -= 1;
             let mut cut = Choices::new(value, "reshard-cut", left);
             let kinds = [FaultKind::Crash, FaultKind::PowerLoss];
             let fault = Fault {
@@ -32,7 +33,7 @@ impl World {
             };
             self.at(fault.at_us, Event::Fault(fault));
         }
-        if let Some(broker) = &mut self.broker {
+        if let Some(broker) = &mut self.node.broker {
             broker.moving = true;
         }
     }
@@ -40,20 +41,25 @@ impl World {
     /// Always another number, from 1 to 4. The fault has fired when partitions move, and says how often
     /// that is cut.
     fn want_other_shards(&mut self, value: u64) {
-        self.cuts = (Choices::new(value, "cuts", 0).below(3), value);
-        self.wanted_before = self.wanted;
-        self.wanted = (self.wanted + (value % 3) as u16) % 4 + 1;
+        self.node.cuts = (Choices::new(value, "cuts", 0).below(3), value);
+        self.node.wanted_before = self.node.wanted;
+        self.node.wanted = (self.node.wanted + (value % 3) as u16) % 4 + 1;
         self.stop_broker();
     }
 
     /// Partitions were moving: half of the time the next start wants as many shards as before.
     fn count_cut(&mut self) {
-        if self.broker.as_ref().is_some_and(|broker| broker.moving) {
+        if self
+            .node
+            .broker
+            .as_ref()
+            .is_some_and(|broker| broker.moving)
+        {
             self.mark("reshard-cut");
-            let (left, value) = self.cuts;
+            let (left, value) = self.node.cuts;
             let mut back = Choices::new(value, "reshard-back", left);
             if back.chance(1, 2) {
-                std::mem::swap(&mut self.wanted, &mut self.wanted_before);
+                std::mem::swap(&mut self.node.wanted, &mut self.node.wanted_before);
             }
         }
     }
@@ -61,17 +67,17 @@ impl World {
     /// Power is cut, or a sync of one shard's journal failed: of topics that opted out of syncing, nobody
     /// is owed what was not durable there. A start must say so before the loss shows.
     pub(super) fn lose_loose(&mut self, of: Option<ShardId>) {
-        for (part, durable) in self.monitor.loose(of) {
+        for (part, durable) in self.node.monitor.loose(of) {
             if self.history.part(part).max_acked >= durable {
                 self.mark("loose-at-stake");
             }
             self.history.rewind(part, durable);
-            for client in &mut self.clients {
+            for client in self.clients.iter_mut() {
                 client.rewind(part, durable);
             }
         }
-        self.loss_told &= self.monitor.is_open();
-        self.monitor.rewind(of);
+        self.node.loss_told &= self.node.monitor.is_open();
+        self.node.monitor.rewind(of);
     }
 
     /// The draws of one blow to the disk: whatever else is in the plan, it does the same.
@@ -81,7 +87,7 @@ impl World {
 
     /// What the disk met counts.
     pub(super) fn mark_fired(&mut self) {
-        for name in std::mem::take(&mut self.disk.fired) {
+        for name in std::mem::take(&mut self.node.disk.fired) {
             self.mark(name);
         }
     }
@@ -89,9 +95,9 @@ impl World {
     /// The disk carries it out. What a failed sync of a journal did not cover counts as written from
     /// then on, and is not.
     pub(super) fn run_disk(&mut self, request: &DiskRequest) -> DiskResult {
-        let before = self.disk.fired.len();
-        let result = self.disk.run(request);
-        let failed = self.disk.fired[before..].contains(&"sync-error");
+        let before = self.node.disk.fired.len();
+        let result = self.node.disk.run(request);
+        let failed = self.node.disk.fired[before..].contains(&"sync-error");
         let file = match request {
             DiskRequest::SyncMany { files, .. } => files.first().map_or("", |file| file),
             request => path_of(request),
@@ -99,7 +105,7 @@ impl World {
         if let Some(shard) = journal_of(file).filter(|_| failed) {
             // Until the broker hears of it, it goes on acknowledging what is written, and that is lost
             // with the rest when it stops.
-            self.sync_lost.insert(shard);
+            self.node.sync_lost.insert(shard);
             self.lose_loose(Some(shard));
         }
         result
@@ -107,20 +113,15 @@ impl World {
 
     /// The disk answers nothing for so long. What it was given comes after that, in its order.
     pub(super) fn stall(&mut self, us: u64) {
-        let until = self.stalled_until.max(self.now_us + us);
-        self.stalled_until = until;
-        let held = self.queue.range(..=(until, u64::MAX));
-        let held = held.filter(|(_, event)| matches!(***event, Event::Disk { .. }));
-        let held: Vec<(u64, u64)> = held.map(|(key, _)| *key).collect();
-        for key in held {
-            if let Some(event) = self.queue.remove(&key) {
-                self.at(until, *event);
-            }
+        let until = self.node.stalled_until.max(self.now_us + us);
+        self.node.stalled_until = until;
+        for event in self.take_disk_events(until) {
+            self.at(until, event);
         }
     }
 
     pub(super) fn fault(&mut self, fault: Fault) {
-        if self.audit.is_some() || self.ending.has_begun() {
+        if self.progress.audit.is_some() || self.progress.ending.has_begun() {
             return;
         }
         self.trace_fault(&fault);
@@ -128,25 +129,27 @@ impl World {
             self.mark("late-fault");
         }
         match fault.kind {
-            FaultKind::Crash if self.broker.is_some() => {
+            FaultKind::Crash if self.node.broker.is_some() => {
                 self.mark("crash");
                 self.count_cut();
                 self.kill_broker(&mut self.draws_of("crash", fault.value));
             }
-            FaultKind::PowerLoss if self.broker.is_some() => {
+            FaultKind::PowerLoss if self.node.broker.is_some() => {
                 self.mark("power-loss");
                 self.count_cut();
                 let mut draws = self.draws_of("power-loss", fault.value);
                 self.kill_broker(&mut draws);
                 self.lose_loose(None);
-                self.disk.power_loss(&mut draws);
+                self.node.disk.power_loss(&mut draws);
                 self.mark_fired();
             }
             FaultKind::Crash | FaultKind::PowerLoss => {}
             FaultKind::BrokenFolder => {
-                self.disk.broken = self.disk.some_folder(fault.value);
+                self.node.disk.broken = self.node.disk.some_folder(fault.value);
                 let after = 200_000 + (fault.value >> 8) % 1_500_000;
-                self.troubles.no_writes(self.now_us, self.now_us + after);
+                self.node
+                    .troubles
+                    .no_writes(self.now_us, self.now_us + after);
                 self.at(self.now_us + after, Event::FolderMended);
             }
             FaultKind::ForeignSegment => self.place_foreign(fault.value),
@@ -163,9 +166,9 @@ impl World {
             }
             FaultKind::DiskFull => {
                 let levels = [0, 0, 2_000, 10_000, 40_000];
-                self.disk.room = Some(levels[(fault.value >> 24) as usize % levels.len()]);
+                self.node.disk.room = Some(levels[(fault.value >> 24) as usize % levels.len()]);
                 let until = self.now_us + 100_000 + fault.value % 700_000;
-                self.troubles.no_writes(self.now_us, until);
+                self.node.troubles.no_writes(self.now_us, until);
                 self.at(until, Event::DiskFreed);
             }
             FaultKind::Stall => {
@@ -185,35 +188,35 @@ impl World {
             | FaultKind::LatentSector
             | FaultKind::SealRot
             | FaultKind::SealLost => self.decay(fault),
-            kind => self.disk.arm(kind, fault.value),
+            kind => self.node.disk.arm(kind, fault.value),
         }
     }
 
     /// A file that was durable is damaged.
     fn decay(&mut self, fault: Fault) {
         let decayed = match fault.kind {
-            FaultKind::BitRot => self.disk.rot(".log", fault.value),
-            FaultKind::SealRot => self.disk.rot(".seal", fault.value),
-            FaultKind::SealLost => self.disk.lose_one(".seal", fault.value),
-            _ => self.disk.spoil_sector(fault.value),
+            FaultKind::BitRot => self.node.disk.rot(".log", fault.value),
+            FaultKind::SealRot => self.node.disk.rot(".seal", fault.value),
+            FaultKind::SealLost => self.node.disk.lose_one(".seal", fault.value),
+            _ => self.node.disk.spoil_sector(fault.value),
         };
         let Some(decayed) = decayed else {
             return;
         };
         let path = &decayed.path;
         self.trace_damage(path);
-        self.misread.insert(path.to_string());
+        self.node.misread.insert(path.to_string());
         if fault.kind != FaultKind::SealRot {
-            self.changed.insert(path.to_string());
+            self.node.changed.insert(path.to_string());
         }
         match batches_of(path, &decayed) {
             Some((part, batches)) => batches
                 .into_iter()
-                .for_each(|range| self.troubles.damage(part, range)),
+                .for_each(|range| self.node.troubles.damage(part, range)),
             None => self.note_damage(path),
         }
         if fault.kind == FaultKind::SealLost {
-            self.lost.insert(path.to_string());
+            self.node.lost.insert(path.to_string());
         }
         // A sector counts when it is read.
         if fault.kind != FaultKind::LatentSector {
@@ -227,12 +230,12 @@ impl World {
             self.mark("cold-read");
         }
         let result = self.run_disk(&op.request);
-        let fired = std::mem::take(&mut self.disk.fired);
+        let fired = std::mem::take(&mut self.node.disk.fired);
         if let DiskRequest::Read { file, .. } = &op.request {
             let file = (!fired.is_empty()).then(|| file.to_string());
-            self.misread.extend(file);
+            self.node.misread.extend(file);
         }
-        if let Some(broker) = self.broker.as_mut().filter(|_| result.is_err()) {
+        if let Some(broker) = self.node.broker.as_mut().filter(|_| result.is_err()) {
             // A journal that finds no room to grow goes on as it is.
             let full = result == Err(DiskError::NoSpace);
             let grows = matches!(&op.request, DiskRequest::Allocate { file, .. } if file.ends_with(".ring"));
@@ -244,10 +247,10 @@ impl World {
             self.mark(name);
             self.reaches(name);
         }
-        for path in std::mem::take(&mut self.disk.damaged) {
+        for path in std::mem::take(&mut self.node.disk.damaged) {
             self.trace_damage(&path);
             self.note_damage(&path);
-            self.changed.insert(path);
+            self.node.changed.insert(path);
         }
         self.note_rows(shard, &op.request, &result);
         self.deliver(shard, Input::Disk { op: op.op, result });

@@ -12,7 +12,7 @@ use seedlog_core::time::Instant;
 
 use super::broker::{config, shards_to_run, ORACLE_LIMITS};
 use super::fold::{replica, Fold};
-use super::World;
+use super::view::View;
 use crate::check::part::Part;
 use crate::choices::Choices;
 use crate::load::ops::fetch_request;
@@ -100,7 +100,7 @@ pub struct Fork {
 }
 
 impl Fork {
-    pub fn boot(world: &World, disk: crate::disk::SimDisk) -> Fork {
+    pub fn boot(world: &View, disk: crate::disk::SimDisk) -> Fork {
         let mut fork = Fork {
             shards: Vec::new(),
             disk,
@@ -112,10 +112,10 @@ impl Fork {
             fatal: None,
         };
         let mut seeds = Choices::new(world.plan.seed, "fork", world.history.acks);
-        let running = shards_to_run(world.wanted, &fork.disk);
+        let running = shards_to_run(world.node.wanted, &fork.disk);
         for shard in 0..running {
             let mut out = Effects::default();
-            let mut config = config((world.wanted, running), shard, world.knobs);
+            let mut config = config((world.node.wanted, running), shard, world.settings.knobs);
             config.limits = ORACLE_LIMITS;
             fork.shards
                 .push(Shard::boot(config, seeds.seed(), fork.now, &mut out));

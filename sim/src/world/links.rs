@@ -11,8 +11,9 @@ use seedlog_core::contract::{Appetite, Input};
 use seedlog_core::ids::ConnId;
 use seedlog_net::server::Call;
 
-use super::link::{Answer, Lent, Link, LENT_FOR_US};
-use super::{Event, World};
+use super::event::Event;
+use super::view::View;
+use crate::net::{Answer, Lent, Link, LENT_FOR_US};
 
 /// What a connection may have waiting although no more may arrive.
 const SMALL_BYTES: usize = 4 << 10;
@@ -25,7 +26,7 @@ const KEEPALIVE_US: u64 = 2_000_000;
 /// A little more than `pressed_stall_ms`.
 const HELD_UP_US: u64 = 700_000;
 
-impl World {
+impl View<'_> {
     /// A client sends bytes.
     pub(super) fn put_on_link(&mut self, conn: ConnId, bytes: &[u8]) {
         let Some(link) = self.link(conn).filter(|link| !link.dead[0]) else {
@@ -36,7 +37,7 @@ impl World {
     }
 
     pub(super) fn link(&mut self, conn: ConnId) -> Option<&mut Link> {
-        self.broker.as_mut()?.conns.get_mut(&conn)
+        self.node.broker.as_mut()?.conns.get_mut(&conn)
     }
 
     fn carry_up(&mut self, conn: ConnId, delay: (u64, u64)) {
@@ -78,7 +79,7 @@ impl World {
 
     /// Bytes that may yet arrive at a shard, and room for requests: what it says, less what lies before it.
     fn room_of(&self, shard: usize) -> Option<Appetite> {
-        let broker = self.broker.as_ref()?;
+        let broker = self.node.broker.as_ref()?;
         let mut room = broker.shards.get(shard)?.appetite();
         let links = broker.conns.values().filter(|link| link.shard == shard);
         let untold: usize = links
@@ -108,7 +109,7 @@ impl World {
         };
         let (shard, buffered) = (link.shard, link.server.buffered_bytes());
         let whole = link.server.has_frame();
-        if let Some(broker) = self.broker.as_mut().filter(|_| !whole) {
+        if let Some(broker) = self.node.broker.as_mut().filter(|_| !whole) {
             // Its request is decoded: another one may read on.
             broker.lent[shard].take_if(|it| it.to == conn && it.whole);
         }
@@ -142,7 +143,7 @@ impl World {
         let Some(open) = self.room_of(shard).map(|room| room.frame_bytes) else {
             return false;
         };
-        let Some(broker) = &mut self.broker else {
+        let Some(broker) = &mut self.node.broker else {
             return false;
         };
         let now = self.now_us;
@@ -243,7 +244,7 @@ impl World {
 
     /// After a shard's turn: connections that had to wait may go on.
     pub(super) fn look_at_waiting_links(&mut self, shard: usize) {
-        let Some(broker) = &self.broker else {
+        let Some(broker) = &self.node.broker else {
             return;
         };
         let waits = |link: &Link| {
@@ -291,17 +292,21 @@ impl World {
     /// wait for room themselves.
     pub(super) fn is_held_up(&self, shard: usize) -> bool {
         let since = self.now_us.saturating_sub(HELD_UP_US);
-        let links = self.broker.iter().flat_map(|broker| broker.conns.values());
+        let links = self
+            .node
+            .broker
+            .iter()
+            .flat_map(|broker| broker.conns.values());
         let mut links = links.filter(|link| link.shard == shard);
         links.any(|link| link.dead[0] || link.reads_from > since)
-            || self.paused_until > since
-            || self.troubles.writes_since(since, self.now_us)
-            || self.broker.as_ref().is_some_and(|it| it.full[shard])
+            || self.node.paused_until > since
+            || self.node.troubles.writes_since(since, self.now_us)
+            || self.node.broker.as_ref().is_some_and(|it| it.full[shard])
     }
 
     /// The shard knows that a whole request of this connection is there.
     pub(super) fn is_known_whole(&self, conn: ConnId) -> bool {
-        let Some(broker) = &self.broker else {
+        let Some(broker) = &self.node.broker else {
             return false;
         };
         let told = broker.conns.get(&conn).filter(|link| link.told_whole);
@@ -394,7 +399,7 @@ impl World {
 
     /// The broker's end is closed, and everything that came before is with the shard.
     fn hang_up(&mut self, conn: ConnId) {
-        let Some(broker) = &mut self.broker else {
+        let Some(broker) = &mut self.node.broker else {
             return;
         };
         let Some(link) = broker.conns.remove(&conn) else {

@@ -178,6 +178,11 @@ impl Monitor {
         if !shard.is_ready() {
             return None;
         }
+        let ends = |it: &Replica| (it.id, [it.log_start, it.high_watermark, it.durable_end]);
+        let same = |before: &Vec<_>| shard.replicas().map(ends).eq(before.iter().copied());
+        if self.looked.get(&at).is_some_and(same) {
+            return None;
+        }
         let count = shard.replicas().count();
         if self
             .hosted
@@ -189,12 +194,7 @@ impl Monitor {
         let mut looked = self.looked.remove(&at).unwrap_or_default();
         looked.truncate(count);
         for (place, replica) in shard.replicas().enumerate() {
-            let ends = [
-                replica.log_start,
-                replica.high_watermark,
-                replica.durable_end,
-            ];
-            let now = (replica.id, ends);
+            let now = ends(replica);
             let mut new = !self.marks.contains_key(&replica.id);
             match looked.get_mut(place) {
                 Some(before) if *before == now => continue,
@@ -213,7 +213,7 @@ impl Monitor {
                 let loose = replica.config.opts_out_of_syncing();
                 Marks::new(part_of(&replica.dir), at, loose, flush_us)
             });
-            if let Some(text) = self.moved(now_us, at, replica.id, ends) {
+            if let Some(text) = self.moved(now_us, at, replica.id, now.1) {
                 return Some(("P2", text));
             }
         }

@@ -9,7 +9,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, PartitionId};
 
 use super::paths::part_of;
-use super::{World, SLOWEST_US};
+use super::view::{View, SLOWEST_US};
 use crate::check::part::Part;
 
 /// An answer that nothing holds up comes within so long, microseconds: a Fetch of many partitions reads
@@ -105,12 +105,12 @@ fn reached(mut came: Vec<(u64, u64)>, least: u64) -> Option<u64> {
     })
 }
 
-impl World {
+impl View<'_> {
     /// When the records of an answer had become as many as the client waits for. None if they are fewer,
     /// or it is not known since when they could be read.
     fn enough_at(&self, response: &FetchResponse, least: u64, begun: u64) -> Option<u64> {
         let came = batches(response).map(|(id, base, bytes)| {
-            let at = self.monitor.visible(id, base, begun)?;
+            let at = self.node.monitor.visible(id, base, begun)?;
             Some((at, bytes))
         });
         reached(came.collect::<Option<Vec<_>>>()?, least)
@@ -126,14 +126,14 @@ impl World {
     ) -> Option<u64> {
         let mut came = Vec::new();
         for (row, (id, offset)) in rows(request).zip(asked(request, response)) {
-            let part = self.monitor.part(id);
+            let part = self.node.monitor.part(id);
             let known = part.and_then(|part| self.history.partitions.get(&part));
             let sizes = known
                 .into_iter()
                 .flat_map(|known| known.sizes.range(offset..));
             let mut left = u64::try_from(row.max_bytes).unwrap_or(0);
             for (base, bytes) in sizes {
-                let Some(at) = self.monitor.visible(id, *base, begun) else {
+                let Some(at) = self.node.monitor.visible(id, *base, begun) else {
                     break;
                 };
                 let counted = left.min(*bytes);
@@ -152,35 +152,38 @@ impl World {
         response: &Response,
     ) {
         let now = self.now_us;
-        let found = self.prompt.answered(now, (shard, conn, call));
+        let found = self.node.prompt.answered(now, (shard, conn, call));
         let (Some((begun, request)), Response::Fetch(response)) = (found, response) else {
             return;
         };
         if let Some(text) = too_much(&request, response) {
             self.history.violate("large-fetch", text);
         }
-        if self.is_stopping() || self.starts_since.is_some() || response.error != ErrorCode::None {
+        if self.is_stopping()
+            || self.node.starts_since.is_some()
+            || response.error != ErrorCode::None
+        {
             return;
         }
         let visible = match request.min_bytes > 1 {
             false => asked(&request, response)
-                .filter_map(|(id, offset)| self.monitor.visible(id, offset, begun))
+                .filter_map(|(id, offset)| self.node.monitor.visible(id, offset, begun))
                 .min(),
             true => self
                 .enough_at(response, request.min_bytes as u64, begun)
                 .or_else(|| self.enough_there_at(&request, response, begun)),
         };
         let removed = unknown(&request, response)
-            .filter_map(|part| self.monitor.removed(part).filter(|at| *at > begun));
+            .filter_map(|part| self.node.monitor.removed(part).filter(|at| *at > begun));
         let Some(since) = removed.chain(visible).min() else {
             return;
         };
         // What a slow disk was given takes its time after that as well.
-        let stalled = self.stalled_until + SLOWEST_US * self.slow.1;
-        if since < self.slow_end.max(stalled) {
+        let stalled = self.node.stalled_until + SLOWEST_US * self.node.slow.1;
+        if since < self.node.slow_end.max(stalled) {
             return;
         }
-        let stood = self.troubles.idle_us(now) - self.troubles.idle_us(since);
+        let stood = self.node.troubles.idle_us(now) - self.node.troubles.idle_us(since);
         let late = (now - since).saturating_sub(stood);
         if since > begun {
             self.mark("woken-in-time");

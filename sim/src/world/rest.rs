@@ -6,8 +6,10 @@ use std::collections::BTreeSet;
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
+use super::cluster::Rest;
+use super::event::Event;
 use super::paths::part_of;
-use super::{Event, Rest, World};
+use super::view::View;
 use crate::check::part::Part;
 use crate::check::watch::Watch;
 
@@ -39,20 +41,20 @@ fn expires_in_ms(replica: &Replica) -> Option<u64> {
     (most_ms <= EXPIRES_WITHIN_MS && !replica.quarantined).then_some(most_ms)
 }
 
-impl World {
+impl View<'_> {
     /// All was read: from now on nobody asks for anything.
     pub(super) fn come_to_rest(&mut self) {
-        if self.rest == Rest::Before {
-            self.rest = Rest::By(self.now_us + REST_WITHIN_US);
+        if self.progress.rest == Rest::Before {
+            self.progress.rest = Rest::By(self.now_us + REST_WITHIN_US);
             self.at(self.now_us + LOOK_EVERY_US, Event::Rest);
         }
     }
 
     pub(super) fn look_for_rest(&mut self) {
-        if self.watch == Watch::ClientsOnly {
-            self.rest = Rest::Over;
+        if self.settings.watch == Watch::ClientsOnly {
+            self.progress.rest = Rest::Over;
         }
-        match self.rest {
+        match self.progress.rest {
             Rest::By(until) => {
                 if self.rests(until) {
                     self.mark("at-rest");
@@ -65,12 +67,12 @@ impl World {
                 }
                 self.look_at_starts();
                 self.mark("expired");
-                self.rest = Rest::Emptied(self.now_us + REST_WITHIN_US);
+                self.progress.rest = Rest::Emptied(self.now_us + REST_WITHIN_US);
                 self.at(self.now_us + LOOK_EVERY_US, Event::Rest);
             }
             Rest::Emptied(until) => {
                 if self.rests(until) {
-                    self.rest = Rest::Over;
+                    self.progress.rest = Rest::Over;
                 }
             }
             Rest::Before | Rest::Over => {}
@@ -84,7 +86,7 @@ impl World {
             Some(_) if self.now_us < until => self.at(self.now_us + LOOK_EVERY_US, Event::Rest),
             Some(reason) => {
                 self.history.violate("rest", reason);
-                self.rest = Rest::Over;
+                self.progress.rest = Rest::Over;
             }
         }
         false
@@ -93,7 +95,7 @@ impl World {
     /// Records are gone where somebody asked for that or retention takes them, and nowhere else, however long the
     /// broker is up: only after minutes is it sure of the time.
     fn look_at_starts(&mut self) {
-        let shards = self.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         let starts = shards.flat_map(Shard::replicas).filter_map(|replica| {
             let part = part_of(&replica.dir)?;
             (part.0 < self.plan.topics.len()).then_some((part, replica.log_start))
@@ -109,15 +111,15 @@ impl World {
     /// more. After a clock was wrong, wait in any case until it is believed. A run whose end is drawn keeps its
     /// records for that.
     fn expire(&mut self) {
-        let shards = self.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         let kept_ms = shards.flat_map(Shard::replicas).filter_map(expires_in_ms);
         let kept_ms = kept_ms.max();
         let was_set = self.history.clock.was_set();
         if self.plan.ending.is_some() || (kept_ms.is_none() && !was_set) {
-            self.rest = Rest::Over;
+            self.progress.rest = Rest::Over;
             return;
         }
-        self.rest = Rest::Expires;
+        self.progress.rest = Rest::Expires;
         self.put_clock_right();
         let doubted_ms = if was_set { BELIEVED_WITHIN_MS } else { 0 };
         let wait_ms = doubted_ms + kept_ms.unwrap_or(0) + LOOKED_WITHIN_MS;
@@ -126,7 +128,7 @@ impl World {
 
     /// A partition that still has records which retention by time should have taken.
     fn kept_too_long(&self) -> Option<String> {
-        let shards = self.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         let mut replicas = shards.flat_map(Shard::replicas);
         let kept = replicas.find(|it| expires_in_ms(it).is_some() && it.log_start < it.log_end)?;
         let (from, end) = (kept.log_start, kept.log_end);
@@ -134,7 +136,7 @@ impl World {
     }
 
     fn unrest(&self) -> Option<String> {
-        let Some(broker) = &self.broker else {
+        let Some(broker) = &self.node.broker else {
             return Some("the broker is down".into());
         };
         let shards = broker.shards.iter().enumerate();
@@ -178,7 +180,7 @@ impl World {
             let happens = matches!(event, Event::Disk { .. } | Event::Work { .. });
             happens || matches!(event, Event::Neighbour { .. } | Event::ToServer { .. })
         };
-        if waiting || self.queue.values().map(Box::as_ref).any(under_way) {
+        if waiting || self.events().any(under_way) {
             return Some("inputs are under way".into());
         }
         self.unknown_file().or_else(|| self.foreign_gone())
@@ -187,7 +189,7 @@ impl World {
     /// A file that nobody knows, or one that is known and not there. What a crash left in a folder is looked
     /// for before the partition is written behind again, and not earlier.
     fn unknown_file(&self) -> Option<String> {
-        let broker = self.broker.as_ref()?;
+        let broker = self.node.broker.as_ref()?;
         let replicas = || broker.shards.iter().flat_map(|shard| shard.replicas());
         let mut known: BTreeSet<String> = BTreeSet::new();
         for replica in replicas() {
@@ -203,7 +205,7 @@ impl World {
             .filter(|replica| !replica.listed && !replica.tail.is_empty())
             .map(|replica| replica.dir.as_str())
             .collect();
-        let found: BTreeSet<&str> = self.disk.paths().collect();
+        let found: BTreeSet<&str> = self.node.disk.paths().collect();
         let excused = |path: &str| {
             path.rsplit_once('/')
                 .is_some_and(|(dir, _)| unlisted.contains(&dir))
@@ -213,7 +215,7 @@ impl World {
         if let Some(stray) = strays.find(|path| !excused(path)) {
             return Some(format!("nobody knows {stray}"));
         }
-        let there = |path: &str| found.contains(path) || self.lost.contains(path);
+        let there = |path: &str| found.contains(path) || self.node.lost.contains(path);
         let mut gone = known.iter().filter(|path| !there(path));
         gone.next().map(|path| format!("{path} is not there"))
     }

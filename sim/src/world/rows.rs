@@ -7,14 +7,15 @@ use seedlog_core::log::frame::seal;
 use seedlog_core::partition::{Replica, Segment};
 use seedlog_core::shard::Shard;
 
-use super::World;
+use super::view::View;
 use crate::check::watch::Watch;
 
-impl World {
+impl View<'_> {
     /// An operation has ended: one that gave a segment's rows is remembered until its shard has taken it.
     pub(super) fn note_rows(&mut self, shard: usize, request: &DiskRequest, result: &DiskResult) {
-        let broker = self.broker.as_mut();
-        let Some(broker) = broker.filter(|_| self.watch == Watch::All && result.is_ok()) else {
+        let broker = self.node.broker.as_mut();
+        let Some(broker) = broker.filter(|_| self.settings.watch == Watch::All && result.is_ok())
+        else {
             return;
         };
         match request {
@@ -27,7 +28,7 @@ impl World {
 
     /// A shard has taken its turn: the rows that it was given and has kept are true.
     pub(super) fn look_at_rows(&mut self, shard: usize) {
-        let Some(broker) = &mut self.broker else {
+        let Some(broker) = &mut self.node.broker else {
             return;
         };
         let given = &broker.rows_given;
@@ -42,10 +43,10 @@ impl World {
         for (replica, segment) in own.iter().filter_map(kept) {
             let path = replica.segment_path(segment.base);
             // A changed base offset or epoch is not seen in the batch alone.
-            if self.changed.contains(&*path) {
+            if self.node.changed.contains(&*path) {
                 continue;
             }
-            let bytes = self.disk.bytes(&path).unwrap_or_default();
+            let bytes = self.node.disk.bytes(&path).unwrap_or_default();
             if let Some(text) = untrue(replica, segment, &bytes) {
                 return self.history.violate("rows", format!("{path}: {text}"));
             }

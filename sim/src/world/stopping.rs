@@ -4,23 +4,27 @@
 use seedlog_core::contract::{Halt, Input};
 use seedlog_core::shard::Shard;
 
-use super::link::Link;
-use super::{Event, World};
+use super::event::Event;
+use super::view::View;
 use crate::disk::concerns;
+use crate::net::Link;
 
 /// A clean stop takes no longer, whatever the disk is at.
 const STOP_WITHIN_US: u64 = 10_000_000;
 /// The last answers are with their clients after this time.
 const ANSWERS_US: u64 = 50_000;
 
-impl World {
+impl View<'_> {
     pub(super) fn is_stopping(&self) -> bool {
-        self.broker.as_ref().is_some_and(|broker| broker.stopping)
+        self.node
+            .broker
+            .as_ref()
+            .is_some_and(|broker| broker.stopping)
     }
 
     /// The operator stops the broker. From now on it reads what clients send, and answers no new call.
     pub(super) fn ask_to_stop(&mut self) {
-        let Some(broker) = self.broker.as_mut().filter(|broker| !broker.stopping) else {
+        let Some(broker) = self.node.broker.as_mut().filter(|broker| !broker.stopping) else {
             return;
         };
         broker.stopping = true;
@@ -31,13 +35,13 @@ impl World {
         for shard in 0..shards {
             self.deliver(shard, Input::Shutdown);
         }
-        let life = self.life;
+        let life = self.node.life;
         self.at(self.now_us + STOP_WITHIN_US, Event::Stopped { life });
     }
 
     /// A shard has ended. With the last one the broker has, once its answers have arrived.
     pub(super) fn halted_cleanly(&mut self) {
-        let Some(broker) = &mut self.broker else {
+        let Some(broker) = &mut self.node.broker else {
             return;
         };
         broker.over += 1;
@@ -58,10 +62,10 @@ impl World {
             let text = format!("{owed} calls were never answered");
             self.history.violate("clean-stop", text);
         }
-        let disk = self.fork_disk(&mut self.draws_of("stopped", self.life), true);
+        let disk = self.fork_disk(&mut self.draws_of("stopped", self.node.life), true);
         self.compare_with_replay(disk);
         self.mark("stopped-cleanly");
-        let life = self.life;
+        let life = self.node.life;
         self.at(self.now_us + ANSWERS_US, Event::Stopped { life });
     }
 
@@ -73,19 +77,19 @@ impl World {
         if !needed {
             return false;
         }
-        let broker = self.broker.as_ref();
+        let broker = self.node.broker.as_ref();
         let mut failed = broker.iter().flat_map(|broker| &broker.failed);
         failed.any(|(of, request)| *of == shard && concerns(request, name))
     }
 
     pub(super) fn halted(&mut self, shard: usize, halt: Halt) {
-        if let (Halt::Fatal(reason), true) = (&halt, self.ending.is_on()) {
+        if let (Halt::Fatal(reason), true) = (&halt, self.progress.ending.is_on()) {
             return self.refused(reason);
         }
         match halt {
             Halt::Clean if self.is_stopping() => return self.halted_cleanly(),
             Halt::Again => {
-                let last = self.broker.as_mut().is_none_or(|broker| {
+                let last = self.node.broker.as_mut().is_none_or(|broker| {
                     broker.over += 1;
                     broker.over == broker.shards.len()
                 });
@@ -102,8 +106,8 @@ impl World {
     }
 
     pub(super) fn stopped(&mut self) {
-        let whole = |broker: &super::Broker| broker.over == broker.shards.len();
-        if !self.broker.as_ref().is_some_and(whole) {
+        let whole = |broker: &super::node::Broker| broker.over == broker.shards.len();
+        if !self.node.broker.as_ref().is_some_and(whole) {
             let text = format!("not over after {} s", STOP_WITHIN_US / 1_000_000);
             self.history.violate("clean-stop", text);
         }

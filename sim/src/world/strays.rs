@@ -6,17 +6,17 @@ use seedlog_core::batch::parse_head;
 use seedlog_core::partition::{Replica, SET_ASIDE};
 
 use super::paths::{base_of, part_of};
-use super::World;
+use super::view::View;
 use crate::plan::Choices;
 
-impl World {
+impl View<'_> {
     /// The broker cannot write the files in this folder: if it has not looked through it in this life, that
     /// is what failed.
     pub(super) fn cannot_write(&mut self, dir: &str) {
         self.mark("cannot-write");
         self.history.unwritable.extend(part_of(dir));
         if !self.was_looked_through(dir) {
-            self.strays.failed.insert(dir.to_string());
+            self.node.strays.failed.insert(dir.to_string());
         }
     }
 
@@ -24,7 +24,7 @@ impl World {
     /// come to, or in its tail.
     pub(super) fn place_foreign(&mut self, value: u64) {
         let mut choices = Choices::new(value, "foreign", 0);
-        let Some(broker) = &self.broker else {
+        let Some(broker) = &self.node.broker else {
             return;
         };
         let replicas = broker.shards.iter().flat_map(|shard| shard.replicas());
@@ -38,7 +38,7 @@ impl World {
                 (replica.dir.clone(), first, end)
             })
             .collect();
-        let segments = self.disk.paths().filter(|path| path.ends_with(".log"));
+        let segments = self.node.disk.paths().filter(|path| path.ends_with(".log"));
         let segments: Vec<String> = segments.map(str::to_string).collect();
         if folders.is_empty() || segments.is_empty() {
             return;
@@ -54,21 +54,21 @@ impl World {
         self.stop_broker();
         let path = format!("{dir}/{base:020}.log");
         let rows = format!("{dir}/{base:020}.seal");
-        let taken = self.disk.paths().any(|it| it == path || it == rows);
-        let bytes = self.disk.bytes(source).unwrap_or_default();
+        let taken = self.node.disk.paths().any(|it| it == path || it == rows);
+        let bytes = self.node.disk.bytes(source).unwrap_or_default();
         // What stands at another offset is no copy of what the journal holds at this one.
         let elsewhere = parse_head(&bytes).is_ok_and(|head| head.base_offset != base);
         if taken || !elsewhere {
             return;
         }
         self.mark("foreign-segment");
-        self.disk.put(&path, bytes.clone());
-        self.strays.foreign.insert(path, bytes);
+        self.node.disk.put(&path, bytes.clone());
+        self.node.strays.foreign.insert(path, bytes);
     }
 
     /// Nobody lists this file, and it may be so: it is foreign, or could not be told from such a one.
     pub(super) fn may_be_unlisted(&self, path: &str) -> bool {
-        let foreign = &self.strays.foreign;
+        let foreign = &self.node.strays.foreign;
         let dir = dir_of(path);
         let Some((name, _)) = path.rsplit_once(SET_ASIDE) else {
             return foreign.contains_key(path) && !self.was_looked_through(dir);
@@ -79,20 +79,20 @@ impl World {
         let passed = base_of(name)
             .zip(start)
             .is_some_and(|(base, start)| base < start);
-        if passed && self.strays.failed.contains(dir) {
+        if passed && self.node.strays.failed.contains(dir) {
             return true;
         }
         let segment = name.strip_suffix(".log").or(name.strip_suffix(".seal"));
         let files = [".log", ".seal"].map(|end| format!("{}{end}", segment.unwrap_or(name)));
         files.iter().any(|file| {
-            let damaged = self.changed.contains(file) || self.misread.contains(file);
-            damaged || foreign.contains_key(file) || self.disk.garbage.contains(file)
+            let damaged = self.node.changed.contains(file) || self.node.misread.contains(file);
+            damaged || foreign.contains_key(file) || self.node.disk.garbage.contains(file)
         })
     }
 
     /// The partition whose files stand in this folder.
     fn replica_in(&self, dir: &str) -> Option<&Replica> {
-        let shards = self.broker.iter().flat_map(|broker| &broker.shards);
+        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         let mut replicas = shards.flat_map(|shard| shard.replicas());
         replicas.find(|replica| replica.dir == dir)
     }
@@ -108,12 +108,12 @@ impl World {
             let dir = dir_of(path);
             let is_it = |name: &str| {
                 let name = format!("{dir}/{name}");
-                name.starts_with(path) && self.disk.bytes(&name).as_ref() == Some(bytes)
+                name.starts_with(path) && self.node.disk.bytes(&name).as_ref() == Some(bytes)
             };
-            let there = self.disk.list(dir).iter().any(|(name, _)| is_it(name));
-            self.replica_in(dir).is_some() && !there && !self.changed.contains(path)
+            let there = self.node.disk.list(dir).iter().any(|(name, _)| is_it(name));
+            self.replica_in(dir).is_some() && !there && !self.node.changed.contains(path)
         };
-        let mut foreign = self.strays.foreign.iter();
+        let mut foreign = self.node.strays.foreign.iter();
         let found = foreign.find(|(path, bytes)| gone(path, bytes));
         found.map(|(path, _)| format!("{path}: the bytes that nobody lists are gone"))
     }

@@ -3,76 +3,46 @@
 use std::any::Any;
 use std::panic::{catch_unwind, AssertUnwindSafe};
 
-use super::{Step, World};
+use super::view::View;
 use crate::plan::Fault;
 use crate::report::Report;
-use crate::trace::stray::Stray;
+
 use crate::trace::{Actor, Kind};
 
-impl World {
-    /// Step one event. A panic is a broken invariant, and the end of the run.
-    pub fn step(&mut self) -> Step {
-        if self.is_cut() {
-            return Step::Over;
-        }
-        self.guarded(World::step_once).unwrap_or(Step::Over)
-    }
-
-    /// For tasks: a shard takes its turn, if it owes one in this life.
-    pub fn task_turn(&mut self, life: u64, shard: usize) {
-        if !self.traced.panicked && life == self.life && self.owed.remove(&shard) {
-            self.guarded(|world| world.turn(shard));
-        }
-    }
-
+impl View<'_> {
     /// The last checks, and what the run came to.
     pub fn finish(&mut self) -> Report {
         if !self.is_cut() {
-            self.guarded(World::last_checks);
+            self.guarded(View::last_checks);
         }
         self.sum_up()
     }
 
-    /// Keep every event of the trace.
-    pub fn keep_trace(&mut self) {
-        self.trace.keep();
-    }
-
-    /// The run is over once a rule is broken.
-    pub fn stop_at_first(&mut self) {
-        self.traced.first_only = true;
-    }
-
-    /// Stray from the plan.
-    pub fn stray(&mut self, stray: Stray) {
-        self.traced.stray = Some(stray);
-    }
-
     /// The run ended before its end: what it has left open says nothing.
-    fn is_cut(&self) -> bool {
-        self.traced.panicked || (self.traced.first_only && !self.history.violations.is_empty())
+    pub(super) fn is_cut(&self) -> bool {
+        self.progress.aborted || (self.settings.first_only && !self.history.violations.is_empty())
     }
 
-    fn guarded<R>(&mut self, act: impl FnOnce(&mut World) -> R) -> Option<R> {
+    /// A panic in there is a broken invariant, and the end of the run.
+    pub(super) fn guarded(&mut self, act: impl FnOnce(&mut Self)) {
         let done = catch_unwind(AssertUnwindSafe(|| act(self)));
         if let Err(panic) = &done {
-            self.traced.panicked = true;
+            self.progress.aborted = true;
             self.history.violate("invariant", panic_text(&**panic));
         }
         self.trace_verdicts();
-        done.ok()
     }
 
     /// What was judged since the last event.
     fn trace_verdicts(&mut self) {
-        let seen = self.traced.verdicts_seen;
+        let seen = self.progress.verdicts_seen;
         for (rule, text) in &self.history.violations[seen..] {
             self.trace
                 .event(Actor::World, Kind::Verdict, (rule, text), || {
                     format!("{rule}: {text}")
                 });
         }
-        self.traced.verdicts_seen = self.history.violations.len();
+        self.progress.verdicts_seen = self.history.violations.len();
     }
 
     pub(super) fn trace_fault(&mut self, fault: &Fault) {
@@ -97,7 +67,7 @@ impl World {
     }
 
     fn sum_up(&mut self) -> Report {
-        let report = &mut self.report;
+        let report = &mut *self.report;
         self.trace.event(
             Actor::World,
             Kind::End,
@@ -118,7 +88,7 @@ impl World {
         report.unknown = self.history.unknown;
         report.violations = std::mem::take(&mut self.history.violations);
         // Tasks may still take a turn.
-        self.traced.verdicts_seen = 0;
+        self.progress.verdicts_seen = 0;
         std::mem::take(report)
     }
 }

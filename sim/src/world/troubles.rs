@@ -1,22 +1,24 @@
 //! What faults reach, told to the checks: stored ranges, the disk, and time that the broker stood still. A
 //! call that nothing explains must be answered in time.
 
+use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
 use super::clients::ANSWERED_WITHIN_US;
-use super::link::Link;
+use super::event::Event;
 use super::paths::{base_of, part_of};
-use super::{Event, World, SLOWEST_US};
+use super::view::{View, SLOWEST_US};
 use crate::check::part::Part;
 use crate::load::client::{Client, Waiting};
 use crate::load::moment::SLOW_US;
 use crate::load::ops::Op;
+use crate::net::Link;
 
 /// A start takes no longer, microseconds, but for the time that the disk or the process stands still: a folder
 /// that could not be removed is tried again after 5 s, and nobody waits for that.
 const STARTS_WITHIN_US: u64 = 4_000_000;
 
-impl World {
+impl View<'_> {
     /// A stored file was damaged: what offsets it may hold.
     pub(super) fn note_damage(&mut self, path: &str) {
         let (Some(part), Some((dir, name))) = (part_of(path), path.rsplit_once('/')) else {
@@ -25,30 +27,30 @@ impl World {
         let Some(from) = base_of(path) else {
             return;
         };
-        let served = self.broker.iter().flat_map(|broker| &broker.shards);
+        let served = self.node.broker.iter().flat_map(|broker| &broker.shards);
         let served = served.filter(|shard| shard.is_ready());
         let mut all = served.flat_map(Shard::replicas);
         let rows = name.ends_with(".seal");
         let Some(replica) = all.find(|replica| replica.dir == dir) else {
-            return match rows && self.broker.is_some() {
-                true => self.troubles.damage_rows(part, from),
-                false => self.troubles.damage_open(part, from),
+            return match rows && self.node.broker.is_some() {
+                true => self.node.troubles.damage_rows(part, from),
+                false => self.node.troubles.damage_open(part, from),
             };
         };
         // The last one may be written to at this time.
         let last = replica.segments.last().is_none_or(|it| it.base == from);
         let segment = replica.segments.iter().find(|it| it.base == from);
         match (segment, rows && last) {
-            (_, true) => self.troubles.damage_rows(part, from),
-            (Some(segment), _) if !last => self.troubles.damage(part, (from, segment.end)),
-            _ => self.troubles.damage(part, (from, replica.log_end)),
+            (_, true) => self.node.troubles.damage_rows(part, from),
+            (Some(segment), _) if !last => self.node.troubles.damage(part, (from, segment.end)),
+            _ => self.node.troubles.damage(part, (from, replica.log_end)),
         }
     }
 
     /// A shard serves: it knows where damaged segments end.
     fn settle_damage(&mut self) {
-        let open: Vec<Part> = self.troubles.open().collect();
-        let shards = self.broker.iter().flat_map(|broker| &broker.shards);
+        let open: Vec<Part> = self.node.troubles.open().collect();
+        let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         for replica in shards.flat_map(Shard::replicas) {
             let part = part_of(&replica.dir).filter(|part| open.contains(part));
             let end = |base| {
@@ -59,23 +61,24 @@ impl World {
                     .map(|it| it.end)
             };
             if let Some(part) = part {
-                self.troubles.settle(part, end);
+                self.node.troubles.settle(part, end);
             }
         }
     }
 
     /// Segments whose rows are damaged end where others have begun by now.
     pub(super) fn close_damage(&mut self, shard: usize) {
-        let open: Vec<Part> = self.troubles.open().collect();
-        let Some(broker) = self.broker.as_ref().filter(|_| !open.is_empty()) else {
+        let open: Vec<Part> = self.node.troubles.open().collect();
+        let Some(broker) = self.node.broker.as_ref().filter(|_| !open.is_empty()) else {
             return;
         };
-        for replica in broker.shards[shard].replicas() {
+        let may_be = |it: &&Replica| open.iter().any(|part| part.1 == it.id.index as i32);
+        for replica in broker.shards[shard].replicas().filter(may_be) {
             let part = part_of(&replica.dir).filter(|part| open.contains(part));
             let bases = replica.segments.iter().map(|segment| segment.base);
             if let Some(part) = part {
                 let bases: Vec<i64> = bases.collect();
-                self.troubles.close(part, &bases);
+                self.node.troubles.close(part, &bases);
             }
         }
     }
@@ -83,10 +86,12 @@ impl World {
     /// A fault of the disk has struck: what it may do to requests.
     pub(super) fn reaches(&mut self, fault: &str) {
         match fault {
-            "read-error" | "short-read" | "misdirected-read" => self.troubles.bad_read(self.now_us),
+            "read-error" | "short-read" | "misdirected-read" => {
+                self.node.troubles.bad_read(self.now_us)
+            }
             "write-error" | "short-write" | "sync-error" | "list-error" | "rename-error"
             | "sync-dir-error" | "unlink-error" | "growth-error" => {
-                self.troubles.no_writes(self.now_us, self.now_us);
+                self.node.troubles.no_writes(self.now_us, self.now_us);
             }
             _ => {}
         }
@@ -94,49 +99,50 @@ impl World {
 
     /// The process stands still.
     pub(super) fn pause_until(&mut self, until_us: u64) {
-        self.stands_still(self.paused_until, until_us);
-        self.paused_until = until_us;
+        self.stands_still(self.node.paused_until, until_us);
+        self.node.paused_until = until_us;
     }
 
     /// The disk answers nothing.
     pub(super) fn stall_until(&mut self, until_us: u64) {
-        self.stands_still(self.stalled_until, until_us);
+        self.stands_still(self.node.stalled_until, until_us);
         self.stall(until_us - self.now_us);
-        self.troubles.no_writes(self.now_us, until_us);
+        self.node.troubles.no_writes(self.now_us, until_us);
     }
 
     /// Operations take so many times as long: what waits for the disk may wait all that time.
     pub(super) fn goes_slowly(&mut self, until_us: u64, times: u64) {
-        self.stands_still(self.slow.0, until_us);
-        self.troubles.no_writes(self.now_us, until_us);
-        self.slow = (until_us, times);
-        self.slow_end = self.slow_end.max(until_us + SLOWEST_US * times);
+        self.stands_still(self.node.slow.0, until_us);
+        self.node.troubles.no_writes(self.now_us, until_us);
+        self.node.slow = (until_us, times);
+        self.node.slow_end = self.node.slow_end.max(until_us + SLOWEST_US * times);
     }
 
     /// The broker stands still until then, which is later than it would have.
     fn stands_still(&mut self, before_us: u64, until_us: u64) {
-        self.troubles
+        self.node
+            .troubles
             .stands_still(before_us.max(self.now_us), until_us);
     }
 
     /// A shard serves; with the last one the broker does.
     pub(super) fn serves(&mut self) {
-        let all = |broker: &super::Broker| broker.shards.iter().all(Shard::is_ready);
-        if self.broker.as_ref().is_some_and(all) {
+        let all = |broker: &super::node::Broker| broker.shards.iter().all(Shard::is_ready);
+        if self.node.broker.as_ref().is_some_and(all) {
             self.settle_damage();
             self.judge_start();
-            let since = self.starts_since.take().unwrap_or(self.now_us);
-            self.troubles.stands_still(since, self.now_us);
+            let since = self.node.starts_since.take().unwrap_or(self.now_us);
+            self.node.troubles.stands_still(since, self.now_us);
         }
     }
 
     /// The broker has started, or has moved its partitions and starts again. Nothing but a disk or a process that
     /// stands still holds that up for long: no file or folder that cannot be removed.
     pub(super) fn judge_start(&mut self) {
-        let Some(since) = self.starts_since else {
+        let Some(since) = self.node.starts_since else {
             return;
         };
-        let stood = self.troubles.idle_us(self.now_us) - self.troubles.idle_us(since);
+        let stood = self.node.troubles.idle_us(self.now_us) - self.node.troubles.idle_us(since);
         let took = (self.now_us - since).saturating_sub(stood);
         if took > STARTS_WITHIN_US {
             let text = format!("it took {} ms", took / 1_000);
@@ -147,8 +153,10 @@ impl World {
     /// See [`crate::check::troubles::Troubles::idle_us`], the present start and the time that this client
     /// did not read counted.
     pub(super) fn idle_us(&self, client: usize) -> u64 {
-        let since = self.starts_since.unwrap_or(self.now_us);
-        self.troubles.idle_us(self.now_us) + (self.now_us - since) + self.clients[client].slow_us
+        let since = self.node.starts_since.unwrap_or(self.now_us);
+        self.node.troubles.idle_us(self.now_us)
+            + (self.now_us - since)
+            + self.clients[client].slow_us
     }
 
     /// A call that writes waits for room where the disk takes nothing, as long as the broker lets any call
@@ -159,7 +167,8 @@ impl World {
         if let Some(link) = self.link_of(number).filter(|link| link.blocked) {
             // Or for that of one who is gone: what it asked for goes on.
             let first = self.clients[number].waiting.front();
-            waits |= first.is_some_and(|it| self.troubles.writes_since(it.sent_us, self.now_us));
+            waits |=
+                first.is_some_and(|it| self.node.troubles.writes_since(it.sent_us, self.now_us));
             let others = (0..self.clients.len()).filter(|other| {
                 let other = self.link_of(*other);
                 other.is_some_and(|other| other.shard == link.shard)
@@ -184,12 +193,12 @@ impl World {
         let calls = client.waiting.iter().filter(behind).map(|it| it.sent_us);
         let closing = silent.filter(|it| it.bad && client.waiting.is_empty());
         let mut all = calls.chain(closing.map(|it| it.since_us));
-        all.any(|since_us| self.troubles.writes_since(since_us, self.now_us))
+        all.any(|since_us| self.node.troubles.writes_since(since_us, self.now_us))
     }
 
     fn link_of(&self, number: usize) -> Option<&Link> {
         let conn = self.clients[number].conn?;
-        self.broker.as_ref()?.conns.get(&conn)
+        self.node.broker.as_ref()?.conns.get(&conn)
     }
 
     /// A client has waited: too long, unless the world stood still meanwhile. Then it gives up.
@@ -211,7 +220,7 @@ impl World {
             }
             _ => return,
         };
-        let busy = self.troubles.busy_us(since, self.now_us);
+        let busy = self.node.troubles.busy_us(since, self.now_us);
         let due = due + (self.idle_us(number) - idle) + self.waits_for_room(number) + busy;
         if due > self.now_us {
             let client = number;

@@ -3,30 +3,35 @@
 use seedlog_core::contract::{Effects, Input, Note};
 use seedlog_core::ids::ShardId;
 
-use super::{overdue, Event, World, STRAY_FROM_US};
+use super::event::Event;
+use super::overdue;
+use super::view::View;
 use crate::check::watch::Watch;
 use crate::trace::stray::Stray;
 use crate::trace::{short, Actor, Kind};
 
-impl World {
+/// A shard's indexes are built anew and compared every so many turns: an entry that is wrong stays.
+const CHECK_ALL_EVERY: u64 = 16;
+
+impl View<'_> {
     pub(super) fn deliver(&mut self, shard: usize, input: Input) {
         let mut draw = self.draws.of("wake", shard as u64);
         let delay = draw.below(200);
-        if self.traced.stray == Some(Stray::ExtraDraw) && self.now_us > STRAY_FROM_US {
+        if self.diverges(Stray::ExtraDraw) {
             self.draws.of("wake", shard as u64);
         }
-        let Some(broker) = &mut self.broker else {
+        let Some(broker) = &mut self.node.broker else {
             return;
         };
         broker.inboxes[shard].push_back(input);
         if !std::mem::replace(&mut broker.scheduled[shard], true) {
-            let life = self.life;
+            let life = self.node.life;
             self.at(self.now_us + delay, Event::Turn { life, shard });
         }
     }
 
     pub(super) fn timer(&mut self, shard: usize, at: u64) {
-        let Some(broker) = &mut self.broker else {
+        let Some(broker) = &mut self.node.broker else {
             return;
         };
         // A timer that was set again for an earlier time is void.
@@ -38,9 +43,9 @@ impl World {
 
     /// One turn of a shard: some of its inputs, settle, and the lanes handed out.
     pub(super) fn turn(&mut self, shard: usize) {
-        if self.paused_until > self.now_us {
-            let life = self.life;
-            return self.at(self.paused_until, Event::Turn { life, shard });
+        if self.node.paused_until > self.now_us {
+            let life = self.node.life;
+            return self.at(self.node.paused_until, Event::Turn { life, shard });
         }
         let now = self.now();
         let mut draw = self.draws.of("turn", shard as u64);
@@ -48,12 +53,14 @@ impl World {
             true => 1,
             false => draw.between(1, 16),
         };
-        let Some(broker) = &mut self.broker else {
+        let Some(broker) = &mut self.node.broker else {
             return;
         };
         broker.scheduled[shard] = false;
         let room = broker.shards[shard].appetite();
-        self.prompt.look(self.now_us, shard, &broker.shards[shard]);
+        self.node
+            .prompt
+            .look(self.now_us, shard, &broker.shards[shard]);
         broker.full[shard] = room.large_bytes.contains(&0);
         let mut out = Effects::default();
         for _ in 0..size {
@@ -63,7 +70,7 @@ impl World {
             let actor = Actor::Shard(shard as u16);
             self.trace
                 .event(actor, Kind::Input, &input, || short(&input));
-            self.prompt.given(self.now_us, &input);
+            self.node.prompt.given(self.now_us, &input);
             broker.shards[shard].handle(now, input, &mut out);
             self.report.events += 1;
         }
@@ -80,8 +87,8 @@ impl World {
 
     /// The shard's next turn: soon if it has more inputs, and when its next deadline comes.
     fn go_on(&mut self, shard: usize) {
-        let life = self.life;
-        let Some(broker) = &mut self.broker else {
+        let life = self.node.life;
+        let Some(broker) = &mut self.node.broker else {
             return;
         };
         let deadline = broker.shards[shard].next_deadline();
@@ -102,18 +109,25 @@ impl World {
 
     /// What a turn has left in the shard is right, and nothing waits there without need.
     fn judge_turn(&mut self, shard: usize) {
-        let Some(broker) = &mut self.broker else {
+        let Some(broker) = &mut self.node.broker else {
             return;
         };
         let state = &broker.shards[shard];
         // What a cut may take of an opted-out topic is known from here, whoever judges.
-        let losses = self.monitor.losses;
-        let looked = self.monitor.look(self.now_us, ShardId(shard as u16), state);
-        self.prompt.look(self.now_us, shard, state);
-        if self.watch != Watch::All {
+        let losses = self.node.monitor.losses;
+        let looked = self
+            .node
+            .monitor
+            .look(self.now_us, ShardId(shard as u16), state);
+        self.node.prompt.look(self.now_us, shard, state);
+        if self.settings.watch != Watch::All {
             return;
         }
-        state.check();
+        broker.turns[shard] += 1;
+        match broker.turns[shard] % CHECK_ALL_EVERY {
+            0 => state.check(),
+            _ => state.check_turn(),
+        }
         let turns = &mut broker.in_vain[shard];
         *turns = match state.waits_in_vain() {
             true => *turns + 1,
@@ -123,12 +137,17 @@ impl World {
             let text = format!("shard {shard}: something waits for room that is there");
             self.history.violate("waits-in-vain", text);
         }
-        let known = (&self.monitor, &self.troubles);
-        let late = overdue::overdue(self.now_us, ShardId(shard as u16), known, self.slow_end);
+        let known = (&self.node.monitor, &self.node.troubles);
+        let late = overdue::overdue(
+            self.now_us,
+            ShardId(shard as u16),
+            known,
+            self.node.slow_end,
+        );
         for (rule, text) in looked.into_iter().chain(late) {
             self.history.violate(rule, text);
         }
-        if self.monitor.losses > losses && !self.loss_told {
+        if self.node.monitor.losses > losses && !self.node.loss_told {
             let text = "acknowledged records are gone, and no start has said so";
             self.history.violate("lossy-restart", text.to_string());
         }

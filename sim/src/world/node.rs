@@ -1,0 +1,109 @@
+//! A node: one machine with its clock and its disk, and the broker's process on it while there is one.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use seedlog_core::contract::Input;
+use seedlog_core::disk::DiskRequest;
+use seedlog_core::ids::{ConnId, ShardId};
+use seedlog_core::shard::Shard;
+
+use super::fetches::Prompt;
+use super::monitor::Monitor;
+use super::unlisted::Strays;
+use crate::check::troubles::Troubles;
+use crate::disk::SimDisk;
+use crate::net::{Lent, Link};
+use crate::plan::Plan;
+
+/// The broker's process: all that a crash takes.
+#[derive(Clone)]
+pub struct Broker {
+    pub shards: Vec<Shard>,
+    pub inboxes: Vec<VecDeque<Input>>,
+    pub scheduled: Vec<bool>,
+    /// There was no room for Produce or for other requests when its last turn began.
+    pub full: Vec<bool>,
+    /// When each shard's next deadline is set to fire; `u64::MAX` for none.
+    pub timers: Vec<u64>,
+    /// Turns that each shard has taken.
+    pub turns: Vec<u64>,
+    /// Turns in a row after which something waited for room that was there.
+    pub in_vain: Vec<u32>,
+    pub conns: BTreeMap<ConnId, Link>,
+    /// Per shard: the connection that is read although no more may arrive.
+    pub lent: Vec<Option<Lent>>,
+    /// Operations that a fault made fail, by who asked for them: a shard may halt for its own.
+    pub failed: Vec<(usize, DiskRequest)>,
+    /// Side files that were read, by who asked for them, until their rows are judged.
+    pub rows_given: Vec<(usize, String)>,
+    /// Partitions move to other shards, and how many shards are over since all have moved.
+    pub moving: bool,
+    pub over: usize,
+    /// A clean stop is asked for: clients are heard no more.
+    pub stopping: bool,
+    /// It heard them before: a broker that is stopped while it starts owes no answers.
+    pub served: bool,
+    /// When that was, microseconds.
+    pub asked_us: u64,
+}
+
+/// One machine, and what the judge knows of it.
+#[derive(Clone, Default)]
+pub struct Node {
+    /// Its place among the world's nodes.
+    pub index: usize,
+    /// The place of its cluster among the world's.
+    pub cluster: usize,
+    pub broker: Option<Broker>,
+    /// Shards that the next start, and this one, is told to have.
+    pub wanted: u16,
+    pub wanted_before: u16,
+    /// The incarnation: it rises when a process starts and when it ends.
+    pub life: u64,
+    pub disk: SimDisk,
+    /// When the last operation on each path ends, by the path's number.
+    pub last_done: BTreeMap<u64, u64>,
+    pub stalled_until: u64,
+    /// Until then operations take so many times as long.
+    pub slow: (u64, u64),
+    /// By then all that it was given while it was slow has ended.
+    pub slow_end: u64,
+    pub paused_until: u64,
+    /// When the last message on each link arrives.
+    pub link_free: BTreeMap<(ConnId, bool), u64>,
+    pub troubles: Troubles,
+    /// When the broker began to start, if it does not serve yet.
+    pub starts_since: Option<u64>,
+    /// Files that a fault took away.
+    pub lost: BTreeSet<String>,
+    /// Files that decayed, and that a write meant for another one has reached.
+    pub changed: BTreeSet<String>,
+    /// Files of which a read brought, or could bring, something else than was written, or nothing.
+    pub misread: BTreeSet<String>,
+    pub strays: Strays,
+    /// Shards whose tasks have yet to take a turn. Empty if the world takes turns itself.
+    pub owed: BTreeSet<usize>,
+    pub monitor: Monitor,
+    pub prompt: Prompt,
+    /// A start has said that records may be gone, of a topic that opted out of syncing.
+    pub loss_told: bool,
+    /// A sync of these shards' journals failed, and the broker may not have heard of it yet.
+    pub sync_lost: BTreeSet<ShardId>,
+    /// Moves that are yet to be cut: (how many, the fault's value).
+    pub cuts: (u64, u64),
+}
+
+impl Node {
+    /// The machine of a plan before its first start, at this place in the world and in this cluster.
+    pub fn new(plan: &Plan, index: usize, cluster: usize) -> Node {
+        Node {
+            index,
+            cluster,
+            wanted: plan.shards,
+            wanted_before: plan.shards,
+            slow: (0, 1),
+            monitor: Monitor::new(&plan.topics),
+            ..Node::default()
+        }
+    }
+}
