@@ -31,7 +31,8 @@ impl SteadyClock {
 
     /// Look at the clock: at least once a minute, and whenever something is written.
     pub fn read(&mut self, now: Now, has_bug: bool) {
-        let passed = now.mono.0.saturating_sub(self.last.mono.0) / 1_000_000;
+        // Blocks may be less than a millisecond apart: rounded one by one, no time would pass between them.
+        let passed = (now.mono.0 / 1_000_000).saturating_sub(self.last.mono.0 / 1_000_000);
         let passed = i64::try_from(passed).unwrap_or(i64::MAX);
         let expected = self.last.wall_ms.saturating_add(passed);
         if now.wall_ms.saturating_sub(expected).saturating_abs() > JUMP_MS {
@@ -99,6 +100,25 @@ mod tests {
         assert_eq!(read(&mut clock, 405, DAY_MS), (ahead, Some(705)));
         let back = vec![(0, DAY_MS), (0, 0)];
         assert_eq!(read(&mut clock, 805, 0), (back, Some(1_105)));
+    }
+
+    #[test]
+    fn time_passes_however_often_it_is_read() {
+        // The later time must go on by itself where the wall clock is behind, the earlier one always.
+        for ahead_ms in [0, -DAY_MS] {
+            let mut clock = SteadyClock::new(at(0, 0));
+            for us in (400..=10_000_000).step_by(400) {
+                let now = Now {
+                    mono: Instant(us * 1_000),
+                    wall_ms: us as i64 / 1_000 + ahead_ms,
+                };
+                clock.read(now, false);
+            }
+            assert_eq!(
+                (clock.earliest_ms(), clock.latest_ms()),
+                (10_000 + ahead_ms, 10_000)
+            );
+        }
     }
 
     #[test]
