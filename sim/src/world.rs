@@ -5,7 +5,7 @@
 //! - `dispatch.rs`, `turns.rs`, `broker.rs`, `clock.rs`: a node at work; `clients.rs`, `links.rs`: its clients
 //! - `faults.rs`, `strays.rs`, `endings.rs`: what goes wrong; `troubles.rs`: what that excuses
 //! - `monitor.rs`, `prompt.rs`, `overdue.rs`, `rows.rs`, `stopping.rs`: checks while it runs
-//! - `fork.rs`, `audit.rs`, `derived.rs`, `rest.rs`: checks on copies of the disk, and at the end
+//! - `fork.rs`, `audit.rs`, `derived.rs`, `restore.rs`, `rest.rs`, `idle.rs`: checks on copies of the disk, and at the end
 
 mod audit;
 mod broker;
@@ -21,6 +21,7 @@ mod faults;
 mod fetches;
 mod fold;
 mod fork;
+mod idle;
 mod links;
 mod monitor;
 mod node;
@@ -29,6 +30,7 @@ mod paths;
 mod prompt;
 mod queue;
 mod rest;
+mod restore;
 mod rows;
 mod stopping;
 mod strays;

@@ -187,6 +187,16 @@ impl Replica {
                 Verdict::Next if self.knobs.has(231) && self.producers.has_wrapped(head) => {
                     Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber)
                 }
+                Verdict::Refused(_) if self.knobs.has(235) && self.producers.overlaps(head) => {
+                    Verdict::Duplicate(self.log_end - 1, self.log_end)
+                }
+                Verdict::Next
+                    if self.knobs.has(236)
+                        && head.base_sequence > 0
+                        && !self.producers.knows(head.producer_id) =>
+                {
+                    Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber)
+                }
                 verdict => verdict,
             },
             false => Verdict::Next,

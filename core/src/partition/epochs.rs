@@ -23,6 +23,9 @@ impl Replica {
         let end = self.epochs.get(later);
         let end = end.map_or(self.log_end, |(_, start)| *start);
         let floor = later.checked_sub(1).and_then(|at| self.epochs.get(at));
+        if floor.is_none() && self.knobs.has(234) {
+            return (-1, -1);
+        }
         (floor.map_or(asked, |(epoch, _)| *epoch), end)
     }
 

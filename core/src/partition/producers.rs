@@ -101,6 +101,16 @@ impl Producers {
         })
     }
 
+    /// This batch begins with the last sequence that its producer has used: for M235.
+    pub fn overlaps(&self, head: &BatchHead) -> bool {
+        let producer = self
+            .table
+            .get(&head.producer_id)
+            .filter(|it| it.epoch == head.producer_epoch);
+        let last = producer.and_then(|producer| producer.window.back());
+        last.is_some_and(|batch| batch.last_sequence == head.base_sequence)
+    }
+
     /// This producer has appended, and that is remembered.
     pub fn knows(&self, producer_id: i64) -> bool {
         self.table.contains_key(&producer_id)

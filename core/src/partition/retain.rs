@@ -72,7 +72,7 @@ impl Replica {
             bytes -= share.size;
             due.start = Some(segment.end);
         }
-        if self.job.is_none() {
+        if self.job.is_none() && !self.knobs.has(238) {
             self.judge_active(closed, (bytes, all), ages, &mut due);
         }
         let moves = |start: &i64| *start > self.log_start && *start <= self.high_watermark;

@@ -187,7 +187,7 @@ impl Shard {
     }
 
     /// Something waits for the ring to be freed, and not only for what is on its way.
-    pub(super) fn waits_for_room(&self) -> bool {
+    pub fn waits_for_room(&self) -> bool {
         let lacks =
             |(large, batch): (bool, &Batch)| !self.storage.has_room_for(batch.records.len(), large);
         self.asks.first_stalled().next().is_some() || self.asks.first_batches().any(lacks)

@@ -24,7 +24,9 @@ impl Shard {
         self.gateway.due_conns(turn!(self, now, out));
         self.run_pending(now, PARTS_IN_TURN, out);
         self.storage.retain_when_due(turn!(self, now, out));
-        self.storage.end_pauses(now);
+        if !self.config.knobs.has(242) {
+            self.storage.end_pauses(now);
+        }
         if self.storage.is_leaving() {
             return self.storage.leave(turn!(self, now, out));
         }

@@ -82,6 +82,9 @@ impl Storage {
         if !known {
             let dir = match turn.has_bug(89) {
                 true => format!("{TOPICS}/{}-{}", topic.name, id.index),
+                false if turn.has_bug(239) => {
+                    folder_of("", id).replace('/', &format!("/{}", topic.name))
+                }
                 false => folder_of(&topic.name, id),
             };
             let replica = Replica::empty(id, turn.config.cluster_id, dir.clone());
@@ -117,7 +120,7 @@ impl Storage {
         let Some(replica) = self.replicas.get_mut(&id) else {
             return;
         };
-        if !first || offset > replica.seen {
+        if !first || offset > replica.seen || turn.has_bug(241) {
             return self.drop_replica(id);
         }
         replica.quarantined = true;

@@ -55,6 +55,7 @@ impl Storage {
         let replica = self.replicas.get_mut(&id)?;
         let admitted = admitted.unwrap_or_else(|| replica.admit(records, turn.now.wall_ms));
         let admitted = match admitted {
+            Ok(_) if records.len() as u64 > largest && turn.has_bug(237) => Err(no_room(false)),
             Ok(_) if records.len() as u64 > largest => {
                 let text = "the batch is larger than the journal can hold";
                 Err(AppendError::of_request(ErrorCode::MessageTooLarge, text))

@@ -179,7 +179,9 @@ impl Storage {
             Frame::Drop { partition, dir } => {
                 self.replicas.remove(&partition);
                 self.owed.remove(&partition);
-                self.journal.dropping.replay(partition, dir, seq);
+                if !turn.has_bug(240) {
+                    self.journal.dropping.replay(partition, dir, seq);
+                }
             }
             // The ledger's.
             Frame::Ledger { .. } | Frame::LedgerSnapshot { .. } => {}

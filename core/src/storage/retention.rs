@@ -37,6 +37,8 @@ impl Storage {
         let mut behind = Vec::new();
         let expiration = match turn.has_bug(103) {
             true => PRODUCER_EXPIRATION_MS / 86_400,
+            false if turn.has_bug(243) => PRODUCER_EXPIRATION_MS * 7,
+            false if turn.has_bug(244) => PRODUCER_EXPIRATION_MS / 24,
             false => PRODUCER_EXPIRATION_MS,
         };
         for replica in self.replicas.values_mut() {

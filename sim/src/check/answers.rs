@@ -35,6 +35,8 @@ pub enum Why {
     Busy,
     /// A batch of the same producer that came before it was refused.
     Gap,
+    /// Its first sequence was used before, and its others may not have been.
+    Overlap,
     /// The log may start after the offset.
     BelowStart,
     /// The log may end before the offset.
@@ -75,6 +77,7 @@ const TABLE: &[(Api, ErrorCode, Why)] = {
         (Produce, E::None, Why::Sound),
         (Produce, E::KafkaStorageError, Why::NoRoom),
         (Produce, E::OutOfOrderSequenceNumber, Why::Gap),
+        (Produce, E::OutOfOrderSequenceNumber, Why::Overlap),
         (Produce, E::RequestTimedOut, Why::Slow),
         (Produce, E::RequestTimedOut, Why::Busy),
         (OffsetForTime, E::RequestTimedOut, Why::Busy),

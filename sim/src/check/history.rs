@@ -1,6 +1,7 @@
 //! What clients did and saw, and the rules it must keep (Jepsen's Kafka checks and stricter ones,
 //! `failures.md` 2.3). Nothing here looks inside the broker.
 
+mod audit;
 mod lookup;
 mod lookups;
 mod offsets;
@@ -9,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use seedlog_core::batch::{BatchHead, ATTRIBUTE_LOG_APPEND_TIME};
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::Uuid;
+use seedlog_core::ids::{ConnId, NodeId, Uuid};
 
 use self::lookup::Lookup;
-use self::offsets::{Known, Offsets};
+use self::offsets::Offsets;
 use super::answers::{is_allowed, Api, Why};
 use super::shared::Shared;
 use super::wall_clock::WallClock;
@@ -52,6 +53,10 @@ pub struct Partition {
     lookups: Vec<Lookup>,
     /// Leader epochs of batches that were read, by their first offset, and of records that were looked up.
     epochs: BTreeMap<i64, i32>,
+    /// Producers may be forgotten as far as their batches stand below this offset: a day has passed since.
+    pub producers_from: i64,
+    /// The first values of batches of producers without an id, by connection and as they were sent.
+    in_order: BTreeMap<ConnId, Vec<u64>>,
     /// What nobody waited for an answer to.
     pub unanswered: BTreeSet<u64>,
 }
@@ -93,8 +98,14 @@ pub struct History {
     pub definite: u64,
     /// Operations whose outcome it never learned.
     pub unknown: u64,
-    /// The time, ms.
+    /// The time by the broker's wall clock without its jumps, ms.
     pub now_ms: i64,
+    /// By how much that is ahead of clients' clocks, ms.
+    pub skew_ms: i64,
+    /// The broker's id.
+    pub node: NodeId,
+    /// When clients began this round of their work, microseconds.
+    pub round_us: u64,
     /// The same in microseconds of simulated time.
     pub now_us: u64,
     /// The clock that the broker reads.
@@ -156,6 +167,9 @@ impl History {
         }
         if code == ErrorCode::RequestTimedOut && why.contains(&Why::Busy) {
             self.mark("room-for-others");
+        }
+        if code == ErrorCode::RequestTimedOut && why.contains(&Why::Slow) {
+            self.mark("timed-out");
         }
     }
 
@@ -453,10 +467,7 @@ impl History {
         let partition = self.part(part);
         if let Some(kept) = partition.kept_ms {
             let rows = (base..).zip(times).map(|(offset, time)| {
-                let kept_ms = match *time < sent_ms {
-                    true => kept.old_ms,
-                    false => kept.ms,
-                };
+                let kept_ms = (kept.ms - (sent_ms - time).max(0)).max(kept.old_ms);
                 (offset, (sent_ms, kept_ms))
             });
             partition.sent_at.extend(rows);
@@ -556,60 +567,6 @@ impl History {
             self.violate("low-watermark", text);
         }
         self.start(part, low, asked_us);
-    }
-
-    /// Nothing failed in this run: what was sent without waiting for an answer (acks 0) is there. Where
-    /// records were deleted nobody can tell.
-    pub fn all_unanswered_are_there(&mut self) {
-        let whole = |(_, part): &(&Part, &Partition)| part.is_whole();
-        let mut parts = self.partitions.iter().filter(whole);
-        let lost = parts.find_map(|(part, known)| {
-            let mut all = known.unanswered.iter();
-            let lost = all.find(|value| !known.offset_of.contains_key(value))?;
-            Some(format!("{part:?}: {lost} never came"))
-        });
-        if let Some(text) = lost {
-            self.violate("acks-0", text);
-        }
-    }
-
-    /// The last reader's finding: the log runs from `start` to `end`, and `missing` offsets in it
-    /// could not be read for a disk fault the run had placed.
-    pub fn audit(
-        &mut self,
-        part: Part,
-        start: i64,
-        end: i64,
-        found: &BTreeSet<i64>,
-        faulty: &BTreeSet<i64>,
-    ) {
-        self.may_start(part, start);
-        let partition = self.part(part);
-        let max_acked = partition.max_acked;
-        let lost = |is: fn(&Known) -> bool| {
-            let mut owed = partition.offsets.from(start).filter(|(_, known)| is(known));
-            let lost = owed.find(|(at, _)| !found.contains(at) && !faulty.contains(at));
-            lost.map(|(offset, known)| (offset, known.value))
-        };
-        let (acked, seen) = (lost(|known| known.acked), lost(|known| known.seen));
-        if let Some((offset, value)) = acked {
-            self.violate(
-                "lost-write",
-                format!("{part:?}@{offset}: {value:?} was acknowledged ({start}..{end})"),
-            );
-        }
-        if let Some((offset, _)) = seen {
-            self.violate(
-                "unseen",
-                format!("{part:?}@{offset}: was read, then gone ({start}..{end})"),
-            );
-        }
-        if end <= max_acked {
-            self.violate(
-                "lost-write",
-                format!("{part:?}: ends at {end}, {max_acked} was acknowledged"),
-            );
-        }
     }
 }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::limits::Limits;
 
 use super::part::Part;
+use crate::plan::Clock;
 
 /// After the disk is well again the broker may need so long to notice, microseconds.
 const NOTICED_US: u64 = 1_500_000;
@@ -13,6 +14,8 @@ const NOTICED_US: u64 = 1_500_000;
 /// Troubles so far. Times are simulated microseconds.
 #[derive(Clone, Debug, Default)]
 pub struct Troubles {
+    /// The broker's clock.
+    clock: Clock,
     /// Writes were refused or slow from the first until the second.
     writes: Vec<(u64, u64)>,
     /// A read went wrong then.
@@ -30,6 +33,19 @@ pub struct Troubles {
 }
 
 impl Troubles {
+    /// None so far, of a broker with this clock.
+    pub fn new(clock: Clock) -> Troubles {
+        Troubles {
+            clock,
+            ..Troubles::default()
+        }
+    }
+
+    /// How long it is from then to now by the broker's clock.
+    pub fn waited_us(&self, since_us: u64, now_us: u64) -> u64 {
+        self.clock.span_us(now_us.saturating_sub(since_us))
+    }
+
     /// Writes are refused or slow from now until then.
     pub fn no_writes(&mut self, from_us: u64, until_us: u64) {
         self.writes.push((from_us, until_us + NOTICED_US));
@@ -51,7 +67,7 @@ impl Troubles {
     /// (`reads`) also behind one whose batch a slow disk did not give. Where the broker stood still, one job
     /// was enough, however short.
     pub fn held_up(&self, since_us: u64, now_us: u64, reads: bool) -> bool {
-        let waited = now_us >= since_us + Limits::DEFAULT.pressed_stall_ms * 1_000;
+        let waited = self.waited_us(since_us, now_us) >= Limits::DEFAULT.pressed_stall_ms * 1_000;
         let slow = reads && self.writes_since(since_us, now_us);
         let still = self.idle_us(now_us) > self.idle_us(since_us);
         waited && (slow || still || self.busy_us(since_us, now_us) > 0)

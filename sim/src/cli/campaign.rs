@@ -105,7 +105,10 @@ fn with_progress(seeds: &[u64], jobs: u64, mode: Mode) -> Reports {
     let (started, cpu) = (Instant::now(), cpu_seconds());
     let all = run_all(seeds, jobs, mode, &|report| {
         if let Some((rule, what)) = report.violations.first() {
-            bar.println(format!("FAIL seed {} {rule}: {what}", report.seed));
+            // Also where no bar is drawn: a campaign takes an hour, and its first failure is work to begin with.
+            bar.suspend(|| eprintln!("seed {} fails {rule}: {what}", report.seed));
+        } else if report.undecided {
+            bar.suspend(|| eprintln!("seed {} is undecided", report.seed));
         }
         bar.inc(1);
     });

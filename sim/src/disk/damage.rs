@@ -135,7 +135,10 @@ impl SimDisk {
         let broken = self.broken.as_deref();
         let broken = broken.is_some_and(|folder| file.starts_with(folder));
         let more = end.saturating_sub(self.store.len_of(file)) as u64;
-        !broken && self.room.is_none_or(|room| more <= room)
+        !broken
+            && self
+                .room
+                .is_none_or(|room| more <= room || !self.full.holds(file))
     }
 
     /// Power is cut: what was not synced survives in part, in any order, torn at sectors.

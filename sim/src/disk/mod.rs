@@ -16,6 +16,27 @@ use crate::plan::FaultKind;
 pub use damage::Decayed;
 use store::Store;
 
+/// Bytes of the name of a file or a folder, at most (`NAME_MAX` of Linux).
+const NAME_MAX: usize = 255;
+
+/// Files that share their room.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum FileSystem {
+    /// There is only one.
+    #[default]
+    All,
+    /// One that is mounted at `journal/`.
+    Journals,
+    /// The one with all the rest then.
+    Data,
+}
+
+impl FileSystem {
+    fn holds(self, path: &str) -> bool {
+        self == FileSystem::All || (self == FileSystem::Journals) == path.starts_with("journal/")
+    }
+}
+
 /// A disk with faults to come. A copy shares what neither side changes.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct SimDisk {
@@ -26,6 +47,8 @@ pub struct SimDisk {
     pub broken: Option<String>,
     /// Bytes that files can still grow by; `None` if there is no end to them.
     pub room: Option<u64>,
+    /// The file system that this holds for.
+    pub full: FileSystem,
     /// Faults that really happened since last asked.
     pub fired: Vec<&'static str>,
     /// Files damaged since last asked.
@@ -157,7 +180,7 @@ impl SimDisk {
                 self.store.apply(request)
             }
             DiskRequest::Unlink { file } => {
-                if let Some(room) = &mut self.room {
+                if let Some(room) = self.room.as_mut().filter(|_| self.full.holds(file)) {
                     *room += self.store.len_of(file) as u64;
                 }
                 self.store.apply(request)
@@ -168,10 +191,10 @@ impl SimDisk {
 
     /// The file is to grow to `end`. Where there is no room, the error says how many bytes are missing.
     fn take_room(&mut self, name: &str, end: usize) -> Result<(), usize> {
-        let more = end.saturating_sub(self.store.len_of(name)) as u64;
-        let Some(room) = &mut self.room else {
+        let Some(room) = self.room.as_mut().filter(|_| self.full.holds(name)) else {
             return Ok(());
         };
+        let more = end.saturating_sub(self.store.len_of(name)) as u64;
         match room.checked_sub(more) {
             Some(left) => {
                 *room = left;
@@ -207,6 +230,10 @@ impl SimDisk {
     }
 
     fn write(&mut self, name: &str, offset: usize, data: Bytes) -> Result<(), DiskError> {
+        if name.len() > NAME_MAX && name.split('/').any(|it| it.len() > NAME_MAX) {
+            self.fired.push("name-too-long");
+            return Err(DiskError::Io);
+        }
         let broken = self.broken.as_deref();
         if broken.is_some_and(|folder| name.starts_with(folder)) {
             self.fired.push("broken-folder");
@@ -261,6 +288,11 @@ impl SimDisk {
     /// The files directly in a folder, and how long they are.
     pub fn list(&self, dir: &str) -> Vec<(String, u64)> {
         self.store.list(dir)
+    }
+
+    /// There is such a file.
+    pub fn has(&self, name: &str) -> bool {
+        self.store.files.contains_key(name)
     }
 
     /// The files there are.
@@ -462,6 +494,25 @@ mod tests {
         disk.run(&DiskRequest::Unlink { file: "d/f".into() })
             .expect("room again");
         disk.run(&write_to("d/g", 600)).expect("it fits");
+    }
+
+    #[test]
+    fn one_file_system_is_full_and_the_other_has_room() {
+        let (ring, segment) = ("journal/shard-0.ring", "topics/t/0.log");
+        for (full, on_it, other) in [
+            (FileSystem::Journals, ring, segment),
+            (FileSystem::Data, segment, ring),
+        ] {
+            let mut disk = SimDisk {
+                room: Some(0),
+                full,
+                ..SimDisk::default()
+            };
+            disk.run(&write_to(other, 99)).expect("it has room");
+            disk.run(&DiskRequest::Unlink { file: other.into() })
+                .expect("it is there");
+            assert_eq!(disk.run(&write_to(on_it, 1)), Err(DiskError::NoSpace));
+        }
     }
 
     #[test]

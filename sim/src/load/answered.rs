@@ -1,6 +1,7 @@
 //! What a client makes of an answer: it is judged, written to the history, and decides what comes next.
 
 use seedlog_core::api::*;
+use seedlog_core::batch::parse_head;
 use seedlog_core::error_code::ErrorCode;
 
 use super::batches::Sent;
@@ -206,7 +207,9 @@ impl Client {
     ) {
         let (part, base) = (one.part, told.base_offset);
         self.end_told(part, base + one.values.len() as i64);
-        self.known_in.insert(part);
+        if let Ok(head) = parse_head(&one.batch) {
+            self.known_in.insert(part, head.last_sequence());
+        }
         history.acked(part, base, &one.values, one.acked_before);
         history.sent(self.number, part, one.order, base);
         history.sent_at(part, base, &one.times, one.sent_ms);
@@ -446,6 +449,7 @@ fn described(
         .collect();
     let one = |part: &PartitionMetadata| {
         part.leader == response.controller
+            && part.leader == history.node
             && part.error == ErrorCode::None
             && part.replicas == part.isr
             && part.isr == [part.leader]

@@ -38,6 +38,7 @@ pub enum Flaw {
     Future,
     TooLarge,
     Fenced,
+    Overlap,
 }
 
 impl Flaw {
@@ -61,6 +62,7 @@ impl Flaw {
             Flaw::Future => Why::BadTime,
             Flaw::TooLarge => Why::TooLarge,
             Flaw::Fenced => Why::Fenced,
+            Flaw::Overlap => Why::Overlap,
         }
     }
 }
@@ -109,7 +111,7 @@ pub fn build(
     match flaw {
         None if values[0] % 2 == 0 && sizes[0] >= BATCH_MAX / 2 => repeated(&batch),
         None if values[0] % 8 == 0 && batch.len() < BATCH_MAX / 2 => packed(&batch, values[0] / 8),
-        None | Some(Flaw::Future | Flaw::TooLarge | Flaw::Fenced) => batch,
+        None | Some(Flaw::Future | Flaw::TooLarge | Flaw::Fenced | Flaw::Overlap) => batch,
         Some(flaw) => spoil(batch, flaw),
     }
 }

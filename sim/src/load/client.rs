@@ -1,12 +1,14 @@
 //! Simulated clients: they speak encoded Kafka bytes, several operations at a time, and write history.
 
+mod producing;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use seedlog_core::api::PartitionFetched;
 use seedlog_core::ids::ConnId;
 use seedlog_net::client::Connection;
 
-use super::batches::{build, sizes, Flaw, Sent, BATCH_MAX};
+use super::batches::Sent;
 use super::hello::Hello;
 use super::keeper::Churn;
 use super::ops::{Asked, Epoch, Op, Reading, WHOLE};
@@ -15,13 +17,13 @@ use super::Role;
 use crate::check::history::History;
 use crate::check::part::Part;
 use crate::draws::Draws;
-use crate::plan::{Choices, Plan, Topic};
+use crate::plan::{Choices, Feature, Plan, Topic};
 
 /// Batches an idempotent producer has in flight at most, as Kafka's clients do.
 const IN_FLIGHT_MAX: usize = 5;
 /// An offset beyond any end.
 const FAR: i64 = 1_000_000;
-/// From then on no Fetch waits for records, microseconds: most clients are done by a third of that.
+/// So long into a round no Fetch waits for records any more, microseconds: most clients are done by a third of that.
 const LONE_READERS_FROM_US: u64 = 30_000_000;
 
 /// An operation whose answer has not come.
@@ -66,8 +68,12 @@ pub struct Client {
     pub left: u64,
     /// What the audit was given: partition, offset asked for, answer.
     pub audited: Option<(Part, i64, PartitionFetched)>,
-    /// Counts requests, so that only the newest one's timer counts.
-    pub attempt: u64,
+    /// When its newest request should have been answered, and when its one timer fires, which is no later.
+    pub due_us: u64,
+    /// See `due_us`.
+    pub timer_us: Option<u64>,
+    /// When it last sent something.
+    pub sent_us: u64,
     /// Batches were sent on this connection that are not answered: if one fails, the broker closes it.
     pub silent: Option<Silent>,
     /// It read nothing for so long in all, microseconds.
@@ -91,7 +97,9 @@ pub struct Client {
     first_sequence: i32,
     /// The producer id and epoch that it had before, and where the one that it has now is known.
     pub(super) before: Option<(i64, i16)>,
-    pub(super) known_in: BTreeSet<Part>,
+    /// With the last sequence that was acknowledged there.
+    pub(super) known_in: BTreeMap<Part, i32>,
+    features: BTreeSet<Feature>,
     /// It has just had records of this partition deleted.
     pub(super) trimmed: Option<Part>,
     /// Where to read on; true if a read led there.
@@ -117,7 +125,10 @@ impl Client {
             again: BTreeMap::new(),
             left,
             audited: None,
-            attempt: 0,
+            due_us: 0,
+            timer_us: None,
+            sent_us: 0,
+            features: plan.features.clone(),
             silent: None,
             slow_us: 0,
             cut: false,
@@ -131,12 +142,12 @@ impl Client {
             sequences: BTreeMap::new(),
             first_sequence: 0,
             before: None,
-            known_in: BTreeSet::new(),
+            known_in: BTreeMap::new(),
             trimmed: None,
             positions: BTreeMap::new(),
             draws: Draws::new(seed),
             next_value: (number + 1) << 32,
-            churn: Churn::new(seed),
+            churn: Churn::new(seed, plan.features.contains(&Feature::LongNames)),
             loose: plan.loose_topic(),
             stamped: plan.topics.iter().map(Topic::is_stamped).collect(),
         }
@@ -164,6 +175,13 @@ impl Client {
         if let Some(position) = self.positions.get_mut(&part) {
             *position = (position.0.min(durable), false);
         }
+    }
+
+    /// It comes back after hours, for half as many operations. No log need know it any more.
+    pub fn resume(&mut self, plan: &Plan) {
+        self.role = Role::of(self.number as usize, plan.clients);
+        self.left = plan.operations.div_ceil(2);
+        self.known_in.clear();
     }
 
     /// True if it is done.
@@ -197,7 +215,8 @@ impl Client {
             self.left -= 1;
             return vec![op];
         }
-        if let Some(ops) = self.leave(topics, history, wall_ms) {
+        let run = self.leave(topics, history, wall_ms);
+        if let Some(ops) = run.or_else(|| self.burst(topics, history, wall_ms)) {
             self.left -= ops.len() as u64;
             return ops;
         }
@@ -423,7 +442,7 @@ impl Client {
         }
         let waits = [0, 200, 200, 400][choice.below(4) as usize];
         // Who reads when all others are done would wait in vain each time, beyond the end of the run.
-        let wait_ms = match history.now_us < LONE_READERS_FROM_US {
+        let wait_ms = match history.now_us - history.round_us < LONE_READERS_FROM_US {
             true => waits,
             false => 0,
         };
@@ -438,124 +457,6 @@ impl Client {
             by_id,
             min_bytes,
             wait_ms,
-        }
-    }
-
-    fn produce(
-        &mut self,
-        choice: &mut Choices,
-        topics: &[u32],
-        history: &mut History,
-        wall_ms: i64,
-    ) -> Op {
-        let count = if choice.chance(1, 6) { 3 } else { 1 };
-        let mut parts: BTreeSet<Part> = BTreeSet::new();
-        for _ in 0..count {
-            let part = self.some_part(choice, topics);
-            let other = usize::from(part.0 == 0);
-            parts.insert(match self.loose {
-                Some(loose) if self.is_idempotent() && loose == part.0 => {
-                    (other, part.1 % topics[other] as i32)
-                }
-                // Few write to it.
-                Some(loose) if !self.is_idempotent() && choice.chance(1, 2) => {
-                    (loose, part.1 % topics[loose] as i32)
-                }
-                _ => part,
-            });
-        }
-        let acks = match self.is_idempotent() {
-            true => -1,
-            false => [-1, -1, 1, 0][choice.below(4) as usize],
-        };
-        let flawed = choice.chance(1, 40);
-        let sent: Vec<Sent> = parts
-            .into_iter()
-            .map(|part| {
-                let known = self.before.is_some() && self.known_in.contains(&part);
-                // A batch of an older epoch is refused where newer ones are still there.
-                let flaw = flawed.then(|| match known && history.part(part).is_whole() {
-                    true => Flaw::Fenced,
-                    false => Flaw::draw(choice, self.stamped[part.0]),
-                });
-                self.batch(part, flaw, history, wall_ms)
-            })
-            .collect();
-        let ids = sent.iter().all(|one| history.ids.contains_key(&one.part.0));
-        let by_id = ids && choice.chance(1, 4);
-        for (name, is) in [
-            ("by-id", by_id),
-            ("multi-partition", sent.len() > 1),
-            ("bad-batch", flawed),
-            ("acks-0", acks == 0),
-            ("acks-1", acks == 1),
-        ] {
-            if is {
-                history.mark(name);
-            }
-        }
-        Op::Produce { acks, by_id, sent }
-    }
-
-    pub(super) fn batch(
-        &mut self,
-        part: Part,
-        flaw: Option<Flaw>,
-        history: &mut History,
-        sent_ms: i64,
-    ) -> Sent {
-        let mut choice = self.draw("batch");
-        let sizes = match flaw {
-            Some(Flaw::TooLarge) => vec![BATCH_MAX],
-            _ => sizes(&mut choice),
-        };
-        // One batch in twelve brings in old records, or comes from a clock that is a little ahead;
-        // one partition in three of the first topic is filled with old records only.
-        let import = part.0 == 0 && part.1 % 3 == 1;
-        let base = match (flaw, choice.below(24)) {
-            // Also where the broker's clock is days ahead.
-            (Some(Flaw::Future), _) => sent_ms + 10 * 86_400_000,
-            (_, old) if import || old == 0 => sent_ms - 30 * 86_400_000,
-            (_, 1) => sent_ms + 60_000,
-            _ => sent_ms,
-        };
-        let values: Vec<u64> = (self.next_value..).take(sizes.len()).collect();
-        self.next_value += sizes.len() as u64;
-        // Neither all the same, nor in order.
-        let times = values.iter().map(|value| base + (value * 7 % 5) as i64);
-        let times: Vec<i64> = times.collect();
-        let producer = self.producer.filter(|_| flaw.is_none());
-        let older = self.before.filter(|_| flaw == Some(Flaw::Fenced));
-        let older = older.map(|(id, epoch)| (id, epoch, 0));
-        let producer = older.or_else(|| {
-            let (id, epoch) = producer?;
-            let next = self.sequences.entry(part).or_insert(self.first_sequence);
-            let sequence = *next;
-            // After the largest comes 0.
-            *next = sequence.wrapping_add(values.len() as i32) & i32::MAX;
-            Some((id, epoch, sequence))
-        });
-        self.next_order += 1;
-        let batch = build((&values, &times, &sizes), producer, flaw);
-        if batch.len() == BATCH_MAX {
-            history.mark("batch-of-limit");
-        }
-        let known = history.part(part);
-        let acked_before = known.max_acked;
-        match flaw {
-            None => known.sent_bytes += batch.len() as u64,
-            // Nothing of it may ever be seen.
-            Some(_) => history.failed(part, &values),
-        }
-        Sent {
-            part,
-            batch,
-            values,
-            times,
-            acked_before,
-            order: self.next_order,
-            sent_ms,
-            flaw,
         }
     }
 }

@@ -12,7 +12,7 @@ use seedlog_core::ids::Uuid;
 use seedlog_net::records;
 
 use super::moment::Moment;
-use super::ops::{fetch_request, topic_name, KEPT_FROM};
+use super::ops::{fetch_request, topic_name, KEPT_FROM, LONG_NAMES};
 use super::records::{self as content, read_batches, Seen};
 use super::shared;
 use super::steps::{Flaw, Step};
@@ -44,11 +44,11 @@ pub struct Churn {
 }
 
 impl Churn {
-    /// Of a seed.
-    pub fn new(seed: u64) -> Churn {
+    /// Of a seed; its first topics may have long names.
+    pub fn new(seed: u64, long_names: bool) -> Churn {
         Churn {
             draws: Draws::new(seed),
-            name: 0,
+            name: if long_names { LONG_NAMES.start } else { 0 },
             topic: None,
             asked_for: false,
             removed: false,
@@ -450,7 +450,7 @@ mod tests {
 
     #[test]
     fn wrong_answers_are_seen() {
-        let mut churn = Churn::new(1);
+        let mut churn = Churn::new(1, false);
         let (none, unknown) = (ErrorCode::None, ErrorCode::UnknownTopicOrPartition);
         let wrong = |churn: &Churn, step: Step, response: Response| {
             assert!(told(&mut churn.clone(), &step, &response) > 0, "{step:?}");

@@ -20,7 +20,7 @@ pub struct Moment<'a> {
 
 impl Moment<'_> {
     pub(super) fn slow(&self, why: &mut Vec<Why>) {
-        if self.now_us >= self.sent_us + SLOW_US {
+        if self.troubles.waited_us(self.sent_us, self.now_us) >= SLOW_US {
             why.push(Why::Slow);
         }
     }

@@ -15,6 +15,10 @@ pub const WHOLE: Part = (1, 0);
 
 /// Topics from this number on are the keeper's.
 pub const KEPT_FROM: usize = 1_000;
+/// These of the keeper's have names of [`NAME_MAX`] characters. Few: they count against the metadata's bound.
+pub const LONG_NAMES: std::ops::Range<usize> = 500_000..500_004;
+/// Characters of a topic's name at most (`Topic.java`).
+const NAME_MAX: usize = 249;
 /// From this one on they are those that it removes while others write to them.
 pub const SHARED_FROM: usize = 1_000_000;
 
@@ -108,6 +112,9 @@ pub fn topic_name(number: usize) -> String {
     let shared = number.checked_sub(SHARED_FROM);
     match (number.checked_sub(KEPT_FROM), shared) {
         (_, Some(shared)) => format!("shared-{shared}"),
+        (Some(kept), None) if LONG_NAMES.contains(&kept) => {
+            format!("{:_<NAME_MAX$}", format!("churn-{kept}"))
+        }
         (Some(kept), None) => format!("churn-{kept}"),
         (None, None) => format!("topic-{number}"),
     }

@@ -84,6 +84,8 @@ kinds! {
     CleanStop = "clean-stop";
     /// The broker's wall clock is set minutes to days off, and put right seconds later.
     ClockJump = "clock-jump";
+    /// The disk answers nothing for longer than requests wait.
+    LongStall = "long-stall";
     }
 }
 
@@ -103,5 +105,19 @@ kinds! {
     JournalCut = "journal-cut";
     /// A journal was written by a newer build.
     NewerFormat = "newer-format";
+    }
+}
+
+kinds! {
+    /// What only some worlds have. A plan names each, so that one which is added here changes no older plan's run.
+    Feature {
+    /// Idempotent producers now and then have five batches under way to one partition.
+    Bursts = "bursts";
+    /// They send batches whose first record has a sequence that was acknowledged, and whose others are new.
+    Overlaps = "overlaps";
+    /// The keeper's first topics have the longest names that Kafka allows.
+    LongNames = "long-names";
+    /// The journals have a file system of their own: one of the two is full at a time.
+    JournalDisk = "journal-disk";
     }
 }

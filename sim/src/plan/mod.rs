@@ -4,16 +4,22 @@
 //! Everything that can differ between two runs of one build stands in the plan, or is drawn from its seed
 //! under a stable key (`draws.rs`). So a plan can be cut down, line by line, and what is left goes as before.
 
+mod clock;
 mod expect;
 mod kinds;
 mod shape;
 mod text;
 
+use std::collections::BTreeSet;
+
+pub use clock::Clock;
 pub use expect::{unmet, Expectation, Verdict};
-pub use kinds::{Ending, FaultKind};
+pub use kinds::{Ending, FaultKind, Feature};
 pub use text::{TextError, VERSION};
 
 pub use crate::choices::Choices;
+
+const HOUR_US: u64 = 3_600_000_000;
 
 /// One fault of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,6 +88,10 @@ pub struct Kept {
 pub struct Plan {
     /// The seed of everything that is drawn while the plan runs.
     pub seed: u64,
+    /// The id of the broker.
+    pub node: i32,
+    /// The clocks of its machine.
+    pub clock: Clock,
     /// Shards of the broker, at first.
     pub shards: u16,
     /// The topics that clients share.
@@ -90,6 +100,11 @@ pub struct Plan {
     pub clients: usize,
     /// Operations per client.
     pub operations: u64,
+    /// When they are done the broker stands idle until so many hours after the start; then they do half as many
+    /// again. With 0 they do not come back.
+    pub idle_hours: u64,
+    /// What else this world has.
+    pub features: BTreeSet<Feature>,
     /// Shards run as madsim tasks on madsim nodes.
     pub tasks: bool,
     /// Faults, by time.
@@ -101,6 +116,11 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// When clients come back, if they do, microseconds.
+    pub fn resumes_us(&self) -> u64 {
+        self.idle_hours * HOUR_US
+    }
+
     /// The topic that opts out of syncing, if one does.
     pub fn loose_topic(&self) -> Option<usize> {
         let loose = |topic: &Topic| topic.config("flush.messages").is_some();

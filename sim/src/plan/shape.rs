@@ -1,7 +1,7 @@
 //! The plan of a seed. Each dimension is drawn under a key of its own, so that none depends on another and
 //! one that is added moves none.
 
-use super::{Choices, Ending, Fault, FaultKind, Plan, Topic};
+use super::{Choices, Clock, Ending, Fault, FaultKind, Feature, Plan, Topic, HOUR_US};
 
 /// Three faults of four happen in this span, from the first start on, microseconds. The fourth comes later,
 /// when retention looks for the first time and after.
@@ -14,14 +14,24 @@ fn draw(seed: u64, dimension: &str) -> Choices {
 
 impl Plan {
     /// The plan of a seed. One seed in sixteen has no faults, one in sixteen runs as tasks, three in
-    /// eight end with damage beyond the bound.
+    /// eight end with damage beyond the bound, and in one of 24 hours pass: mostly more than a day.
     pub fn of(seed: u64) -> Plan {
         let clients = draw(seed, "clients").between(4, 8) as usize;
         let quiet = draw(seed, "quiet").chance(1, 16);
+        let mut hours = draw(seed, "idle-hours");
+        let idle_hours = match hours.below(72) {
+            0 => hours.between(1, 20),
+            1 | 2 => 25,
+            _ => 0,
+        };
+        let has = |feature: &Feature| draw(seed, feature.name()).chance(1, 3);
         let mut faults = Vec::new();
         if !quiet {
             let kinds = FaultKind::ALL.iter();
             faults.extend(kinds.flat_map(|kind| faults_of(seed, *kind)));
+            if idle_hours > 0 {
+                faults.extend(later_faults(seed, idle_hours * HOUR_US));
+            }
             faults.sort_by_key(|fault| (fault.at_us, fault.kind));
         }
         let mut last = draw(seed, "ending");
@@ -32,6 +42,10 @@ impl Plan {
         let count = draw(seed, "topics").between(2, 3);
         Plan {
             seed,
+            node: draw(seed, "node").below(3) as i32,
+            clock: clock_of(seed),
+            idle_hours,
+            features: Feature::ALL.iter().copied().filter(has).collect(),
             shards: draw(seed, "shards").between(2, 4) as u16,
             topics: (0..count).map(|n| topic_of(seed, n, clients)).collect(),
             clients,
@@ -44,10 +58,40 @@ impl Plan {
     }
 }
 
+/// Half of the machines have been up for up to a year, half are up to two seconds off, and half drift by as much
+/// as NTP would put right.
+fn clock_of(seed: u64) -> Clock {
+    let within = |dimension, most: u64| {
+        let mut choice = draw(seed, dimension);
+        match choice.chance(1, 2) {
+            true => choice.below(2 * most + 1) as i64 - most as i64,
+            false => 0,
+        }
+    };
+    Clock {
+        uptime_s: within("uptime", 365 * 86_400).unsigned_abs(),
+        skew_ms: within("skew", 2_000),
+        drift_ppm: within("drift", 500),
+    }
+}
+
+/// The faults of clients' second round, which begins then.
+fn later_faults(seed: u64, from_us: u64) -> impl Iterator<Item = Fault> {
+    let seed = draw(seed, "later-faults").below(u64::MAX);
+    let faults = FaultKind::ALL
+        .iter()
+        .flat_map(move |kind| faults_of(seed, *kind));
+    faults.map(move |fault| Fault {
+        at_us: from_us + fault.at_us,
+        ..fault
+    })
+}
+
 fn faults_of(seed: u64, kind: FaultKind) -> Vec<Fault> {
     let mut choice = draw(seed, kind.name());
     let count = match kind {
         FaultKind::Crash | FaultKind::PowerLoss => choice.between(1, 3),
+        FaultKind::LongStall => u64::from(choice.chance(1, 6)),
         FaultKind::Disconnect => choice.between(4, 10),
         FaultKind::Reshard | FaultKind::BrokenFolder | FaultKind::ForeignSegment => choice.below(3),
         FaultKind::WriteError
@@ -120,6 +164,11 @@ mod tests {
             where_so(|plan| plan.topics[0].kept_ms().is_some()),
             where_so(|plan| plan.loose_topic().is_some()),
             where_so(|plan| plan.shards == 3),
+            where_so(|plan| plan.idle_hours > 0),
+            where_so(|plan| plan.clock.skew_ms > 0),
+            where_so(|plan| plan.clock.drift_ppm > 0),
+            where_so(|plan| plan.features.contains(&Feature::Bursts)),
+            where_so(|plan| plan.features.contains(&Feature::JournalDisk)),
             where_so(|plan| plan.seed % 2 == 0),
         ];
         for (at, one) in dimensions.iter().enumerate() {
@@ -145,7 +194,7 @@ mod tests {
         for seed in 0..50 {
             let plan = Plan::of(seed);
             for kind in FaultKind::ALL {
-                let of_kind = |fault: &&Fault| fault.kind == *kind;
+                let of_kind = |fault: &&Fault| fault.kind == *kind && fault.at_us < HOUR_US;
                 let mut alone = faults_of(seed, *kind);
                 alone.sort_by_key(|fault| fault.at_us);
                 let found: Vec<Fault> = plan.faults.iter().filter(of_kind).copied().collect();

@@ -2,13 +2,21 @@
 //! fault. Read strictly: whatever is unknown, missing, doubled, left over or out of its range is an error
 //! with its line and column.
 
-use super::{Ending, Expectation, Fault, FaultKind, Plan, Topic, Verdict};
+use std::collections::BTreeSet;
+
+use super::{Clock, Ending, Expectation, Fault, FaultKind, Feature, Plan, Topic, Verdict};
 
 /// The version of the format, in a file's first line.
 pub const VERSION: u64 = 2;
 
-const WORDS: [&str; 9] = [
+const WORDS: [&str; 15] = [
     "seed",
+    "node",
+    "uptime-s",
+    "skew-ms",
+    "drift-ppm",
+    "idle-hours",
+    "with",
     "shards",
     "topic",
     "clients",
@@ -104,6 +112,21 @@ impl<'a> Line<'a> {
         Ok(number)
     }
 
+    /// The line's one number, from `-most` to `most`, for a slot that is empty.
+    fn signed(&mut self, what: &str, slot: &mut Option<i64>, most: i64) -> Result<(), TextError> {
+        if slot.is_some() {
+            return Err(self.error(format!("{what} is there twice")));
+        }
+        let word = self.word(what)?;
+        let number = word
+            .parse()
+            .ok()
+            .filter(|number| (-most..=most).contains(number) && !word.starts_with('+'));
+        let wrong = || self.error(format!("{what} is a number from -{most} to {most}"));
+        *slot = Some(number.ok_or_else(wrong)?);
+        self.end()
+    }
+
     /// A word out of some.
     fn one_of(&mut self, what: &str, known: &[&str]) -> Result<&'a str, TextError> {
         let word = self.word(what)?;
@@ -153,6 +176,12 @@ struct Read {
     clients: Option<u64>,
     operations: Option<u64>,
     tasks: Option<u64>,
+    node: Option<u64>,
+    uptime_s: Option<u64>,
+    skew_ms: Option<i64>,
+    drift_ppm: Option<i64>,
+    idle_hours: Option<u64>,
+    features: BTreeSet<Feature>,
     topics: Vec<Topic>,
     faults: Vec<Fault>,
     ending: Option<(Ending, u64)>,
@@ -167,6 +196,12 @@ impl Read {
             "shards" => (&mut self.shards, 1, 16),
             "clients" => (&mut self.clients, 2, 64),
             "operations" => (&mut self.operations, 1, 1_000_000),
+            "node" => (&mut self.node, 0, i32::MAX as u64),
+            "uptime-s" => (&mut self.uptime_s, 0, 1_000_000_000),
+            "idle-hours" => (&mut self.idle_hours, 0, 100),
+            "skew-ms" => return line.signed(word, &mut self.skew_ms, 10_000),
+            "drift-ppm" => return line.signed(word, &mut self.drift_ppm, 500),
+            "with" => return self.feature(line),
             "tasks" => {
                 let doubled = self.tasks.replace(1).is_some();
                 return match doubled {
@@ -207,6 +242,15 @@ impl Read {
             configs,
         });
         Ok(())
+    }
+
+    fn feature(&mut self, line: &mut Line<'_>) -> Result<(), TextError> {
+        let known: Vec<&str> = Feature::ALL.iter().map(|kind| kind.name()).collect();
+        let name = line.one_of("feature", &known)?;
+        match Feature::from_name(name).is_some_and(|kind| self.features.insert(kind)) {
+            true => line.end(),
+            false => Err(line.error(format!("{name} is there twice"))),
+        }
     }
 
     fn fault(&mut self, line: &mut Line<'_>) -> Result<(), TextError> {
@@ -266,6 +310,14 @@ impl Read {
             clients: there(self.clients, "clients")? as usize,
             operations: there(self.operations, "operations")?,
             tasks: self.tasks.is_some(),
+            node: self.node.unwrap_or(0) as i32,
+            clock: Clock {
+                uptime_s: self.uptime_s.unwrap_or(0),
+                skew_ms: self.skew_ms.unwrap_or(0),
+                drift_ppm: self.drift_ppm.unwrap_or(0),
+            },
+            idle_hours: self.idle_hours.unwrap_or(0),
+            features: self.features,
             topics: self.topics,
             faults: self.faults,
             ending: self.ending,
@@ -294,6 +346,16 @@ impl Plan {
         }
         lines.push(format!("clients {}", self.clients));
         lines.push(format!("operations {}", self.operations));
+        let numbers = [
+            ("idle-hours", self.idle_hours as i64),
+            ("node", i64::from(self.node)),
+            ("uptime-s", self.clock.uptime_s as i64),
+            ("skew-ms", self.clock.skew_ms),
+            ("drift-ppm", self.clock.drift_ppm),
+        ];
+        let said = numbers.iter().filter(|(_, number)| *number != 0);
+        lines.extend(said.map(|(word, number)| format!("{word} {number}")));
+        lines.extend(self.features.iter().map(|it| format!("with {}", it.name())));
         lines.extend(self.tasks.then(|| "tasks".to_string()));
         let mut faults: Vec<&Fault> = self.faults.iter().collect();
         faults.sort_by_key(|fault| (fault.at_us, fault.kind));
@@ -380,6 +442,21 @@ mod tests {
                          at 5us pause 2\nat 9us crash 1\n";
         assert_eq!(Plan::format(text), Ok(canonical.to_string()));
         assert_eq!(Plan::format(canonical), Ok(canonical.to_string()));
+    }
+
+    #[test]
+    fn clocks_and_features_are_read_strictly() {
+        for (lines, place, what) in [
+            ("skew-ms -10001", (2, 9), "from -10000 to 10000"),
+            ("skew-ms +1", (2, 9), "is a number"),
+            ("drift-ppm -1\ndrift-ppm 1", (3, 1), "twice"),
+            ("with burst", (2, 6), "did you mean 'bursts'?"),
+            ("with bursts\nwith bursts", (3, 6), "twice"),
+        ] {
+            let error = Plan::from_text(&format!("sim 2\n{lines}\n")).expect_err(what);
+            assert_eq!((error.line, error.column), place, "{error}");
+            assert!(error.what.contains(what), "{error}");
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use seedlog_core::config::Knobs;
 use crate::campaign::cpu_seconds;
 use crate::plan::Plan;
 use crate::report::Report;
-use crate::run::{on_a_thread, Mode, Watch};
+use crate::run::{on_a_thread, Mode, Run, Watch};
 
 /// A planted bug.
 #[derive(Clone, Debug)]
@@ -98,7 +98,10 @@ impl Finding {
     }
 }
 
-/// Run the seeds from `first` on with the bug in, until a rule breaks or the time is over.
+/// A bug that so many seeds do not show is missed.
+const SEEDS_MAX: u64 = 2_000;
+
+/// Run the seeds from `first` on with the bug in, until a rule breaks or seeds or time are used up.
 pub fn search(bug: &Planted, watch: Watch, first: u64, budget: Duration) -> Finding {
     let (started, cpu) = (Instant::now(), cpu_seconds());
     let used = || {
@@ -106,10 +109,16 @@ pub fn search(bug: &Planted, watch: Watch, first: u64, budget: Duration) -> Find
         used.map_or_else(|| started.elapsed(), Duration::from_secs_f64)
     };
     let mut finding = Finding::default();
-    while finding.rule.is_none() && used() < budget {
+    while finding.rule.is_none() && finding.seeds < SEEDS_MAX && used() < budget {
         let seed = first + finding.seeds;
         let plan = Plan::of(seed);
-        let report = on_a_thread(plan.clone(), bug.knobs, Mode::Madsim, watch);
+        let run = Run {
+            knobs: bug.knobs,
+            watch,
+            first_only: watch == Watch::All,
+            ..Run::of(plan.clone())
+        };
+        let report = run.report();
         finding.seeds += 1;
         finding.rule = broken(&report, watch);
         if finding.rule.is_some() {

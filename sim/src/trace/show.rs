@@ -229,7 +229,7 @@ impl Timeline {
 }
 
 /// Counts that say nothing of their own: too often, or told by a row already.
-const QUIET: [&str; 14] = [
+const QUIET: [&str; 17] = [
     "cannot-write",
     "carried",
     "disk-full-over",
@@ -241,6 +241,9 @@ const QUIET: [&str; 14] = [
     "ready",
     "replayed",
     "retained",
+    "retained-under-fault",
+    "ring-grown",
+    "ring-wrapped",
     "segment-rolled",
     "torn-tail",
     "work",
@@ -310,6 +313,7 @@ fn meaning(name: &str) -> &'static str {
         "disk-full" => "nothing can grow for a while",
         "clock-jump" => "the broker's wall clock is wrong for a while",
         "stall" => "the disk answers late",
+        "long-stall" => "the disk answers nothing for longer than requests wait",
         "bit-rot" => "a stored bit flips",
         "read-error" => "the next read of a segment fails",
         "short-read" => "the next read of a segment brings too little",

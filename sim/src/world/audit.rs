@@ -190,7 +190,7 @@ impl View<'_> {
             return self.history.violate("power-cut", reason);
         }
         let loose = self.node.monitor.loose(None);
-        let parts = self.history.partitions.keys().copied();
+        let parts = &self.history.partitions;
         for reading in fork.read_all(parts, &mut self.history.read_before) {
             if let Some(text) = self.judge_reading(&reading, &loose) {
                 return self.history.violate("power-cut", text);

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, VecDeque};
 use seedlog_core::config::{Config, Knobs};
 use seedlog_core::contract::Effects;
 use seedlog_core::disk::DiskRequest;
-use seedlog_core::ids::{NodeId, ShardId, Uuid};
+use seedlog_core::ids::{ShardId, Uuid};
 use seedlog_core::limits::Limits;
 use seedlog_core::shard::{self, Shard};
 
 use super::event::Event;
-use super::node::Broker;
+use super::node::{Broker, Node};
 use super::view::View;
 use crate::disk::SimDisk;
 use crate::draws::Draws;
@@ -43,6 +43,8 @@ impl View<'_> {
             full: vec![false; count],
             timers: vec![u64::MAX; count],
             turns: vec![0; count],
+            spins: vec![0; count],
+            heads: vec![0; count],
             in_vain: vec![0; count],
             conns: BTreeMap::new(),
             lent: vec![None; count],
@@ -55,11 +57,7 @@ impl View<'_> {
             asked_us: 0,
         });
         for shard in 0..count {
-            let config = config(
-                (self.node.wanted, running),
-                shard as u16,
-                self.settings.knobs,
-            );
+            let config = config(self.node, running, shard as u16, self.settings.knobs);
             let mut out = Effects::default();
             let booted = Shard::boot(config, seeds.seed(), self.now(), &mut out);
             if let Some(broker) = &mut self.node.broker {
@@ -157,14 +155,14 @@ pub(super) const ORACLE_LIMITS: Limits = Limits {
     ..Limits::DEFAULT
 };
 
-/// The config of a simulated shard; so many shards are wanted, and run.
-pub fn config((shards, running): (u16, u16), shard: u16, knobs: Knobs) -> Config {
+/// The config of a shard of this node, where so many run.
+pub fn config(node: &Node, running: u16, shard: u16, knobs: Knobs) -> Config {
     Config {
-        node: NodeId(0),
+        node: node.id,
         cluster_id: Uuid([1; 16]),
         directory_id: Uuid([2; 16]),
         shard: ShardId(shard),
-        shards,
+        shards: node.wanted,
         running,
         advertised: None,
         auto_create_topics: true,

@@ -1,7 +1,9 @@
 //! The links between clients and broker, and what clients do next.
 
 use bytes::Bytes;
+use seedlog_core::api::Response;
 use seedlog_core::contract::{CloseReason, Input};
+use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::ConnId;
 use seedlog_net::server::Connection as Server;
 
@@ -14,6 +16,7 @@ use crate::load::hello::Hello;
 use crate::load::moment::Moment;
 use crate::load::ops::{Known, Op};
 use crate::net::Link;
+use crate::plan::Clock;
 use crate::trace::stray::{self, Stray};
 use crate::trace::{words, Actor, Kind};
 
@@ -31,7 +34,7 @@ const AWAY_US: u64 = 100_000;
 
 impl View<'_> {
     pub(super) fn at_client(&mut self, number: usize, conn: ConnId, bytes: Bytes) {
-        (self.history.now_ms, self.history.now_us) = (self.right_ms(), self.now_us);
+        (self.history.now_ms, self.history.now_us) = (self.even_ms(), self.now_us);
         let client = &mut self.clients[number];
         if client.conn != Some(conn) {
             return;
@@ -62,7 +65,13 @@ impl View<'_> {
                 let text = format!("answer {correlation} came before {}", waiting.correlation);
                 return self.history.violate("wire", text);
             }
-            self.progress.created |= matches!(waiting.op, Op::Create);
+            if let (Op::Create, Response::CreateTopics(told)) = (&waiting.op, &response) {
+                let late = told
+                    .topics
+                    .iter()
+                    .any(|it| it.error == ErrorCode::RequestTimedOut);
+                self.progress.created |= !late;
+            }
             let at = Moment {
                 sent_us: waiting.sent_us,
                 now_us: self.now_us,
@@ -96,7 +105,8 @@ impl View<'_> {
             let later = self.draws.of("again", number as u64).between(5_000, 50_000);
             return self.at(self.now_us + later, Event::Act { client: number });
         }
-        let now_ms = self.right_ms();
+        let now_ms = self.even_ms();
+        self.history.skew_ms = now_ms - Clock::default().wall_ms(self.now_us);
         self.history.now_us = self.now_us;
         let ops = match (auditing, self.progress.created) {
             (true, _) => vec![self.audit_op()],
@@ -136,12 +146,17 @@ impl View<'_> {
         if let Some((key, version)) = version {
             client.codec.set_version(key, version);
         }
+        client.sent_us = self.now_us;
         let (correlation, bytes) = client.codec.request(&request);
         self.trace
             .event(Actor::Client(number as u16), Kind::Request, &bytes, || {
                 words::asked(&request)
             });
         if let Some(conn) = client.conn {
+            if let (Op::Produce { sent, .. }, false) = (&op, client.is_idempotent()) {
+                sent.iter()
+                    .for_each(|one| self.history.sent_on(conn, one.part, one.values[0]));
+            }
             self.put_on_link(conn, &bytes);
         }
         let client = &mut self.clients[number];
@@ -178,11 +193,14 @@ impl View<'_> {
         self.answer_within(number, before.unwrap_or(ANSWERED_WITHIN_US) + wait_us);
     }
 
-    fn answer_within(&mut self, number: usize, within_us: u64) {
-        let client = &mut self.clients[number];
-        client.attempt += 1;
-        let (client, attempt) = (number, client.attempt);
-        self.at(self.now_us + within_us, Event::Timeout { client, attempt });
+    /// Most answers come in time: a timer that is set for earlier stays, and is set again when it fires.
+    pub(super) fn answer_within(&mut self, number: usize, within_us: u64) {
+        let (client, due_us) = (&mut self.clients[number], self.now_us + within_us);
+        client.due_us = due_us;
+        if client.timer_us.is_none_or(|at| at > due_us) {
+            client.timer_us = Some(due_us);
+            self.at(due_us, Event::Timeout { client: number });
+        }
     }
 
     pub(super) fn connect(&mut self, number: usize) -> bool {
@@ -244,7 +262,7 @@ impl View<'_> {
             CloseReason::UnansweredFailure => (failed, "closed-unanswered"),
             CloseReason::StalledReader => (slow, "closed-slow-reader"),
             CloseReason::StalledRequest => (held_up, "closed-stalled-request"),
-            CloseReason::Idle => (false, ""),
+            CloseReason::Idle => (self.is_idle(client), "closed-idle"),
         };
         match allowed {
             true => self.mark(name),

@@ -1,12 +1,10 @@
 //! The broker's wall clock is set wrong, and put right.
 
-use seedlog_core::time::{Instant, Now};
+use seedlog_core::time::Now;
 
 use super::event::Event;
 use super::view::View;
 use crate::trace::stray::{self, Stray};
-
-const WALL_START_MS: i64 = 1_700_000_000_000;
 
 /// A broker that is further behind refuses what honest clients send, and one that starts this far ahead forgets its
 /// producers (`producer.id.expiration.ms`): no broker could tell.
@@ -24,25 +22,25 @@ const JUMPS: [i64; 6] = [
 impl View<'_> {
     /// The time as the broker's machine has it.
     pub(super) fn now(&self) -> Now {
-        let mut wall_ms = self.right_ms() + self.history.clock.ahead_ms();
+        let mut wall_ms = self.even_ms() + self.history.clock.ahead_ms();
         if self.diverges(Stray::ClockRead) {
             wall_ms += stray::machine_ms();
         }
         Now {
-            mono: Instant((self.now_us + 1) * 1000),
+            mono: self.node.clock.mono(self.now_us),
             wall_ms,
         }
     }
 
-    /// The right time, ms since 1970.
-    pub(super) fn right_ms(&self) -> i64 {
-        WALL_START_MS + (self.now_us / 1000) as i64
+    /// What the node's wall clock shows but for its jumps, ms since 1970. Ages are judged by it: a broker has no other.
+    pub(super) fn even_ms(&self) -> i64 {
+        self.node.clock.wall_ms(self.now_us)
     }
 
     pub(super) fn clock_jumps(&mut self, value: u64) {
         self.mark("clock-jump");
         let ahead_ms = JUMPS[value as usize % JUMPS.len()];
-        self.history.clock.set(self.right_ms(), ahead_ms);
+        self.history.clock.set(self.even_ms(), ahead_ms);
         let us = match (value >> 8) % 4 {
             0 => 50_000 + (value >> 10) % 500_000,
             _ => 1_000_000 + (value >> 10) % 12_000_000,
@@ -52,7 +50,7 @@ impl View<'_> {
 
     pub(super) fn put_clock_right(&mut self) {
         if self.history.clock.ahead_ms() != 0 {
-            self.history.clock.set(self.right_ms(), 0);
+            self.history.clock.set(self.even_ms(), 0);
         }
     }
 
@@ -61,6 +59,6 @@ impl View<'_> {
         if self.history.clock.ahead_ms() > 12 * HOUR_MS {
             self.put_clock_right();
         }
-        self.history.clock.starts(self.right_ms());
+        self.history.clock.starts(self.even_ms());
     }
 }

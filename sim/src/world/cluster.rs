@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_core::ids::NodeId;
+
 use super::ending;
 use crate::check::history::History;
 use crate::check::part::Part;
@@ -22,6 +24,8 @@ pub enum Rest {
     Expires,
     /// It has, and all is to be at rest again by then.
     Emptied(u64),
+    /// It has, and hours pass until clients come back.
+    Idle,
     /// It has, or a rule is broken.
     Over,
 }
@@ -75,6 +79,7 @@ impl Cluster {
     pub fn new(plan: Plan) -> Cluster {
         let seed = plan.seed;
         let mut history = History::default();
+        history.node = NodeId(plan.node);
         for (number, topic) in plan.topics.iter().enumerate() {
             for index in 0..topic.partitions {
                 let part = history.part((number, index as i32));

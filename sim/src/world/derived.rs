@@ -49,7 +49,11 @@ impl View<'_> {
             whole.find_map(|part| {
                 let (live, replayed) = (replica(live, *part)?, replica(replayed, *part));
                 let differs = match replayed {
-                    Some(replayed) => replica_differs(live, replayed),
+                    Some(replayed) => replica_differs(
+                        live,
+                        replayed,
+                        self.history.partitions[part].producers_from,
+                    ),
                     None => Some("gone".to_string()),
                 };
                 differs.map(|text| format!("{part:?} replayed: {text}"))
@@ -82,7 +86,7 @@ fn image_differs(live: &Image, replayed: &Image) -> Option<String> {
     (!same).then(|| format!("metadata: {live:?}, replayed {replayed:?}"))
 }
 
-fn replica_differs(live: &Replica, replayed: &Replica) -> Option<String> {
+fn replica_differs(live: &Replica, replayed: &Replica, producers_from: i64) -> Option<String> {
     if live.durable_end < live.log_end {
         // Not at rest: a block is on its way.
         return None;
@@ -103,7 +107,7 @@ fn replica_differs(live: &Replica, replayed: &Replica) -> Option<String> {
     if epochs != replayed.epochs {
         return Some(format!("epochs {:?}, was {epochs:?}", replayed.epochs));
     }
-    let (was, is) = (tables(live), tables(replayed));
+    let [was, is] = [live, replayed].map(|it| tables(it, producers_from));
     (was != is).then(|| format!("producers {is:?}, was {was:?}"))
 }
 
@@ -157,7 +161,7 @@ mod tests {
             let mut doctored = good.clone();
             change(&mut doctored);
             assert!(fold.differs(&doctored).is_some());
-            assert!(replica_differs(&good, &doctored).is_some());
+            assert!(replica_differs(&good, &doctored, 0).is_some());
         };
         wrong(&|replica| replica.producers.record(&head(0, 14, 14), 0));
         wrong(&|replica| replica.producers.record(&head(1, 0, 14), 0));
@@ -177,9 +181,9 @@ mod tests {
             (live.epochs, live.pending_start) = (all.to_vec(), start);
             (replayed.epochs, replayed.log_start) = (left.to_vec(), start);
             live.log_start = start.min(live.log_start);
-            assert_eq!(replica_differs(&live, &replayed), None, "{start}");
+            assert_eq!(replica_differs(&live, &replayed, 0), None, "{start}");
             replayed.epochs[0].0 -= 1;
-            assert!(replica_differs(&live, &replayed).is_some());
+            assert!(replica_differs(&live, &replayed, 0).is_some());
         }
         // What the log start has passed stands in the table alone.
         let mut rest = Fold::default();

@@ -15,7 +15,7 @@ use crate::draws::number_of;
 use crate::trace::stray::Stray;
 use crate::trace::{short, words, Actor, Kind};
 
-/// A run that is not over by then is undecided.
+/// A run is undecided if a round of its clients' work takes longer.
 const END_US: u64 = 60_000_000;
 
 impl View<'_> {
@@ -35,6 +35,7 @@ impl View<'_> {
         self.progress.over |= self.is_cut() || self.progress.ending.is_over();
         if !self.progress.over && self.all_is_read() {
             match self.progress.rest {
+                Rest::Over if self.is_to_idle() => self.stand_idle(),
                 Rest::Over if self.progress.ending.begins() => self.begin_ending(),
                 Rest::Over => self.progress.over = true,
                 _ => self.come_to_rest(),
@@ -46,8 +47,11 @@ impl View<'_> {
     /// An event is due.
     pub(super) fn take(&mut self, event: Event) {
         // Retention by time may take minutes after a clock was wrong.
-        let expires = matches!(self.progress.rest, Rest::Expires | Rest::Emptied(_));
-        if self.now_us > END_US && !expires {
+        let expires = matches!(
+            self.progress.rest,
+            Rest::Expires | Rest::Emptied(_) | Rest::Idle
+        );
+        if self.now_us > self.history.round_us + END_US && !expires {
             (self.report.undecided, self.progress.over) = (true, true);
             return;
         }
@@ -89,12 +93,13 @@ impl View<'_> {
             Event::LinkDies { conn } => self.reset_link(conn, 0),
             Event::ToClient { conn } => self.at_client_end(conn),
             Event::Act { client } => self.act(client),
-            Event::Timeout { client, attempt } => self.timed_out(client, attempt),
+            Event::Timeout { client } => self.timed_out(client),
             Event::Fault(fault) => self.fault(fault),
             Event::DiskFreed => self.node.disk.room = None,
             Event::FolderMended => self.node.disk.broken = None,
             Event::ClockPutRight => self.put_clock_right(),
             Event::Ending => self.ending(),
+            Event::Resume => self.resume(),
             Event::Rest => self.look_for_rest(),
             Event::Restart => self.start_broker(),
         }
@@ -195,6 +200,7 @@ impl View<'_> {
         match note {
             Note::Ready => {
                 self.mark("ready");
+                self.keep_first_journal();
                 self.serves();
             }
             Note::Resharding => self.resharding(),
@@ -204,7 +210,12 @@ impl View<'_> {
             Note::SetAside { .. } => self.mark("set-aside"),
             Note::Carried => self.mark("carried"),
             Note::CannotWrite { dir } => self.cannot_write(dir),
-            Note::Retained { .. } => self.mark("retained"),
+            Note::Retained { .. } => {
+                self.mark("retained");
+                if self.node.troubles.writes_since(self.now_us, self.now_us) {
+                    self.mark("retained-under-fault");
+                }
+            }
             Note::DuplicateSequence => self.mark("duplicate-sequence"),
             Note::TornTail { .. } => self.mark("torn-tail"),
             Note::FaultyRange { .. } => self.mark("faulty-range"),

@@ -50,7 +50,6 @@ pub enum Event {
     /// The newest request of a client should have been answered.
     Timeout {
         client: usize,
-        attempt: u64,
     },
     Fault(Fault),
     DiskFreed,
@@ -58,6 +57,8 @@ pub enum Event {
     ClockPutRight,
     Ending,
     Rest,
+    /// Clients come back after hours.
+    Resume,
     /// A clean stop must be over, and its answers have arrived.
     Stopped {
         life: u64,

@@ -4,15 +4,17 @@ use seedlog_core::batch::parse_head;
 use seedlog_core::contract::Input;
 use seedlog_core::disk::{DiskError, DiskOp, DiskRequest, DiskResult};
 use seedlog_core::ids::ShardId;
+use seedlog_core::log::journal::{FIRST_PAGE, PAGE};
 
 use super::event::Event;
 use super::paths::part_of;
 use super::view::View;
 use crate::check::part::Part;
 use crate::choices::keyed;
-use crate::disk::{path_of, Decayed};
+use crate::disk::{path_of, Decayed, FileSystem};
 use crate::draws::Draws;
-use crate::plan::{Choices, Fault, FaultKind};
+use crate::load::moment::SLOW_US;
+use crate::plan::{Choices, Fault, FaultKind, Feature};
 
 /// A broker's first look at what retention takes comes no earlier.
 const RETENTION_US: u64 = 5_000_000;
@@ -164,12 +166,12 @@ impl View<'_> {
                 let client = fault.value as usize % self.clients.len();
                 self.disconnect(client, fault.value);
             }
-            FaultKind::DiskFull => {
-                let levels = [0, 0, 2_000, 10_000, 40_000];
-                self.node.disk.room = Some(levels[(fault.value >> 24) as usize % levels.len()]);
-                let until = self.now_us + 100_000 + fault.value % 700_000;
-                self.node.troubles.no_writes(self.now_us, until);
-                self.at(until, Event::DiskFreed);
+            FaultKind::DiskFull => self.fill_disk(fault),
+            FaultKind::LongStall => {
+                self.mark("long-stall");
+                self.node.long_stall_until =
+                    self.now_us + SLOW_US + 200_000 + fault.value % 1_500_000;
+                self.stall_until(self.node.long_stall_until);
             }
             FaultKind::Stall => {
                 self.mark("stall");
@@ -189,6 +191,43 @@ impl View<'_> {
             | FaultKind::SealRot
             | FaultKind::SealLost => self.decay(fault),
             kind => self.node.disk.arm(kind, fault.value),
+        }
+    }
+
+    /// A file system has little or no room for a while.
+    fn fill_disk(&mut self, fault: Fault) {
+        let apart = self.plan.features.contains(&Feature::JournalDisk);
+        self.node.disk.full = match (fault.value >> 20) % 2 {
+            _ if !apart => FileSystem::All,
+            0 => FileSystem::Journals,
+            _ => FileSystem::Data,
+        };
+        let levels = [0, 0, 2_000, 10_000, 40_000];
+        self.node.disk.room = Some(levels[(fault.value >> 24) as usize % levels.len()]);
+        let until = self.now_us + 100_000 + fault.value % 700_000;
+        self.node.troubles.no_writes(self.now_us, until);
+        self.at(until, Event::DiskFreed);
+    }
+
+    /// A block at an earlier page than the one before it has wrapped the ring.
+    fn count_ring(&mut self, shard: usize, request: &DiskRequest) {
+        let Some(broker) = self
+            .node
+            .broker
+            .as_mut()
+            .filter(|_| path_of(request).ends_with(".ring"))
+        else {
+            return;
+        };
+        match request {
+            DiskRequest::Allocate { .. } => self.mark("ring-grown"),
+            DiskRequest::Write { offset, .. } if *offset >= FIRST_PAGE * PAGE => {
+                let before = std::mem::replace(&mut broker.heads[shard], *offset);
+                if *offset < before {
+                    self.mark("ring-wrapped");
+                }
+            }
+            _ => {}
         }
     }
 
@@ -230,6 +269,9 @@ impl View<'_> {
             self.mark("cold-read");
         }
         let result = self.run_disk(&op.request);
+        if result.is_ok() {
+            self.count_ring(shard, &op.request);
+        }
         let fired = std::mem::take(&mut self.node.disk.fired);
         if let DiskRequest::Read { file, .. } = &op.request {
             let file = (!fired.is_empty()).then(|| file.to_string());

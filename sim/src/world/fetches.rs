@@ -1,4 +1,4 @@
-//! Fetches that are not answered yet: see `prompt.rs`.
+//! Fetches and produces that are not answered yet: see `prompt.rs`.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,12 @@ use seedlog_core::shard::Shard;
 pub struct Prompt {
     /// When a shard was given each, and what it asks for.
     pub open: BTreeMap<(ConnId, CallId), (u64, FetchRequest)>,
+    /// When a shard was given each Produce that is to be answered, and its `timeout_ms`.
+    pub produces: BTreeMap<(ConnId, CallId), (u64, i32)>,
     /// When a connection's last answer went out, or its socket last took something: its calls wait for
     /// each other, and for that.
     pub moved: BTreeMap<ConnId, u64>,
-    /// When a shard last had no room for answers: calls wait for that as well.
+    /// When a shard last had no room for answers, or did not serve yet: calls wait for that as well.
     pub full: BTreeMap<usize, u64>,
 }
 
@@ -31,6 +33,15 @@ impl Prompt {
             } => {
                 self.open.insert((*conn, *call), (now_us, request.clone()));
             }
+            Input::Client {
+                conn,
+                call,
+                request: Request::Produce(request),
+                ..
+            } if request.acks != 0 => {
+                self.produces
+                    .insert((*conn, *call), (now_us, request.timeout_ms));
+            }
             Input::Sent { conn, .. } => {
                 self.moved.insert(*conn, now_us);
             }
@@ -43,13 +54,14 @@ impl Prompt {
     pub fn look(&mut self, now_us: u64, number: usize, shard: &Shard) {
         let pools = shard.pools();
         let replies = pools.replies.spare() > 0 && pools.large_replies.has_room();
-        if pools.fetches.spare() == 0 || !replies {
+        if pools.fetches.spare() == 0 || !replies || !shard.is_ready() {
             self.full.insert(number, now_us);
         }
     }
 
     pub fn gone(&mut self, conn: ConnId) {
         self.moved.remove(&conn);
+        self.produces.retain(|(of, _), _| *of != conn);
         let calls = (conn, CallId(0))..=(conn, CallId(u64::MAX));
         let open: Vec<_> = self.open.range(calls).map(|(call, _)| *call).collect();
         open.iter().for_each(|call| drop(self.open.remove(call)));
@@ -60,15 +72,25 @@ impl Prompt {
         *self = Prompt::default();
     }
 
+    /// Since when a call of this connection that was given to its shard then could have been begun.
+    pub fn begun(&self, shard: usize, conn: ConnId, given_us: u64) -> u64 {
+        let waits = self
+            .moved
+            .get(&conn)
+            .into_iter()
+            .chain(self.full.get(&shard));
+        waits.copied().fold(given_us, u64::max)
+    }
+
     /// An answer goes out: since when it could have been begun, and what was asked, if it is a Fetch's.
     pub fn answered(
         &mut self,
         now_us: u64,
         (shard, conn, call): (usize, ConnId, CallId),
     ) -> Option<(u64, FetchRequest)> {
-        let before = self.moved.insert(conn, now_us).unwrap_or(0);
-        let (given, request) = self.open.remove(&(conn, call))?;
-        let full = self.full.get(&shard).copied().unwrap_or(0);
-        Some((given.max(before).max(full), request))
+        let open = self.open.remove(&(conn, call));
+        let open = open.map(|(given, request)| (self.begun(shard, conn, given), request));
+        self.moved.insert(conn, now_us);
+        open
     }
 }

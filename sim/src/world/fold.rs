@@ -18,6 +18,8 @@ pub type Sent = (i32, i32, i64, i64);
 /// What the batches of a partition, read from its start to its end, say of its producers and epochs.
 #[derive(Debug, Default)]
 pub struct Fold {
+    /// Producers count for their batches from this offset on: older ones may have expired.
+    pub producers_from: i64,
     pub producers: BTreeMap<i64, (i16, Vec<Sent>)>,
     /// (epoch, first base offset, last base offset), oldest first.
     pub epochs: Vec<(i32, i64, i64)>,
@@ -33,7 +35,7 @@ impl Fold {
                 self.epochs.push((epoch, base, base));
             }
         }
-        if !head.has_producer() {
+        if !head.has_producer() || head.base_offset < self.producers_from {
             return;
         }
         let (epoch, sent) = self.producers.entry(head.producer_id).or_default();
@@ -53,7 +55,7 @@ impl Fold {
 
     /// What a replica's tables say otherwise, of a log read whole.
     pub fn differs(&self, replica: &Replica) -> Option<String> {
-        let mut known = tables(replica);
+        let mut known = tables(replica, self.producers_from);
         for (id, (epoch, sent)) in &self.producers {
             let Some((table_epoch, mut window)) = known.remove(id) else {
                 return Some(format!("producer {id} is not in the table"));
@@ -93,11 +95,16 @@ impl Fold {
     }
 }
 
-/// A replica's producer table: (epoch, batches remembered) by id.
-pub fn tables(replica: &Replica) -> BTreeMap<i64, (i16, Vec<Sent>)> {
-    let all = replica.producers.remembered();
-    all.map(|(id, epoch, batches)| (id, (epoch, batches.collect())))
-        .collect()
+/// A replica's producer table: (epoch, batches remembered from this offset on) by id.
+pub fn tables(replica: &Replica, from: i64) -> BTreeMap<i64, (i16, Vec<Sent>)> {
+    let rows = replica
+        .producers
+        .remembered()
+        .filter_map(|(id, epoch, batches)| {
+            let batches: Vec<Sent> = batches.filter(|batch| batch.2 >= from).collect();
+            (!batches.is_empty()).then_some((id, (epoch, batches)))
+        });
+    rows.collect()
 }
 
 /// The replica of a partition, on whichever of these shards it is.

@@ -1,6 +1,6 @@
 //! Fresh shards on a copy of the disk, as they would be after a power cut.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use seedlog_core::api::{PartitionFetched, Request, Response};
 use seedlog_core::batch::BatchHead;
@@ -13,6 +13,7 @@ use seedlog_core::time::Instant;
 use super::broker::{config, shards_to_run, ORACLE_LIMITS};
 use super::fold::{replica, Fold};
 use super::view::View;
+use crate::check::history::Partition;
 use crate::check::part::Part;
 use crate::choices::Choices;
 use crate::load::ops::fetch_request;
@@ -32,14 +33,17 @@ pub struct Reading {
 }
 
 impl Reading {
-    pub fn of(part: Part, from: i64) -> Reading {
+    pub fn of(part: Part, from: i64, producers_from: i64) -> Reading {
         Reading {
             part,
             found: Vec::new(),
             start: 0,
             end: 0,
             next: from,
-            fold: Fold::default(),
+            fold: Fold {
+                producers_from,
+                ..Fold::default()
+            },
             faulty: false,
             over: false,
         }
@@ -115,7 +119,7 @@ impl Fork {
         let running = shards_to_run(world.node.wanted, &fork.disk);
         for shard in 0..running {
             let mut out = Effects::default();
-            let mut config = config((world.node.wanted, running), shard, world.settings.knobs);
+            let mut config = config(world.node, running, shard, world.settings.knobs);
             config.limits = ORACLE_LIMITS;
             fork.shards
                 .push(Shard::boot(config, seeds.seed(), fork.now, &mut out));
@@ -196,12 +200,15 @@ impl Fork {
     /// greatest cost.
     pub fn read_all(
         &mut self,
-        parts: impl Iterator<Item = Part>,
+        parts: &BTreeMap<Part, Partition>,
         before: &mut ReadBefore,
     ) -> Vec<Reading> {
         // What is below a log start is asked for by the last reader, not here.
         let start = |part| replica(&self.shards, part).map_or(0, |replica| replica.log_start);
-        let mut readings: Vec<Reading> = parts.map(|part| Reading::of(part, start(part))).collect();
+        let readings = parts
+            .iter()
+            .map(|(part, known)| Reading::of(*part, start(*part), known.producers_from));
+        let mut readings: Vec<Reading> = readings.collect();
         loop {
             let mut open: Vec<&mut Reading> = readings
                 .iter_mut()

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use bytes::Bytes;
 use seedlog_core::contract::Input;
 use seedlog_core::disk::DiskRequest;
-use seedlog_core::ids::{ConnId, ShardId};
+use seedlog_core::ids::{ConnId, NodeId, ShardId};
 use seedlog_core::shard::Shard;
 
 use super::fetches::Prompt;
@@ -13,7 +14,7 @@ use super::unlisted::Strays;
 use crate::check::troubles::Troubles;
 use crate::disk::SimDisk;
 use crate::net::{Lent, Link};
-use crate::plan::Plan;
+use crate::plan::{Clock, Plan};
 
 /// The broker's process: all that a crash takes.
 #[derive(Clone)]
@@ -27,6 +28,10 @@ pub struct Broker {
     pub timers: Vec<u64>,
     /// Turns that each shard has taken.
     pub turns: Vec<u64>,
+    /// Turns in a row in which it took and did nothing, and wanted the next one at once.
+    pub spins: Vec<u32>,
+    /// Where in its journal it wrote its last block.
+    pub heads: Vec<u64>,
     /// Turns in a row after which something waited for room that was there.
     pub in_vain: Vec<u32>,
     pub conns: BTreeMap<ConnId, Link>,
@@ -54,6 +59,8 @@ pub struct Node {
     pub index: usize,
     /// The place of its cluster among the world's.
     pub cluster: usize,
+    pub id: NodeId,
+    pub clock: Clock,
     pub broker: Option<Broker>,
     /// Shards that the next start, and this one, is told to have.
     pub wanted: u16,
@@ -64,6 +71,10 @@ pub struct Node {
     /// When the last operation on each path ends, by the path's number.
     pub last_done: BTreeMap<u64, u64>,
     pub stalled_until: u64,
+    /// When the last `long-stall` ends.
+    pub long_stall_until: u64,
+    /// The metadata's journal before there were topics, and with how many shards.
+    pub first_journal: Option<(u16, Bytes)>,
     /// Until then operations take so many times as long.
     pub slow: (u64, u64),
     /// By then all that it was given while it was slow has ended.
@@ -99,6 +110,9 @@ impl Node {
         Node {
             index,
             cluster,
+            id: NodeId(plan.node),
+            clock: plan.clock,
+            troubles: Troubles::new(plan.clock),
             wanted: plan.shards,
             wanted_before: plan.shards,
             slow: (0, 1),

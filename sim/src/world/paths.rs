@@ -13,7 +13,7 @@ pub fn part_of(path: &str) -> Option<Part> {
         "shared" => SHARED_FROM,
         _ => 0,
     };
-    let topic: usize = topic.parse().ok()?;
+    let topic: usize = topic.trim_end_matches('_').parse().ok()?;
     Some((first + topic, index.parse().ok()?))
 }
 

@@ -11,6 +11,7 @@ use seedlog_core::ids::{CallId, ConnId, PartitionId};
 use super::paths::part_of;
 use super::view::{View, SLOWEST_US};
 use crate::check::part::Part;
+use crate::load::moment::SLOW_US;
 
 /// An answer that nothing holds up comes within so long, microseconds: a Fetch of many partitions reads
 /// several segments one after another, each in a disk's 2 ms, and a shard has others to serve.
@@ -144,6 +145,20 @@ impl View<'_> {
         reached(came, request.min_bytes as u64)
     }
 
+    /// A Produce is answered when its time is up, whatever the disk does (`DelayedProduce.scala`).
+    fn judge_timeout(&mut self, shard: usize, conn: ConnId, call: CallId) {
+        let prompt = &mut self.node.prompt;
+        let Some((given, timeout_ms)) = prompt.produces.remove(&(conn, call)) else {
+            return;
+        };
+        let due = prompt.begun(shard, conn, given) + SLOW_US.max(timeout_ms as u64 * 1_000);
+        let late = self.now_us.saturating_sub(due.max(self.node.paused_until));
+        if late > WITHIN_US {
+            let text = format!("{call:?} of {conn:?}: {} ms after its timeout", late / 1000);
+            self.history.violate("late-timeout", text);
+        }
+    }
+
     /// An answer goes out: it is no later than it may be.
     pub(super) fn judge_promptness(
         &mut self,
@@ -151,6 +166,7 @@ impl View<'_> {
         (conn, call): (ConnId, CallId),
         response: &Response,
     ) {
+        self.judge_timeout(shard, conn, call);
         let now = self.now_us;
         let found = self.node.prompt.answered(now, (shard, conn, call));
         let (Some((begun, request)), Response::Fetch(response)) = (found, response) else {

@@ -58,6 +58,7 @@ impl View<'_> {
             Rest::By(until) => {
                 if self.rests(until) {
                     self.mark("at-rest");
+                    self.restore_first_journal();
                     self.expire();
                 }
             }
@@ -75,7 +76,7 @@ impl View<'_> {
                     self.progress.rest = Rest::Over;
                 }
             }
-            Rest::Before | Rest::Over => {}
+            Rest::Before | Rest::Idle | Rest::Over => {}
         }
     }
 
@@ -94,14 +95,14 @@ impl View<'_> {
 
     /// Records are gone where somebody asked for that or retention takes them, and nowhere else, however long the
     /// broker is up: only after minutes is it sure of the time.
-    fn look_at_starts(&mut self) {
+    pub(super) fn look_at_starts(&mut self) {
         let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         let starts = shards.flat_map(Shard::replicas).filter_map(|replica| {
             let part = part_of(&replica.dir)?;
             (part.0 < self.plan.topics.len()).then_some((part, replica.log_start))
         });
         let starts: Vec<(Part, i64)> = starts.collect();
-        self.history.now_ms = self.right_ms();
+        self.history.now_ms = self.even_ms();
         for (part, start) in starts {
             self.history.may_start(part, start);
         }

@@ -9,7 +9,7 @@ use super::view::View;
 use crate::disk::concerns;
 use crate::net::Link;
 
-/// A clean stop takes no longer, whatever the disk is at.
+/// A clean stop takes no longer, whatever the disk is at; from the end of a `long-stall`, if it meets one.
 const STOP_WITHIN_US: u64 = 10_000_000;
 /// The last answers are with their clients after this time.
 const ANSWERS_US: u64 = 50_000;
@@ -108,6 +108,10 @@ impl View<'_> {
     pub(super) fn stopped(&mut self) {
         let whole = |broker: &super::node::Broker| broker.over == broker.shards.len();
         if !self.node.broker.as_ref().is_some_and(whole) {
+            let (life, due_us) = (self.node.life, self.node.long_stall_until + STOP_WITHIN_US);
+            if due_us > self.now_us {
+                return self.at(due_us, Event::Stopped { life });
+            }
             let text = format!("not over after {} s", STOP_WITHIN_US / 1_000_000);
             self.history.violate("clean-stop", text);
         }

@@ -5,7 +5,7 @@ use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
 use super::clients::ANSWERED_WITHIN_US;
-use super::event::Event;
+
 use super::paths::{base_of, part_of};
 use super::view::{View, SLOWEST_US};
 use crate::check::part::Part;
@@ -86,6 +86,9 @@ impl View<'_> {
     /// A fault of the disk has struck: what it may do to requests.
     pub(super) fn reaches(&mut self, fault: &str) {
         match fault {
+            "name-too-long" => self
+                .history
+                .violate("name", "no file system takes a name so long".into()),
             "read-error" | "short-read" | "misdirected-read" => {
                 self.node.troubles.bad_read(self.now_us)
             }
@@ -202,10 +205,14 @@ impl View<'_> {
     }
 
     /// A client has waited: too long, unless the world stood still meanwhile. Then it gives up.
-    pub(super) fn timed_out(&mut self, number: usize, attempt: u64) {
-        let client = &self.clients[number];
-        if client.attempt != attempt {
+    pub(super) fn timed_out(&mut self, number: usize) {
+        let timer = &mut self.clients[number].timer_us;
+        if timer.take_if(|at| *at == self.now_us).is_none() {
             return;
+        }
+        let client = &self.clients[number];
+        if client.due_us > self.now_us {
+            return self.answer_within(number, client.due_us - self.now_us);
         }
         let silent = client.silent.filter(|silent| silent.bad);
         let waiting = (client.waiting.front(), client.waiting.back());
@@ -223,8 +230,7 @@ impl View<'_> {
         let busy = self.node.troubles.busy_us(since, self.now_us);
         let due = due + (self.idle_us(number) - idle) + self.waits_for_room(number) + busy;
         if due > self.now_us {
-            let client = number;
-            return self.at(due, Event::Timeout { client, attempt });
+            return self.answer_within(number, due - self.now_us);
         }
         let text = format!("client {number}: {:?}", client.waiting.front());
         let explained = self.is_stopping() || client.cut;

@@ -13,6 +13,10 @@ use crate::trace::{short, Actor, Kind};
 /// A shard's indexes are built anew and compared every so many turns: an entry that is wrong stays.
 const CHECK_ALL_EVERY: u64 = 16;
 
+/// A shard is in a busy loop after so many idle turns in a row, each due within so many microseconds.
+const SPINS_MAX: u32 = 100;
+const SPIN_US: u64 = 1_000;
+
 impl View<'_> {
     pub(super) fn deliver(&mut self, shard: usize, input: Input) {
         let mut draw = self.draws.of("wake", shard as u64);
@@ -62,6 +66,10 @@ impl View<'_> {
             .prompt
             .look(self.now_us, shard, &broker.shards[shard]);
         broker.full[shard] = room.large_bytes.contains(&0);
+        let (idle, stalled) = (
+            broker.inboxes[shard].is_empty(),
+            broker.shards[shard].waits_for_room(),
+        );
         let mut out = Effects::default();
         for _ in 0..size {
             let Some(input) = broker.inboxes[shard].pop_front() else {
@@ -75,8 +83,11 @@ impl View<'_> {
             self.report.events += 1;
         }
         broker.shards[shard].settle(now, &mut out);
+        if !stalled && broker.shards[shard].waits_for_room() {
+            self.mark("ring-stalled");
+        }
         self.judge_turn(shard);
-        self.go_on(shard);
+        self.go_on(shard, idle && out == Effects::default());
         let silent = out.replies.is_empty() && out.neighbours.is_empty();
         if silent && out.notes.contains(&Note::DuplicateSequence) {
             self.mark("parked-duplicate");
@@ -86,13 +97,24 @@ impl View<'_> {
     }
 
     /// The shard's next turn: soon if it has more inputs, and when its next deadline comes.
-    fn go_on(&mut self, shard: usize) {
+    /// `idle`: it has taken and done nothing in this one.
+    fn go_on(&mut self, shard: usize, idle: bool) {
         let life = self.node.life;
         let Some(broker) = &mut self.node.broker else {
             return;
         };
         let deadline = broker.shards[shard].next_deadline();
-        let deadline = deadline.map(|at| (at.0 / 1000).max(self.now_us + 1));
+        let deadline = deadline.map(|at| self.node.clock.when_us(at).max(self.now_us + 1));
+        let spins = &mut broker.spins[shard];
+        *spins = match idle && deadline.is_some_and(|at| at < self.now_us + SPIN_US) {
+            true => *spins + 1,
+            false => 0,
+        };
+        if *spins == SPINS_MAX {
+            self.progress.aborted = true;
+            let text = format!("shard {shard} takes turn after turn, and does nothing");
+            return self.history.violate("busy-loop", text);
+        }
         let timer = deadline.filter(|at| *at < broker.timers[shard]);
         if let Some(at) = timer {
             broker.timers[shard] = at;
