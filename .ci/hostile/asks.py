@@ -38,9 +38,9 @@ def answer(connection):
     return struct.unpack(">i", data[:4])[0], data[4:]
 
 
-def fetch(correlation, topic, partitions, max_bytes, wait_ms, offset=0):
+def fetch(correlation, topic, partitions, max_bytes, wait_ms, offset=0, min_bytes=1):
     parts = [struct.pack(">iqi", partition, offset, max_bytes) for partition in partitions]
-    head = struct.pack(">iiiib", -1, wait_ms, 1, max_bytes, 0)
+    head = struct.pack(">iiiib", -1, wait_ms, min_bytes, max_bytes, 0)
     return frame(1, 4, correlation, head + array([text(topic) + array(parts)]))
 
 

@@ -3,6 +3,7 @@ The table row and the bound on memory are `hostile.py`'s."""
 import collections
 import os
 import random
+import selectors
 import socket
 import struct
 import sys
@@ -318,6 +319,31 @@ def unread_fetches(broker, full):
     shut = crowd(broker, 8_000 if full else 2_000, fetch(1, "large", range(6), 50 * MIB, 500) * 4)
     assert shut > 0, "nobody was shut: there was room for all"
     return f"{shut} shut for the room that they held"
+
+
+def woken(broker, full):
+    """Fetches wait for a little more than the one batch that there is, on the disk. One record wakes them all."""
+    producer, data = connect(broker.port), batch([bytes(1_000_000)])
+    # Those after the first push it out of the journal, and so out of memory.
+    for topic, partition in [("slow", 0)] + [("large", number % 6) for number in range(90)]:
+        producer.sendall(produce(1, topic, data, 1, partition))
+        answer(producer)
+    made = [connect(broker.port) for _ in range(2_000 if full else 800)]
+    for connection in made:
+        connection.sendall(fetch(1, "slow", [0], MIB, EVER, min_bytes=len(data) + 100))
+        time.sleep(0.004)
+    readable = selectors.DefaultSelector()
+    for connection in made:
+        readable.register(connection, selectors.EVENT_READ)
+    early = len(readable.select(0))
+    assert early < len(made) // 2, f"{early} did not wait"
+    producer.sendall(produce(1, "slow", batch([bytes(200)]), 1))
+    while readable.get_map():
+        ready = readable.select(30)
+        assert ready, f"{len(readable.get_map())} were not woken"
+        for key, _ in ready:
+            readable.unregister(key.fileobj).fileobj.close()
+    return f"{len(made) - early} fetches of 1 MB woken at once"
 
 
 def behind_unread(broker, full):

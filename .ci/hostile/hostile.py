@@ -49,6 +49,7 @@ CASES = {
     "unread-metadata": (cases.unread_metadata, 192, dict(ORDINARY, crowded=60_000)),
     # 128 MiB of records, and as much that was given back and the allocator keeps.
     "unread-fetches": (cases.unread_fetches, 384, ORDINARY),
+    "woken": (cases.woken, 384, dict(ORDINARY, options=("--journal-initial-bytes", "16777216", "--journal-max-bytes", "16777216"))),
     "one-byte-elements": (cases.one_byte_elements, 64, ORDINARY),
     "announced": (cases.announced, 256, ORDINARY),
     # Of each shard 64 MiB of frames and one more, 16 MiB of requests and 24 of answers, with what each takes beside.

@@ -104,11 +104,7 @@ impl Gateway {
     /// or has not.
     fn admission(&self, answer: Answer, row: &Conn, in_turn: bool) -> Admission {
         let has_read = row.unsent() == 0;
-        let room = self.room_for(answer);
-        let room = match row.is_proven() {
-            true => room.proven,
-            false => room.others,
-        };
+        let room = self.room_for(answer).of(row.is_proven());
         let spare = match answer {
             Answer::Fetch => self.pools.fetches.spare() > 0,
             Answer::Small => self.pools.replies.spare() > 0,
@@ -122,12 +118,39 @@ impl Gateway {
         }
     }
 
+    /// A parked fetch is to read again. It holds no room for that, and one record may wake thousands: it waits
+    /// for room with those that are yet to begin.
+    pub fn resume_fetch(&mut self, turn: &mut Turn, token: u64) {
+        let room = self.room_for(Answer::Fetch);
+        let conn = self.calls.get(&token).map(|call| call.conn);
+        let Some((conn, row)) = conn.and_then(|conn| Some((conn, self.conns.get_mut(&conn)?)))
+        else {
+            return;
+        };
+        let proven = row.is_proven();
+        if row.woken_fetch.is_none() && room.of(proven) {
+            return self.ask_for_records(turn, token);
+        }
+        row.woken_fetch = Some(token);
+        if !std::mem::replace(&mut row.listed, true) {
+            self.work.fetches.push(conn, proven);
+        }
+    }
+
     /// Begin this connection's next call, if it may; `large` if it has waited for its turn as a large one.
     fn run_conn(&mut self, turn: &mut Turn, conn: ConnId, large: bool) {
         let Some(row) = self.conns.get_mut(&conn) else {
             return;
         };
         row.listed = false;
+        // It may have ended meanwhile, with its connection.
+        if let Some(token) = row
+            .woken_fetch
+            .take()
+            .filter(|token| self.calls.contains_key(token))
+        {
+            return self.resume_fetch(turn, token);
+        }
         let Some((_, request, _)) = row.waiting().front() else {
             return self.forget_if_done(conn);
         };

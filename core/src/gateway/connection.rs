@@ -53,6 +53,8 @@ pub struct Conn {
     pub running_produce: bool,
     /// It stands on the work list, or among those that wait for a pool.
     pub listed: bool,
+    /// Its parked fetch waits for room to read again; it is listed meanwhile.
+    pub woken_fetch: Option<u64>,
     /// How often it has asked once it had read all that was answered before.
     pub rounds: u32,
     /// It has closed its side: no fetch of it parks.
@@ -90,6 +92,7 @@ impl Conn {
             running: 0,
             running_produce: false,
             listed: false,
+            woken_fetch: None,
             rounds: 0,
             leaving: false,
             gone: false,

@@ -84,7 +84,7 @@ impl Gateway {
     }
 
     /// Ask the shards of a fetch, for as much as there is room for.
-    fn ask_for_records(&mut self, turn: &mut Turn, token: u64) {
+    pub fn ask_for_records(&mut self, turn: &mut Turn, token: u64) {
         let (spare, held) = (self.pools.fetches.spare(), self.pools.fetches.held());
         let small = turn.config.limits.small_answer_bytes;
         let Some(Call {
@@ -204,7 +204,7 @@ impl Gateway {
             fetch.woken = true;
             if pending == 0 {
                 fetch.woken = false;
-                self.ask_for_records(turn, token);
+                self.resume_fetch(turn, token);
             }
         }
     }
@@ -222,7 +222,7 @@ impl Gateway {
         let before = std::mem::replace(&mut fetch.last, true);
         self.drop_deadline(token);
         if pending == 0 && !before {
-            self.ask_for_records(turn, token);
+            self.resume_fetch(turn, token);
         }
     }
 }

@@ -46,6 +46,16 @@ pub struct Room {
     pub others: bool,
 }
 
+impl Room {
+    /// There is some for a connection that has shown that it reads, or for one that has not.
+    pub fn of(self, proven: bool) -> bool {
+        match proven {
+            true => self.proven,
+            false => self.others,
+        }
+    }
+}
+
 /// Connections that wait for the same room.
 #[derive(Clone, Debug, Default)]
 pub struct Waiting {

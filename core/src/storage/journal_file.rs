@@ -59,7 +59,15 @@ impl Storage {
     /// Set up a journal that was just made.
     pub fn format_journal(&mut self, turn: &mut Turn) {
         let ring = self.draws.number();
-        let pages = (turn.config.journal_initial_bytes / PAGE).max(16);
+        // A shard that is not wanted runs only because one after it has a journal: a start with more shards found no
+        // room for this one. The start that goes back to fewer must not need that room.
+        let wanted = turn.config.shard.0 < turn.config.shards;
+        let bytes = if wanted {
+            turn.config.journal_initial_bytes
+        } else {
+            0
+        };
+        let pages = (bytes / PAGE).max(16);
         self.journal = Journal::new(self.journal.path.clone(), Ring::fresh(ring, pages));
         self.journal.ring.incarnation = self.draws.number();
         let header = file_header(ring, pages, &self.owner(turn));

@@ -334,3 +334,37 @@ fn a_fetch_that_waits_before_a_large_request_gives_way_where_nothing_more_may_ar
     assert_eq!(world.answer(other), None);
     assert_eq!(world.closes, []);
 }
+
+#[test]
+fn fetches_that_are_woken_or_due_together_wait_for_room() {
+    for (shards, by_a_record) in [(1, true), (2, true), (1, false), (2, false)] {
+        let mut world = World::start(shards);
+        world.topic("a", 1);
+        world.ask(0, produce("a", 0, -1, batch(20_000)));
+        let before = world.held();
+        for conn in 1..=100 {
+            let asked = FetchRequest {
+                min_bytes: 20_500,
+                ..fetch("a", &[0], 30_000, 100)
+            };
+            world.send(2 * conn, Request::Fetch(asked), 100);
+            world.run();
+        }
+        assert!(world.answers.is_empty());
+        world.unread = true;
+        match by_a_record {
+            true => drop(world.ask(1, produce("a", 0, -1, batch(1_000)))),
+            false => world.pass(100),
+        }
+        let held = world.shards[0].pools().fetches.held();
+        assert!((100_000..=LIMITS.fetch_bytes).contains(&held), "{held}");
+        // One who waits for room leaves, and those who do not read are given up: all others are answered.
+        world
+            .inputs
+            .push_back((0, Input::Hangup { conn: ConnId(100) }));
+        world.unread = false;
+        world.pass(LIMITS.stalled_reader_ms + 1_000);
+        assert_eq!(world.answers.len(), 99);
+        assert_eq!(world.held(), before);
+    }
+}

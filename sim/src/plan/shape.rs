@@ -110,6 +110,8 @@ fn faults_of(seed: u64, kind: FaultKind) -> Vec<Fault> {
     };
     let fault = |_| Fault {
         at_us: match choice.chance(3, 4) {
+            // Among the early faults a crash would end nearly every wait before its timeout does.
+            _ if kind == FaultKind::LongStall => EARLY_US + choice.below(500_000),
             true => choice.below(EARLY_US),
             false => choice.between(EARLY_US, LATE_US),
         },
