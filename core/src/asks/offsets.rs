@@ -131,11 +131,15 @@ impl Asks {
         self.looking.insert(id, row);
         let weight = lookup.weight;
         let growth = turn.config.limits.light_growth;
+        let from = match turn.has_bug(304) {
+            true => head.base_offset,
+            false => lookup.from,
+        };
         let request = WorkRequest::FindTimestamp {
             plain_max: weight.plain_max(records.len(), growth, PLAIN_LOGGED_MAX),
             head,
             records,
-            from: lookup.from,
+            from,
             timestamp: lookup.timestamp,
             youngest: lookup.youngest,
         };

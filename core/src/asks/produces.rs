@@ -137,7 +137,11 @@ impl Asks {
         }
         // A duplicate of a batch that is not durable yet waits with the original.
         let waits = self.waits.entry(id).or_default();
-        waits.insert((appended.next_offset, batch.ask, batch.slot), part);
+        let until = match turn.has_bug(303) {
+            true => appended.base_offset,
+            false => appended.next_offset,
+        };
+        waits.insert((until, batch.ask, batch.slot), part);
     }
 
     /// A batch is not taken. What the log refuses is answered with its start, as Kafka does.

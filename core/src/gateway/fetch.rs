@@ -113,9 +113,10 @@ impl Gateway {
         let most = granted.saturating_mul(shares);
         let reserved = fetch.least.max(wanted.min(most) as u64);
         self.pools.fetches.take(reserved);
-        self.pools
-            .fetches
-            .give(std::mem::replace(&mut fetch.reserved, reserved));
+        let before = std::mem::replace(&mut fetch.reserved, reserved);
+        if !turn.has_bug(301) {
+            self.pools.fetches.give(before);
+        }
         let asks = fetch.asks.clone();
         // The next round tells what each has then.
         let have = std::mem::take(&mut fetch.have);
@@ -219,6 +220,9 @@ impl Gateway {
         let Kind::Fetch(fetch) = &mut call.kind else {
             return;
         };
+        if pending > 0 && turn.has_bug(302) {
+            return;
+        }
         let before = std::mem::replace(&mut fetch.last, true);
         self.drop_deadline(token);
         if pending == 0 && !before {

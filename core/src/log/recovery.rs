@@ -54,6 +54,8 @@ pub struct RecoveryKnobs {
     pub ignore_format_version: bool,
     /// M143: a file that is shorter than its header says is read as far as it goes.
     pub short_file_is_whole: bool,
+    /// M310: blocks come back without their time.
+    pub blocks_without_time: bool,
 }
 
 /// The ring and how many pages it has.
@@ -124,7 +126,13 @@ pub fn recover(file: &Bytes, owner: Owner, knobs: RecoveryKnobs) -> Found {
             let named = |copy: &u64| named(&copies[*copy as usize]);
             stale_headers.retain(|copy| named(copy) < capacity);
             stale_headers.sort_by_key(named);
-            assemble(file, Ring::fresh(ring, capacity), chain, stale_headers)
+            assemble(
+                file,
+                Ring::fresh(ring, capacity),
+                chain,
+                stale_headers,
+                knobs,
+            )
         }
         Err(reason) => Found::Unusable(reason),
     }
@@ -331,7 +339,13 @@ fn are_in_a_ring(live: &[(BlockHeader, u64)]) -> bool {
     }
 }
 
-fn assemble(file: &Bytes, mut out: Ring, chain: Chain, stale_headers: Vec<u64>) -> Found {
+fn assemble(
+    file: &Bytes,
+    mut out: Ring,
+    chain: Chain,
+    stale_headers: Vec<u64>,
+    knobs: RecoveryKnobs,
+) -> Found {
     let mut frames = Vec::new();
     if !are_in_a_ring(&chain.live) {
         return Found::Unusable("its blocks lie over each other".into());
@@ -351,7 +365,10 @@ fn assemble(file: &Bytes, mut out: Ring, chain: Chain, stale_headers: Vec<u64>) 
             seq: header.seq,
             page: *page,
             pages: header.pages(),
-            written_ms: header.written_ms,
+            written_ms: match knobs.blocks_without_time {
+                true => 0,
+                false => header.written_ms,
+            },
         });
         out.head = page + header.pages();
         out.next_seq = header.seq + 1;

@@ -398,12 +398,16 @@ impl Ledger {
     }
 
     /// Its state in one frame, so that older ones can go.
-    pub fn snapshot(&self, has_bug_206: bool) -> Bytes {
+    pub fn snapshot(&self, has_bug_206: bool, has_bug_309: bool) -> Bytes {
         let durable = self.pending.front().map(|(offset, _)| *offset);
         let offset = durable.filter(|_| has_bug_206);
+        let mut records = self.hard.records();
+        if has_bug_309 {
+            records.retain(|record| !matches!(record, Record::ProducerIds { .. }));
+        }
         let frame = Frame::LedgerSnapshot {
             offset: offset.unwrap_or(self.hard.offset),
-            body: encode_records(&self.hard.records()),
+            body: encode_records(&records),
         };
         frame.encode()
     }

@@ -20,7 +20,10 @@ impl Replica {
     pub fn manifest(&self, end: i64) -> Bytes {
         let mut out = BytesMut::new();
         out.put_u8(VERSION);
-        out.put_i64(self.log_start.max(self.pending_start));
+        out.put_i64(match self.knobs.has(307) {
+            true => self.log_start,
+            false => self.log_start.max(self.pending_start),
+        });
         out.put_i64(end);
         out.put_i64(self.seen);
         out.put_u16(self.dir.len() as u16);

@@ -286,7 +286,7 @@ impl Replica {
         self.doomed.extend(begun.filter(|base| *base >= first));
         self.segments.retain(|segment| segment.base < first);
         if let (Some(last), Some(before)) = (self.segments.last_mut(), self.before_job.take()) {
-            if last.end > first && last.base == before.base {
+            if last.end > first && last.base == before.base && !self.knobs.has(308) {
                 let rows = last.rows.take();
                 *last = Segment { rows, ..before };
             }

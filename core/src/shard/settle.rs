@@ -35,7 +35,8 @@ impl Shard {
         self.run_pending(now, 0, out);
         let (waited_for, ledger) = (self.waits_for_room(), self.ledger.as_ref());
         let behind = self.config.knobs.has(206);
-        let snapshot = || ledger.map_or_else(Default::default, |it| it.snapshot(behind));
+        let partial = self.config.knobs.has(309);
+        let snapshot = || ledger.map_or_else(Default::default, |it| it.snapshot(behind, partial));
         let turn = turn!(self, now, out);
         self.storage.settle(turn, waited_for, snapshot);
         if self.stopping.asked {

@@ -121,7 +121,7 @@ impl Storage {
             return;
         };
         if !first || offset > replica.seen || turn.has_bug(241) {
-            return self.drop_replica(id);
+            return self.drop_replica(turn, id);
         }
         replica.quarantined = true;
         let dir = replica.dir.clone();
@@ -134,11 +134,11 @@ impl Storage {
         }
     }
 
-    fn drop_replica(&mut self, id: PartitionId) {
+    fn drop_replica(&mut self, turn: &Turn, id: PartitionId) {
         let Some(replica) = self.replicas.remove(&id) else {
             return;
         };
-        self.journal.jobs -= usize::from(replica.job.is_some());
+        self.journal.jobs -= usize::from(replica.job.is_some() && !turn.has_bug(306));
         self.stage_drop(&replica, false);
         self.released.push_back(Released::Gone(id));
     }

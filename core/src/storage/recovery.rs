@@ -52,6 +52,7 @@ impl Storage {
             bad_block_is_torn_tail: turn.config.knobs.bad_block_is_torn_tail,
             ignore_format_version: turn.config.knobs.ignore_format_version,
             short_file_is_whole: turn.has_bug(143),
+            blocks_without_time: turn.has_bug(310),
         };
         match recover(&bytes, self.owner(turn), knobs) {
             Found::Unusable(reason) => self.halt(turn, format!("{path}: {reason}")),
@@ -228,7 +229,7 @@ impl Storage {
         let batch = Bytes::copy_from_slice(&batch);
         let pieces = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
         replica.push_tail(&head, stored, pieces, seq);
-        if head.has_producer() {
+        if head.has_producer() && !turn.has_bug(305) {
             replica.producers.record(&head, turn.now.wall_ms);
         }
         Ok(())
