@@ -300,3 +300,28 @@ fn metadata_whose_first_records_are_missing_is_refused_at_the_start() {
     blocks.push(vec![ledger(4, &[begun])]);
     refused_for(journal(&blocks, 1), "block 5: metadata offset 4 follows 3");
 }
+
+/// A start with more shards that ran out of room leaves a later shard's journal and lacks an earlier one. Going
+/// back to fewer shards must not need the room that was missing.
+#[test]
+fn a_shard_that_is_not_wanted_makes_the_smallest_journal() {
+    let allocated = |shards: u16| {
+        let mut config = turns::config(1, 3);
+        (config.shards, config.journal_initial_bytes) = (shards, 256 * PAGE);
+        let now = Now {
+            mono: Instant(1),
+            wall_ms: 1,
+        };
+        let (mut disk, mut out) = (Disk::default(), Effects::default());
+        let mut shard = Shard::boot(config, [3; 32], now, &mut out);
+        loop {
+            let op = out.disk.remove(0);
+            if let DiskRequest::Allocate { len, .. } = op.request {
+                return len / PAGE;
+            }
+            let result = disk.run(op.request);
+            shard.handle(now, Input::Disk { op: op.op, result }, &mut out);
+        }
+    };
+    assert_eq!((allocated(3), allocated(1)), (256, 16));
+}

@@ -69,6 +69,22 @@ const DISK_FLOORS: [(&str, u64); 18] = [
     ("late-fault", 5_700),
 ];
 
+/// The same for the ring, for time that passes, and for what only some plans have: at most a third of what 1,000
+/// seeds showed on 2026-12-25.
+const RING_AND_TIME_FLOORS: [(&str, u64); 11] = [
+    ("ring-wrapped", 27_000),
+    ("ring-grown", 2_200),
+    ("ring-stalled", 1_700),
+    ("retained-under-fault", 450),
+    ("hours-passed", 25),
+    ("producers-expired", 10),
+    ("closed-idle", 120),
+    ("timed-out", 80),
+    ("burst", 25_000),
+    ("overlap", 450),
+    ("older-journal-served", 350),
+];
+
 /// Run seeds on `jobs` threads; `done` is told of each. Reports come back by seed.
 pub fn run_all(
     seeds: &[u64],
@@ -221,6 +237,7 @@ impl Summary {
         let kinds = kinds.chain(Ending::ALL.iter().map(|kind| kind.name()));
         let floors = kinds.map(|name| (name, 50)).chain(states);
         let floors = floors.chain(DISK_FLOORS).chain(LOAD);
+        let floors = floors.chain(RING_AND_TIME_FLOORS);
         let mut wanted: Vec<(String, u64, u64)> = floors
             .map(|(name, floor)| {
                 let met = self.marks.get(name).copied().unwrap_or(0);

@@ -1,5 +1,9 @@
 //! A trace as a file: a magic, a version, a checksum, and the rest as bincode writes it.
 //!
+//! A checkpoint in it is an event's number and the hash up to there, not the world's state. The plan is in the file,
+//! and replaying it reaches any event in a third of a second; within a process a world is cloned. A state on disk
+//! needs shards that serialize, which come with recordings (design.md section 5).
+//!
 //! bincode is not maintained any more: nothing outside this file knows that it is there.
 
 use std::path::Path;

@@ -7,6 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 const FILE_LINES_MAX: usize = 800;
+/// A judge is believed only as far as it can be read.
+const SIM_FILE_LINES_MAX: usize = 600;
 const FUNCTION_LINES_MAX: usize = 70;
 /// The shard only moves values between rooms.
 const SHARD_LINES_MAX: usize = 1_200;
@@ -45,7 +47,11 @@ fn all_sources() -> Vec<(String, String)> {
 fn too_long(path: &str, text: &str) -> Vec<String> {
     let lines: Vec<&str> = text.lines().collect();
     let mut faults = Vec::new();
-    if lines.len() > FILE_LINES_MAX {
+    let most = match path.contains("/sim/src/") {
+        true => SIM_FILE_LINES_MAX,
+        false => FILE_LINES_MAX,
+    };
+    if lines.len() > most {
         faults.push(format!("{path}: {} lines", lines.len()));
     }
     for (start, line) in lines.iter().enumerate() {
@@ -248,6 +254,7 @@ fn the_house_is_tidy() {
 fn each_rule_sees_a_fault() {
     let long = format!("fn f() {{\n{}}}\n", "    g();\n".repeat(71));
     assert_eq!(too_long("x.rs", &long).len(), 1);
+    assert_eq!(too_long("/sim/src/x.rs", &"\n".repeat(601)).len(), 1);
     assert_eq!(too_long("x.rs", &"\n".repeat(801)).len(), 1);
     assert_eq!(banned("/core/src/x.rs", "use std::fs;\n").len(), 1);
     assert_eq!(banned("/node/src/x.rs", "use std::fs;\n").len(), 0);
