@@ -25,6 +25,11 @@ impl<K: Ord> Timers<K> {
         self.0.remove(&(at, what));
     }
 
+    /// This is set for that time.
+    pub fn contains(&self, at: Instant, what: K) -> bool {
+        self.0.contains(&(at, what))
+    }
+
     /// When the first is due.
     pub fn next(&self) -> Option<Instant> {
         self.0.first().map(|(at, _)| *at)

@@ -82,13 +82,24 @@ impl Gateway {
         self.give_up(turn, token);
     }
 
-    /// Parked are fetches, and the pool holds what they hold.
+    /// Parked are fetches, each for a limited time and for somebody, and the pool holds what they hold.
     pub fn check_parked(&self) {
         let parked = self.parked.waiting.iter();
         let held: u64 = parked
             .map(|token| {
                 let call = &self.calls[token];
-                assert!(matches!(call.kind, Kind::Fetch(_)), "{call:?} is parked");
+                let Kind::Fetch(fetch) = &call.kind else {
+                    panic!("{call:?} is parked");
+                };
+                let is_set = |at| self.call_deadlines.contains(at, *token);
+                assert!(
+                    fetch.last || call.deadline.is_some_and(is_set),
+                    "a fetch waits without a deadline"
+                );
+                assert!(
+                    fetch.gone || !self.conns[&call.conn].gone,
+                    "a fetch waits for a connection that is gone"
+                );
                 call.held
             })
             .sum();

@@ -100,9 +100,10 @@ impl Storage {
             if !known || !turn.has_bug(150) {
                 replica.config = topic.effective;
             }
-            if !turn.has_bug(127) || replica.leader_epoch < 0 {
-                replica.leader_epoch = image.incarnation;
-            }
+            replica.leader_epoch = match replica.epochs.last() {
+                Some((epoch, _)) if turn.has_bug(127) => *epoch,
+                _ => image.incarnation,
+            };
             replica.knobs = turn.config.knobs;
             if replica.seen == i64::MAX {
                 // The journal still says that no metadata can tell of its deletion.

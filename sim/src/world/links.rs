@@ -326,7 +326,7 @@ impl View<'_> {
         let client = link.client;
         if choice.chance(1, 400) {
             // Where nothing fails, not so long that the broker gives it up (`stalled_reader_ms`).
-            let longest = if calm { 300_000 } else { 1_100_000 };
+            let longest = if calm { 300_000 } else { 1_200_000 };
             let wait = choice.between(20_000, longest);
             let before = link.reads_from.max(now);
             link.reads_from = now + wait;
