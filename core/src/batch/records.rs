@@ -115,7 +115,20 @@ pub fn narrow(value: i64, bytes: usize) -> Result<i64, Malformed> {
     }
 }
 
+/// A number of 32 bits. A record has five, nearly all of one or two bytes: with small records a call and a loop for
+/// each were a third of the broker's time outside the kernel.
+#[inline(always)]
 fn narrow_varint(bytes: &mut &[u8]) -> Result<i64, Malformed> {
+    let (value, rest) = match *bytes {
+        [low @ 0..=0x7f, rest @ ..] => (i64::from(*low), rest),
+        [low, high @ 0..=0x7f, rest @ ..] => (i64::from(low & 0x7f) | i64::from(*high) << 7, rest),
+        _ => return any_narrow_varint(bytes),
+    };
+    *bytes = rest;
+    Ok((value >> 1) ^ -(value & 1))
+}
+
+fn any_narrow_varint(bytes: &mut &[u8]) -> Result<i64, Malformed> {
     let before = bytes.len();
     let value = varint(bytes)?;
     narrow(value, before - bytes.len())
@@ -284,6 +297,18 @@ pub fn check_records(
 mod tests {
     use super::*;
     use crate::batch::{build_batch, parse_head, BatchSpec, HEAD_LEN};
+
+    #[test]
+    fn short_varints_are_read_as_any_other() {
+        for [low, high] in (0..=u16::MAX).map(u16::to_le_bytes) {
+            let bytes = [low, high, 1];
+            for length in 0..=bytes.len() {
+                let (mut short, mut any) = (&bytes[..length], &bytes[..length]);
+                assert_eq!(narrow_varint(&mut short), any_narrow_varint(&mut any));
+                assert_eq!(short, any);
+            }
+        }
+    }
 
     fn batch() -> (BatchHead, Vec<u8>) {
         let batch = build_batch(
