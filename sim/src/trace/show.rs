@@ -229,14 +229,16 @@ impl Timeline {
 }
 
 /// Counts that say nothing of their own: too often, or told by a row already.
-const QUIET: [&str; 17] = [
+const QUIET: [&str; 22] = [
     "cannot-write",
     "carried",
+    "cold-read",
     "disk-full-over",
     "disk-full-seen",
     "duplicate-sequence",
     "faulty-range",
     "halt",
+    "paused-by-appetite",
     "power-cut-oracle",
     "ready",
     "replayed",
@@ -245,7 +247,10 @@ const QUIET: [&str; 17] = [
     "ring-grown",
     "ring-wrapped",
     "segment-rolled",
+    "split",
     "torn-tail",
+    "woken-for-enough",
+    "woken-in-time",
     "work",
 ];
 
@@ -296,6 +301,16 @@ fn breach(rule: &str) -> &'static str {
         "unexpected-error" => "an error that nothing explains",
         "storage-error" => "a range cannot be read, and no fault touched it",
         "wire" => "an answer that does not fit what was asked",
+        "unexpected-answer" => "an answer that nothing in the world is a reason for",
+        "hung-call" => "a request was never answered",
+        "late-timeout" => "a request was not answered when its time was up",
+        "closed" => "the broker closed a connection without a reason",
+        "duplicate" => "a record stands in the log twice",
+        "nonmonotonic-send" => "a producer's records stand in another order than it sent them",
+        "rest" => "with nothing left to do, the broker holds memory or files that it should not",
+        "busy-loop" => "a shard takes turn after turn while no time passes",
+        "retained-too-long" => "a record is still there long after its time",
+        "deleted-by-absence" => "a start deleted a partition because older metadata lacks it",
         _ => "",
     }
 }
@@ -324,6 +339,16 @@ fn meaning(name: &str) -> &'static str {
         "broken-folder" => "one partition's files cannot be written for a while",
         "reshard" => "started again with another number of shards",
         "clean-stop" => "the operator stops the broker",
+        "list-error" => "the next listing of a folder fails",
+        "rename-error" => "the next rename fails",
+        "sync-dir-error" => "the next sync of a folder fails",
+        "unlink-error" => "the next file cannot be removed",
+        "remove-dir-error" => "the next folder cannot be removed",
+        "growth-error" => "the next file cannot be made longer",
+        "slow-disk" => "every operation takes many times as long for a while",
+        "seal-rot" => "a bit flips in the index beside a segment",
+        "seal-lost" => "the index beside a segment is gone",
+        "foreign-segment" => "a segment appears that no journal lists",
         _ => "",
     }
 }
@@ -339,6 +364,13 @@ mod tests {
             kind,
             what: what.into(),
             hash: 0,
+        }
+    }
+
+    #[test]
+    fn every_fault_is_explained() {
+        for kind in crate::plan::FaultKind::ALL {
+            assert_ne!(meaning(kind.name()), "", "{}", kind.name());
         }
     }
 
