@@ -68,6 +68,8 @@ pub struct Link {
     pub blocked: bool,
     /// It is not read, as no more bytes may arrive.
     pub starved: bool,
+    /// When that was last seen.
+    pub starved_us: u64,
     /// Bytes to the broker, and to the client, vanish.
     pub dead: [bool; 2],
     /// Calls that came after the operator had stopped the broker: it answers none of them.
@@ -94,6 +96,7 @@ impl Link {
             told_whole: false,
             blocked: false,
             starved: false,
+            starved_us: 0,
             dead: [false; 2],
             too_late: 0,
         }

@@ -40,7 +40,7 @@ impl View<'_> {
             shards: Vec::new(),
             inboxes: vec![VecDeque::new(); count],
             scheduled: vec![false; count],
-            full: vec![false; count],
+            full_us: vec![0; count],
             timers: vec![u64::MAX; count],
             turns: vec![0; count],
             spins: vec![0; count],

@@ -247,7 +247,8 @@ impl View<'_> {
         let unseen = link.reads_nothing(since);
         let slow = slow || (unseen && self.node.paused_until > since);
         // Who has sent a whole request need not send more.
-        let held_up = self.is_held_up(shard) && !self.is_known_whole(conn);
+        let held_up = self.is_held_up(shard) || self.was_left_unread(conn);
+        let held_up = held_up && !self.is_known_whole(conn);
         self.drop_link(conn);
         if self.clients[client].conn != Some(conn) {
             return;

@@ -119,6 +119,10 @@ impl View<'_> {
         let free = self.node.last_done.entry(path).or_default();
         *free = (start + latency).max(*free + 1);
         let done = *free;
+        if times > 1 {
+            // Behind a stall it ends long after the disk was slow.
+            self.node.slow_end = self.node.slow_end.max(done);
+        }
         self.at(done, Event::Disk { life, shard, op });
     }
 

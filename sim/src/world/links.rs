@@ -165,6 +165,9 @@ impl View<'_> {
             SMALL_BYTES.saturating_sub(buffered)
         };
         let some = most.min(link.arrived.len());
+        if link.starved {
+            link.starved_us = now;
+        }
         if some == 0 {
             let starved = !link.arrived.is_empty();
             if !std::mem::replace(&mut link.starved, starved) && starved {
@@ -301,7 +304,22 @@ impl View<'_> {
         links.any(|link| link.dead[0] || link.reads_from > since)
             || self.node.paused_until > since
             || self.node.troubles.writes_since(since, self.now_us)
-            || self.node.broker.as_ref().is_some_and(|it| it.full[shard])
+            || self
+                .node
+                .broker
+                .as_ref()
+                .is_some_and(|it| it.full_us[shard] == self.now_us)
+    }
+
+    /// The broker itself has not read this connection in that time, as requests waited for room. That they have
+    /// found some a moment ago does not give the client its time back.
+    pub(super) fn was_left_unread(&self, conn: ConnId) -> bool {
+        let since = self.now_us.saturating_sub(HELD_UP_US);
+        self.node.broker.as_ref().is_some_and(|broker| {
+            broker.conns.get(&conn).is_some_and(|link| {
+                (link.starved || link.starved_us > since) && broker.full_us[link.shard] > since
+            })
+        })
     }
 
     /// The shard knows that a whole request of this connection is there.

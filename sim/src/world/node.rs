@@ -22,8 +22,8 @@ pub struct Broker {
     pub shards: Vec<Shard>,
     pub inboxes: Vec<VecDeque<Input>>,
     pub scheduled: Vec<bool>,
-    /// There was no room for Produce or for other requests when its last turn began.
-    pub full: Vec<bool>,
+    /// When a turn of each last began without room for some requests.
+    pub full_us: Vec<u64>,
     /// When each shard's next deadline is set to fire; `u64::MAX` for none.
     pub timers: Vec<u64>,
     /// Turns that each shard has taken.

@@ -195,7 +195,7 @@ impl View<'_> {
             return;
         };
         // What a slow disk was given takes its time after that as well.
-        let stalled = self.node.stalled_until + SLOWEST_US * self.node.slow.1;
+        let stalled = self.node.stalled_until + SLOWEST_US;
         if since < self.node.slow_end.max(stalled) {
             return;
         }

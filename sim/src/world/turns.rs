@@ -65,7 +65,9 @@ impl View<'_> {
         self.node
             .prompt
             .look(self.now_us, shard, &broker.shards[shard]);
-        broker.full[shard] = room.large_bytes.contains(&0);
+        if room.large_bytes.contains(&0) {
+            broker.full_us[shard] = self.now_us;
+        }
         let (idle, stalled) = (
             broker.inboxes[shard].is_empty(),
             broker.shards[shard].waits_for_room(),
