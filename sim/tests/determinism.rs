@@ -62,7 +62,7 @@ fn kept(stray: Option<Stray>) -> Report {
         mode: Mode::Plain,
         keep: true,
         stray,
-        ..Run::of(Plan::of(2))
+        ..Run::of(Plan::of(3))
     }
     .report()
 }
@@ -131,7 +131,7 @@ fn a_panic_keeps_what_was_hashed_before_it() {
     );
     let inside = Run {
         stray: Some(Stray::Panic),
-        ..Run::of(Plan::of(2))
+        ..Run::of(Plan::of(3))
     };
     assert_eq!(inside.report().hash, report.hash, "inside madsim too");
 }
