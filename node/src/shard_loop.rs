@@ -309,7 +309,10 @@ impl Loop {
     ) -> Result<(), seedlog_net::server::Close> {
         let mut taken = 0;
         let mut codec = link.codec.borrow_mut();
-        while let Some(waiting) = codec.waiting() {
+        while let Some(mut waiting) = codec.waiting() {
+            // Only produces run side by side. Another call behind an open one would just wait in the room that is
+            // kept for small requests, and a crowd of them would keep out those that can be answered at once.
+            waiting.small &= waiting.produce || codec.pending_calls() == 0;
             let kind = KINDS.iter().position(|kind| *kind == waiting);
             let kind = kind.unwrap_or_default();
             if !self.has_room(kind) {
