@@ -7,8 +7,7 @@ use crate::plan::Plan;
 pub struct Lines(Vec<String>);
 
 /// These say what the text is and where its draws come from: they are left alone.
-const FIXED: [&str; 2] = ["sim", SEED];
-const SEED: &str = "seed";
+const FIXED: [&str; 2] = ["sim", "seed"];
 /// What is made smaller first.
 const FIRST: [&str; 3] = ["clients", "operations", "topic"];
 /// A fault's line begins with it; its time is its first number.
@@ -24,7 +23,7 @@ impl Lines {
     pub fn by_time(&self) -> Lines {
         let faults = self.faults();
         let mut sorted = faults.clone();
-        sorted.sort_by_key(|at| self.numbers(*at).first().copied());
+        sorted.sort_by_key(|at| self.time(*at));
         let mut lines = self.clone();
         for (at, from) in faults.into_iter().zip(sorted) {
             lines.0[at].clone_from(&self.0[from]);
@@ -52,9 +51,28 @@ impl Lines {
         FIXED.contains(&self.word(at))
     }
 
-    /// The line of the seed.
-    pub fn seed(&self) -> Option<usize> {
-        (0..self.len()).find(|at| self.word(*at) == SEED)
+    /// The same with another number in the line that begins with `word`, if there is one.
+    pub fn with_value(self, word: &str, new: impl Fn(u64) -> u64) -> Lines {
+        let at = (0..self.len()).find(|at| self.word(*at) == word);
+        match at.and_then(|at| Some((at, *self.numbers(at).first()?))) {
+            Some((at, old)) => self.with_number(at, 0, new(old)),
+            None => self,
+        }
+    }
+
+    /// When the fault of this line strikes, in microseconds.
+    pub fn time(&self, at: usize) -> u64 {
+        self.numbers(at).first().copied().unwrap_or(0)
+    }
+
+    /// The same with no faults but those of these lines, each at the time beside it.
+    pub fn with_faults(&self, timed: &[(usize, u64)]) -> Lines {
+        let faults = self.faults();
+        let moved = |(at, time): &(usize, u64)| self.with_number(*at, 0, *time).0.swap_remove(*at);
+        let mut lines = self.without(&faults);
+        let place = faults.first().copied().unwrap_or(lines.len());
+        lines.0.splice(place..place, timed.iter().map(moved));
+        lines
     }
 
     /// Which lines are faults.

@@ -12,13 +12,14 @@ use crate::report::Report;
 use crate::run::Run;
 
 mod lines;
+mod variants;
 
 use lines::Lines;
 
 /// A small plan has no more faults than this.
 pub const FAULTS_MAX: usize = 10;
-/// Seeds that are tried where more stay.
-const OTHER_SEEDS: u64 = 200;
+/// Variants that are tried in a round while more stay.
+const VARIANTS: u64 = 1_500;
 
 /// How a run failed: what a smaller run must fail with as well.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -136,13 +137,13 @@ fn shrink_by(plan: &Plan, mut fails: Fails, budget: Duration) -> Option<Shrunk> 
     // Fewer operations let more faults go, and the other way round: until no line goes any more.
     let mut rounds = 0;
     loop {
-        rounds += 1;
         let before = shrinker.best.len();
         shrinker.fewer_faults();
+        shrinker.other_seeds(rounds);
         shrinker.fewer_lines();
         shrinker.smaller_shape();
-        shrinker.other_seeds();
         shrinker.rounder_faults();
+        rounds += 1;
         if (shrinker.best.len() == before && rounds > 1) || shrinker.is_late() {
             break;
         }
@@ -205,24 +206,13 @@ impl Shrinker {
         }
     }
 
-    /// Still too many faults: under another seed, fewer of them may do.
-    fn other_seeds(&mut self) {
-        let Some(line) = self.best.seed() else {
-            return;
-        };
-        let seed = self.best.numbers(line).first().copied().unwrap_or(0);
-        let mut others = 1..=OTHER_SEEDS;
-        while self.best.faults().len() > FAULTS_MAX && !self.is_late() {
-            let Some(other) = others.next() else {
+    /// Still too many faults: under another seed, fewer of them may do. Each round tries other variants.
+    fn other_seeds(&mut self, round: u64) {
+        for nth in round * VARIANTS..(round + 1) * VARIANTS {
+            if self.best.faults().len() <= FAULTS_MAX || self.is_late() {
                 return;
-            };
-            let other = self.best.with_number(line, 0, seed.wrapping_add(other));
-            let faults = self.best.faults();
-            let sizes = [faults.len() / 2, faults.len() / 4, 1];
-            let mut parts = sizes
-                .iter()
-                .flat_map(|size| faults.chunks((*size).max(1)).rev());
-            if parts.any(|part| self.accept(&other.without(part))) {
+            }
+            if self.accept(&variants::variant(&self.best, nth, FAULTS_MAX)) {
                 self.fewer_faults();
             }
         }
@@ -386,6 +376,18 @@ mod tests {
             (9, 4),
             "else the seed stays"
         );
+    }
+
+    #[test]
+    fn a_failure_that_any_change_hides_is_found_anew_behind_its_last_faults() {
+        let plan = Plan::of(4);
+        let last: Vec<_> = plan.faults.iter().rev().take(3).map(|f| f.kind).collect();
+        let needs = move |other: &Plan| {
+            let kinds = other.faults.iter().rev().take(3).map(|f| f.kind);
+            *other == Plan::of(4) || (other.seed % 300 == 299 && kinds.eq(last.iter().copied()))
+        };
+        let small = shrink_by(&plan, by(needs), LONG).expect("it fails");
+        assert_eq!(small.faults(), 3);
     }
 
     #[test]

@@ -1,0 +1,57 @@
+//! Plans with few faults that resemble a failing one.
+//!
+//! A failure that needs two events to meet does not survive delta debugging: any fault that is left out moves
+//! them apart. But under its shape and the faults just before it, it is far more likely than in a plan drawn at
+//! random. So it is looked for anew there, under other seeds.
+
+use rand_chacha::rand_core::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::lines::Lines;
+
+/// Time that clients get before the first fault of a variant whose faults were moved, at most.
+const LEAD_US: u64 = 600_000;
+/// Faults at the end of a plan that a variant repeats, at most.
+const REPEATED: u64 = 5;
+
+/// The `nth` variant of a plan with more than `most` faults: it has no more than that, and another seed.
+pub fn variant(plan: &Lines, nth: u64, most: usize) -> Lines {
+    let mut stream = ChaCha8Rng::seed_from_u64(nth);
+    let mut below = |end: u64| stream.next_u64() % end.max(1);
+    let mut faults = plan.faults();
+    let repeats = below(3) == 0;
+    if repeats {
+        faults.drain(..faults.len().saturating_sub(1 + below(REPEATED) as usize));
+    }
+    // The last ones, or any: an early fault may have left what the failure needs.
+    let any = below(2) == 0;
+    while faults.len() > most {
+        let among = if any { below(faults.len() as u64) } else { 0 };
+        faults.remove(below(among + 1) as usize);
+    }
+    let mut timed: Vec<(usize, u64)> = faults.iter().map(|at| (*at, plan.time(*at))).collect();
+    let first = timed.first().map_or(0, |(_, time)| *time);
+    let last = timed.last().map_or(0, |(_, time)| *time);
+    if repeats {
+        let period = last - first + below(LEAD_US);
+        for at in 0..most / faults.len() * faults.len() - faults.len() {
+            timed.push((timed[at].0, timed[at].1 + period));
+        }
+    }
+    if repeats || below(2) == 0 {
+        let earlier = first.saturating_sub(below(LEAD_US));
+        timed.iter_mut().for_each(|(_, time)| *time -= earlier);
+    }
+    let end = timed.last().map_or(0, |(_, time)| *time) + LEAD_US;
+    let mut lines = plan.with_faults(&timed).with_value("seed", |_| nth);
+    if end < last && below(4) > 0 {
+        // Shorter runs, and so more of them.
+        let share = |all: u64| all.saturating_mul(end).div_ceil(last);
+        lines = lines.with_value("operations", share);
+    }
+    if below(3) == 0 {
+        // All clients meet in one journal and one set of pools.
+        lines = lines.with_value("shards", |_| 1);
+    }
+    lines
+}
