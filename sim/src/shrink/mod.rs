@@ -55,7 +55,10 @@ impl std::fmt::Display for Signature {
 /// The first words of a text that are only letters.
 fn words_of(text: &str) -> String {
     const WORDS: usize = 5;
-    let plain = |word: &&str| word.len() > 2 && word.chars().all(|c| c.is_ascii_alphabetic());
+    // An id has 22 signs, which may all be letters, and no other seed has it.
+    let plain = |word: &&str| {
+        (3..18).contains(&word.len()) && word.chars().all(|c| c.is_ascii_alphabetic())
+    };
     let words = text.split_whitespace();
     let words = words.map(|word| word.trim_matches(|c: char| c.is_ascii_punctuation()));
     let words: Vec<&str> = words.filter(plain).take(WORDS).collect();
@@ -394,6 +397,10 @@ mod tests {
     fn a_signature_forgets_what_is_of_one_run() {
         let words = words_of("(1, 2): end 5 after 7, in topics/topic-1-2/00.log");
         assert_eq!(words, "end after");
+        assert_eq!(
+            words_of("topic: XRKyvJWBduuxoFNGMogidA, tail"),
+            "topic tail"
+        );
         assert_eq!(
             words,
             words_of("(0, 0): end 50 after 71, in topics/topic-0-0/01.log")
