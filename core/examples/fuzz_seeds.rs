@@ -12,11 +12,15 @@ use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
 use seedlog_core::batch::{build_batch, parse_head, BatchSpec, HEAD_LEN};
+use seedlog_core::codec::{Form, Wire, Writer};
 use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::log::frame::Frame;
 use seedlog_core::log::journal::Ring;
 use seedlog_core::log::rows::{Owner, Row};
-use seedlog_core::metadata::{encode_records, Record};
+use seedlog_core::metadata::{
+    encode_records, ConfigEntry, IncarnationRecord, PartitionsRecord, ProducerIdsRecord, Record,
+    RemoveTopicRecord, ShardsRecord, TopicRecord,
+};
 use seedlog_core::partition::{Replica, Segment};
 
 const PARTITION: PartitionId = PartitionId {
@@ -112,26 +116,38 @@ fn replica() -> Replica {
 fn records() -> Vec<(&'static str, Record)> {
     let id = Uuid([3; 16]);
     vec![
-        ("incarnation", Record::Incarnation { number: 2 }),
+        (
+            "incarnation",
+            Record::Incarnation(IncarnationRecord { number: 2 }),
+        ),
         (
             "shards",
-            Record::Shards {
+            Record::Shards(ShardsRecord {
                 journals: 3,
                 home: 2,
-            },
+            }),
         ),
-        ("producer-ids", Record::ProducerIds { next: 1000 }),
+        (
+            "producer-ids",
+            Record::ProducerIds(ProducerIdsRecord { next: 1000 }),
+        ),
         (
             "topic",
-            Record::Topic {
+            Record::Topic(TopicRecord {
                 id,
                 name: "abc".into(),
                 partitions: 1,
-                configs: vec![("retention.ms".into(), "5".into())],
-            },
+                configs: vec![ConfigEntry {
+                    key: "retention.ms".into(),
+                    value: "5".into(),
+                }],
+            }),
         ),
-        ("partitions", Record::Partitions { id, total: 3 }),
-        ("remove", Record::RemoveTopic { id }),
+        (
+            "partitions",
+            Record::Partitions(PartitionsRecord { id, total: 3 }),
+        ),
+        ("remove", Record::RemoveTopic(RemoveTopicRecord { id })),
     ]
 }
 
@@ -193,8 +209,7 @@ fn main() {
         "manifest",
         &[&[0], &replica.manifest(30)],
     );
-    let mut table = BytesMut::new();
-    replica.producers.encode(&mut table);
+    let table = Writer::new(0, Form::Stored).apart(|writer| replica.producers.write(writer));
     write(folder, "manifest", "producers", &[&[1, 4, 0, 2], &table]);
     let all: Vec<Record> = records().into_iter().map(|(_, record)| record).collect();
     write(folder, "metadata", "all", &[&encode_records(&all)]);

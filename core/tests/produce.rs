@@ -7,7 +7,7 @@ use std::io::Write;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use memory_broker::Broker;
-use seedlog_core::api::Response;
+use seedlog_core::api::{RecordError, Response};
 use seedlog_core::batch::{build_batch, complete, put_varint, verify, BatchSpec, HEAD_LEN};
 
 /// The broker's wall clock at its start, ms.
@@ -189,10 +189,15 @@ fn records_of_an_impossible_time_are_named() {
             let bytes = compress(&records(times, 1));
             let count = times.len() as i32;
             let told = broker.send("a/0", batch(attributes, count, (times[0], 0), &bytes), true);
-            let bad = told.record_errors.iter().map(|(index, text)| {
-                assert!(text.is_some());
-                *index
-            });
+            let bad = told.record_errors.iter().map(
+                |RecordError {
+                     index,
+                     message: text,
+                 }| {
+                    assert!(text.is_some());
+                    *index
+                },
+            );
             (
                 told.error.code(),
                 bad.collect::<Vec<_>>(),
@@ -232,11 +237,11 @@ fn an_answer_that_names_records_stays_small_and_is_counted() {
         let Response::Produce(told) = response else {
             panic!("{response:?}");
         };
-        let told = &told.topics[0].1;
+        let told = &told.topics[0].partitions;
         let errors: Vec<usize> = told.iter().map(|part| part.record_errors.len()).collect();
         assert_eq!(errors, vec![named; partitions as usize]);
         let texts = told.iter().flat_map(|part| &part.record_errors);
-        let texts: usize = texts.flat_map(|(_, why)| why).map(String::len).sum();
+        let texts: usize = texts.flat_map(|it| &it.message).map(String::len).sum();
         assert!(
             held > texts as u64 + 32_000,
             "{held} for {texts} bytes of texts"

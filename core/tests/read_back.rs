@@ -16,7 +16,10 @@ use seedlog_core::disk::{DiskDone, DiskRequest};
 use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::log::frame::{seal, Frame};
 use seedlog_core::log::journal::{file_header, Owner, Ring, FIRST_PAGE, PAGE};
-use seedlog_core::metadata::{encode_records, Record};
+use seedlog_core::metadata::{
+    encode_records, ConfigEntry, IncarnationRecord, ProducerIdsRecord, Record, RemoveTopicRecord,
+    ShardsRecord, TopicRecord,
+};
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
@@ -162,19 +165,22 @@ fn ledger(offset: i64, records: &[Record]) -> Frame {
 
 fn shards() -> Record {
     let (journals, home) = (1, 1);
-    Record::Shards { journals, home }
+    Record::Shards(ShardsRecord { journals, home })
 }
 
 fn topic(configs: &[(&str, &str)]) -> Record {
     let configs = configs.iter();
-    Record::Topic {
+    Record::Topic(TopicRecord {
         id: PARTITION.topic,
         name: "a".into(),
         partitions: 1,
         configs: configs
-            .map(|(k, v)| (k.to_string(), v.to_string()))
+            .map(|(k, v)| ConfigEntry {
+                key: k.to_string(),
+                value: v.to_string(),
+            })
             .collect(),
-    }
+    })
 }
 
 fn create() -> Frame {
@@ -206,10 +212,19 @@ fn batch(base: i64) -> Frame {
 /// Blocks of metadata with a topic of these configs, and then of its partition.
 fn whole(configs: &[(&str, &str)]) -> Vec<Vec<Frame>> {
     vec![
-        vec![ledger(0, &[shards(), Record::Incarnation { number: 1 }])],
+        vec![ledger(
+            0,
+            &[
+                shards(),
+                Record::Incarnation(IncarnationRecord { number: 1 }),
+            ],
+        )],
         vec![ledger(1, &[topic(configs)]), create()],
         vec![batch(0), batch(1)],
-        vec![ledger(2, &[Record::ProducerIds { next: 1_000 }])],
+        vec![ledger(
+            2,
+            &[Record::ProducerIds(ProducerIdsRecord { next: 1_000 })],
+        )],
     ]
 }
 
@@ -250,7 +265,10 @@ fn a_config_that_this_build_does_not_know_is_refused_at_the_start() {
     // A topic that is gone needs no config any more.
     let mut gone = whole(&[("seedlog.from.tomorrow", "on")]);
     let id = PARTITION.topic;
-    gone.push(vec![ledger(3, &[Record::RemoveTopic { id }])]);
+    gone.push(vec![ledger(
+        3,
+        &[Record::RemoveTopic(RemoveTopicRecord { id })],
+    )]);
     let start = Start::from(journal(&gone, 1).into());
     assert_eq!(start.halt, None);
     assert!(start.shards[0].is_ready());
@@ -267,7 +285,7 @@ fn refused_for(image: Vec<u8>, reason: &str) {
 #[test]
 fn metadata_whose_first_records_are_missing_is_refused_at_the_start() {
     let lost = "the metadata's first records are missing, and no snapshot holds them";
-    let begun = Record::Incarnation { number: 2 };
+    let begun = Record::Incarnation(IncarnationRecord { number: 2 });
     // The last block says that the first one is not needed any more.
     let mut blocks = whole(&[]);
     blocks.push(vec![ledger(3, std::slice::from_ref(&begun))]);

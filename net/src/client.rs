@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use seedlog_core::api::{Request, Response};
-use seedlog_core::codec::{Codec, Malformed, Reader, Writer};
+use seedlog_core::api::table::{find, Api, APIS, API_VERSIONS, FETCH, PRODUCE};
+use seedlog_core::api::{ApiVersionsResponse, Request, Response};
+use seedlog_core::codec::{Form, Malformed, Reader, Wire, Writer};
+use seedlog_core::error_code::ErrorCode;
 
-use crate::apis::{find, Api, APIS, API_VERSIONS, FETCH, PRODUCE};
-use crate::messages::{self, Address};
+use crate::compat;
 use crate::server::Close;
 
 /// The highest version at which a client that knows no topic ids can speak.
@@ -24,7 +25,7 @@ pub struct Connection {
     client_id: String,
     input: BytesMut,
     next_correlation: i32,
-    pending: BTreeMap<i32, (i16, i16)>,
+    pending: BTreeMap<i32, (&'static Api, i16)>,
     versions: BTreeMap<i16, i16>,
     /// APIs of which the broker has no version that this build knows.
     unserved: BTreeSet<i16>,
@@ -58,20 +59,13 @@ impl Connection {
         frame
             .try_get_i32()
             .map_err(|_| Malformed("a response has no header"))?;
-        let mut reader = Reader::new(frame, 0, false);
-        let (mut error, mut served) = (0, Vec::new());
-        reader.i16(&mut error)?;
-        if error != 0 {
+        let served = ApiVersionsResponse::read(&mut Reader::new(frame, 0, Form::Classic))?;
+        if served.error != ErrorCode::None {
             return Err(Malformed("the versions are not told").into());
         }
-        reader.array(&mut served, |c, (key, min, max): &mut (i16, i16, i16)| {
-            c.i16(key)?;
-            c.i16(min)?;
-            c.i16(max)
-        })?;
         for api in &APIS {
-            let theirs = served.iter().find(|(key, _, _)| *key == api.key);
-            let shared = theirs.map(|(_, min, max)| (api.min.max(*min), highest(api).min(*max)));
+            let theirs = served.apis.iter().find(|it| it.key == api.key);
+            let shared = theirs.map(|it| (api.min.max(it.min), highest(api).min(it.max)));
             match shared {
                 Some((min, max)) if min <= max => drop(self.versions.insert(api.key, max)),
                 _ => drop(self.unserved.insert(api.key)),
@@ -82,7 +76,7 @@ impl Connection {
 
     /// The broker serves no version of this request's API that this build knows: returns its name.
     pub fn unserved(&self, request: &Request) -> Option<&'static str> {
-        let api = find(messages::key_of(request))?;
+        let api = request.api();
         self.unserved.contains(&api.key).then_some(api.name)
     }
 
@@ -99,17 +93,16 @@ impl Connection {
 
     /// The frame for a request and its correlation id. Produce with acks=0 expects no answer.
     pub fn request(&mut self, request: &Request) -> (i32, Bytes) {
-        let key = messages::key_of(request);
-        let version = self.version_of(key);
-        let flexible = find(key).is_some_and(|api| version >= api.flexible);
-        let mut writer = Writer::new(version, flexible);
-        let written = writer
-            .tags()
-            .and_then(|()| messages::request(&mut writer, &mut request.clone()));
-        debug_assert_eq!(written, Ok(()), "writing cannot fail");
-        let (correlation, frame) = self.frame((key, version), &writer.finish());
+        let api = request.api();
+        let version = self.version_of(api.key);
+        let mut request = request.clone();
+        compat::request_to_write(&mut request, version);
+        let mut writer = Writer::new(version, api.form(version));
+        writer.tagged(&[]);
+        request.write(&mut writer);
+        let (correlation, frame) = self.frame((api.key, version), &writer.finish());
         if !matches!(request, Request::Produce(produce) if produce.acks == 0) {
-            self.pending.insert(correlation, (key, version));
+            self.pending.insert(correlation, (api, version));
         }
         (correlation, frame)
     }
@@ -154,16 +147,14 @@ impl Connection {
         let correlation = frame
             .try_get_i32()
             .map_err(|_| Malformed("a response has no header"))?;
-        let (key, version) = self
+        let (api, version) = self
             .pending
             .remove(&correlation)
             .ok_or(Malformed("a response to nothing that was asked"))?;
-        let flexible = find(key).is_some_and(|api| version >= api.flexible);
-        let mut reader = Reader::new(frame, version, flexible);
-        reader.tags()?;
-        let mut response =
-            messages::blank_response(key).ok_or(Malformed("a response of an unknown API"))?;
-        messages::response(&mut reader, &mut response, &Address::default())?;
+        let mut reader = Reader::new(frame, version, api.form(version));
+        reader.skip_tagged()?;
+        let mut response = Response::read(api.key, &mut reader)?;
+        compat::response_read(&mut response, version);
         if reader.remaining() > 0 {
             return Err(Malformed("bytes follow the message").into());
         }

@@ -4,14 +4,14 @@
 use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use seedlog_core::api::table::{find, Api, API_VERSIONS, PRODUCE};
 use seedlog_core::api::{Request, Response};
-use seedlog_core::codec::{Codec, Malformed, Reader, Writer};
-use seedlog_core::error_code::ErrorCode;
+use seedlog_core::codec::{Form, Malformed, Reader, Wire, Writer};
 use seedlog_core::ids::CallId;
 use seedlog_core::limits::Limits;
 
-use crate::apis::{find, API_VERSIONS, PRODUCE};
-use crate::messages::{self, Address};
+use crate::compat::{self, Address};
+use crate::handshake;
 
 /// Why the connection must be closed. Kafka closes without an answer here, too.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,12 +32,23 @@ impl From<Malformed> for Close {
 #[derive(Clone, Debug)]
 struct Slot {
     call: CallId,
-    key: i16,
+    api: &'static Api,
     version: i16,
     correlation: i32,
     /// What a Produce holds.
     held: u64,
     answer: Option<Vec<Bytes>>,
+}
+
+impl Slot {
+    /// A writer for the body of its answer.
+    fn writer(&self) -> Writer {
+        let mut writer = Writer::new(self.version, self.api.form(self.version));
+        if self.api.tagged_response_header {
+            writer.tagged(&[]);
+        }
+        writer
+    }
 }
 
 /// Bytes of memory that an element of a decoded request is charged with, beside its frame.
@@ -321,7 +332,7 @@ impl Connection {
         self.next_call += 1;
         let mut slot = Slot {
             call,
-            key,
+            api,
             version,
             correlation,
             held: 0,
@@ -332,30 +343,25 @@ impl Connection {
                 return Err(unknown());
             }
             slot.version = 0;
-            self.slots.push_back(slot);
-            return self.answer_versions(ErrorCode::UnsupportedVersion);
-        }
-        let flexible = version >= api.flexible;
-        // The client id keeps its old form in every header version.
-        let mut reader =
-            Reader::new(frame, version, false).with_items(self.limits.items_per_request);
-        reader.nullable_string(&mut None)?;
-        let mut reader = reader.with_flexible(flexible);
-        reader.tags()?;
-        self.slots.push_back(slot);
-        if key == API_VERSIONS {
-            let error = messages::api_versions_request(&mut reader)?;
-            return self.answer_versions(error);
-        }
-        if let Some(answer) = messages::refuse_sasl(key, &mut reader)? {
-            if let Some(slot) = self.slots.back_mut() {
-                slot.answer = Some(answer);
-            }
-            self.flush();
+            let mut writer = slot.writer();
+            handshake::unsupported_version().write(&mut writer);
+            self.answer_at_once(slot, writer);
             return Ok(None);
         }
-        let mut request = messages::blank_request(key).ok_or_else(unknown)?;
-        messages::request(&mut reader, &mut request)?;
+        // The client id keeps its old form in every header version.
+        let mut reader =
+            Reader::new(frame, version, Form::Classic).with_items(self.limits.items_per_request);
+        Option::<String>::read(&mut reader)?;
+        reader.switch(version, api.form(version));
+        reader.skip_tagged()?;
+        if let Some(handler) = handshake::handler(key) {
+            let mut writer = slot.writer();
+            handler(&mut reader, &mut writer)?;
+            self.answer_at_once(slot, writer);
+            return Ok(None);
+        }
+        let mut request = Request::read(key, &mut reader)?;
+        compat::request_read(&mut request, version);
         // What follows the message is ignored, as Kafka does: librdkafka 2.16 leaves three bytes of a
         // longer array count behind in a Metadata request for all topics.
         let (least, each) = match key {
@@ -363,11 +369,12 @@ impl Connection {
             _ => (CALL_BYTES, ITEM_BYTES),
         };
         let held = size + least + each * u64::from(reader.items());
-        if let Some(slot) = self.slots.back_mut().filter(|slot| slot.key == PRODUCE) {
+        if key == PRODUCE {
             slot.held = held;
             self.produces += 1;
             self.produce_bytes += held;
         }
+        self.slots.push_back(slot);
         Ok(Some(Call {
             call,
             request,
@@ -375,15 +382,11 @@ impl Connection {
         }))
     }
 
-    /// Answer the newest call, an ApiVersions.
-    fn answer_versions(&mut self, error: ErrorCode) -> Result<Option<Call>, Close> {
-        if let Some(slot) = self.slots.back_mut() {
-            let mut writer = Writer::new(slot.version, slot.version >= 3);
-            messages::api_versions_response(&mut writer, error)?;
-            slot.answer = Some(writer.finish());
-        }
+    /// A call that the core does not see takes its place in the order, with its answer.
+    fn answer_at_once(&mut self, slot: Slot, answer: Writer) {
+        let answer = Some(answer.finish());
+        self.slots.push_back(Slot { answer, ..slot });
         self.flush();
-        Ok(None)
     }
 
     /// The next call of those that [`Connection::receive`] decoded.
@@ -393,20 +396,15 @@ impl Connection {
 
     /// The core's answer to a call.
     pub fn reply(&mut self, call: CallId, mut response: Response) {
-        let address = self.address.clone();
         let Some(slot) = self.slots.iter_mut().find(|slot| slot.call == call) else {
             return;
         };
-        let flexible = find(slot.key).is_some_and(|api| slot.version >= api.flexible);
         slot.answer = Some(match response {
             Response::Nothing => Vec::new(),
             _ => {
-                let mut writer = Writer::new(slot.version, flexible);
-                // Response header v1 ends in tagged fields.
-                let written = writer
-                    .tags()
-                    .and_then(|()| messages::response(&mut writer, &mut response, &address));
-                debug_assert_eq!(written, Ok(()), "writing cannot fail");
+                compat::response_to_write(&mut response, slot.version, &self.address);
+                let mut writer = slot.writer();
+                response.write(&mut writer);
                 writer.finish()
             }
         });
@@ -420,7 +418,7 @@ impl Connection {
                 return;
             };
             // Answers that wait for an earlier one are held here, and counted nowhere else.
-            self.produces -= usize::from(slot.key == PRODUCE);
+            self.produces -= usize::from(slot.api.key == PRODUCE);
             self.produce_bytes -= slot.held;
             let answer = slot.answer.unwrap_or_default();
             if answer.is_empty() {

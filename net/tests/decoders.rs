@@ -6,8 +6,7 @@ mod damage;
 #[path = "../../core/fuzz/src/meter.rs"]
 mod meter;
 
-use seedlog_net::apis::APIS;
-use seedlog_net::decoders::{REQUESTS, RESPONSES, TARGETS};
+use seedlog_net::decoders::TARGETS;
 
 #[test]
 fn random_bytes_are_decoded_or_refused() {
@@ -17,25 +16,6 @@ fn random_bytes_are_decoded_or_refused() {
 #[test]
 fn kept_inputs_whole_and_damaged_are_decoded_or_refused() {
     damage::kept(TARGETS);
-}
-
-#[test]
-fn every_api_served_has_its_entry_points() {
-    let served: Vec<_> = APIS.iter().map(|api| (api.name, api.key)).collect();
-    let requests: Vec<_> = REQUESTS
-        .iter()
-        .map(|(name, key, _)| (*name, *key))
-        .collect();
-    assert_eq!(requests, served);
-    // This client side knows neither SASL nor ApiVersions.
-    let answered: Vec<_> = RESPONSES
-        .iter()
-        .map(|(name, key, _)| (*name, *key))
-        .collect();
-    let known = served
-        .into_iter()
-        .filter(|(_, key)| ![17, 18, 36].contains(key));
-    assert_eq!(answered, known.collect::<Vec<_>>());
 }
 
 #[test]
@@ -61,6 +41,9 @@ fn records_of_a_fetch_that_are_null_or_empty_are_no_piece() {
         let [(_, Response::Fetch(fetched))] = &answers[..] else {
             panic!("{answers:?}");
         };
-        assert!(fetched.topics[0].1[0].records.is_empty(), "{length}");
+        assert!(
+            fetched.topics[0].partitions[0].records.is_empty(),
+            "{length}"
+        );
     }
 }

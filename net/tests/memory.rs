@@ -5,8 +5,8 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
 use bytes::Bytes;
+use seedlog_core::api::table::{Api, APIS};
 use seedlog_core::limits::Limits;
-use seedlog_net::apis::{Api, APIS};
 use seedlog_net::server::Connection;
 
 #[allow(dead_code, reason = "tests/field.rs writes whole batches")]

@@ -4,58 +4,69 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use proptest::prelude::*;
 use proptest::sample::Index;
+use seedlog_core::api::table::{self, Api, ApiRequest, APIS, CORE_APIS};
 use seedlog_core::api::*;
 use seedlog_core::limits::Limits;
-use seedlog_net::apis;
 use seedlog_net::client;
-use seedlog_net::server::{self, Call};
+use seedlog_net::server;
 
-#[path = "wire/samples.rs"]
-mod samples;
+#[path = "oracle/generated.rs"]
+mod generated;
 
-use samples::{answer, answer_read, frame, request, served, served_by_core};
+use generated::{request as frame, versions};
 
 fn server() -> server::Connection {
     server::Connection::new("h".into(), 9, Limits::default())
 }
 
-#[test]
-fn both_sides_agree_at_every_version_that_is_served() {
-    let mut exchanged = 0;
-    for (api, version) in served_by_core() {
-        let mut client = client::Connection::new("test");
-        client.set_version(api.key, version);
-        let mut server = server();
-        let meant = request(api, version);
-        let (correlation, frame) = client.request(&meant);
-        // Byte by byte: a frame may come in any pieces.
-        for byte in frame.chunks(1) {
-            server
-                .receive(Bytes::copy_from_slice(byte))
-                .expect("understood");
-        }
-        let Call { call, request, .. } = server.next_call().expect("a call");
-        assert_eq!(request, meant, "{} v{version}", api.name);
-        server.reply(call, answer(api));
-        let bytes = Bytes::from(server.take_output().concat());
-        let answers = client.receive(bytes).expect("understood");
-        let read = answer_read(api, version);
-        assert_eq!(answers, [(correlation, read)], "{} v{version}", api.name);
-        exchanged += 1;
-    }
-    assert!(exchanged > 80, "{exchanged} exchanges");
+/// The plain request of an API as the core gets it.
+fn request(api: &Api, version: i16) -> Request {
+    let mut server = server();
+    server.receive(frame(api, version)).expect("understood");
+    server.next_call().expect("a call").request
 }
 
 #[test]
-fn the_comparison_covers_the_whole_table() {
-    for (api, version) in served() {
+fn a_request_may_come_byte_by_byte() {
+    for (api, version) in versions(&CORE_APIS) {
+        let mut server = server();
+        for byte in frame(api, version) {
+            assert_eq!(server.next_call(), None);
+            server.receive(vec![byte].into()).expect("understood");
+        }
+        let read = server.next_call().expect("a call").request;
+        assert_eq!(read, request(api, version), "{} v{version}", api.name);
+    }
+}
+
+#[test]
+fn each_api_is_answered_by_the_core_or_by_the_connection() {
+    for (api, version) in versions(&APIS) {
         let mut server = server();
         server.receive(frame(api, version)).expect("understood");
-        let answered = !server.take_output().is_empty();
-        let call = server.next_call().is_some();
-        assert_ne!(call, answered, "{} v{version}", api.name);
-        let by_core = served_by_core().any(|row| row == (api, version));
-        assert_eq!(call, by_core, "{} v{version}", api.name);
+        let told = (
+            server.next_call().is_some(),
+            server.take_output().is_empty(),
+        );
+        let by_core = CORE_APIS.contains(api);
+        assert_eq!(told, (by_core, by_core), "{} v{version}", api.name);
+    }
+}
+
+/// No other codec knows of these fields.
+#[test]
+fn the_core_is_told_what_a_version_implies_and_sees_one_shape() {
+    for (api, v) in versions(&CORE_APIS) {
+        match request(api, v) {
+            Request::Produce(it) => assert_eq!((it.zstd_allowed, it.by_id), (v >= 7, v >= 13)),
+            Request::Fetch(it) => assert_eq!((it.is_from_replica(), it.by_id), (true, v >= 13)),
+            Request::Metadata(it) => assert_eq!(it.badly_named, v == 10 || v == 11),
+            Request::DeleteTopics(it) => {
+                assert_eq!((it.topics.len(), it.topic_names.len()), (1, 0))
+            }
+            Request::FindCoordinator(it) => assert_eq!((it.keys.len(), it.key.len()), (1, 0)),
+            _ => {}
+        }
     }
 }
 
@@ -63,8 +74,11 @@ fn the_comparison_covers_the_whole_table() {
 fn answers_leave_in_the_order_of_the_calls() {
     let mut client = client::Connection::new("test");
     let mut server = server();
-    let api = apis::find(2).expect("served");
-    let (request, response) = (request(api, api.max), answer(api));
+    let api = &ListOffsetsRequest::API;
+    let (request, response) = (
+        request(api, api.max),
+        Response::ListOffsets(Default::default()),
+    );
     for _ in 0..3 {
         server
             .receive(client.request(&request).1)
@@ -160,7 +174,7 @@ fn with_body(key: i16, version: i16, body: &[u8]) -> Bytes {
 #[test]
 fn a_request_that_is_cut_anywhere_never_panics() {
     let mut closed = 0;
-    for (api, version) in served() {
+    for (api, version) in versions(&APIS) {
         let whole = frame(api, version);
         for at in 12..whole.len() {
             let read = server().receive(damaged(&whole, at, None));
@@ -173,7 +187,7 @@ fn a_request_that_is_cut_anywhere_never_panics() {
 proptest! {
     #[test]
     fn no_body_makes_the_server_panic(which in any::<Index>(), body in prop::collection::vec(any::<u8>(), 0..200)) {
-        let rows: Vec<_> = served().collect();
+        let rows: Vec<_> = versions(&APIS).collect();
         let (api, version) = rows[which.index(rows.len())];
         let _ = server().receive(with_body(api.key, version, &body));
     }
@@ -181,14 +195,14 @@ proptest! {
     #[test]
     fn no_key_and_version_make_the_server_panic(key in any::<i16>(), version in any::<i16>(), body in prop::collection::vec(any::<u8>(), 0..50)) {
         let read = server().receive(with_body(key, version, &body));
-        let known = apis::find(key).is_some_and(|api| (api.min..=api.max).contains(&version));
+        let known = table::find(key).is_some_and(|api| (api.min..=api.max).contains(&version));
         // An ApiVersions of a version to come is answered.
-        prop_assert!(known || key == apis::API_VERSIONS || read.is_err());
+        prop_assert!(known || key == table::API_VERSIONS || read.is_err());
     }
 
     #[test]
     fn a_damaged_request_never_panics(which in any::<Index>(), at in any::<Index>(), bit in 0u8..8) {
-        let rows: Vec<_> = served().collect();
+        let rows: Vec<_> = versions(&APIS).collect();
         let (api, version) = rows[which.index(rows.len())];
         let whole = frame(api, version);
         let at = 4 + at.index(whole.len() - 4);
@@ -197,15 +211,12 @@ proptest! {
 
     #[test]
     fn a_damaged_answer_never_panics(which in any::<Index>(), at in any::<Index>(), bit in prop::option::of(0u8..8)) {
-        let rows: Vec<_> = served_by_core().collect();
+        let rows: Vec<_> = versions(&CORE_APIS).collect();
         let (api, version) = rows[which.index(rows.len())];
         let mut client = client::Connection::new("test");
         client.set_version(api.key, version);
-        let mut server = server();
-        server.receive(client.request(&request(api, version)).1).expect("understood");
-        let call = server.next_call().expect("a call").call;
-        server.reply(call, answer(api));
-        let whole = server.take_output().concat();
+        client.request(&request(api, version));
+        let whole = generated::response(api, version);
         let at = 8 + at.index(whole.len() - 8);
         let _ = client.receive(damaged(&whole, at, bit));
     }

@@ -43,7 +43,7 @@ pub(crate) fn topic_ref(name: &str) -> TopicRef {
 }
 
 fn metadata(client: &mut Client, topic: Option<&str>) -> Result<Vec<TopicMetadata>, Failure> {
-    let topics = topic.map(|name| vec![topic_ref(name)]);
+    let topics = topic.map(|name| vec![topic_ref(name).into()]);
     let request = MetadataRequest {
         topics,
         allow_auto_topic_creation: false,
@@ -69,7 +69,7 @@ pub(crate) fn one_topic(client: &mut Client, name: &str) -> Result<TopicMetadata
 pub fn list(target: &Target) -> Result<(), Failure> {
     let mut client = Client::connect(&target.bootstrap)?;
     for topic in metadata(&mut client, None)? {
-        let (name, count) = (topic.topic.name, topic.partitions.len());
+        let (name, count) = (topic.name(), topic.partitions.len());
         say(&format!("{name}\t{count} partitions"))?;
     }
     Ok(())
@@ -83,7 +83,7 @@ pub fn create(
     configs: &[String],
 ) -> Result<(), Failure> {
     let split = |config: &String| match config.split_once('=') {
-        Some((key, value)) => Ok((key.to_string(), Some(value.to_string()))),
+        Some((key, value)) => Ok(NewConfig::new(key, value)),
         None => Err(Failure::usage(format!(
             "--config {config}: it must be name=value"
         ))),
@@ -126,14 +126,18 @@ pub fn create(
 /// `topic rm`
 pub fn remove(target: &Target, name: &str) -> Result<(), Failure> {
     let request = DeleteTopicsRequest {
-        topics: vec![topic_ref(name)],
-        misnamed: Vec::new(),
+        topics: vec![topic_ref(name).into()],
+        topic_names: Vec::new(),
         timeout_ms: 30_000,
     };
     match Client::connect(&target.bootstrap)?.call(&Request::DeleteTopics(request))? {
         Response::DeleteTopics(response) => {
-            for (_, error, message) in response.topics {
-                ok(error, &format!("topic {name}"), message.as_deref())?;
+            for told in response.topics {
+                ok(
+                    told.error,
+                    &format!("topic {name}"),
+                    told.error_message.as_deref(),
+                )?;
                 say(&format!("deleted {name}"))?;
             }
             Ok(())
@@ -148,7 +152,7 @@ pub(crate) fn offsets(
     topic: &TopicMetadata,
     timestamp: i64,
 ) -> Result<BTreeMap<i32, i64>, Failure> {
-    let name = &topic.topic.name;
+    let name = topic.name();
     let queries = topic
         .partitions
         .iter()
@@ -158,7 +162,7 @@ pub(crate) fn offsets(
             timestamp,
         });
     let request = ListOffsetsRequest {
-        topics: vec![(topic_ref(name), queries.collect())],
+        topics: vec![TopicOffsetQuery::new(topic_ref(name), queries.collect())],
         timeout_ms: 30_000,
         isolation: 0,
     };
@@ -166,7 +170,11 @@ pub(crate) fn offsets(
     patiently(|| match client.call(&request)? {
         Response::ListOffsets(response) => {
             let mut offsets = BTreeMap::new();
-            for part in response.topics.into_iter().flat_map(|(_, parts)| parts) {
+            for part in response
+                .topics
+                .into_iter()
+                .flat_map(|topic| topic.partitions)
+            {
                 ok(
                     part.error,
                     &format!("offsets of {name}/{}", part.index),
@@ -186,7 +194,7 @@ pub fn describe(target: &Target, name: &str) -> Result<(), Failure> {
     let topic = one_topic(&mut client, name)?;
     let starts = offsets(&mut client, &topic, -2)?;
     let ends = offsets(&mut client, &topic, -1)?;
-    say(&format!("{name}  id={}", topic.topic.id.to_base64()))?;
+    say(&format!("{name}  id={}", topic.id.to_base64()))?;
     for partition in &topic.partitions {
         let index = partition.index;
         let mark = |marks: &BTreeMap<i32, i64>| marks.get(&index).copied().unwrap_or(-1);

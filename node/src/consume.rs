@@ -129,7 +129,7 @@ fn read_new_partitions(
     topic: &mut TopicMetadata,
     next: &mut BTreeMap<i32, i64>,
 ) -> Result<(), Failure> {
-    if let Ok(found) = one_topic(client, &topic.topic.name) {
+    if let Ok(found) = one_topic(client, topic.name()) {
         *topic = found;
     }
     if topic.partitions.len() > next.len() {
@@ -221,7 +221,10 @@ fn fetch(client: &mut Client, topic: &str, next: &BTreeMap<i32, i64>) -> Result<
             other => return unexpected(&other),
         };
         ok(response.error, "fetch", None)?;
-        let parts = response.topics.into_iter().flat_map(|(_, parts)| parts);
+        let parts = response
+            .topics
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
         let (gone, parts): (Vec<_>, Vec<_>) =
             parts.partition(|part| part.error == ErrorCode::OffsetOutOfRange);
         let gone = gone.into_iter().map(|part| part.index).collect();

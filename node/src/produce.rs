@@ -161,7 +161,10 @@ impl Sender<'_> {
         let batch = records::build(records, Some((id, epoch, *sequence)));
         let topic = TopicProduce {
             topic: topic_ref(self.topic),
-            partitions: vec![(partition, Some(batch))],
+            partitions: vec![PartitionProduce {
+                index: partition,
+                records: Some(batch),
+            }],
         };
         let request = ProduceRequest {
             transactional_id: None,
@@ -175,7 +178,7 @@ impl Sender<'_> {
         // A batch that is sent again is known by its sequence.
         patiently(|| match client.call_anew(&request)? {
             Response::Produce(response) => {
-                for part in response.topics.iter().flat_map(|(_, parts)| parts) {
+                for part in response.topics.iter().flat_map(|topic| &topic.partitions) {
                     let what = format!("produce to {}/{}", topic, part.index);
                     let taken = ok(part.error, &what, part.error_message.as_deref());
                     taken.map_err(|failure| match failure.error {
@@ -300,7 +303,7 @@ fn new_producer(client: &mut Client) -> Result<(i64, i16), Failure> {
 /// `produce`
 pub fn produce(options: &Produce) -> Result<(), Failure> {
     let mut client = Client::connect(&options.target.bootstrap)?;
-    let topics = Some(vec![topic_ref(&options.topic)]);
+    let topics = Some(vec![topic_ref(&options.topic).into()]);
     let request = MetadataRequest {
         topics,
         allow_auto_topic_creation: true,

@@ -2,7 +2,7 @@
 
 use super::reading::{Limit, ReadFor, ReadRow};
 use super::Asks;
-use crate::api::{PartitionFetch, PartitionFetched};
+use crate::api::{DivergingEpoch, PartitionFetch, PartitionFetched};
 use crate::contract::Part;
 use crate::error_code::ErrorCode;
 use crate::partition::{Found, Replica};
@@ -56,7 +56,8 @@ impl Asks {
             Ok(Some(diverging)) => {
                 let mut part = fetched(replica, Vec::new(), (false, Limit::OfAll));
                 if let Part::Fetched(part) = &mut part {
-                    part.diverging = Some(diverging);
+                    let (epoch, end_offset) = diverging;
+                    part.diverging = Some(DivergingEpoch { epoch, end_offset });
                 }
                 return self.done(turn, at, part);
             }

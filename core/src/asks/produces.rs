@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::ask::Batch;
 use super::intake::Arrival;
 use super::Asks;
-use crate::api::PartitionProduced;
+use crate::api::{PartitionProduced, RecordError};
 use crate::batch::ATTRIBUTE_COMPRESSION;
 use crate::contract::Part;
 use crate::error_code::ErrorCode;
@@ -153,7 +153,12 @@ impl Asks {
             base_offset: -1,
             log_append_time_ms: -1,
             log_start_offset: if error.by_log { log_start } else { -1 },
-            record_errors: records.map(|(at, text)| (at, Some(text))).collect(),
+            record_errors: records
+                .map(|(index, text)| RecordError {
+                    index,
+                    message: Some(text),
+                })
+                .collect(),
             error_message: Some(error.text.into_owned()),
         });
         self.done(turn, (batch.ask, batch.slot), part);

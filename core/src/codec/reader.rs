@@ -2,15 +2,15 @@
 
 use bytes::{Buf, Bytes};
 
-use super::{Codec, Malformed, Visit};
-use crate::ids::Uuid;
+use super::description::Type;
+use super::form::{Form, Malformed};
 
 /// Reads a message from a frame.
 #[derive(Clone, Debug)]
 pub struct Reader {
     bytes: Bytes,
     version: i16,
-    flexible: bool,
+    form: Form,
     /// Bytes of the whole frame.
     frame: usize,
     /// Elements that its arrays may still have, all together.
@@ -21,8 +21,6 @@ pub struct Reader {
 /// Elements of an array that room is made for before the first is read.
 const ROOM_AT_ONCE: usize = 16;
 
-/// Bytes of a string at most (Kafka's `MessageGenerator`).
-const STRING_MAX: usize = i16::MAX as usize;
 /// Bytes by which mended text may grow for the charge of one element.
 const GROWTH_PER_ITEM: usize = 64;
 
@@ -30,12 +28,12 @@ const SHORT: Malformed = Malformed("the message is shorter than it says");
 
 impl Reader {
     /// Read `bytes` at this version.
-    pub fn new(bytes: Bytes, version: i16, flexible: bool) -> Reader {
+    pub fn new(bytes: Bytes, version: i16, form: Form) -> Reader {
         Reader {
             frame: bytes.len(),
             bytes,
             version,
-            flexible,
+            form,
             items_left: u32::MAX,
             items: 0,
         }
@@ -52,9 +50,15 @@ impl Reader {
         self.items
     }
 
-    /// The same place, read in the other form: a header's client id is never compact.
-    pub fn with_flexible(self, flexible: bool) -> Reader {
-        Reader { flexible, ..self }
+    /// Read on at another version or in another form: a header tells those of what follows it.
+    pub fn switch(&mut self, version: i16, form: Form) {
+        (self.version, self.form) = (version, form);
+    }
+
+    /// The version being read.
+    #[inline]
+    pub fn version(&self) -> i16 {
+        self.version
     }
 
     /// What has not been read.
@@ -75,47 +79,59 @@ impl Reader {
         Err(Malformed("a varint is too long"))
     }
 
-    fn take(&mut self, len: u64) -> Result<Bytes, Malformed> {
-        match usize::try_from(len) {
-            Ok(len) if len <= self.bytes.len() => Ok(self.bytes.split_to(len)),
-            _ => Err(SHORT),
+    /// The next bytes as they are.
+    #[inline]
+    pub(super) fn fixed<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
+        let bytes = *self.bytes.first_chunk().ok_or(SHORT)?;
+        self.bytes.advance(N);
+        Ok(bytes)
+    }
+
+    /// So many bytes, not copied.
+    pub(crate) fn raw(&mut self, len: usize) -> Result<Bytes, Malformed> {
+        match len <= self.bytes.len() {
+            true => Ok(self.bytes.split_to(len)),
+            false => Err(SHORT),
         }
     }
 
     /// A length, or null: Kafka takes every negative length for null.
-    fn length(&mut self, wide: bool) -> Result<Option<u64>, Malformed> {
-        let length = match (self.flexible, wide) {
-            (true, _) => self.varint()?.wrapping_sub(1),
-            (false, true) => self.bytes.try_get_i32().map_err(|_| SHORT)?,
-            (false, false) => i32::from(self.bytes.try_get_i16().map_err(|_| SHORT)?),
+    fn length(&mut self, of_text: bool) -> Result<Option<usize>, Malformed> {
+        let length = match self.form {
+            Form::Flexible => self.varint()?.wrapping_sub(1),
+            Form::Classic if of_text => i16::from_be_bytes(self.fixed()?).into(),
+            Form::Classic | Form::Stored => i32::from_be_bytes(self.fixed()?),
         };
-        Ok(u64::try_from(length).ok())
+        Ok(usize::try_from(length).ok())
     }
 
-    /// Text; what is not UTF-8 in it is replaced, as Kafka does. A text of more than 32,767 bytes could
-    /// not be told back to a client whose version counts them with 16 bits.
-    fn text(&mut self, len: u64) -> Result<String, Malformed> {
+    /// Text or null. What is not UTF-8 in a client's text is replaced, as Kafka does. One of more than 32,767
+    /// bytes could not be told back to a client whose version counts them with 16 bits.
+    pub(super) fn text(&mut self) -> Result<Option<String>, Malformed> {
         const TOO_LONG: Malformed = Malformed("a string is too long");
+        let Some(len) = self.length(true)? else {
+            return Ok(None);
+        };
         // Replacing bytes makes no text shorter.
-        if len > STRING_MAX as u64 {
+        if len > self.form.text_max() {
             return Err(TOO_LONG);
         }
-        let bytes = self.take(len)?;
-        let text = String::from_utf8_lossy(&bytes).into_owned();
-        if text.len() > STRING_MAX {
+        let bytes = self.bytes.get(..len).ok_or(SHORT)?;
+        let text = String::from_utf8_lossy(bytes).into_owned();
+        if self.form == Form::Stored && text.as_bytes() != bytes {
+            return Err(Malformed("a string is not UTF-8"));
+        }
+        if text.len() > self.form.text_max() {
             return Err(TOO_LONG);
         }
+        self.bytes.advance(len);
         // A replaced byte takes three. They are charged as elements are, which have more room.
-        let grown = text
-            .len()
-            .saturating_sub(bytes.len())
-            .div_ceil(GROWTH_PER_ITEM);
-        self.charge(grown as u32)?;
-        Ok(text)
+        self.charge((text.len() - len).div_ceil(GROWTH_PER_ITEM) as u32)?;
+        Ok(Some(text))
     }
 
     /// So many elements more.
-    fn charge(&mut self, items: u32) -> Visit {
+    fn charge(&mut self, items: u32) -> Result<(), Malformed> {
         self.items_left = self
             .items_left
             .checked_sub(items)
@@ -123,148 +139,100 @@ impl Reader {
         self.items += items;
         Ok(())
     }
-}
 
-impl Codec for Reader {
-    fn version(&self) -> i16 {
-        self.version
-    }
-
-    fn flexible(&self) -> bool {
-        self.flexible
-    }
-
-    fn reading(&self) -> bool {
-        true
-    }
-
-    fn i8(&mut self, value: &mut i8) -> Visit {
-        *value = self.bytes.try_get_i8().map_err(|_| SHORT)?;
-        Ok(())
-    }
-
-    fn i16(&mut self, value: &mut i16) -> Visit {
-        *value = self.bytes.try_get_i16().map_err(|_| SHORT)?;
-        Ok(())
-    }
-
-    fn i32(&mut self, value: &mut i32) -> Visit {
-        *value = self.bytes.try_get_i32().map_err(|_| SHORT)?;
-        Ok(())
-    }
-
-    fn i64(&mut self, value: &mut i64) -> Visit {
-        *value = self.bytes.try_get_i64().map_err(|_| SHORT)?;
-        Ok(())
-    }
-
-    fn uuid(&mut self, value: &mut Uuid) -> Visit {
-        self.bytes
-            .try_copy_to_slice(&mut value.0)
-            .map_err(|_| SHORT)
-    }
-
-    fn nullable_string(&mut self, value: &mut Option<String>) -> Visit {
-        *value = match self.length(false)? {
-            None => None,
-            Some(len) => Some(self.text(len)?),
+    /// Bytes or null.
+    pub(super) fn bytes(&mut self) -> Result<Option<Bytes>, Malformed> {
+        let Some(len) = self.length(false)? else {
+            return Ok(None);
         };
-        Ok(())
+        let bytes = self.raw(len)?;
+        // A small part of a large frame would keep all of it in memory.
+        Ok(Some(match len * 2 < self.frame {
+            true => Bytes::copy_from_slice(&bytes),
+            false => bytes,
+        }))
     }
 
-    fn records(&mut self, pieces: &mut Option<Vec<Bytes>>) -> Visit {
-        *pieces = match self.length(true)? {
-            None => None,
-            Some(len) => {
-                let records = self.take(len)?;
-                // A small part of a large frame would keep all of it in memory.
-                Some(vec![match records.len() * 2 < self.frame {
-                    true => Bytes::copy_from_slice(&records),
-                    false => records,
-                }])
-            }
-        };
-        Ok(())
-    }
-
-    fn nullable_array<T: Default>(
+    /// An array of elements that are no smaller than the smallest `of`, or null.
+    pub(super) fn array<T>(
         &mut self,
-        value: &mut Option<Vec<T>>,
-        mut item: impl FnMut(&mut Self, &mut T) -> Visit,
-    ) -> Visit {
-        let Some(count) = self.length(true)? else {
-            *value = None;
-            return Ok(());
+        of: &Type,
+        mut item: impl FnMut(&mut Reader) -> Result<T, Malformed>,
+    ) -> Result<Option<Vec<T>>, Malformed> {
+        let Some(count) = self.length(false)? else {
+            return Ok(None);
         };
-        // Every item takes at least a byte; the room grows with what was really read.
-        if count > self.bytes.len() as u64 {
+        // A short array finds its end soon enough without this sum.
+        let smallest = || of.smallest(self.version, self.form).max(1);
+        if count > ROOM_AT_ONCE && count > self.bytes.len() / smallest() {
             return Err(SHORT);
         }
-        let count = count as u32;
-        self.charge(count)?;
-        let mut items = Vec::with_capacity((count as usize).min(ROOM_AT_ONCE));
-        for left in (1..=count as usize).rev() {
+        self.charge(count as u32)?;
+        // The room grows with what was really read.
+        let mut items = Vec::with_capacity(count.min(ROOM_AT_ONCE));
+        for left in (1..=count).rev() {
             if items.len() == items.capacity() {
                 // Twice the room, but none for more than is to come.
                 items.reserve_exact(left.min(items.len()));
             }
-            let mut next = T::default();
-            item(self, &mut next)?;
-            items.push(next);
+            items.push(item(self)?);
         }
-        *value = Some(items);
-        Ok(())
+        Ok(Some(items))
     }
 
-    fn tagged(
+    /// The tagged fields that end a flexible struct. `field` is given each tag, and finds that field's bytes
+    /// alone; what it leaves of them is skipped.
+    ///
+    /// # Errors
+    /// If the bytes end early, and those of `field`.
+    pub fn tagged(
         &mut self,
-        known: &[(i32, bool)],
-        mut field: impl FnMut(&mut Self, i32) -> Visit,
-    ) -> Visit {
-        if !self.flexible {
+        mut field: impl FnMut(&mut Reader, i32) -> Result<(), Malformed>,
+    ) -> Result<(), Malformed> {
+        if self.form != Form::Flexible {
             return Ok(());
         }
         for _ in 0..self.varint()? {
-            let found = self.varint()?;
-            let len = self.varint()?;
-            let bytes = self.take(u64::try_from(len).map_err(|_| SHORT)?)?;
-            if known.iter().any(|(tag, _)| *tag == found) {
-                // It ends where its length says.
-                let rest = std::mem::replace(&mut self.bytes, bytes);
-                field(self, found)?;
-                self.bytes = rest;
-            }
+            let tag = self.varint()?;
+            let len = usize::try_from(self.varint()?).map_err(|_| SHORT)?;
+            let bytes = self.raw(len)?;
+            let rest = std::mem::replace(&mut self.bytes, bytes);
+            field(self, tag)?;
+            self.bytes = rest;
         }
         Ok(())
+    }
+
+    /// [`Reader::tagged`] where no tag means anything.
+    pub fn skip_tagged(&mut self) -> Result<(), Malformed> {
+        self.tagged(|_, _| Ok(()))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::codec::Wire;
 
     #[test]
     fn an_array_keeps_no_room_for_more_than_it_has() {
         for count in [0, 1, 2, 15, 16, 17, 33, 1_000, 1_025] {
             let mut bytes = (count as u32).to_be_bytes().to_vec();
             bytes.resize(4 + count * 4, 7);
-            let mut reader = Reader::new(bytes.into(), 0, false);
-            let mut items: Vec<i32> = Vec::new();
-            assert_eq!(reader.array(&mut items, |c, item| c.i32(item)), Ok(()));
+            let mut reader = Reader::new(bytes.into(), 0, Form::Classic);
+            let items = Vec::<i32>::read(&mut reader).expect("an array");
             assert_eq!((items.len(), items.capacity()), (count, count));
             assert_eq!(reader.items(), count as u32);
         }
     }
 
     #[test]
-    fn a_count_that_is_not_true_gets_little_room() {
+    fn a_count_that_is_not_true_gets_no_room() {
         let mut bytes = 1_000u32.to_be_bytes().to_vec();
         bytes.resize(4 + 1_000, 7);
-        let mut reader = Reader::new(bytes.into(), 0, false);
-        let mut items: Vec<[i64; 8]> = Vec::new();
-        let read = reader.array(&mut items, |c, item| c.i64(&mut item[0]));
-        assert_eq!(read, Err(SHORT));
-        assert!(items.is_empty());
+        let mut reader = Reader::new(bytes.into(), 0, Form::Classic);
+        assert_eq!(Vec::<i16>::read(&mut reader), Err(SHORT));
+        assert_eq!((reader.items(), reader.remaining()), (0, 1_000));
     }
 
     /// Bytes outside a frame's memory do not keep it; those that are most of it need no copy.
@@ -280,10 +248,8 @@ mod tests {
             bytes.resize(4 + size + rest, 7);
             let frame = Bytes::from(bytes);
             let within = frame.as_ptr_range();
-            let mut reader = Reader::new(frame.clone(), 0, false);
-            let mut pieces = None;
-            assert_eq!(reader.records(&mut pieces), Ok(()));
-            let pieces = pieces.expect("records");
+            let mut reader = Reader::new(frame.clone(), 0, Form::Classic);
+            let pieces = Vec::<Bytes>::read(&mut reader).expect("records");
             assert_eq!(pieces, [frame.slice(4..4 + size)]);
             let outside = !within.contains(&pieces[0].as_ptr());
             assert_eq!(outside, own, "{size} of {} bytes", frame.len());

@@ -2,32 +2,49 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{front, Codec, Visit};
-use crate::ids::Uuid;
+use super::form::Form;
 
-/// Bytes of a text at most, in either form: more than 16 bits of length can say in the one, and refused
-/// by Kafka's readers in the other.
-const TEXT_MAX: usize = i16::MAX as usize;
 /// Elements of an array, and bytes of records, at most.
 const WIDE_MAX: usize = i32::MAX as usize;
+/// Fewer bytes than this are copied rather than sent as a piece of their own.
+const PIECE_MIN: usize = 512;
+
+/// The front of a text: as many bytes as are allowed, or a few less where a character would be cut.
+pub(crate) fn front(text: &str, max: usize) -> &str {
+    let mut ends = (0..=max.min(text.len())).rev();
+    let end = ends.find(|end| text.is_char_boundary(*end)).unwrap_or(0);
+    &text[..end]
+}
 
 /// Writes a message as pieces to be sent one after the other.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Writer {
     done: Vec<Bytes>,
     buffer: BytesMut,
     version: i16,
-    flexible: bool,
+    form: Form,
 }
 
 impl Writer {
     /// Write at this version.
-    pub fn new(version: i16, flexible: bool) -> Writer {
+    pub fn new(version: i16, form: Form) -> Writer {
         Writer {
+            done: Vec::new(),
+            buffer: BytesMut::new(),
             version,
-            flexible,
-            ..Writer::default()
+            form,
         }
+    }
+
+    /// Write on at another version or in another form.
+    pub fn switch(&mut self, version: i16, form: Form) {
+        (self.version, self.form) = (version, form);
+    }
+
+    /// The version being written.
+    #[inline]
+    pub fn version(&self) -> i16 {
+        self.version
     }
 
     /// The pieces.
@@ -38,87 +55,50 @@ impl Writer {
         self.done
     }
 
+    /// All in one piece.
+    pub fn into_bytes(self) -> Bytes {
+        match self.done.is_empty() {
+            true => self.buffer.freeze(),
+            false => self.finish().concat().into(),
+        }
+    }
+
+    /// These bytes as they are.
+    #[inline]
+    pub(crate) fn raw(&mut self, bytes: &[u8]) {
+        self.buffer.extend_from_slice(bytes);
+    }
+
     fn varint(&mut self, mut value: u64) {
         while value >= 0x80 {
             self.buffer.put_u8((value as u8 & 0x7f) | 0x80);
             value >>= 7;
         }
-        self.buffer.put_u8(value as u8);
+        self.raw(&[value as u8]);
     }
 
-    /// A length of at most [`WIDE_MAX`], for an array or for records; the callers cut what is longer.
-    fn wide_length(&mut self, length: Option<usize>) {
-        match self.flexible {
-            true => self.varint(length.map_or(0, |length| length as u64 + 1)),
-            false => self
-                .buffer
-                .put_i32(length.map_or(-1, |length| length as i32)),
+    /// A length, or null. The callers cut what is longer than it can say.
+    fn length(&mut self, length: Option<usize>, of_text: bool) {
+        let length = length.map_or(-1, |length| length as i64);
+        match self.form {
+            Form::Flexible => self.varint((length + 1) as u64),
+            Form::Classic if of_text => self.buffer.put_i16(length as i16),
+            Form::Classic | Form::Stored => self.buffer.put_i32(length as i32),
         }
     }
 
-    /// The length of a text, of at most [`TEXT_MAX`].
-    fn text_length(&mut self, length: Option<usize>) {
-        match self.flexible {
-            true => self.wide_length(length),
-            false => self
-                .buffer
-                .put_i16(length.map_or(-1, |length| length as i16)),
-        }
-    }
-}
-
-impl Codec for Writer {
-    fn version(&self) -> i16 {
-        self.version
+    /// Text or null. One that is too long ends early: a length that does not hold it would make the whole answer
+    /// unreadable.
+    pub(super) fn text(&mut self, text: Option<&str>) {
+        let text = text.map(|text| front(text, self.form.text_max()));
+        self.length(text.map(str::len), true);
+        self.raw(text.unwrap_or_default().as_bytes());
     }
 
-    fn flexible(&self) -> bool {
-        self.flexible
-    }
-
-    fn reading(&self) -> bool {
-        false
-    }
-
-    fn i8(&mut self, value: &mut i8) -> Visit {
-        self.buffer.put_i8(*value);
-        Ok(())
-    }
-
-    fn i16(&mut self, value: &mut i16) -> Visit {
-        self.buffer.put_i16(*value);
-        Ok(())
-    }
-
-    fn i32(&mut self, value: &mut i32) -> Visit {
-        self.buffer.put_i32(*value);
-        Ok(())
-    }
-
-    fn i64(&mut self, value: &mut i64) -> Visit {
-        self.buffer.put_i64(*value);
-        Ok(())
-    }
-
-    fn uuid(&mut self, value: &mut Uuid) -> Visit {
-        self.buffer.put_slice(&value.0);
-        Ok(())
-    }
-
-    fn nullable_string(&mut self, value: &mut Option<String>) -> Visit {
-        // A text that is too long ends early: a length that does not hold it would make the whole answer
-        // unreadable.
-        let text = value.as_deref();
-        let text = text.map(|text| front(text, TEXT_MAX));
-        self.text_length(text.map(str::len));
-        self.buffer.put_slice(text.unwrap_or_default().as_bytes());
-        Ok(())
-    }
-
-    fn records(&mut self, pieces: &mut Option<Vec<Bytes>>) -> Visit {
-        let Some(mut pieces) = pieces.take() else {
-            self.wide_length(None);
-            return Ok(());
+    /// Pieces as one run of bytes, or null.
+    pub(super) fn bytes(&mut self, pieces: Option<&[Bytes]>) {
+        let Some(pieces) = pieces else {
+            return self.length(None, false);
         };
         // What does not fit comes with the next Fetch; nothing asks for so much at once.
         let mut size = 0;
@@ -126,76 +106,75 @@ impl Codec for Writer {
             size += piece.len();
             size <= WIDE_MAX
         });
-        let fits = fits.count();
-        pieces.truncate(fits);
-        self.wide_length(Some(pieces.iter().map(Bytes::len).sum()));
+        let pieces = &pieces[..fits.count()];
+        self.length(Some(pieces.iter().map(Bytes::len).sum()), false);
         for piece in pieces {
-            if piece.len() < 512 {
-                self.buffer.put_slice(&piece);
+            if piece.len() < PIECE_MIN {
+                self.raw(piece);
                 continue;
             }
             if !self.buffer.is_empty() {
                 self.done.push(self.buffer.split().freeze());
             }
-            self.done.push(piece);
+            self.done.push(piece.clone());
         }
-        Ok(())
     }
 
-    fn nullable_array<T: Default>(
+    /// An array or null.
+    pub(super) fn array<T>(
         &mut self,
-        value: &mut Option<Vec<T>>,
-        mut item: impl FnMut(&mut Self, &mut T) -> Visit,
-    ) -> Visit {
-        let count = value.as_ref().map(|items| items.len().min(WIDE_MAX));
-        self.wide_length(count);
-        for next in value.iter_mut().flatten().take(WIDE_MAX) {
-            item(self, next)?;
-        }
-        Ok(())
+        items: Option<impl ExactSizeIterator<Item = T>>,
+        write: impl Fn(T, &mut Writer),
+    ) {
+        let Some(items) = items else {
+            return self.length(None, false);
+        };
+        let items = items.take(WIDE_MAX);
+        self.length(Some(items.len()), false);
+        items.for_each(|item| write(item, self));
     }
 
-    fn tagged(
-        &mut self,
-        known: &[(i32, bool)],
-        mut field: impl FnMut(&mut Self, i32) -> Visit,
-    ) -> Visit {
-        if !self.flexible {
-            return Ok(());
+    /// The bytes of what `write` writes at this version, for [`Writer::tagged`].
+    pub fn apart(&self, write: impl FnOnce(&mut Writer)) -> Bytes {
+        let mut writer = Writer::new(self.version, self.form);
+        write(&mut writer);
+        writer.into_bytes()
+    }
+
+    /// The tagged fields that end a flexible struct, by rising tags.
+    pub fn tagged(&mut self, fields: &[(i32, Bytes)]) {
+        if self.form != Form::Flexible {
+            return;
         }
-        let written = known.iter().filter(|(_, written)| *written);
-        self.varint(written.clone().count() as u64);
-        for (tag, _) in written {
-            let mut alone = Writer::new(self.version, self.flexible);
-            field(&mut alone, *tag)?;
-            let bytes = alone.finish().concat();
+        self.varint(fields.len() as u64);
+        for (tag, bytes) in fields {
             self.varint(*tag as u64);
             self.varint(bytes.len() as u64);
-            self.buffer.put_slice(&bytes);
+            self.raw(bytes);
         }
-        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::Reader;
+    use crate::codec::{Reader, Wire};
+
+    const TEXT_MAX: usize = i16::MAX as usize;
 
     /// A text as it comes back, and what is left behind it.
-    fn there_and_back(text: &str, flexible: bool) -> (String, usize) {
-        let mut writer = Writer::new(0, flexible);
-        writer.string(&mut text.to_string()).expect("written");
-        writer.i32(&mut 7).expect("written");
-        let mut reader = Reader::new(writer.finish().concat().into(), 0, flexible);
-        let mut back = String::new();
-        reader.string(&mut back).expect("read");
+    fn there_and_back(text: &str, form: Form) -> (String, usize) {
+        let mut writer = Writer::new(0, form);
+        writer.text(Some(text));
+        7i32.write(&mut writer);
+        let mut reader = Reader::new(writer.into_bytes(), 0, form);
+        let back = String::read(&mut reader).expect("read");
         (back, reader.remaining())
     }
 
     #[test]
     fn a_text_that_is_too_long_ends_between_characters() {
-        for flexible in [false, true] {
+        for form in [Form::Classic, Form::Flexible] {
             for size in [
                 0,
                 1,
@@ -206,27 +185,33 @@ mod tests {
                 1 << 16,
                 1 << 17,
             ] {
-                let told = there_and_back(&"x".repeat(size), flexible);
+                let told = there_and_back(&"x".repeat(size), form);
                 assert_eq!(told, ("x".repeat(size.min(TEXT_MAX)), 4), "{size}");
             }
             let wide = "\u{4e16}".repeat(20_000);
             let kept = wide[..TEXT_MAX / 3 * 3].to_string();
-            assert_eq!(there_and_back(&wide, flexible), (kept, 4));
+            assert_eq!(there_and_back(&wide, form), (kept, 4));
         }
+    }
+
+    #[test]
+    fn a_stored_text_is_neither_cut_nor_repaired() {
+        let long = "x".repeat(1 << 17);
+        assert_eq!(there_and_back(&long, Form::Stored), (long, 4));
+        let mut reader = Reader::new(vec![0, 0, 0, 1, 0xff].into(), 0, Form::Stored);
+        assert!(String::read(&mut reader).is_err());
     }
 
     #[test]
     fn records_of_more_than_a_length_can_say_end_at_a_piece() {
         let piece = Bytes::from(vec![9; 1 << 20]);
-        for flexible in [false, true] {
+        for form in [Form::Classic, Form::Flexible] {
             for (pieces, kept) in [(2_047, 2_047), (2_048, 2_047), (4_097, 2_047)] {
-                let mut writer = Writer::new(0, flexible);
-                writer
-                    .records(&mut Some(vec![piece.clone(); pieces]))
-                    .expect("written");
+                let mut writer = Writer::new(0, form);
+                vec![piece.clone(); pieces].write(&mut writer);
                 let written = writer.finish();
                 let size = kept << 20;
-                let head: &[u8] = match flexible {
+                let head: &[u8] = match form == Form::Flexible {
                     // 2_047 MiB and 1, seven bits a byte.
                     true => &[0x81, 0x80, 0xc0, 0xff, 0x07],
                     false => &(size as i32).to_be_bytes(),

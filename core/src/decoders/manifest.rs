@@ -1,9 +1,10 @@
 //! Manifests, and the producer tables in them.
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::Script;
 use crate::batch::{build_batch, parse_head, BatchHead, BatchSpec};
+use crate::codec::{Form, Reader, Wire, Writer};
 use crate::ids::{PartitionId, Uuid};
 use crate::partition::{Producers, Replica, Verdict};
 
@@ -50,18 +51,17 @@ pub fn manifests(input: &[u8]) {
     assert_eq!(again.producers, first.producers);
 }
 
-/// `Producers::decode`: what it takes comes back, and judges and records batches.
+/// `Producers::read`: what it takes comes back, and judges and records batches.
 pub fn producers(input: &[u8]) {
     let mut script = Script::new(input);
     let asked = head(&mut script);
-    let mut bytes = Bytes::copy_from_slice(script.all());
-    let before = bytes.clone();
-    let Some(mut producers) = Producers::decode(&mut bytes) else {
+    let before = Bytes::copy_from_slice(script.all());
+    let mut reader = Reader::new(before.clone(), 0, Form::Stored);
+    let Ok(mut producers) = Producers::read(&mut reader) else {
         return;
     };
-    let mut again = BytesMut::new();
-    producers.encode(&mut again);
-    let taken = before.len() - bytes.remaining();
+    let again = Writer::new(0, Form::Stored).apart(|writer| producers.write(writer));
+    let taken = before.len() - reader.remaining();
     assert_eq!(again, before[..taken], "a table is written in one form");
     if producers.judge(&asked) == Verdict::Next {
         producers.record(&asked, 1);

@@ -9,7 +9,10 @@ use crate::ids::{PartitionId, Uuid};
 use crate::log::frame::{seal, Frame};
 use crate::log::journal::{file_header, BlockHeader, Owner, BLOCK_HEADER, FIRST_PAGE, PAGE};
 use crate::log::recovery::{recover, Found, RecoveryKnobs};
-use crate::metadata::{encode_records, Record};
+use crate::metadata::{
+    encode_records, IncarnationRecord, PartitionsRecord, ProducerIdsRecord, Record,
+    RemoveTopicRecord, ShardsRecord, TopicRecord,
+};
 
 const OWNER: Owner = Owner {
     cluster: Uuid([1; 16]),
@@ -249,27 +252,27 @@ fn batch(script: &mut Script, partition: PartitionId) -> Frame {
 fn records(script: &mut Script) -> Vec<Record> {
     let id = |script: &mut Script| Uuid([7 + script.byte() % 3; 16]);
     let one = |script: &mut Script| match script.byte() % 6 {
-        0 => Record::Incarnation {
+        0 => Record::Incarnation(IncarnationRecord {
             number: script.number() as i32,
-        },
-        1 => Record::Shards {
+        }),
+        1 => Record::Shards(ShardsRecord {
             journals: script.number() as u16,
             home: script.number() as u16,
-        },
-        2 => Record::ProducerIds {
+        }),
+        2 => Record::ProducerIds(ProducerIdsRecord {
             next: script.signed(),
-        },
-        3 => Record::Topic {
+        }),
+        3 => Record::Topic(TopicRecord {
             id: id(script),
             name: "abc".chars().skip(usize::from(script.byte() % 3)).collect(),
             partitions: script.number() as u32,
             configs: Vec::new(),
-        },
-        4 => Record::Partitions {
+        }),
+        4 => Record::Partitions(PartitionsRecord {
             id: id(script),
             total: script.number() as u32,
-        },
-        _ => Record::RemoveTopic { id: id(script) },
+        }),
+        _ => Record::RemoveTopic(RemoveTopicRecord { id: id(script) }),
     };
     (0..script.byte() % 5).map(|_| one(script)).collect()
 }

@@ -48,14 +48,7 @@ impl Gateway {
                 self.metadata(turn, call.of(kind, deadline))
             }
             Request::FindCoordinator(request) => {
-                let error = match request.key_type {
-                    0 | 1 => ErrorCode::CoordinatorNotAvailable,
-                    _ => ErrorCode::InvalidRequest,
-                };
-                let keys = request.keys.into_iter().map(|key| (key, error));
-                let response = FindCoordinatorResponse {
-                    keys: keys.collect(),
-                };
+                let response = no_coordinators(request);
                 self.finish(turn, call, Response::FindCoordinator(response));
             }
             Request::InitProducerId(request) => {
@@ -450,19 +443,41 @@ impl Gateway {
     }
 }
 
+/// There is no coordinator for any key.
+fn no_coordinators(request: FindCoordinatorRequest) -> FindCoordinatorResponse {
+    let (error, why) = match request.key_type {
+        0 | 1 => (
+            ErrorCode::CoordinatorNotAvailable,
+            "this broker serves no groups or transactions yet",
+        ),
+        _ => (
+            ErrorCode::InvalidRequest,
+            "there are no coordinators of this type",
+        ),
+    };
+    let none = |key| Coordinator {
+        key,
+        error,
+        error_message: Some(why.to_string()),
+    };
+    FindCoordinatorResponse {
+        coordinators: request.keys.into_iter().map(none).collect(),
+        ..FindCoordinatorResponse::default()
+    }
+}
+
 /// How long a change of topics may take, and the answer if it takes longer (`KafkaApis.java`: the
 /// change may still come about).
 fn timed_out(request: &Request) -> Option<(i32, Response)> {
     let error = ErrorCode::RequestTimedOut;
-    let text = || Some("the request timed out; it may still take effect".to_string());
+    let why = "the request timed out; it may still take effect";
+    let text = || Some(why.to_string());
     Some(match request {
         Request::CreateTopics(request) => {
             let topics = request.topics.iter().map(|topic| TopicCreated {
                 name: topic.name.clone(),
                 error,
                 error_message: text(),
-                partitions: -1,
-                replication_factor: -1,
                 ..TopicCreated::default()
             });
             let topics = topics.collect();
@@ -471,13 +486,17 @@ fn timed_out(request: &Request) -> Option<(i32, Response)> {
         }
         Request::DeleteTopics(request) => {
             let topics = request.topics.iter();
-            let topics = topics.map(|topic| (topic.clone(), error, text())).collect();
+            let topics = topics.map(|topic| topic.refused(error, why)).collect();
             let response = Response::DeleteTopics(DeleteTopicsResponse { topics });
             (request.timeout_ms, response)
         }
         Request::CreatePartitions(request) => {
             let topics = request.topics.iter();
-            let topics = topics.map(|(name, ..)| (name.clone(), error, text()));
+            let topics = topics.map(|topic| TopicGrown {
+                name: topic.name.clone(),
+                error,
+                error_message: text(),
+            });
             let topics = topics.collect();
             let response = Response::CreatePartitions(CreatePartitionsResponse { topics });
             (request.timeout_ms, response)

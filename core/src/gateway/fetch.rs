@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use super::call::{Call, Kind};
 use super::fetching::{wanted_bytes, Fetching};
 use super::layout::Asks;
+use super::metadata::Cluster;
 use super::split::lay_out;
 use super::Gateway;
 use crate::api::*;
@@ -184,13 +185,19 @@ impl Gateway {
             return;
         };
         let node = turn.config.node;
-        let parts = fetch.topics.iter_mut().flat_map(|(_, parts)| parts);
+        let parts = fetch
+            .topics
+            .iter_mut()
+            .flat_map(|topic| &mut topic.partitions);
         for part in parts {
             use ErrorCode::{FencedLeaderEpoch, NotLeaderOrFollower};
             if [FencedLeaderEpoch, NotLeaderOrFollower].contains(&part.error) {
                 let late = i32::from(turn.has_bug(232));
-                part.leader = Some((node, turn.image.incarnation + late));
-                fetch.endpoints = vec![(node, turn.config.advertised.clone())];
+                part.leader = Some(CurrentLeader {
+                    node,
+                    epoch: turn.image.incarnation + late,
+                });
+                fetch.endpoints = vec![Cluster::of(turn).endpoint()];
             }
         }
     }

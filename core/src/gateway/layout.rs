@@ -74,20 +74,14 @@ impl Layout {
         self.slots.clear();
     }
 
-    fn gather<T>(&mut self, pick: impl Fn(Part) -> Option<T>) -> Vec<(TopicRef, Vec<T>)> {
+    fn gather<T: PerTopic>(&mut self, pick: impl Fn(Part) -> Option<T::Partition>) -> Vec<T> {
         let mut slots = std::mem::take(&mut self.slots).into_iter();
         let topics = std::mem::take(&mut self.topics);
         topics
             .into_iter()
             .map(|(topic, count)| {
-                (
-                    topic,
-                    slots
-                        .by_ref()
-                        .take(count)
-                        .filter_map(|(_, part)| pick(part?))
-                        .collect(),
-                )
+                let slots = slots.by_ref().take(count);
+                T::new(topic, slots.filter_map(|(_, part)| pick(part?)).collect())
             })
             .collect()
     }
@@ -106,7 +100,7 @@ impl Layout {
                 let committed = self.committed;
                 let topics = self.gather(|part| match part {
                     Part::Fetched(part) => Some(PartitionFetched {
-                        lists_aborted: lists_aborted(part.error, committed),
+                        aborted: lists_aborted(part.error, committed).then(Vec::new),
                         ..part
                     }),
                     _ => None,
@@ -134,7 +128,11 @@ impl Layout {
             }
             Shape::Deletes => {
                 let topics = self.gather(|part| match part {
-                    Part::Deleted(index, low, error) => Some((index, low, error)),
+                    Part::Deleted(index, low_watermark, error) => Some(RecordsDeleted {
+                        index,
+                        low_watermark,
+                        error,
+                    }),
                     _ => None,
                 });
                 Response::DeleteRecords(DeleteRecordsResponse { topics })

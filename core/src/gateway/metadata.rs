@@ -58,9 +58,9 @@ impl<'a> Cluster<'a> {
         }
         let mut names: Vec<String> = topics
             .iter()
-            .filter(|topic| topic.id.is_zero() && !self.image.names.contains_key(&topic.name))
-            .filter(|topic| decide_name(&topic.name).is_ok())
-            .map(|topic| topic.name.clone())
+            .map(WantedTopic::name)
+            .filter(|name| !self.image.names.contains_key(*name) && decide_name(name).is_ok())
+            .map(str::to_string)
             .collect();
         names.sort();
         names.dedup();
@@ -70,11 +70,24 @@ impl<'a> Cluster<'a> {
         names
     }
 
+    /// Where this broker is reached.
+    pub fn endpoint(&self) -> Endpoint {
+        let (host, port) = self.config.advertised.clone().unzip();
+        Endpoint {
+            node: self.config.node,
+            host,
+            port: port.map_or(0, i32::from),
+        }
+    }
+
     /// Answer Metadata from the image.
     pub fn describe(&self, request: &MetadataRequest) -> MetadataResponse {
-        let node = self.config.node;
+        let as_asked = |topic: &WantedTopic| TopicRef {
+            name: topic.name().to_string(),
+            id: topic.id,
+        };
         let wanted: Vec<TopicRef> = match &request.topics {
-            Some(topics) => topics.clone(),
+            Some(topics) => topics.iter().map(as_asked).collect(),
             None => {
                 let refs = self.image.names.iter();
                 refs.map(|(name, id)| TopicRef {
@@ -87,6 +100,10 @@ impl<'a> Cluster<'a> {
         // A topic that is asked for twice is listed once, also if other names stand beside its id.
         let mut told = BTreeSet::new();
         let by_id = request.is_by_id();
+        let allowed = |asked: bool, all| match asked && !request.badly_named {
+            true => all,
+            false => OPERATIONS_OMITTED,
+        };
         let topics = wanted
             .into_iter()
             .filter(|topic| !by_id || !topic.id.is_zero())
@@ -95,26 +112,27 @@ impl<'a> Cluster<'a> {
                 // Kafka then names no broker; there is no reason to keep it back.
                 true => TopicMetadata {
                     error: ErrorCode::InvalidRequest,
-                    topic,
+                    name: Some(topic.name),
+                    id: topic.id,
                     ..TopicMetadata::default()
                 },
                 false => self.describe_topic(topic),
             })
             .map(|topic| TopicMetadata {
                 // Nothing is said of an id that nobody has.
-                operations: (request.topic_operations && !request.badly_named)
-                    .then_some(TOPIC_OPERATIONS)
-                    .filter(|_| topic.error != ErrorCode::UnknownTopicId),
+                operations: allowed(
+                    request.topic_operations && topic.error != ErrorCode::UnknownTopicId,
+                    TOPIC_OPERATIONS,
+                ),
                 ..topic
             })
             .collect();
         MetadataResponse {
-            brokers: vec![(node, self.config.advertised.clone())],
-            cluster_id: self.config.cluster_id,
-            controller: node,
+            brokers: vec![self.endpoint()],
+            cluster_id: Some(self.config.cluster_id.to_base64()),
+            controller: self.config.node,
             topics,
-            operations: (request.cluster_operations && !request.badly_named)
-                .then_some(CLUSTER_OPERATIONS),
+            operations: allowed(request.cluster_operations, CLUSTER_OPERATIONS),
         }
     }
 
@@ -133,11 +151,12 @@ impl<'a> Cluster<'a> {
                 Err(_) => ErrorCode::InvalidTopic,
             };
             // Nobody has the id, whatever name came with it.
-            let name = if by_id { String::new() } else { topic.name };
+            let name = (!by_id).then_some(topic.name);
             return TopicMetadata {
                 error,
-                is_internal: is_internal(&name),
-                topic: TopicRef { name, id: topic.id },
+                is_internal: name.as_deref().is_some_and(is_internal),
+                name,
+                id: topic.id,
                 ..TopicMetadata::default()
             };
         };
@@ -152,16 +171,12 @@ impl<'a> Cluster<'a> {
                 isr: vec![node],
             })
             .collect();
-        let topic = TopicRef {
-            name: known.name.clone(),
-            id,
-        };
         TopicMetadata {
-            error: ErrorCode::None,
-            is_internal: is_internal(&topic.name),
-            topic,
+            is_internal: is_internal(&known.name),
+            name: Some(known.name.clone()),
+            id,
             partitions,
-            operations: None,
+            ..TopicMetadata::default()
         }
     }
 
@@ -184,7 +199,7 @@ impl<'a> Cluster<'a> {
                 let topics = request.topics.iter();
                 // What is set is told as it was sent.
                 let set = |topic: &NewTopic| {
-                    let values = topic.configs.iter().flat_map(|(_, value)| value);
+                    let values = topic.configs.iter().flat_map(|it| &it.value);
                     values.map(|value| value.len() as u64).sum::<u64>()
                 };
                 let names: u64 = topics.map(|it| each(&it.name, 1) + set(it)).sum();
@@ -194,17 +209,14 @@ impl<'a> Cluster<'a> {
             }
             Request::DeleteTopics(request) => {
                 let topics = request.topics.iter();
-                topics.map(|topic| each(&topic.name, 1)).sum()
+                let names = topics.map(|topic| topic.name.as_deref().unwrap_or_default());
+                names.map(|name| each(name, 1)).sum()
             }
             Request::CreatePartitions(request) => {
                 let topics = request.topics.iter();
-                topics.map(|(name, ..)| each(name, 1)).sum()
+                topics.map(|topic| each(&topic.name, 1)).sum()
             }
-            Request::Produce(request) => {
-                let topics = request.topics.iter();
-                let bytes = topics.map(|it| each(&it.topic.name, 1 + it.partitions.len()));
-                bytes.sum()
-            }
+            Request::Produce(request) => elements(&request.topics),
             Request::ListOffsets(request) => elements(&request.topics),
             Request::OffsetForLeaderEpoch(request) => elements(&request.topics),
             Request::DeleteRecords(request) => elements(&request.topics),
@@ -222,9 +234,9 @@ impl<'a> Cluster<'a> {
             return image.topic_bytes + ELEMENT_BYTES * elements;
         };
         let bytes = topics.iter().map(|topic| {
-            let id = image.names.get(&topic.name).unwrap_or(&topic.id);
+            let id = image.names.get(topic.name()).unwrap_or(&topic.id);
             let known = image.topics.get(id);
-            let name = known.map_or(topic.name.len(), |known| known.name.len());
+            let name = known.map_or(topic.name().len(), |known| known.name.len());
             // One that is not there may be created.
             let created = self.config.default_partitions.max(1);
             let partitions = known.map_or(created, |known| known.partitions);

@@ -55,7 +55,7 @@ impl Manner {
             Request::Fetch(request) => Manner {
                 by_id: request.by_id,
                 whole: bad_isolation(request.isolation),
-                from_replica: request.from_replica,
+                from_replica: request.is_from_replica(),
                 ..Manner::default()
             },
             Request::ListOffsets(request) => Manner {
@@ -100,7 +100,7 @@ fn bad_isolation(level: i8) -> Option<ErrorCode> {
 /// alone refuses nothing: plain batches beside it are appended.
 fn has_transactional(request: &ProduceRequest) -> bool {
     let mut parts = request.topics.iter().flat_map(|topic| &topic.partitions);
-    parts.any(|(_, records)| records.as_deref().is_some_and(is_transactional))
+    parts.any(|part| part.records.as_deref().is_some_and(is_transactional))
 }
 
 /// A special time of ListOffsets that nobody knows, or not at the request's version.

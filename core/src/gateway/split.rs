@@ -39,52 +39,38 @@ fn name_of<'a>(image: &'a Image, topic: &'a TopicRef) -> &'a str {
 
 /// A request's questions by topic, each with its partition index.
 fn questions(request: Request) -> Option<(Shape, Topics)> {
-    fn each<T>(
-        topics: impl IntoIterator<Item = (TopicRef, Vec<T>)>,
-        ask: impl Fn(T) -> (i32, PartAsk),
-    ) -> Topics {
+    fn each<T: PerTopic>(topics: Vec<T>, ask: impl Fn(T::Partition) -> (i32, PartAsk)) -> Topics {
+        let topics = topics.into_iter().map(T::into_parts);
         topics
-            .into_iter()
             .map(|(topic, parts)| (topic, parts.into_iter().map(&ask).collect()))
             .collect()
     }
     Some(match request {
         Request::Produce(request) => {
-            let topics = request
-                .topics
-                .into_iter()
-                .map(|topic| (topic.topic, topic.partitions));
-            let ask = |(index, records): (i32, Option<bytes::Bytes>)| {
+            let ask = |PartitionProduce { index, records }| {
                 (index, PartAsk::Produce(records.unwrap_or_default()))
             };
-            (Shape::Produce, each(topics, ask))
+            (Shape::Produce, each(request.topics, ask))
         }
         Request::Fetch(request) => {
-            let topics = request
-                .topics
-                .into_iter()
-                .map(|topic| (topic.topic, topic.partitions));
-            (
-                Shape::Fetch,
-                each(topics, |part: PartitionFetch| {
-                    (part.index, PartAsk::Fetch(part))
-                }),
-            )
+            let ask = |part: PartitionFetch| (part.index, PartAsk::Fetch(part));
+            (Shape::Fetch, each(request.topics, ask))
         }
         Request::ListOffsets(request) => {
             let ask = |part: PartitionOffsetQuery| (part.index, PartAsk::Offset(part));
             (Shape::Offsets, each(request.topics, ask))
         }
         Request::OffsetForLeaderEpoch(request) => {
-            let ask = |(index, current, asked)| (index, PartAsk::Epoch(current, asked));
+            let ask = |part: EpochQuery| {
+                let ask = PartAsk::Epoch(part.current_leader_epoch, part.leader_epoch);
+                (part.index, ask)
+            };
             (Shape::Epochs, each(request.topics, ask))
         }
-        Request::DeleteRecords(request) => (
-            Shape::Deletes,
-            each(request.topics, |(index, offset)| {
-                (index, PartAsk::Delete(offset))
-            }),
-        ),
+        Request::DeleteRecords(request) => {
+            let ask = |part: NewLogStart| (part.index, PartAsk::Delete(part.offset));
+            (Shape::Deletes, each(request.topics, ask))
+        }
         _ => return None,
     })
 }

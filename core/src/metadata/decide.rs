@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::quote::Quote;
-use super::{fold_name, Image, Record, TopicConfig};
+use super::{
+    fold_name, ConfigEntry, Image, PartitionsRecord, ProducerIdsRecord, Record, RemoveTopicRecord,
+    TopicConfig, TopicRecord,
+};
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
-use crate::ids::{NodeId, Uuid};
+use crate::ids::Uuid;
 
 /// Most partitions that one request may add: Kafka's `MAX_PARTITIONS_PER_BATCH`
 /// (`ReplicationControlManager`), answered POLICY_VIOLATION as there.
@@ -75,7 +78,7 @@ pub fn decide(
                 producer_epoch: 0,
             };
             Decision {
-                records: vec![Record::ProducerIds { next }],
+                records: vec![Record::ProducerIds(ProducerIdsRecord { next })],
                 response: Response::InitProducerId(response),
             }
         }
@@ -191,12 +194,12 @@ fn create_topics(
                 if !request.validate_only {
                     let mut set = set_configs(topic);
                     set.retain(|name, _| *name != "retention.bytes" || !config.knobs.has(224));
-                    records.push(Record::Topic {
+                    records.push(Record::Topic(TopicRecord {
                         id,
                         name: topic.name.clone(),
                         partitions,
                         configs: owned(set),
-                    });
+                    }));
                 }
                 created(topic, id, partitions, &effective)
             }
@@ -205,9 +208,7 @@ fn create_topics(
                 id: Uuid::ZERO,
                 error,
                 error_message: Some(text),
-                partitions: -1,
-                replication_factor: -1,
-                configs: Vec::new(),
+                ..TopicCreated::default()
             },
         });
     }
@@ -236,14 +237,17 @@ fn topic_bytes(topic: &NewTopic) -> u64 {
 /// What is set: of a key that is named twice, the last.
 fn set_configs(topic: &NewTopic) -> BTreeMap<&str, &str> {
     let set = topic.configs.iter();
-    set.filter_map(|(key, value)| Some((&key[..], value.as_deref()?)))
+    set.filter_map(|it| Some((&it.name[..], it.value.as_deref()?)))
         .collect()
 }
 
-fn owned(set: BTreeMap<&str, &str>) -> Vec<(String, String)> {
+fn owned(set: BTreeMap<&str, &str>) -> Vec<ConfigEntry> {
     let set = set.into_iter();
-    set.map(|(key, value)| (key.to_string(), value.to_string()))
-        .collect()
+    set.map(|(key, value)| ConfigEntry {
+        key: key.to_string(),
+        value: value.to_string(),
+    })
+    .collect()
 }
 
 fn created(topic: &NewTopic, id: Uuid, partitions: u32, effective: &TopicConfig) -> TopicCreated {
@@ -253,7 +257,16 @@ fn created(topic: &NewTopic, id: Uuid, partitions: u32, effective: &TopicConfig)
         .into_iter()
         .map(|(name, value)| {
             let value = set.get(name).map_or(value, |set| set.to_string());
-            (name.to_string(), Some(value), !set.contains_key(name))
+            let source = if set.contains_key(name) {
+                SOURCE_TOPIC
+            } else {
+                SOURCE_DEFAULT
+            };
+            EffectiveConfig {
+                name: name.to_string(),
+                value: Some(value),
+                source,
+            }
         })
         .collect();
     TopicCreated {
@@ -263,7 +276,7 @@ fn created(topic: &NewTopic, id: Uuid, partitions: u32, effective: &TopicConfig)
         error_message: None,
         partitions: partitions as i32,
         replication_factor: 1,
-        configs,
+        configs: Some(configs),
     }
 }
 
@@ -321,7 +334,7 @@ fn check_new_topic(
 /// Of a key that is named twice the last value counts, but none may be null: as in Kafka 4.3.
 fn check_configs(config: &Config, topic: &NewTopic) -> Result<TopicConfig, Refusal> {
     let invalid = |text| (ErrorCode::InvalidConfig, text);
-    if let Some((name, _)) = topic.configs.iter().find(|(_, value)| value.is_none()) {
+    if let Some(NewConfig { name, .. }) = topic.configs.iter().find(|it| it.value.is_none()) {
         return Err(invalid(format!("{} has no value", Quote(name))));
     }
     let mut effective = TopicConfig::default();
@@ -371,7 +384,7 @@ fn check_assignments(config: &Config, topic: &NewTopic) -> Result<u32, Refusal> 
         let text = "a manual assignment needs a partition count and a replication factor of -1";
         return Err((ErrorCode::InvalidRequest, text.to_string()));
     }
-    let mut indexes: Vec<i32> = topic.assignments.iter().map(|(index, _)| *index).collect();
+    let mut indexes: Vec<i32> = topic.assignments.iter().map(|it| it.index).collect();
     indexes.sort();
     if !indexes.iter().copied().eq(0..indexes.len() as i32) {
         return bad("partitions must be numbered from 0 without a gap");
@@ -379,7 +392,7 @@ fn check_assignments(config: &Config, topic: &NewTopic) -> Result<u32, Refusal> 
     if topic
         .assignments
         .iter()
-        .any(|(_, brokers)| brokers != &[config.node])
+        .any(|it| it.brokers != [config.node])
     {
         return bad("every partition must be assigned to this one broker");
     }
@@ -392,8 +405,8 @@ enum Deletion {
     Topic(Uuid),
     /// It is answered by another entry.
     Told,
-    /// Nothing goes; the topic as the answer names it.
-    Refused(TopicRef, ErrorCode, &'static str),
+    /// Nothing goes, and this is answered.
+    Refused(TopicDeleted),
 }
 
 /// The topics that a deletion names, and how often: Kafka 4.3 deletes none that is named twice, by its
@@ -407,26 +420,20 @@ struct Deletions<'a> {
     ids: BTreeSet<Uuid>,
     /// Ids of the topics that a name stands for which is given once.
     named: BTreeSet<Uuid>,
-    told: BTreeSet<&'a TopicRef>,
-}
-
-/// The entries of a deletion, each with whether it is misnamed.
-fn entries(request: &DeleteTopicsRequest) -> impl Iterator<Item = (&TopicRef, bool)> + Clone {
-    let topics = (0u32..).zip(&request.topics);
-    topics.map(move |(at, topic)| (topic, request.misnamed.binary_search(&at).is_ok()))
+    told: BTreeSet<&'a TopicToDelete>,
 }
 
 const NAMED_TWICE: &str = "the topic is named twice";
 
 impl<'a> Deletions<'a> {
     fn of(image: &'a Image, request: &'a DeleteTopicsRequest) -> Deletions<'a> {
-        let good = entries(request).filter(|(_, misnamed)| !misnamed);
-        let good = good.map(|(topic, _)| topic);
-        let by_name = good.clone().filter(|topic| topic.id.is_zero());
-        let by_id = good.filter(|topic| topic.name.is_empty() && !topic.id.is_zero());
-        let names_twice = doubled(by_name.clone().map(|topic| &topic.name[..]));
-        let once = by_name.filter(|topic| !names_twice.contains(&topic.name[..]));
-        let named = once.filter_map(|topic| image.names.get(&topic.name).copied());
+        let all = request.topics.iter();
+        let by_name = all.clone().filter(|topic| topic.id.is_zero());
+        let names = by_name.filter_map(|topic| topic.name.as_deref());
+        let by_id = all.filter(|topic| topic.name.is_none() && !topic.id.is_zero());
+        let names_twice = doubled(names.clone());
+        let once = names.filter(|name| !names_twice.contains(name));
+        let named = once.filter_map(|name| image.names.get(name).copied());
         Deletions {
             image,
             ids_twice: doubled(by_id.clone().map(|topic| topic.id)),
@@ -437,20 +444,14 @@ impl<'a> Deletions<'a> {
         }
     }
 
-    fn judge(&mut self, wanted: &'a TopicRef, misnamed: bool) -> Deletion {
-        let refused = |code, text| Deletion::Refused(wanted.clone(), code, text);
+    fn judge(&mut self, wanted: &'a TopicToDelete) -> Deletion {
+        let refused = |code, text| Deletion::Refused(wanted.refused(code, text));
         let invalid = |text| refused(ErrorCode::InvalidRequest, text);
-        let by_name = wanted.id.is_zero();
-        match by_name {
-            true if misnamed => return invalid("neither a name nor an id is given"),
-            false if misnamed || !wanted.name.is_empty() => {
-                return invalid("both a name and an id are given")
-            }
-            _ => {}
-        }
-        let twice = match by_name {
-            true => self.names_twice.contains(&wanted.name[..]),
-            false => self.ids_twice.contains(&wanted.id),
+        let twice = match (wanted.name.as_deref(), wanted.id.is_zero()) {
+            (None, true) => return invalid("neither a name nor an id is given"),
+            (Some(_), false) => return invalid("both a name and an id are given"),
+            (Some(name), true) => self.names_twice.contains(name),
+            (None, false) => self.ids_twice.contains(&wanted.id),
         };
         if twice {
             return match self.told.insert(wanted) {
@@ -458,24 +459,20 @@ impl<'a> Deletions<'a> {
                 false => Deletion::Told,
             };
         }
-        if !by_name {
+        let Some(name) = &wanted.name else {
             return match self.image.topics.contains_key(&wanted.id) {
                 // The entry with the name answers for both.
                 true if self.named.contains(&wanted.id) => Deletion::Told,
                 true => Deletion::Topic(wanted.id),
                 false => refused(ErrorCode::UnknownTopicId, "no such topic"),
             };
-        }
-        match self.image.names.get(&wanted.name).copied() {
+        };
+        match self.image.names.get(name).copied() {
             None => refused(ErrorCode::UnknownTopicOrPartition, "no such topic"),
-            Some(id) if self.ids.contains(&id) => {
-                let name = wanted.name.clone();
-                Deletion::Refused(
-                    TopicRef { name, id },
-                    ErrorCode::InvalidRequest,
-                    NAMED_TWICE,
-                )
-            }
+            Some(id) if self.ids.contains(&id) => Deletion::Refused(TopicDeleted {
+                id,
+                ..wanted.refused(ErrorCode::InvalidRequest, NAMED_TWICE)
+            }),
             Some(id) => Deletion::Topic(id),
         }
     }
@@ -485,16 +482,20 @@ fn delete_topics(image: &Image, request: &DeleteTopicsRequest) -> Decision {
     let mut records: Vec<Record> = Vec::new();
     let mut topics = Vec::new();
     let mut deletions = Deletions::of(image, request);
-    for (wanted, misnamed) in entries(request) {
-        topics.push(match deletions.judge(wanted, misnamed) {
+    for wanted in &request.topics {
+        topics.push(match deletions.judge(wanted) {
             Deletion::Told => continue,
             Deletion::Topic(id) => {
-                records.push(Record::RemoveTopic { id });
+                records.push(Record::RemoveTopic(RemoveTopicRecord { id }));
                 let known = image.topics.get(&id);
-                let name = known.map(|topic| topic.name.clone()).unwrap_or_default();
-                (TopicRef { name, id }, ErrorCode::None, None)
+                let name = known.map(|topic| topic.name.clone());
+                TopicDeleted {
+                    name,
+                    id,
+                    ..TopicDeleted::default()
+                }
             }
-            Deletion::Refused(topic, code, text) => (topic, code, Some(text.to_string())),
+            Deletion::Refused(answer) => answer,
         });
     }
     Decision {
@@ -511,10 +512,11 @@ fn create_partitions(
 ) -> Decision {
     let mut records = Vec::new();
     let mut topics = Vec::new();
-    let twice = doubled(request.topics.iter().map(|(name, _, _)| &name[..]));
+    let twice = doubled(request.topics.iter().map(|it| &it.name[..]));
     let mut told = BTreeSet::new();
     let mut room = Room::new(image, space, config);
-    for (name, total, assignment) in &request.topics {
+    for topic in &request.topics {
+        let (name, total, assignment) = (&topic.name, &topic.total, &topic.assignments);
         let outcome = if twice.contains(&name[..]) {
             if !told.insert(&name[..]) {
                 continue;
@@ -532,16 +534,21 @@ fn create_partitions(
                 },
             )
         };
-        match outcome {
+        let (error, error_message) = match outcome {
             Ok(id) => {
                 if !request.validate_only {
                     let total = *total as u32;
-                    records.push(Record::Partitions { id, total });
+                    records.push(Record::Partitions(PartitionsRecord { id, total }));
                 }
-                topics.push((name.clone(), ErrorCode::None, None));
+                (ErrorCode::None, None)
             }
-            Err((code, text)) => topics.push((name.clone(), code, Some(text))),
-        }
+            Err((code, text)) => (code, Some(text)),
+        };
+        topics.push(TopicGrown {
+            name: name.clone(),
+            error,
+            error_message,
+        });
     }
     let response = CreatePartitionsResponse { topics };
     Decision {
@@ -556,7 +563,7 @@ fn check_growth(
     config: &Config,
     name: &str,
     total: i32,
-    assignment: Option<&[Vec<NodeId>]>,
+    assignment: Option<&[AddedPartition]>,
 ) -> Result<(Uuid, u32), Refusal> {
     let known = image.names.get(name);
     let Some((id, topic)) = known.and_then(|id| Some((*id, image.topics.get(id)?))) else {
@@ -569,8 +576,8 @@ fn check_growth(
         let text = format!("the topic has {now} partitions already");
         return Err((ErrorCode::InvalidPartitions, text));
     }
-    let fits = |rows: &[Vec<NodeId>]| {
-        rows.len() == added as usize && rows.iter().all(|brokers| brokers == &[config.node])
+    let fits = |rows: &[AddedPartition]| {
+        rows.len() == added as usize && rows.iter().all(|row| row.brokers == [config.node])
     };
     if assignment.is_some_and(|rows| !fits(rows)) {
         let text = "every added partition must be assigned to this one broker".to_string();

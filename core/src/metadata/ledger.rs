@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 
 use super::{
-    decide, decode_records, encode_records, partitions_max, Image, Record, Space, TopicConfig,
+    decide, decode_records, encode_records, partitions_max, Image, IncarnationRecord, Record,
+    ShardsRecord, Space, TopicConfig,
 };
 use crate::api::{Request, Response};
 use crate::contract::{Answer, NeighbourMessage, Note};
@@ -129,12 +130,12 @@ impl Ledger {
         if self.running != shards || !(settled || new) {
             self.phase = Phase::Marking;
             let (journals, home) = (self.running, 0);
-            return vec![Record::Shards { journals, home }];
+            return vec![Record::Shards(ShardsRecord { journals, home })];
         }
         self.phase = Phase::Leading;
         let (journals, home) = (shards, shards);
-        let count = new.then_some(Record::Shards { journals, home });
-        let begun = Record::Incarnation { number };
+        let count = new.then_some(Record::Shards(ShardsRecord { journals, home }));
+        let begun = Record::Incarnation(IncarnationRecord { number });
         count.into_iter().chain([begun]).collect()
     }
 
@@ -277,7 +278,11 @@ impl Ledger {
         if settled.len() == usize::from(self.running) {
             self.phase = Phase::Marked;
             let (journals, home) = (self.shards, self.shards);
-            self.record(turn, vec![Record::Shards { journals, home }], None);
+            self.record(
+                turn,
+                vec![Record::Shards(ShardsRecord { journals, home })],
+                None,
+            );
         }
     }
 
@@ -403,7 +408,7 @@ impl Ledger {
         let offset = durable.filter(|_| has_bug_206);
         let mut records = self.hard.records();
         if has_bug_309 {
-            records.retain(|record| !matches!(record, Record::ProducerIds { .. }));
+            records.retain(|record| !matches!(record, Record::ProducerIds(_)));
         }
         let frame = Frame::LedgerSnapshot {
             offset: offset.unwrap_or(self.hard.offset),

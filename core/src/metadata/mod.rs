@@ -10,7 +10,10 @@ mod record;
 pub use configs::TopicConfig;
 pub use decide::{check_name as decide_name, decide, partitions_max, Decision, Space, ADDED_MAX};
 pub(crate) use ledger::{Ledger, Want};
-pub use record::{decode_records, encode_records, Record};
+pub use record::{
+    decode_records, encode_records, ConfigEntry, IncarnationRecord, PartitionsRecord,
+    ProducerIdsRecord, Record, RemoveTopicRecord, ShardsRecord, TopicRecord,
+};
 
 use std::collections::BTreeMap;
 
@@ -92,19 +95,21 @@ impl Image {
     /// Apply one record. Total: what a record says cannot be refused any more.
     pub fn apply(&mut self, record: &Record) {
         match record {
-            Record::Incarnation { number } => self.incarnation = *number,
-            Record::Shards { journals, home } => (self.journals, self.home) = (*journals, *home),
-            Record::ProducerIds { next } => self.next_producer_id = *next,
-            Record::Topic {
+            Record::Incarnation(IncarnationRecord { number }) => self.incarnation = *number,
+            Record::Shards(ShardsRecord { journals, home }) => {
+                (self.journals, self.home) = (*journals, *home)
+            }
+            Record::ProducerIds(ProducerIdsRecord { next }) => self.next_producer_id = *next,
+            Record::Topic(TopicRecord {
                 id,
                 name,
                 partitions,
                 configs,
-            } => {
+            }) => {
                 let mut effective = TopicConfig::default();
-                for (key, value) in configs {
+                for ConfigEntry { key, value } in configs {
                     // Checked when the topic was created, and at each start when the log was read back
-                    // (`shard/ledger.rs`); a record is never refused.
+                    // (`ledger.rs`); a record is never refused.
                     let _ = effective.set(key, value);
                 }
                 self.names.insert(name.clone(), *id);
@@ -112,20 +117,24 @@ impl Image {
                 let topic = Topic {
                     name: name.clone(),
                     partitions: *partitions,
-                    configs: configs.iter().cloned().collect(),
+                    configs: configs
+                        .iter()
+                        .cloned()
+                        .map(|it| (it.key, it.value))
+                        .collect(),
                     effective,
                 };
                 self.partitions += u64::from(*partitions);
                 self.topic_bytes += topic.bytes();
                 self.topics.insert(*id, topic);
             }
-            Record::Partitions { id, total } => {
+            Record::Partitions(PartitionsRecord { id, total }) => {
                 if let Some(topic) = self.topics.get_mut(id) {
                     self.partitions += u64::from(total.saturating_sub(topic.partitions));
                     topic.partitions = *total;
                 }
             }
-            Record::RemoveTopic { id } => {
+            Record::RemoveTopic(RemoveTopicRecord { id }) => {
                 if let Some(topic) = self.topics.remove(id) {
                     self.names.remove(&topic.name);
                     self.folded.remove(&fold_name(&topic.name));
@@ -162,28 +171,31 @@ impl Image {
     /// Records that fold to this image.
     pub fn records(&self) -> Vec<Record> {
         let mut records = vec![
-            Record::Incarnation {
+            Record::Incarnation(IncarnationRecord {
                 number: self.incarnation,
-            },
-            Record::Shards {
+            }),
+            Record::Shards(ShardsRecord {
                 journals: self.journals,
                 home: self.home,
-            },
-            Record::ProducerIds {
+            }),
+            Record::ProducerIds(ProducerIdsRecord {
                 next: self.next_producer_id,
-            },
+            }),
         ];
         records.extend(self.topics.iter().map(|(id, topic)| {
-            Record::Topic {
+            Record::Topic(TopicRecord {
                 id: *id,
                 name: topic.name.clone(),
                 partitions: topic.partitions,
                 configs: topic
                     .configs
                     .iter()
-                    .map(|(k, v)| (k.clone(), v.clone()))
+                    .map(|(k, v)| ConfigEntry {
+                        key: k.clone(),
+                        value: v.clone(),
+                    })
                     .collect(),
-            }
+            })
         }));
         records
     }

@@ -1,167 +1,123 @@
-//! Metadata records and their bytes.
+//! Metadata records and their bytes: a kind, a version, and the fields of that version.
+//!
+//! To add a field, raise the record's version in the table below and state the field `since` that version, with the
+//! default that older records shall have. They stay readable.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 
+use crate::codec::{Form, Malformed, Reader, Wire, Writer};
 use crate::ids::Uuid;
+use crate::schema;
 
-const VERSION: u8 = 1;
-
-/// One change of the metadata.
-#[derive(Clone, Debug, PartialEq, Hash)]
-pub enum Record {
+schema! {
     /// The broker started once more.
-    Incarnation {
+    pub struct IncarnationRecord {
         /// Its number, from 1.
-        number: i32,
-    },
-    /// The journals that may hold something, and for how many shards every partition is in its home's
-    /// journal: 0 while some move.
-    Shards {
-        /// Journals.
-        journals: u16,
-        /// Shards.
-        home: u16,
-    },
-    /// Producer ids below `next` are given out.
-    ProducerIds {
-        /// First id not given out.
-        next: i64,
-    },
-    /// A topic was created.
-    Topic {
-        /// Id.
-        id: Uuid,
-        /// Name.
-        name: String,
-        /// Partitions.
-        partitions: u32,
-        /// Configs set.
-        configs: Vec<(String, String)>,
-    },
-    /// A topic has more partitions.
-    Partitions {
-        /// Topic.
-        id: Uuid,
-        /// New number.
-        total: u32,
-    },
-    /// A topic was deleted.
-    RemoveTopic {
-        /// Topic.
-        id: Uuid,
-    },
-}
-
-fn put_text(out: &mut BytesMut, text: &str) {
-    out.put_u32(text.len() as u32);
-    out.put_slice(text.as_bytes());
-}
-
-fn get_text(bytes: &mut Bytes) -> Option<String> {
-    let len = bytes.try_get_u32().ok()? as usize;
-    if len > bytes.len() {
-        return None;
+        number: i32;
     }
-    String::from_utf8(bytes.split_to(len).to_vec()).ok()
+
+    /// Where partitions are.
+    pub struct ShardsRecord {
+        /// Journals that may hold something.
+        journals: u16;
+        /// For so many shards every partition is in its home's journal; 0 while some move.
+        home: u16;
+    }
+
+    /// Producer ids were given out.
+    pub struct ProducerIdsRecord {
+        /// First id not given out.
+        next: i64;
+    }
+
+    /// A topic was created.
+    pub struct TopicRecord {
+        /// Id.
+        id: Uuid;
+        /// Name.
+        name: String;
+        /// Partitions.
+        partitions: u32;
+        /// Configs set.
+        configs: Vec<ConfigEntry>;
+    }
+
+    /// A config that was set on a topic.
+    pub struct ConfigEntry {
+        /// Name.
+        key: String;
+        /// Value.
+        value: String;
+    }
+
+    /// A topic has more partitions.
+    pub struct PartitionsRecord {
+        /// Topic.
+        id: Uuid;
+        /// New number.
+        total: u32;
+    }
+
+    /// A topic was deleted.
+    pub struct RemoveTopicRecord {
+        /// Topic.
+        id: Uuid;
+    }
 }
 
-fn get_uuid(bytes: &mut Bytes) -> Option<Uuid> {
-    let mut id = [0; 16];
-    bytes.try_copy_to_slice(&mut id).ok()?;
-    Some(Uuid(id))
+macro_rules! records {
+    ($($name:ident($record:ident) = $kind:literal, version($version:literal);)*) => {
+        /// One change of the metadata.
+        #[derive(Clone, Debug, PartialEq, Hash)]
+        pub enum Record {
+            $(#[doc = concat!("Kind ", $kind, ", written at version ", $version, ".")] $name($record),)*
+        }
+
+        impl Record {
+            fn write(&self, writer: &mut Writer) {
+                match self {$(
+                    Record::$name(record) => {
+                        writer.raw(&[$kind, $version]);
+                        writer.switch($version, Form::Stored);
+                        record.write(writer);
+                    }
+                )*}
+            }
+
+            fn read(reader: &mut Reader) -> Result<Record, Malformed> {
+                let (kind, version) = (u8::read(reader)?, u8::read(reader)?);
+                reader.switch(version.into(), Form::Stored);
+                match (kind, version) {
+                    $(($kind, 1..=$version) => Wire::read(reader).map(Record::$name),)*
+                    _ => Err(Malformed("a record of an unknown kind or version")),
+                }
+            }
+        }
+    };
+}
+
+records! {
+    Incarnation(IncarnationRecord) = 1, version(1);
+    ProducerIds(ProducerIdsRecord) = 2, version(1);
+    Topic(TopicRecord) = 3, version(1);
+    Partitions(PartitionsRecord) = 4, version(1);
+    RemoveTopic(RemoveTopicRecord) = 5, version(1);
+    Shards(ShardsRecord) = 6, version(1);
 }
 
 /// The bytes of records that take effect together.
 pub fn encode_records(records: &[Record]) -> Bytes {
-    let mut out = BytesMut::new();
-    for record in records {
-        match record {
-            Record::Incarnation { number } => {
-                out.put_slice(&[1, VERSION]);
-                out.put_i32(*number);
-            }
-            Record::Shards { journals, home } => {
-                out.put_slice(&[6, VERSION]);
-                out.put_u16(*journals);
-                out.put_u16(*home);
-            }
-            Record::ProducerIds { next } => {
-                out.put_slice(&[2, VERSION]);
-                out.put_i64(*next);
-            }
-            Record::Topic {
-                id,
-                name,
-                partitions,
-                configs,
-            } => {
-                out.put_slice(&[3, VERSION]);
-                out.put_slice(&id.0);
-                put_text(&mut out, name);
-                out.put_u32(*partitions);
-                out.put_u32(configs.len() as u32);
-                for (key, value) in configs {
-                    put_text(&mut out, key);
-                    put_text(&mut out, value);
-                }
-            }
-            Record::Partitions { id, total } => {
-                out.put_slice(&[4, VERSION]);
-                out.put_slice(&id.0);
-                out.put_u32(*total);
-            }
-            Record::RemoveTopic { id } => {
-                out.put_slice(&[5, VERSION]);
-                out.put_slice(&id.0);
-            }
-        }
-    }
-    out.freeze()
+    let mut writer = Writer::new(0, Form::Stored);
+    records.iter().for_each(|record| record.write(&mut writer));
+    writer.into_bytes()
 }
 
-/// Read records back; `None` for bytes that no version of this build wrote.
-pub fn decode_records(mut bytes: Bytes) -> Option<Vec<Record>> {
+/// Read records back; `None` for bytes that neither this build nor an older one wrote.
+pub fn decode_records(bytes: Bytes) -> Option<Vec<Record>> {
+    let mut reader = Reader::new(bytes, 0, Form::Stored);
     let mut records = Vec::new();
-    while !bytes.is_empty() {
-        let kind = bytes.get_u8();
-        if bytes.try_get_u8().ok()? != VERSION {
-            return None;
-        }
-        records.push(match kind {
-            1 => Record::Incarnation {
-                number: bytes.try_get_i32().ok()?,
-            },
-            2 => Record::ProducerIds {
-                next: bytes.try_get_i64().ok()?,
-            },
-            3 => {
-                let id = get_uuid(&mut bytes)?;
-                let name = get_text(&mut bytes)?;
-                let partitions = bytes.try_get_u32().ok()?;
-                let mut configs = Vec::new();
-                for _ in 0..bytes.try_get_u32().ok()? {
-                    configs.push((get_text(&mut bytes)?, get_text(&mut bytes)?));
-                }
-                Record::Topic {
-                    id,
-                    name,
-                    partitions,
-                    configs,
-                }
-            }
-            4 => Record::Partitions {
-                id: get_uuid(&mut bytes)?,
-                total: bytes.try_get_u32().ok()?,
-            },
-            5 => Record::RemoveTopic {
-                id: get_uuid(&mut bytes)?,
-            },
-            6 => Record::Shards {
-                journals: bytes.try_get_u16().ok()?,
-                home: bytes.try_get_u16().ok()?,
-            },
-            _ => return None,
-        });
+    while reader.remaining() > 0 {
+        records.push(Record::read(&mut reader).ok()?);
     }
     Some(records)
 }
@@ -174,28 +130,31 @@ mod tests {
     #[test]
     fn an_image_is_the_fold_of_its_records() {
         let id = Uuid([3; 16]);
-        let configs = vec![("retention.ms".to_string(), "5".to_string())];
+        let configs = vec![ConfigEntry {
+            key: "retention.ms".into(),
+            value: "5".into(),
+        }];
         let records = vec![
-            Record::Incarnation { number: 2 },
-            Record::Shards {
+            Record::Incarnation(IncarnationRecord { number: 2 }),
+            Record::Shards(ShardsRecord {
                 journals: 3,
                 home: 2,
-            },
-            Record::ProducerIds { next: 1000 },
-            Record::Topic {
+            }),
+            Record::ProducerIds(ProducerIdsRecord { next: 1000 }),
+            Record::Topic(TopicRecord {
                 id,
                 name: "a".into(),
                 partitions: 1,
                 configs: configs.clone(),
-            },
-            Record::Topic {
+            }),
+            Record::Topic(TopicRecord {
                 id: Uuid([4; 16]),
                 name: "b".into(),
                 partitions: 1,
                 configs,
-            },
-            Record::Partitions { id, total: 3 },
-            Record::RemoveTopic { id: Uuid([4; 16]) },
+            }),
+            Record::Partitions(PartitionsRecord { id, total: 3 }),
+            Record::RemoveTopic(RemoveTopicRecord { id: Uuid([4; 16]) }),
         ];
         let bytes = encode_records(&records);
         assert_eq!(decode_records(bytes.clone()).as_ref(), Some(&records));
@@ -215,11 +174,13 @@ mod tests {
     /// A topic that was named again, and another of its new name: as many names as topics, and wrong.
     #[test]
     fn names_that_do_not_agree_with_topics_are_a_fault() {
-        let topic = |id: u8, name: &str| Record::Topic {
-            id: Uuid([id; 16]),
-            name: name.into(),
-            partitions: 1,
-            configs: Vec::new(),
+        let topic = |id: u8, name: &str| {
+            Record::Topic(TopicRecord {
+                id: Uuid([id; 16]),
+                name: name.into(),
+                partitions: 1,
+                configs: Vec::new(),
+            })
         };
         let fold = |records: &[Record]| {
             let mut image = Image::default();

@@ -3,14 +3,50 @@
 
 use std::collections::BTreeSet;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 
 use super::{Producers, Replica, Segment};
 use crate::batch::HEAD_LEN;
+use crate::codec::{Form, Malformed, Reader, Type, Wire, Writer};
 use crate::log::frame::{folder, Frame, OFFSET_MAX};
+use crate::schema;
 
-/// 2: where the topic was seen, and dropped segments.
+/// The version that is written, in a manifest's first byte, and the oldest that is read.
 const VERSION: u8 = 2;
+const OLDEST: u8 = 2;
+
+schema! {
+    /// What follows the version; the partition's [`Producers`] follow it.
+    struct Manifest {
+        log_start: i64;
+        /// Offset after the last batch of the segments.
+        end: i64;
+        /// Metadata offset at which the topic was seen.
+        seen: i64;
+        dir: Folder;
+        segments: Vec<ListedSegment>;
+        epochs: Vec<EpochStart>;
+        /// Base offsets of segments whose files are to be removed.
+        dropped: BTreeSet<i64>;
+    }
+
+    /// A [`Segment`] without its rows.
+    struct ListedSegment {
+        base: i64;
+        end: i64;
+        size: u64;
+        row_count: u64;
+        max_timestamp: i64;
+        begun_ms: i64;
+        last_ms: i64;
+    }
+
+    /// A leader epoch, and the offset of its first record.
+    struct EpochStart {
+        epoch: i32;
+        start: i64;
+    }
+}
 
 /// Bytes of a segment in a manifest.
 pub const SEGMENT_BYTES: u64 = 56;
@@ -18,37 +54,26 @@ pub const SEGMENT_BYTES: u64 = 56;
 impl Replica {
     /// The manifest for the segments as they are and `end`, the offset after their last batch.
     pub fn manifest(&self, end: i64) -> Bytes {
-        let mut out = BytesMut::new();
-        out.put_u8(VERSION);
-        out.put_i64(match self.knobs.has(307) {
-            true => self.log_start,
-            false => self.log_start.max(self.pending_start),
-        });
-        out.put_i64(end);
-        out.put_i64(self.seen);
-        out.put_u16(self.dir.len() as u16);
-        out.put_slice(self.dir.as_bytes());
-        out.put_u32(self.segments.len() as u32);
-        for segment in &self.segments {
-            out.put_i64(segment.base);
-            out.put_i64(segment.end);
-            out.put_u64(segment.size);
-            out.put_u64(segment.row_count);
-            out.put_i64(segment.max_timestamp);
-            out.put_i64(segment.begun_ms);
-            out.put_i64(segment.last_ms);
-        }
-        out.put_u32(self.epochs.len() as u32);
-        for (epoch, start) in &self.epochs {
-            out.put_i32(*epoch);
-            out.put_i64(*start);
-        }
-        out.put_u32(self.gone.union(&self.doomed).count() as u32);
-        for base in self.gone.union(&self.doomed) {
-            out.put_i64(*base);
-        }
-        self.producers.encode(&mut out);
-        out.freeze()
+        let epochs = self.epochs.iter().copied();
+        let manifest = Manifest {
+            log_start: match self.knobs.has(307) {
+                true => self.log_start,
+                false => self.log_start.max(self.pending_start),
+            },
+            end,
+            seen: self.seen,
+            dir: Folder(self.dir.clone()),
+            segments: self.segments.iter().map(ListedSegment::of).collect(),
+            epochs: epochs
+                .map(|(epoch, start)| EpochStart { epoch, start })
+                .collect(),
+            dropped: &self.gone | &self.doomed,
+        };
+        let mut writer = Writer::new(VERSION.into(), Form::Stored);
+        VERSION.write(&mut writer);
+        manifest.write(&mut writer);
+        self.producers.write(&mut writer);
+        writer.into_bytes()
     }
 
     /// Bytes that a manifest has beyond those of a partition with one segment, its producers apart, near
@@ -78,8 +103,7 @@ impl Replica {
     /// the oldest of it in its own time.
     pub fn is_listed_by(&self, manifest: &Bytes) -> bool {
         let listed = Manifest::decode(manifest.clone());
-        listed.is_some_and(|listed| {
-            let producers = listed.producers;
+        listed.is_some_and(|(_, producers)| {
             let same = Replica {
                 producers,
                 ..self.clone()
@@ -91,12 +115,13 @@ impl Replica {
     /// Take over a manifest read from the journal; batches after it follow. `None` if it is bad, and
     /// then nothing has changed.
     pub fn adopt_manifest(&mut self, bytes: Bytes, seq: u64) -> Option<()> {
-        let read = Manifest::decode(bytes)?;
+        let (read, producers) = Manifest::decode(bytes)?;
         let end = read.end;
         self.log_start = read.log_start.max(self.log_start);
-        (self.seen, self.dir) = (read.seen, read.dir);
-        (self.segments, self.epochs) = (read.segments, read.epochs);
-        self.producers = read.producers;
+        (self.seen, self.dir) = (read.seen, read.dir.0);
+        self.segments = read.segments.iter().map(ListedSegment::segment).collect();
+        self.epochs = read.epochs.iter().map(|it| (it.epoch, it.start)).collect();
+        self.producers = producers;
         // They were written down while the log start they are listed with was on its way.
         self.trim_epochs();
         while self.tail.front().is_some_and(|batch| batch.row.base < end) {
@@ -117,91 +142,87 @@ impl Replica {
     }
 }
 
-/// A manifest's fields. Each is held against what a broker can have written: sums are made with them,
-/// files named by them, and memory taken for them.
-struct Manifest {
-    log_start: i64,
-    end: i64,
-    seen: i64,
-    dir: String,
-    segments: Vec<Segment>,
-    epochs: Vec<(i32, i64)>,
-    dropped: BTreeSet<i64>,
-    producers: Producers,
-}
-
-impl Manifest {
-    fn decode(mut bytes: Bytes) -> Option<Manifest> {
-        if bytes.try_get_u8().ok()? != VERSION {
-            return None;
-        }
-        let (log_start, end) = (offset(&mut bytes)?, offset(&mut bytes)?);
-        let seen = bytes.try_get_i64().ok()?;
-        let dir_len = usize::from(bytes.try_get_u16().ok()?);
-        if bytes.len() < dir_len {
-            return None;
-        }
-        let dir = folder(&bytes.split_to(dir_len))?;
-        let mut segments = Vec::new();
-        for _ in 0..bytes.try_get_u32().ok()? {
-            segments.push(segment(&mut bytes)?);
-        }
-        let mut epochs = Vec::new();
-        for _ in 0..bytes.try_get_u32().ok()? {
-            epochs.push((bytes.try_get_i32().ok()?, offset(&mut bytes)?));
-        }
-        let mut dropped = BTreeSet::new();
-        for _ in 0..bytes.try_get_u32().ok()? {
-            dropped.insert(offset(&mut bytes)?);
-        }
-        let producers = Producers::decode(&mut bytes)?;
-        let follow = segments.windows(2).all(|pair| pair[0].end == pair[1].base);
-        let ascend = epochs
-            .windows(2)
-            .all(|w| w[0].0 < w[1].0 && w[0].1 < w[1].1);
-        let listed = |base: &i64| {
-            let at = segments.binary_search_by_key(base, |segment| segment.base);
-            at.is_ok()
-        };
-        let sizes = segments.iter().map(|segment| segment.size);
-        let summed = sizes.into_iter().try_fold(0, u64::checked_add);
-        let fits = summed.is_some_and(|size| size <= BYTES_MAX);
-        let sound = follow && ascend && fits && !dropped.iter().any(listed);
-        (sound && bytes.is_empty()).then_some(Manifest {
-            log_start,
-            end,
-            seen,
-            dir,
-            segments,
-            epochs,
-            dropped,
-            producers,
-        })
-    }
-}
-
 /// No disk holds as many bytes.
 const BYTES_MAX: u64 = u64::MAX / 4;
 
-fn offset(bytes: &mut Bytes) -> Option<i64> {
-    let offset = bytes.try_get_i64().ok()?;
-    (0..=OFFSET_MAX).contains(&offset).then_some(offset)
+impl Manifest {
+    fn decode(bytes: Bytes) -> Option<(Manifest, Producers)> {
+        let version = *bytes.first().filter(|it| (OLDEST..=VERSION).contains(it))?;
+        let mut reader = Reader::new(bytes.slice(1..), version.into(), Form::Stored);
+        let manifest = Manifest::read(&mut reader).ok()?;
+        let producers = Producers::read(&mut reader).ok()?;
+        (manifest.is_sound() && reader.remaining() == 0).then_some((manifest, producers))
+    }
+
+    /// A broker can have written it. Sums are made with its fields, files named by them, and memory taken for them.
+    fn is_sound(&self) -> bool {
+        let (segments, epochs) = (&self.segments, &self.epochs);
+        let mut offsets = [self.log_start, self.end]
+            .into_iter()
+            .chain(segments.iter().flat_map(|it| [it.base, it.end]))
+            .chain(epochs.iter().map(|it| it.start))
+            .chain(self.dropped.iter().copied());
+        // Every row stands for a batch, which has a head at least.
+        let whole =
+            |it: &ListedSegment| it.base <= it.end && it.row_count <= it.size / HEAD_LEN as u64;
+        let size = segments
+            .iter()
+            .map(|it| it.size)
+            .fold(0, u64::saturating_add);
+        let listed = |base: &i64| segments.binary_search_by_key(base, |it| it.base).is_ok();
+        offsets.all(|offset| (0..=OFFSET_MAX).contains(&offset))
+            && segments.iter().all(whole)
+            && segments.is_sorted_by(|a, b| a.end == b.base)
+            && epochs.is_sorted_by(|a, b| a.epoch < b.epoch && a.start < b.start)
+            && size <= BYTES_MAX
+            && !self.dropped.iter().any(listed)
+    }
 }
 
-/// A segment: every row of it stands for a batch, that has a head at least.
-fn segment(bytes: &mut Bytes) -> Option<Segment> {
-    let segment = Segment {
-        base: offset(bytes)?,
-        end: offset(bytes)?,
-        size: bytes.try_get_u64().ok()?,
-        row_count: bytes.try_get_u64().ok()?,
-        max_timestamp: bytes.try_get_i64().ok()?,
-        begun_ms: bytes.try_get_i64().ok()?,
-        last_ms: bytes.try_get_i64().ok()?,
-        rows: None,
-    };
-    let rows = segment.row_count <= segment.size / HEAD_LEN as u64;
-    (rows && segment.base <= segment.end).then_some(segment)
+impl ListedSegment {
+    fn of(segment: &Segment) -> ListedSegment {
+        ListedSegment {
+            base: segment.base,
+            end: segment.end,
+            size: segment.size,
+            row_count: segment.row_count,
+            max_timestamp: segment.max_timestamp,
+            begun_ms: segment.begun_ms,
+            last_ms: segment.last_ms,
+        }
+    }
+
+    fn segment(&self) -> Segment {
+        Segment {
+            base: self.base,
+            end: self.end,
+            size: self.size,
+            row_count: self.row_count,
+            max_timestamp: self.max_timestamp,
+            begun_ms: self.begun_ms,
+            last_ms: self.last_ms,
+            rows: None,
+        }
+    }
+}
+
+/// A partition's folder, behind a length of 16 bits.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Folder(String);
+
+impl Wire for Folder {
+    const TYPE: Type = Type::Other(2);
+
+    fn read(reader: &mut Reader) -> Result<Folder, Malformed> {
+        let len = u16::read(reader)?;
+        let name = folder(&reader.raw(len.into())?);
+        name.map(Folder).ok_or(Malformed("no partition's folder"))
+    }
+
+    fn write(&self, writer: &mut Writer) {
+        (self.0.len() as u16).write(writer);
+        writer.raw(self.0.as_bytes());
+    }
 }
 
 #[cfg(test)]

@@ -4,28 +4,49 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
-
 use crate::batch::{sequence_after, BatchHead};
+use crate::codec::{Malformed, Reader, Type, Wire, Writer};
 use crate::error_code::ErrorCode;
 use crate::limits::PRODUCERS_MAX;
+use crate::schema;
 
 /// Batches remembered per producer: as many as a client keeps in flight.
 pub const PRODUCER_WINDOW: usize = 5;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Appended {
-    first_sequence: i32,
-    last_sequence: i32,
-    base_offset: i64,
-    next_offset: i64,
+schema! {
+    /// A batch that is remembered.
+    #[derive(Copy)]
+    struct Appended {
+        first_sequence: i32;
+        last_sequence: i32;
+        base_offset: i64;
+        next_offset: i64;
+    }
+
+    /// One producer, behind its id.
+    struct Producer {
+        epoch: i16;
+        last_seen_ms: i64;
+        window: VecDeque<Appended>;
+    }
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Producer {
-    epoch: i16,
-    last_seen_ms: i64,
-    window: VecDeque<Appended>,
+/// A window is counted with one byte.
+impl Wire for VecDeque<Appended> {
+    const TYPE: Type = Type::Other(1);
+
+    fn read(reader: &mut Reader) -> Result<Self, Malformed> {
+        match usize::from(u8::read(reader)?) {
+            count @ ..=PRODUCER_WINDOW => (0..count).map(|_| Appended::read(reader)).collect(),
+            // It would never be cut to its size again.
+            _ => Err(Malformed("a producer has too many batches")),
+        }
+    }
+
+    fn write(&self, writer: &mut Writer) {
+        (self.len() as u8).write(writer);
+        self.iter().for_each(|batch| batch.write(writer));
+    }
 }
 
 /// What the table says of a batch that wants in.
@@ -187,62 +208,20 @@ impl Producers {
             (*id, producer.epoch, batches)
         })
     }
+}
 
-    /// The table's bytes, for a manifest.
-    pub fn encode(&self, out: &mut BytesMut) {
-        out.put_u32(self.table.len() as u32);
-        for (id, producer) in &self.table {
-            out.put_i64(*id);
-            out.put_i16(producer.epoch);
-            out.put_i64(producer.last_seen_ms);
-            out.put_u8(producer.window.len() as u8);
-            for batch in &producer.window {
-                out.put_i32(batch.first_sequence);
-                out.put_i32(batch.last_sequence);
-                out.put_i64(batch.base_offset);
-                out.put_i64(batch.next_offset);
-            }
-        }
+impl Wire for Producers {
+    const TYPE: Type = BTreeMap::<i64, Producer>::TYPE;
+
+    fn read(reader: &mut Reader) -> Result<Producers, Malformed> {
+        Ok(Producers {
+            table: Wire::read(reader)?,
+            ..Producers::default()
+        })
     }
 
-    /// Read a table back; `None` if the bytes are short or not what [`Producers::encode`] writes.
-    pub fn decode(bytes: &mut Bytes) -> Option<Producers> {
-        let mut table = BTreeMap::new();
-        for _ in 0..bytes.try_get_u32().ok()? {
-            let id = bytes.try_get_i64().ok()?;
-            let epoch = bytes.try_get_i16().ok()?;
-            let last_seen_ms = bytes.try_get_i64().ok()?;
-            let mut window = VecDeque::new();
-            let remembered = bytes.try_get_u8().ok()?;
-            // A larger window would never be cut to its size again.
-            if usize::from(remembered) > PRODUCER_WINDOW {
-                return None;
-            }
-            // Ids go up: a second entry would take the first one's place.
-            if table.last_key_value().is_some_and(|(last, _)| *last >= id) {
-                return None;
-            }
-            for _ in 0..remembered {
-                window.push_back(Appended {
-                    first_sequence: bytes.try_get_i32().ok()?,
-                    last_sequence: bytes.try_get_i32().ok()?,
-                    base_offset: bytes.try_get_i64().ok()?,
-                    next_offset: bytes.try_get_i64().ok()?,
-                });
-            }
-            table.insert(
-                id,
-                Producer {
-                    epoch,
-                    last_seen_ms,
-                    window,
-                },
-            );
-        }
-        Some(Producers {
-            table,
-            max: PRODUCERS_MAX,
-        })
+    fn write(&self, writer: &mut Writer) {
+        self.table.write(writer);
     }
 }
 
@@ -250,6 +229,16 @@ impl Producers {
 mod tests {
     use super::*;
     use crate::batch::{build_batch, parse_head, BatchSpec};
+    use crate::codec::Form;
+    use bytes::{BufMut, Bytes, BytesMut};
+
+    fn decode(bytes: Bytes) -> Option<Producers> {
+        Producers::read(&mut Reader::new(bytes, 0, Form::Stored)).ok()
+    }
+
+    fn encode(producers: &Producers) -> Bytes {
+        Writer::new(0, Form::Stored).apart(|writer| producers.write(writer))
+    }
 
     fn head(epoch: i16, sequence: i32, offset: i64) -> BatchHead {
         let spec = BatchSpec {
@@ -367,9 +356,8 @@ mod tests {
         assert!(!whole.table.contains_key(&1_000));
         for cut in 0..batches.len() {
             // The table as a manifest holds it, and the batches that follow it in the journal.
-            let mut out = BytesMut::new();
-            fold(Producers::default(), &batches[..cut]).encode(&mut out);
-            let manifest = Producers::decode(&mut out.freeze()).expect("a table");
+            let bytes = encode(&fold(Producers::default(), &batches[..cut]));
+            let manifest = decode(bytes).expect("a table");
             assert_eq!(fold(manifest, &batches[cut..]), whole, "cut at {cut}");
         }
     }
@@ -393,14 +381,9 @@ mod tests {
     fn the_table_comes_back_and_expires() {
         let mut producers = Producers::default();
         producers.record(&head(3, 0, 9), 1_000);
-        let mut out = BytesMut::new();
-        producers.encode(&mut out);
-        let mut bytes = out.freeze();
-        assert_eq!(
-            Producers::decode(&mut bytes.clone()).as_ref(),
-            Some(&producers)
-        );
-        assert_eq!(Producers::decode(&mut bytes.split_to(20)), None);
+        let mut bytes = encode(&producers);
+        assert_eq!(decode(bytes.clone()).as_ref(), Some(&producers));
+        assert_eq!(decode(bytes.split_to(20)), None);
         producers.expire(1_001);
         assert_eq!(producers, Producers::default());
     }
@@ -417,7 +400,7 @@ mod tests {
                 out.put_u8(window);
                 out.put_bytes(0, usize::from(window) * 24);
             }
-            Producers::decode(&mut out.freeze()).is_some()
+            decode(out.freeze()).is_some()
         };
         assert!(table(&[4, 5], 5));
         assert!(!table(&[4, 5], 6), "a window of six");

@@ -5,7 +5,9 @@ use super::{Released, Storage};
 use crate::contract::Note;
 use crate::ids::PartitionId;
 use crate::log::frame::{Frame, TOPICS};
-use crate::metadata::{shard_of, Image, Record, Topic};
+use crate::metadata::{
+    shard_of, Image, PartitionsRecord, Record, RemoveTopicRecord, Topic, TopicRecord,
+};
 use crate::partition::Replica;
 use crate::turn::Turn;
 
@@ -32,7 +34,7 @@ impl Storage {
 
     fn touched(&self, records: &[Record]) -> Vec<PartitionId> {
         let removed = records.iter().filter_map(|record| match record {
-            Record::RemoveTopic { id } => Some(*id),
+            Record::RemoveTopic(RemoveTopicRecord { id }) => Some(*id),
             _ => None,
         });
         let hosted = |topic| {
@@ -51,8 +53,8 @@ impl Storage {
         // Of a topic that grows, those that are here stay as they are: who adds one at a time would have all of
         // them gone through each time. Quarantined are those beyond what metadata knew, which come back now.
         let named = records.iter().filter_map(|record| match record {
-            Record::Topic { id, .. } => Some((*id, false)),
-            Record::Partitions { id, .. } => Some((*id, true)),
+            Record::Topic(TopicRecord { id, .. }) => Some((*id, false)),
+            Record::Partitions(PartitionsRecord { id, .. }) => Some((*id, true)),
             _ => None,
         });
         let topics: Vec<_> = match first {

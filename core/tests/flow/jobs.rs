@@ -33,7 +33,7 @@ fn lookup() -> Request {
         timestamp: 0,
     };
     Request::ListOffsets(ListOffsetsRequest {
-        topics: vec![(named("a"), vec![query])],
+        topics: vec![TopicOffsetQuery::new(named("a"), vec![query])],
         timeout_ms: -1,
         isolation: 0,
     })
@@ -43,11 +43,11 @@ fn lookup() -> Request {
 fn told(response: &Response) -> (ErrorCode, i64) {
     match response {
         Response::Produce(response) => {
-            let part = &response.topics[0].1[0];
+            let part = &response.topics[0].partitions[0];
             (part.error, part.base_offset)
         }
         Response::ListOffsets(response) => {
-            let part = &response.topics[0].1[0];
+            let part = &response.topics[0].partitions[0];
             (part.error, part.offset)
         }
         other => panic!("{other:?}"),

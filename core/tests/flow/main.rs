@@ -242,7 +242,7 @@ impl World {
     fn topic_of(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) {
         let configs = configs
             .iter()
-            .map(|(name, value)| (name.to_string(), Some(value.to_string())));
+            .map(|(name, value)| NewConfig::new(name, value));
         let topic = NewTopic {
             name: name.into(),
             partitions,
@@ -312,7 +312,10 @@ fn produce(topic: &str, index: i32, acks: i16, records: Bytes) -> Request {
         by_id: false,
         topics: vec![TopicProduce {
             topic: named(topic),
-            partitions: vec![(index, Some(records))],
+            partitions: vec![PartitionProduce {
+                index,
+                records: Some(records),
+            }],
         }],
     })
 }
@@ -333,7 +336,8 @@ fn fetch(topic: &str, partitions: &[i32], max_bytes: i32, max_wait_ms: i32) -> F
         session_id: 0,
         session_epoch: -1,
         by_id: false,
-        from_replica: false,
+        replica_id: -1,
+        replica_state: Default::default(),
         isolation: 0,
         topics: vec![TopicFetch {
             topic: named(topic),
@@ -347,7 +351,7 @@ fn fetched(response: Response) -> Vec<PartitionFetched> {
         panic!("an answer to something else");
     };
     let topics = response.topics.into_iter();
-    topics.flat_map(|(_, parts)| parts).collect()
+    topics.flat_map(|topic| topic.partitions).collect()
 }
 
 /// The indexes that have records, and the bytes of all.
@@ -366,6 +370,7 @@ fn with_data(parts: &[PartitionFetched]) -> (Vec<i32>, usize) {
 
 fn find_coordinator() -> Request {
     Request::FindCoordinator(FindCoordinatorRequest {
+        key: String::new(),
         key_type: 0,
         keys: vec!["group".into()],
     })
@@ -481,7 +486,10 @@ fn a_produce_is_given_up_after_its_timeout_and_its_bytes_once_it_is_done() {
     let Some(Response::Produce(response)) = world.answer(call) else {
         panic!("no answer in time");
     };
-    assert_eq!(response.topics[0].1[0].error, ErrorCode::RequestTimedOut);
+    assert_eq!(
+        response.topics[0].partitions[0].error,
+        ErrorCode::RequestTimedOut
+    );
     assert_eq!(world.shards[0].pools().produces.held(), 1_100);
     world.unstall();
     assert_eq!(world.held(), 0);
@@ -666,8 +674,8 @@ fn a_folder_goes_only_after_what_may_yet_write_into_it() {
     world.pass(6_000);
     assert!(!world.kept_back.is_empty(), "a write-behind is under way");
     let delete = DeleteTopicsRequest {
-        topics: vec![named("a")],
-        misnamed: Vec::new(),
+        topics: vec![named("a").into()],
+        topic_names: Vec::new(),
         timeout_ms: 1_000,
     };
     world.ask(0, Request::DeleteTopics(delete));

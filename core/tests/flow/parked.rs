@@ -85,7 +85,10 @@ fn lookups_of_who_is_gone_are_left() {
             timestamp: 5,
         };
         let request = ListOffsetsRequest {
-            topics: vec![(named("a"), (0..partitions).map(of_time).collect())],
+            topics: vec![TopicOffsetQuery::new(
+                named("a"),
+                (0..partitions).map(of_time).collect(),
+            )],
             timeout_ms: -1,
             isolation: 0,
         };
@@ -258,7 +261,10 @@ fn lookups_without_recursion(shards: u16) {
             timestamp,
         };
         Request::ListOffsets(ListOffsetsRequest {
-            topics: vec![(named("a"), indexes.map(query).collect())],
+            topics: vec![TopicOffsetQuery::new(
+                named("a"),
+                indexes.map(query).collect(),
+            )],
             timeout_ms: -1,
             isolation: 0,
         })
@@ -267,7 +273,10 @@ fn lookups_without_recursion(shards: u16) {
         let Response::ListOffsets(response) = response else {
             panic!("an answer to something else");
         };
-        let parts = response.topics.into_iter().flat_map(|(_, parts)| parts);
+        let parts = response
+            .topics
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
         let told = parts.map(|part| (part.index, part.error, part.offset));
         told.collect::<Vec<_>>()
     };

@@ -12,7 +12,7 @@ fn without_room() -> World {
         let Response::Produce(told) = world.ask(0, produce("a", 0, -1, batch(5_000))) else {
             panic!("an answer to something else");
         };
-        if told.topics[0].1[0].error == ErrorCode::KafkaStorageError {
+        if told.topics[0].partitions[0].error == ErrorCode::KafkaStorageError {
             return world;
         }
     }
@@ -22,7 +22,7 @@ fn without_room() -> World {
 /// A topic of one partition.
 fn create(name: &str, configs: &[(&str, &str)]) -> Request {
     let configs = configs.iter();
-    let configs = configs.map(|(name, value)| (name.to_string(), Some(value.to_string())));
+    let configs = configs.map(|(name, value)| NewConfig::new(name, value));
     Request::CreateTopics(CreateTopicsRequest {
         topics: vec![NewTopic {
             name: name.into(),
@@ -68,14 +68,14 @@ fn topics_can_be_deleted_where_there_is_no_room_for_new_ones() {
     };
     assert!(made > 0);
     let delete = Request::DeleteTopics(DeleteTopicsRequest {
-        topics: vec![named("b")],
-        misnamed: Vec::new(),
+        topics: vec![named("b").into()],
+        topic_names: Vec::new(),
         timeout_ms: 1_000,
     });
     let Response::DeleteTopics(told) = world.ask(2, delete) else {
         panic!("an answer to something else");
     };
-    assert_eq!(told.topics[0].1, ErrorCode::None);
+    assert_eq!(told.topics[0].error, ErrorCode::None);
     // Nobody waits for it any more.
     assert_eq!((world.answer(waits), world.held()), (None, 100));
     let conn = ConnId(1);
@@ -95,7 +95,7 @@ fn a_partition_that_cannot_be_written_shows_before_its_tail_is_too_large_to_be_c
         let Response::Produce(told) = world.ask(conn, produce(topic, 0, -1, batch(20_000))) else {
             panic!("an answer to something else");
         };
-        told.topics[0].1[0].error
+        told.topics[0].partitions[0].error
     };
     // Half of the ring, and nothing else in it.
     let refused = (0..200).filter(|_| send(0, "dead") != ErrorCode::None);

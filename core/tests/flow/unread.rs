@@ -15,7 +15,7 @@ fn crowd(world: &mut World, conns: std::ops::Range<u64>, request: &dyn Fn() -> R
 
 fn of_topic(name: &str) -> Request {
     Request::Metadata(MetadataRequest {
-        topics: Some(vec![named(name)]),
+        topics: Some(vec![named(name).into()]),
         ..MetadataRequest::default()
     })
 }

@@ -202,7 +202,7 @@ impl Broker {
     pub fn send(&mut self, at: &str, records: Bytes, zstd_allowed: bool) -> PartitionProduced {
         let request = produce_of(at, records, zstd_allowed);
         match self.call(request) {
-            Response::Produce(response) => response.topics[0].1[0].clone(),
+            Response::Produce(response) => response.topics[0].partitions[0].clone(),
             other => panic!("{other:?}"),
         }
     }
@@ -212,7 +212,10 @@ impl Broker {
     pub fn send_to_all(&mut self, topic: &str, partitions: i32, records: &Bytes) -> Response {
         let mut request = produce_of(&format!("{topic}/0"), records.clone(), true);
         if let Request::Produce(produce) = &mut request {
-            let parts = (0..partitions).map(|index| (index, Some(records.clone())));
+            let parts = (0..partitions).map(|index| PartitionProduce {
+                index,
+                records: Some(records.clone()),
+            });
             produce.topics[0].partitions = parts.collect();
         }
         self.call(request)
@@ -246,7 +249,7 @@ impl Broker {
         let replies = (first..=self.calls).map(|call| self.replies.remove(&call));
         let told = replies.map(|reply| match reply {
             Some(Response::Produce(response)) => {
-                let part = &response.topics[0].1[0];
+                let part = &response.topics[0].partitions[0];
                 (part.base_offset, part.error.code())
             }
             other => panic!("{other:?}"),
@@ -495,7 +498,7 @@ impl Broker {
             .iter()
             .filter_map(|word| word.split_once('='))
             .filter(|(key, _)| *key != "partitions")
-            .map(|(key, value)| (key.to_string(), Some(value.to_string())))
+            .map(|(key, value)| NewConfig::new(key, value))
             .collect();
         let topic = NewTopic {
             name: name.into(),
@@ -525,12 +528,18 @@ impl Broker {
     fn grow(&mut self, name: &str, partitions: Option<String>) -> Vec<String> {
         let total = partitions.expect("partitions=").parse().expect("number");
         let request = CreatePartitionsRequest {
-            topics: vec![(name.into(), total, None)],
+            topics: vec![TopicGrowth {
+                name: name.into(),
+                total,
+                assignments: None,
+            }],
             timeout_ms: 0,
             validate_only: false,
         };
         match self.call(Request::CreatePartitions(request)) {
-            Response::CreatePartitions(response) => vec![response.topics[0].1.name().to_string()],
+            Response::CreatePartitions(response) => {
+                vec![response.topics[0].error.name().to_string()]
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -539,13 +548,14 @@ impl Broker {
         let topics = vec![TopicRef {
             name: name.into(),
             id: Uuid::ZERO,
-        }];
+        }
+        .into()];
         match self.call(Request::DeleteTopics(DeleteTopicsRequest {
             topics,
-            misnamed: Vec::new(),
+            topic_names: Vec::new(),
             timeout_ms: 30_000,
         })) {
-            Response::DeleteTopics(response) => vec![response.topics[0].1.name().to_string()],
+            Response::DeleteTopics(response) => vec![response.topics[0].error.name().to_string()],
             other => panic!("{other:?}"),
         }
     }
@@ -572,7 +582,10 @@ impl Broker {
         for _ in 0..times {
             let topics = vec![TopicProduce {
                 topic: topic.clone(),
-                partitions: vec![(index, Some(batch.clone()))],
+                partitions: vec![PartitionProduce {
+                    index,
+                    records: Some(batch.clone()),
+                }],
             }];
             let request = ProduceRequest {
                 transactional_id: None,
@@ -584,7 +597,7 @@ impl Broker {
             };
             last = match self.call(Request::Produce(request)) {
                 Response::Produce(response) => {
-                    let part = &response.topics[0].1[0];
+                    let part = &response.topics[0].partitions[0];
                     format!("{} offset={}", part.error.name(), part.base_offset)
                 }
                 other => panic!("{other:?}"),
@@ -609,7 +622,8 @@ impl Broker {
             session_id: 0,
             session_epoch: -1,
             by_id: false,
-            from_replica: false,
+            replica_id: -1,
+            replica_state: Default::default(),
             isolation: 0,
             topics: vec![TopicFetch {
                 topic,
@@ -619,7 +633,7 @@ impl Broker {
         let Response::Fetch(response) = self.call(Request::Fetch(request)) else {
             panic!("fetch")
         };
-        let part = &response.topics[0].1[0];
+        let part = &response.topics[0].partitions[0];
         let mut told = vec![format!(
             "{} start={} watermark={}",
             part.error.name(),
@@ -656,13 +670,13 @@ impl Broker {
             timestamp,
         };
         let request = ListOffsetsRequest {
-            topics: vec![(topic, vec![query])],
+            topics: vec![TopicOffsetQuery::new(topic, vec![query])],
             timeout_ms: 30_000,
             isolation: 0,
         };
         match self.call(Request::ListOffsets(request)) {
             Response::ListOffsets(response) => {
-                let part = response.topics[0].1[0];
+                let part = response.topics[0].partitions[0];
                 vec![format!(
                     "{} offset={} time={}",
                     part.error.name(),
@@ -678,11 +692,18 @@ impl Broker {
         let (topic, index) = place(at);
         let asked = asked.expect("asked=").parse().expect("number");
         let request = OffsetForLeaderEpochRequest {
-            topics: vec![(topic, vec![(index, -1, asked)])],
+            topics: vec![TopicEpochQuery::new(
+                topic,
+                vec![EpochQuery {
+                    index,
+                    current_leader_epoch: -1,
+                    leader_epoch: asked,
+                }],
+            )],
         };
         match self.call(Request::OffsetForLeaderEpoch(request)) {
             Response::OffsetForLeaderEpoch(response) => {
-                let part = response.topics[0].1[0];
+                let part = response.topics[0].partitions[0];
                 let (epoch, end) = (part.leader_epoch, part.end_offset);
                 vec![format!("{} epoch={epoch} end={end}", part.error.name())]
             }
@@ -694,12 +715,19 @@ impl Broker {
         let (topic, index) = place(at);
         let offset = to.map_or(-1, |to| to.parse().expect("number"));
         let request = DeleteRecordsRequest {
-            topics: vec![(topic, vec![(index, offset)])],
+            topics: vec![TopicLogStarts::new(
+                topic,
+                vec![NewLogStart { index, offset }],
+            )],
             timeout_ms: 30_000,
         };
         match self.call(Request::DeleteRecords(request)) {
             Response::DeleteRecords(response) => {
-                let (_, low, error) = response.topics[0].1[0];
+                let RecordsDeleted {
+                    low_watermark: low,
+                    error,
+                    ..
+                } = response.topics[0].partitions[0];
                 vec![format!("{} low={low}", error.name())]
             }
             other => panic!("{other:?}"),
@@ -716,7 +744,10 @@ fn produce_of(at: &str, records: Bytes, zstd_allowed: bool) -> Request {
     let (topic, index) = place(at);
     let topics = vec![TopicProduce {
         topic,
-        partitions: vec![(index, Some(records))],
+        partitions: vec![PartitionProduce {
+            index,
+            records: Some(records),
+        }],
     }];
     Request::Produce(ProduceRequest {
         transactional_id: None,

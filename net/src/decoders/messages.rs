@@ -1,12 +1,11 @@
 //! One message at a time, there and back.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use seedlog_core::api::table::{find, Api, API_VERSIONS};
 use seedlog_core::api::{ProduceRequest, Request, Response};
 use seedlog_core::limits::Limits;
 
-use crate::apis::{find, Api, API_VERSIONS};
-use crate::messages::{blank_request, key_of};
-use crate::{client, server};
+use crate::{client, compat, server};
 
 pub(super) fn server_side() -> server::Connection {
     server::Connection::new("broker".into(), 9092, Limits::DEFAULT)
@@ -26,7 +25,7 @@ pub(super) fn asking(key: i16) -> Option<Request> {
             acks: 1,
             ..ProduceRequest::default()
         })),
-        _ => blank_request(key),
+        _ => Request::empty(key),
     }
 }
 
@@ -37,10 +36,10 @@ fn sized(frame: &[u8]) -> Bytes {
     out.freeze()
 }
 
-/// A request of the API `KEY`: the first byte is its version, what follows its header from the client id
+/// A request of the API `key`: the first byte is its version, what follows its header from the client id
 /// on, and its body.
-pub fn request<const KEY: i16>(input: &[u8]) {
-    request_of(KEY, input, |_| {});
+pub fn request(key: i16, input: &[u8]) {
+    request_of(key, input, |_| {});
 }
 
 /// The same; `seen` is told what was decoded.
@@ -75,7 +74,7 @@ pub fn request_of(key: i16, input: &[u8], seen: impl FnOnce(&Request)) {
     };
     assert!(call.held >= frame.len() as u64);
     seen(&call.request);
-    assert_eq!(key_of(&call.request), key);
+    assert_eq!(call.request.api().key, key);
     assert_eq!(resent(key, version, &call.request), call.request);
 }
 
@@ -92,14 +91,14 @@ fn resent(key: i16, version: i16, request: &Request) -> Request {
     }
 }
 
-/// A response of the API `KEY` to a client that asked: the first byte is the version asked with, what
+/// A response of the API `key` to a client that asked: the first byte is the version asked with, what
 /// follows the response from its header's tagged fields on.
-pub fn response<const KEY: i16>(input: &[u8]) {
+pub fn response(key: i16, input: &[u8]) {
     let Some((byte, rest)) = input.split_first() else {
         return;
     };
-    let (_, version) = version_of(KEY, *byte);
-    let (mut client, correlation, _) = asked(KEY, version);
+    let (_, version) = version_of(key, *byte);
+    let (mut client, correlation, _) = asked(key, version);
     let frame = [&correlation.to_be_bytes()[..], rest].concat();
     let Ok(mut responses) = client.receive(sized(&frame)) else {
         return;
@@ -108,7 +107,12 @@ pub fn response<const KEY: i16>(input: &[u8]) {
         panic!("a whole response was not taken");
     };
     assert!(answered == correlation && responses.is_empty());
-    assert_eq!(sent_back(KEY, version, &response), response);
+    // A broker tells old clients another error in place of one that they do not know.
+    let mut meant = response.clone();
+    if matches!(meant, Response::Fetch(_)) {
+        compat::response_to_write(&mut meant, version, &compat::Address::default());
+    }
+    assert_eq!(sent_back(key, version, &response), meant);
 }
 
 /// A client that has asked: its correlation id, and the frame of its request.

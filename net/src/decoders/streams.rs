@@ -6,10 +6,9 @@ use seedlog_core::batch::HEAD_LEN;
 use seedlog_core::decoders::Script;
 
 use super::messages::{asking, server_side, version_of};
-use crate::apis::APIS;
-use crate::messages::{blank_response, key_of};
 use crate::server::Close;
 use crate::{client, records, server};
+use seedlog_core::api::table::APIS;
 
 /// The sizes in which a stream arrives: some bytes at the front say them, over and over.
 struct Cuts<'a> {
@@ -53,7 +52,7 @@ impl Heard {
                 Err(close) => self.closed = Some(close),
                 Ok(None) => {}
                 Ok(Some(call)) => {
-                    let answer = blank_response(key_of(&call.request));
+                    let answer = Response::empty(call.request.api().key);
                     broker.reply(call.call, answer.unwrap_or(Response::Nothing));
                     self.calls.push(call);
                 }

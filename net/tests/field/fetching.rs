@@ -1,7 +1,9 @@
 //! Cases 5, 14 and 21: how much a Fetch brings, when it is answered, and what stands where nothing is.
 
 use bytes::Bytes;
-use seedlog_core::api::{FetchResponse, PartitionFetched, Response, TopicRef};
+use seedlog_core::api::{
+    FetchResponse, PartitionFetched, PerTopic, Response, TopicFetched, TopicRef,
+};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 use seedlog_net::server::Connection;
@@ -499,7 +501,7 @@ fn old_consumers_are_told_of_another_leader_where_a_disk_fails() {
             failed(1, ErrorCode::OffsetOutOfRange),
         ];
         let response = FetchResponse {
-            topics: vec![(topic, parts)],
+            topics: vec![TopicFetched::new(topic, parts)],
             ..FetchResponse::default()
         };
         server.reply(call.call, Response::Fetch(response));

@@ -206,7 +206,11 @@ fn an_ipv6_address_is_told_as_it_is() {
         server.receive(request.frame().into()).expect("whole");
         let call = server.next_call().expect("a call");
         let response = MetadataResponse {
-            brokers: vec![(NodeId(0), named.cloned())],
+            brokers: vec![seedlog_core::api::Endpoint {
+                node: NodeId(0),
+                host: named.map(|(host, _)| host.clone()),
+                port: named.map_or(0, |(_, port): &(_, u16)| i32::from(*port)),
+            }],
             ..MetadataResponse::default()
         };
         server.reply(call.call, Response::Metadata(response));

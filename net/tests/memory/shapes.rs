@@ -1,6 +1,6 @@
 //! Where every request has arrays, and the smallest elements that may stand in them.
 
-use seedlog_net::apis::Api;
+use seedlog_core::api::table::Api;
 
 /// A request's bytes around one of its arrays, and the smallest element of that. `nested` elements have
 /// one element in an array of their own.

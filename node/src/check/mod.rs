@@ -10,7 +10,7 @@ mod reading;
 
 use std::path::Path;
 
-use seedlog_core::api::{MetadataRequest, Request, Response};
+use seedlog_core::api::{MetadataRequest, Request, Response, TopicRef};
 
 use crate::blocking::Failure;
 use crate::broker;
@@ -79,7 +79,8 @@ fn partitions(broker: &mut Offline) -> Result<Vec<Partition>, String> {
     match broker.ask(Request::Metadata(MetadataRequest::default()))? {
         Response::Metadata(answer) => {
             let each = answer.topics.into_iter().flat_map(|topic| {
-                let (topic, partitions) = (topic.topic, topic.partitions);
+                let (name, id) = (topic.name.unwrap_or_default(), topic.id);
+                let (topic, partitions) = (TopicRef { name, id }, topic.partitions);
                 partitions.into_iter().map(move |partition| Partition {
                     topic: topic.clone(),
                     index: partition.index,

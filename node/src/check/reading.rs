@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use seedlog_core::api::{
-    FetchRequest, ListOffsetsRequest, PartitionFetch, PartitionOffsetQuery, Request, Response,
-    TopicFetch, TopicRef,
+    FetchRequest, ListOffsetsRequest, PartitionFetch, PartitionOffsetQuery, PerTopic, Request,
+    Response, TopicFetch, TopicOffsetQuery, TopicRef,
 };
 use seedlog_core::batch;
 use seedlog_core::error_code::ErrorCode;
@@ -82,13 +82,13 @@ impl Partition {
             timestamp,
         };
         let request = ListOffsetsRequest {
-            topics: vec![(self.topic.clone(), vec![query])],
+            topics: vec![TopicOffsetQuery::new(self.topic.clone(), vec![query])],
             timeout_ms: 30_000,
             isolation: 0,
         };
         match broker.ask(Request::ListOffsets(request))? {
             Response::ListOffsets(answer) => {
-                let parts = answer.topics.into_iter().flat_map(|(_, parts)| parts);
+                let parts = answer.topics.into_iter().flat_map(|topic| topic.partitions);
                 let part = parts.last().ok_or("no offset was told")?;
                 Ok(match part.error {
                     ErrorCode::None => Ok(part.offset),
@@ -118,7 +118,7 @@ impl Partition {
         };
         match broker.ask(Request::Fetch(request))? {
             Response::Fetch(answer) => {
-                let parts = answer.topics.into_iter().flat_map(|(_, parts)| parts);
+                let parts = answer.topics.into_iter().flat_map(|topic| topic.partitions);
                 let part = parts.last().ok_or("nothing was fetched")?;
                 Ok(match part.error {
                     ErrorCode::None => batches(offset, &part.records),

@@ -374,7 +374,10 @@ fn a_request_larger_than_its_shards_room_is_heard() {
         name: "small".into(),
         id: Uuid::ZERO,
     };
-    let partitions = vec![(0, Some(Bytes::from(vec![7; 12 << 20])))];
+    let partitions = vec![PartitionProduce {
+        index: 0,
+        records: Some(Bytes::from(vec![7; 12 << 20])),
+    }];
     let request = Request::Produce(ProduceRequest {
         acks: -1,
         timeout_ms: 30_000,
@@ -388,7 +391,7 @@ fn a_request_larger_than_its_shards_room_is_heard() {
         stream.write_all(&bytes).expect("taken");
         match answers(&mut stream, &mut codec, 1).remove(0) {
             Response::Produce(told) => {
-                let error = told.topics[0].1[0].error;
+                let error = told.topics[0].partitions[0].error;
                 assert_eq!(error, ErrorCode::CorruptMessage);
             }
             other => panic!("{other:?}"),

@@ -33,7 +33,7 @@ fn epoch_told(
     response: &OffsetForLeaderEpochResponse,
     history: &mut History,
 ) {
-    let told = response.topics[0].1[0];
+    let told = response.topics[0].partitions[0];
     let (mut why, sound) = epoch_whys(epoch, history);
     why.extend(sound.then_some(Why::Sound));
     let text = || format!("{part:?}: end of {asked}, {epoch:?}");
@@ -79,10 +79,10 @@ impl Client {
                 self.audited = response
                     .topics
                     .pop()
-                    .and_then(|(_, mut parts)| Some((part, offset, parts.pop()?)));
+                    .and_then(|mut topic| Some((part, offset, topic.partitions.pop()?)));
             }
             (Op::Audit { part, offset }, Response::ListOffsets(response)) => {
-                let found = response.topics[0].1[0];
+                let found = response.topics[0].partitions[0];
                 let start = PartitionFetched {
                     error: found.error,
                     log_start_offset: found.offset,
@@ -98,7 +98,7 @@ impl Client {
             }
             (op @ Op::Trim { part, .. }, Response::DeleteRecords(response)) => {
                 self.trimmed = Some(part);
-                trimmed(&op, response.topics[0].1[0], at, history);
+                trimmed(&op, response.topics[0].partitions[0], at, history);
             }
             (Op::Describe { topic, by_id }, Response::Metadata(response)) => {
                 described(topic, by_id, &response, history);
@@ -121,7 +121,11 @@ impl Client {
         at: Moment,
         history: &mut History,
     ) {
-        let told: Vec<_> = response.topics.into_iter().flat_map(|row| row.1).collect();
+        let told: Vec<_> = response
+            .topics
+            .into_iter()
+            .flat_map(|row| row.partitions)
+            .collect();
         let parts = sent.iter().map(|one| one.part.1);
         if history.fits(parts, told.iter().map(|one| one.index)) {
             for (one, told) in sent.into_iter().zip(&told) {
@@ -138,7 +142,11 @@ impl Client {
         at: Moment,
         history: &mut History,
     ) {
-        let told: Vec<_> = response.topics.into_iter().flat_map(|row| row.1).collect();
+        let told: Vec<_> = response
+            .topics
+            .into_iter()
+            .flat_map(|row| row.partitions)
+            .collect();
         let parts = reads.iter().map(|one| one.part.1);
         if !history.fits(parts, told.iter().map(|one| one.index)) {
             return;
@@ -245,7 +253,11 @@ impl Client {
         at: Moment,
         history: &mut History,
     ) {
-        let told: Vec<_> = response.topics.into_iter().flat_map(|row| row.1).collect();
+        let told: Vec<_> = response
+            .topics
+            .into_iter()
+            .flat_map(|row| row.partitions)
+            .collect();
         let parts = asked.iter().map(|one| one.part.1);
         if history.fits(parts, told.iter().map(|one| one.index)) {
             for (one, told) in asked.iter().zip(&told) {
@@ -377,12 +389,12 @@ impl Client {
 /// Who named an old leader epoch is told the present one, and how its leader is reached (KIP-951): in the versions
 /// that name topics by id.
 fn leaders_named(by_id: bool, response: &FetchResponse, history: &mut History) {
-    let parts = response.topics.iter().flat_map(|(_, parts)| parts);
+    let parts = response.topics.iter().flat_map(|topic| &topic.partitions);
     let fenced = parts.filter(|part| part.error == ErrorCode::FencedLeaderEpoch);
     for part in fenced.filter(|_| by_id) {
-        let reached = |node| response.endpoints.iter().any(|(other, _)| *other == node);
-        match part.leader.filter(|(node, _)| reached(*node)) {
-            Some((_, epoch)) => {
+        let reached = |node| response.endpoints.iter().any(|it| it.node == node);
+        match part.leader.filter(|leader| reached(leader.node)) {
+            Some(CurrentLeader { epoch, .. }) => {
                 history.mark("leader-named");
                 history.has_epoch(epoch);
             }
@@ -395,7 +407,8 @@ fn leaders_named(by_id: bool, response: &FetchResponse, history: &mut History) {
     }
 }
 
-fn trimmed(op: &Op, (index, low, error): (i32, i64, ErrorCode), at: Moment, history: &mut History) {
+fn trimmed(op: &Op, told: RecordsDeleted, at: Moment, history: &mut History) {
+    let (index, low, error) = (told.index, told.low_watermark, told.error);
     let Op::Trim {
         part,
         to,
@@ -438,7 +451,7 @@ fn described(
         return;
     };
     history.mark("described");
-    history.has_id(topic, told.topic.id);
+    history.has_id(topic, told.id);
     let mut indexes: Vec<i32> = told.partitions.iter().map(|part| part.index).collect();
     indexes.sort();
     let wanted: Vec<i32> = history

@@ -2,8 +2,8 @@
 //! version that no broker knows yet. The broker's codec answers by itself, in the order of the calls.
 
 use bytes::{Buf, Bytes, BytesMut};
+use seedlog_core::api::table::{APIS, API_VERSIONS};
 use seedlog_core::error_code::ErrorCode;
-use seedlog_net::apis::{APIS, API_VERSIONS};
 
 /// A version that nobody knows.
 const TOO_NEW: i16 = 99;

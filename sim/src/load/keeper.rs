@@ -132,13 +132,17 @@ impl Churn {
             Step::Create(flaw) => self.create(*flaw),
             Step::Share(name, creates) => shared::change(*name, *creates),
             Step::Grow(total) => Request::CreatePartitions(CreatePartitionsRequest {
-                topics: vec![(topic.name, *total as i32, None)],
+                topics: vec![TopicGrowth {
+                    name: topic.name,
+                    total: *total as i32,
+                    assignments: None,
+                }],
                 timeout_ms: 30_000,
                 validate_only: false,
             }),
             Step::Remove => Request::DeleteTopics(DeleteTopicsRequest {
-                topics: vec![topic],
-                misnamed: Vec::new(),
+                topics: vec![topic.into()],
+                topic_names: Vec::new(),
                 timeout_ms: 30_000,
             }),
             Step::Send(index, value, size) => Request::Produce(ProduceRequest {
@@ -149,7 +153,10 @@ impl Churn {
                 by_id: false,
                 topics: vec![TopicProduce {
                     topic,
-                    partitions: vec![(*index as i32, Some(batch(*value, *size)))],
+                    partitions: vec![PartitionProduce {
+                        index: *index as i32,
+                        records: Some(batch(*value, *size)),
+                    }],
                 }],
             }),
             Step::Read(index) => {
@@ -160,7 +167,7 @@ impl Churn {
                 Request::Fetch(request)
             }
             Step::Describe | Step::Ask => Request::Metadata(MetadataRequest {
-                topics: Some(vec![topic]),
+                topics: Some(vec![topic.into()]),
                 allow_auto_topic_creation: *step == Step::Ask,
                 ..MetadataRequest::default()
             }),
@@ -168,16 +175,13 @@ impl Churn {
     }
 
     fn create(&self, flaw: Flaw) -> Request {
-        let mut configs = vec![(
-            "internal.segment.bytes".to_string(),
-            Some("4000".to_string()),
-        )];
+        let mut configs = vec![NewConfig::new("internal.segment.bytes", "4000")];
         if self.bounded() {
             let bound = LARGEST.to_string();
-            configs.push(("max.message.bytes".to_string(), Some(bound)));
+            configs.push(NewConfig::new("max.message.bytes", &bound));
         }
         if flaw == Flaw::Config {
-            configs.push(("retention.ms".to_string(), Some("long".to_string())));
+            configs.push(NewConfig::new("retention.ms", "long"));
         }
         let new = NewTopic {
             name: self.name(),
@@ -212,7 +216,7 @@ impl Churn {
         self.pending = false;
         let (api, code, model) = match (step, response) {
             (Step::Read(index), Response::Fetch(response)) => {
-                let told = &response.topics[0].1[0];
+                let told = &response.topics[0].partitions[0];
                 let why = at.whys(self.judge_part(*index), Api::Fetch, self.part(*index));
                 history.judge(Api::Fetch, told.error, &why, || format!("{step:?}"));
                 if told.error == ErrorCode::None {
@@ -232,15 +236,15 @@ impl Churn {
                 (Api::CreateTopics, told, self.judge_create(*flaw))
             }
             (Step::Grow(total), Response::CreatePartitions(response)) => {
-                let told = response.topics[0].1;
+                let told = response.topics[0].error;
                 (Api::CreatePartitions, told, self.judge_grow(*total))
             }
             (Step::Remove, Response::DeleteTopics(response)) => {
-                let told = response.topics[0].1;
+                let told = response.topics[0].error;
                 (Api::DeleteTopics, told, self.judge_known())
             }
             (Step::Send(index, value, size), Response::Produce(response)) => {
-                let told = response.topics[0].1[0].error;
+                let told = response.topics[0].partitions[0].error;
                 let large = batch(*value, *size).len() > LARGEST;
                 (Api::Produce, told, self.judge_send(*index, large))
             }
@@ -288,7 +292,7 @@ impl Churn {
                 *topic = None;
             }
             (Step::Send(index, value, _), Response::Produce(response), Some(topic)) => {
-                let base = response.topics[0].1[0].base_offset;
+                let base = response.topics[0].partitions[0].base_offset;
                 // That there is no such partition was judged.
                 let Some(values) = topic.get_mut(*index as usize) else {
                     return;
@@ -384,7 +388,7 @@ impl Churn {
 fn share(creates: bool, response: &Response, at: Moment, history: &mut History) {
     let (api, code) = match response {
         Response::CreateTopics(response) => (Api::CreateTopics, response.topics[0].error),
-        Response::DeleteTopics(response) => (Api::DeleteTopics, response.topics[0].1),
+        Response::DeleteTopics(response) => (Api::DeleteTopics, response.topics[0].error),
         _ => return history.violate("answer-shape", format!("{response:?}")),
     };
     let why = at.whys(Why::Sound, api, (0, 0));
@@ -420,7 +424,7 @@ mod tests {
             ..PartitionProduced::default()
         };
         Response::Produce(ProduceResponse {
-            topics: vec![(TopicRef::default(), vec![told])],
+            topics: vec![TopicProduced::new(TopicRef::default(), vec![told])],
         })
     }
 
@@ -431,7 +435,7 @@ mod tests {
             ..PartitionFetched::default()
         };
         Response::Fetch(FetchResponse {
-            topics: vec![(TopicRef::default(), vec![told])],
+            topics: vec![TopicFetched::new(TopicRef::default(), vec![told])],
             ..FetchResponse::default()
         })
     }

@@ -191,13 +191,24 @@ impl Op {
             }
             Op::Offsets(asked) => (offsets(asked), None),
             Op::EpochEnd { part, asked, epoch } => {
-                let topics = vec![(named(part.0), vec![(part.1, epoch.named, *asked)])];
+                let query = EpochQuery {
+                    index: part.1,
+                    current_leader_epoch: epoch.named,
+                    leader_epoch: *asked,
+                };
+                let topics = vec![TopicEpochQuery::new(named(part.0), vec![query])];
                 let request = OffsetForLeaderEpochRequest { topics };
                 (Request::OffsetForLeaderEpoch(request), None)
             }
             Op::Trim { part, to, .. } => {
                 let request = DeleteRecordsRequest {
-                    topics: vec![(named(part.0), vec![(part.1, *to)])],
+                    topics: vec![TopicLogStarts::new(
+                        named(part.0),
+                        vec![NewLogStart {
+                            index: part.1,
+                            offset: *to,
+                        }],
+                    )],
                     timeout_ms: 30_000,
                 };
                 (Request::DeleteRecords(request), None)
@@ -215,7 +226,7 @@ impl Op {
                     },
                 };
                 let request = MetadataRequest {
-                    topics: Some(vec![topic]),
+                    topics: Some(vec![topic.into()]),
                     allow_auto_topic_creation: false,
                     ..MetadataRequest::default()
                 };
@@ -235,7 +246,7 @@ fn create(known: Known) -> Request {
     let new = known.topics.iter().enumerate();
     let configs = |topic: &Topic| {
         let configs = topic.configs.iter();
-        let configs = configs.map(|(name, value)| (name.clone(), Some(value.clone())));
+        let configs = configs.map(|(name, value)| NewConfig::new(name, value));
         configs.collect()
     };
     let new = new.map(|(number, topic)| NewTopic {
@@ -258,7 +269,10 @@ fn produce(known: Known, acks: i16, by_id: bool, sent: &[Sent]) -> Request {
         topic: known.topic(all[0].part.0, by_id),
         partitions: all
             .iter()
-            .map(|one| (one.part.1, Some(one.batch.clone())))
+            .map(|one| PartitionProduce {
+                index: one.part.1,
+                records: Some(one.batch.clone()),
+            })
             .collect(),
     });
     let topics = topics.collect();
@@ -305,7 +319,8 @@ fn offsets(asked: &[Asked]) -> Request {
         timestamp: one.timestamp,
     };
     let topics = asked.chunk_by(|a, b| a.part.0 == b.part.0);
-    let topics = topics.map(|all| (named(all[0].part.0), all.iter().map(row).collect()));
+    let topics = topics
+        .map(|all| TopicOffsetQuery::new(named(all[0].part.0), all.iter().map(row).collect()));
     let topics = topics.collect();
     Request::ListOffsets(ListOffsetsRequest {
         topics,
@@ -350,7 +365,8 @@ pub fn fetch_request(part: Part, offset: i64, max_wait_ms: i32) -> FetchRequest 
         session_id: 0,
         session_epoch: -1,
         by_id: false,
-        from_replica: false,
+        replica_id: -1,
+        replica_state: Default::default(),
         isolation: either(offset),
         topics: vec![TopicFetch {
             topic: named(part.0),

@@ -40,8 +40,8 @@ pub fn change(name: usize, creates: bool) -> Request {
             validate_only: false,
         }),
         false => Request::DeleteTopics(DeleteTopicsRequest {
-            topics: vec![topic],
-            misnamed: Vec::new(),
+            topics: vec![topic.into()],
+            topic_names: Vec::new(),
             timeout_ms: 30_000,
         }),
     }
@@ -89,7 +89,10 @@ pub fn used(shared: &mut Shared, value: u64, how: Use) -> Request {
         by_id: false,
         topics: vec![TopicProduce {
             topic,
-            partitions: vec![(index, Some(batch))],
+            partitions: vec![PartitionProduce {
+                index,
+                records: Some(batch),
+            }],
         }],
     })
 }
@@ -97,7 +100,7 @@ pub fn used(shared: &mut Shared, value: u64, how: Use) -> Request {
 fn asked(topic: TopicRef, index: i32, (how, start): (Use, i64)) -> Request {
     match how {
         Use::LookUp => Request::ListOffsets(ListOffsetsRequest {
-            topics: vec![(
+            topics: vec![TopicOffsetQuery::new(
                 topic,
                 vec![PartitionOffsetQuery {
                     index,
@@ -109,7 +112,10 @@ fn asked(topic: TopicRef, index: i32, (how, start): (Use, i64)) -> Request {
             isolation: 0,
         }),
         Use::Trim => Request::DeleteRecords(DeleteRecordsRequest {
-            topics: vec![(topic, vec![(index, -1)])],
+            topics: vec![TopicLogStarts::new(
+                topic,
+                vec![NewLogStart { index, offset: -1 }],
+            )],
             timeout_ms: 30_000,
         }),
         _ => {
@@ -133,7 +139,7 @@ pub fn judge(name: usize, response: &Response, at: Moment, history: &mut History
     let is_this = name == shared.name && shared.since_us < at.sent_us;
     let (api, index, code) = match response {
         Response::Produce(response) => {
-            let told = &response.topics[0].1[0];
+            let told = &response.topics[0].partitions[0];
             if is_this && told.error == ErrorCode::None {
                 let end = told.base_offset + 1;
                 history.shared.ends_at(told.index as usize, end, at.now_us);
@@ -141,15 +147,19 @@ pub fn judge(name: usize, response: &Response, at: Moment, history: &mut History
             (Api::Produce, told.index, told.error)
         }
         Response::Fetch(response) => {
-            let told = &response.topics[0].1[0];
+            let told = &response.topics[0].partitions[0];
             (Api::Fetch, told.index, told.error)
         }
         Response::ListOffsets(response) => {
-            let told = &response.topics[0].1[0];
+            let told = &response.topics[0].partitions[0];
             (Api::OffsetForTime, told.index, told.error)
         }
         Response::DeleteRecords(response) => {
-            let (index, low, error) = response.topics[0].1[0];
+            let RecordsDeleted {
+                index,
+                low_watermark: low,
+                error,
+            } = response.topics[0].partitions[0];
             if is_this {
                 let start = &mut history.shared.starts[index as usize];
                 *start = low.max(*start);
@@ -176,7 +186,7 @@ pub fn judge(name: usize, response: &Response, at: Moment, history: &mut History
         _ => "shared-refused",
     });
     if let Response::Fetch(response) = response {
-        let told = &response.topics[0].1[0];
+        let told = &response.topics[0].partitions[0];
         if let Err(reason) = read_batches(&told.records, 0, &mut |_| {}) {
             history.violate("H2", format!("shared topic {name}: {reason}"));
         }
@@ -194,7 +204,7 @@ mod tests {
             ..PartitionFetched::default()
         };
         let response = Response::Fetch(FetchResponse {
-            topics: vec![(TopicRef::default(), vec![told])],
+            topics: vec![TopicFetched::new(TopicRef::default(), vec![told])],
             ..FetchResponse::default()
         });
         let mut history = History::default();

@@ -1,6 +1,6 @@
 //! Requests, answers and notes in words, for a reader of a trace.
 
-use seedlog_core::api::{Request, Response, TopicRef};
+use seedlog_core::api::{PerTopic, Request, Response, TopicRef};
 use seedlog_core::contract::Note;
 use seedlog_core::error_code::ErrorCode;
 
@@ -28,7 +28,7 @@ pub fn asked(request: &Request) -> String {
         Request::Produce(produce) => {
             for (topic, index, batch) in produce.topics.iter().flat_map(|topic| {
                 let parts = topic.partitions.iter();
-                parts.map(|(index, batch)| (&topic.topic, *index, batch))
+                parts.map(|part| (&topic.topic, part.index, &part.records))
             }) {
                 let count = batch.as_ref().and_then(|batch| records_in(batch));
                 let count = count.map_or("records".into(), |count| format!("{count} records"));
@@ -56,6 +56,7 @@ pub fn told(response: &Response) -> String {
             for (topic, part) in produce
                 .topics
                 .iter()
+                .map(PerTopic::parts)
                 .flat_map(|(topic, parts)| parts.iter().map(move |part| (topic, part)))
             {
                 let place = place(topic, part.index);
@@ -69,6 +70,7 @@ pub fn told(response: &Response) -> String {
             for (topic, part) in fetch
                 .topics
                 .iter()
+                .map(PerTopic::parts)
                 .flat_map(|(topic, parts)| parts.iter().map(move |part| (topic, part)))
             {
                 let place = place(topic, part.index);
@@ -115,7 +117,7 @@ pub fn noted(note: &Note) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_core::api::{PartitionProduced, ProduceResponse};
+    use seedlog_core::api::{PartitionProduced, PerTopic, ProduceResponse, TopicProduced};
 
     #[test]
     fn an_acknowledgement_names_its_place() {
@@ -131,7 +133,7 @@ mod tests {
         };
         let response = |error| {
             Response::Produce(ProduceResponse {
-                topics: vec![(topic.clone(), vec![part(error)])],
+                topics: vec![TopicProduced::new(topic.clone(), vec![part(error)])],
             })
         };
         let text = told(&response(ErrorCode::None));

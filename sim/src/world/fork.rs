@@ -260,7 +260,7 @@ impl Fork {
         match self.replies.pop() {
             Some(Response::Fetch(response)) => {
                 let topics = response.topics.into_iter();
-                topics.flat_map(|(_, parts)| parts).collect()
+                topics.flat_map(|topic| topic.partitions).collect()
             }
             _ => Vec::new(),
         }

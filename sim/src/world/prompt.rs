@@ -3,7 +3,9 @@
 //! that does not wake it answers at `max_wait_ms`, which clients only notice as slowness. Nor does it hold
 //! more than was asked for.
 
-use seedlog_core::api::{FetchRequest, FetchResponse, PartitionFetch, PartitionFetched, Response};
+use seedlog_core::api::{
+    FetchRequest, FetchResponse, PartitionFetch, PartitionFetched, PerTopic, Response, TopicFetched,
+};
 use seedlog_core::batch::parse_head;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, PartitionId};
@@ -27,7 +29,7 @@ fn asked<'a>(
     response: &'a FetchResponse,
 ) -> impl Iterator<Item = (PartitionId, i64)> + 'a {
     let topics = request.topics.iter().zip(&response.topics);
-    topics.flat_map(|(asked, (topic, _))| {
+    topics.flat_map(|(asked, TopicFetched { topic, .. })| {
         asked.partitions.iter().map(|part| {
             let id = PartitionId {
                 topic: topic.id,
@@ -44,22 +46,33 @@ fn unknown<'a>(
     response: &'a FetchResponse,
 ) -> impl Iterator<Item = Part> + 'a {
     let topics = request.topics.iter().zip(&response.topics);
-    topics.flat_map(|(asked, (_, told))| {
-        let unknown = |one: &&PartitionFetched| one.error == ErrorCode::UnknownTopicOrPartition;
-        let parts = told.iter().filter(unknown);
-        parts.filter_map(|one| part_of(&format!("topics/{}-{}.", asked.topic.name, one.index)))
-    })
+    topics.flat_map(
+        |(
+            asked,
+            TopicFetched {
+                partitions: told, ..
+            },
+        )| {
+            let unknown = |one: &&PartitionFetched| one.error == ErrorCode::UnknownTopicOrPartition;
+            let parts = told.iter().filter(unknown);
+            parts.filter_map(|one| part_of(&format!("topics/{}-{}.", asked.topic.name, one.index)))
+        },
+    )
 }
 
 /// Where each batch of an answer begins, and its bytes.
 fn batches(response: &FetchResponse) -> impl Iterator<Item = (PartitionId, i64, u64)> + '_ {
-    let parts = response.topics.iter().flat_map(|(topic, parts)| {
-        let of = |index| PartitionId {
-            topic: topic.id,
-            index,
-        };
-        parts.iter().map(move |part| (of(part.index as u32), part))
-    });
+    let parts = response
+        .topics
+        .iter()
+        .map(PerTopic::parts)
+        .flat_map(|(topic, parts)| {
+            let of = |index| PartitionId {
+                topic: topic.id,
+                index,
+            };
+            parts.iter().map(move |part| (of(part.index as u32), part))
+        });
     parts.flat_map(|(id, part)| {
         let bytes = part.records.concat();
         let mut at = 0;
@@ -75,7 +88,7 @@ fn batches(response: &FetchResponse) -> impl Iterator<Item = (PartitionId, i64, 
 /// the request's, and then one batch (KIP-74).
 fn too_much(request: &FetchRequest, response: &FetchResponse) -> Option<String> {
     let mut total = 0;
-    let told = response.topics.iter().flat_map(|(_, parts)| parts);
+    let told = response.topics.iter().flat_map(|topic| &topic.partitions);
     let mut rows = rows(request)
         .zip(told)
         .filter(|(_, told)| !told.records.is_empty());
@@ -219,7 +232,7 @@ mod tests {
     use super::*;
     use crate::load::ops::fetch_request;
     use crate::world::fetches::Prompt;
-    use seedlog_core::api::Request;
+    use seedlog_core::api::{PerTopic, Request, TopicFetched};
     use seedlog_core::batch::{build_batch, BatchSpec};
     use seedlog_core::contract::Input;
 
@@ -289,7 +302,7 @@ mod tests {
                 });
             }
             let response = FetchResponse {
-                topics: vec![(request.topics[0].topic.clone(), told)],
+                topics: vec![TopicFetched::new(request.topics[0].topic.clone(), told)],
                 ..FetchResponse::default()
             };
             too_much(&request, &response).is_some()

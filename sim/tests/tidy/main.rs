@@ -203,7 +203,15 @@ fn circles(room: &str) -> Vec<String> {
     let files: BTreeMap<_, _> = files
         .filter(|(module, _)| !module.ends_with(&["tests".into()]))
         .collect();
-    assert!(files.len() > 10, "{room}: the sources were not found");
+    let declared = files[&Vec::new()].lines().filter_map(|line| {
+        line.trim_start_matches("pub ")
+            .strip_prefix("mod ")?
+            .strip_suffix(';')
+    });
+    let missing: Vec<&str> = declared
+        .filter(|name| !files.contains_key(&vec![name.to_string()]))
+        .collect();
+    assert!(missing.is_empty(), "{room}: {missing:?} were not found");
     let circle = imports::circle(&files);
     let named = circle.map(|modules| modules.iter().map(|it| it.join("::")).collect::<Vec<_>>());
     let text = named.map(|names| format!("{room}: a circle of imports: {}", names.join(" -> ")));

@@ -5,18 +5,18 @@ use crate::config::Config;
 use crate::contract::Part;
 use crate::gateway::metadata::{Cluster, AUTO_CREATED_PARTITIONS};
 use crate::ids::Uuid;
-use crate::metadata::Record;
+use crate::metadata::{Record, TopicRecord};
 
 /// Topics `a`, `b` and `c` of two partitions.
 fn image() -> Image {
     let mut image = Image::default();
     for (byte, name) in (1..).zip(["a", "b", "c"]) {
-        image.apply(&Record::Topic {
+        image.apply(&Record::Topic(TopicRecord {
             id: Uuid([byte; 16]),
             name: name.into(),
             partitions: 2,
             configs: Default::default(),
-        });
+        }));
     }
     image
 }
@@ -50,7 +50,7 @@ fn by_id(byte: u8) -> TopicRef {
 
 fn asks(topics: Vec<TopicRef>) -> MetadataRequest {
     MetadataRequest {
-        topics: Some(topics),
+        topics: Some(topics.into_iter().map(Into::into).collect()),
         allow_auto_topic_creation: true,
         ..MetadataRequest::default()
     }
@@ -99,7 +99,7 @@ fn metadata_lists_a_topic_once_however_it_is_named() {
         let told = Cluster { config, image }.describe(&asks(topics.to_vec()));
         let told = told.topics;
         let told = told.into_iter();
-        told.map(|topic| (topic.topic.name, topic.topic.id.0[0], topic.error.code()))
+        told.map(|topic| (topic.name().to_string(), topic.id.0[0], topic.error.code()))
             .collect()
     };
     let row = |name: &str, id, code| (name.to_string(), id, code);
@@ -131,7 +131,9 @@ fn listed(topics: &[(&str, &[(i32, i64)])]) -> Vec<(String, Vec<(i32, i16)>)> {
         (by_name(name), parts.collect())
     });
     let request = ListOffsetsRequest {
-        topics: topics.collect(),
+        topics: topics
+            .map(|(topic, partitions)| TopicOffsetQuery { topic, partitions })
+            .collect(),
         timeout_ms: -1,
         isolation: 0,
     };
@@ -150,6 +152,7 @@ fn listed(topics: &[(&str, &[(i32, i64)])]) -> Vec<(String, Vec<(i32, i16)>)> {
     };
     let topics = response.topics.into_iter();
     topics
+        .map(PerTopic::into_parts)
         .map(|(topic, parts)| {
             let parts = parts.iter().map(|part| match part.offset {
                 5 => (part.index, -1),
@@ -199,7 +202,9 @@ fn shown(request: Request) -> Shown {
 
 fn deletes(topics: &[(&str, &[(i32, i64)])]) -> Shown {
     let topics = topics.iter();
-    let topics = topics.map(|(name, parts)| (by_name(name), parts.to_vec()));
+    let start = |&(index, offset): &(i32, i64)| NewLogStart { index, offset };
+    let topics = topics
+        .map(|(name, parts)| TopicLogStarts::new(by_name(name), parts.iter().map(start).collect()));
     shown(Request::DeleteRecords(DeleteRecordsRequest {
         topics: topics.collect(),
         timeout_ms: 0,
@@ -266,9 +271,30 @@ fn a_fetch_keeps_the_order_in_which_it_reads() {
 fn an_offset_for_a_leader_epoch_is_answered_as_often_as_it_is_asked() {
     let request = OffsetForLeaderEpochRequest {
         topics: vec![
-            (by_name("a"), vec![(0, -1, 0), (0, -1, 1)]),
-            (by_name("b"), vec![]),
-            (by_name("a"), vec![(0, -1, 0)]),
+            TopicEpochQuery::new(
+                by_name("a"),
+                vec![
+                    EpochQuery {
+                        index: 0,
+                        current_leader_epoch: -1,
+                        leader_epoch: 0,
+                    },
+                    EpochQuery {
+                        index: 0,
+                        current_leader_epoch: -1,
+                        leader_epoch: 1,
+                    },
+                ],
+            ),
+            TopicEpochQuery::new(by_name("b"), vec![]),
+            TopicEpochQuery::new(
+                by_name("a"),
+                vec![EpochQuery {
+                    index: 0,
+                    current_leader_epoch: -1,
+                    leader_epoch: 0,
+                }],
+            ),
         ],
     };
     let (topics, asks) = shown(Request::OffsetForLeaderEpoch(request));

@@ -2,6 +2,7 @@
 //! requests is held by the wire's own tests (`net/tests/field/admin.rs`).
 
 use super::*;
+use crate::ids::NodeId;
 
 fn config() -> Config {
     Config {
@@ -24,12 +25,12 @@ fn id(byte: u8) -> Uuid {
 fn image(topics: &[(&str, u32)]) -> Image {
     let mut image = Image::default();
     for (at, (name, partitions)) in topics.iter().enumerate() {
-        image.apply(&Record::Topic {
+        image.apply(&Record::Topic(TopicRecord {
             id: id(at as u8 + 1),
             name: name.to_string(),
             partitions: *partitions,
             configs: Vec::new(),
-        });
+        }));
     }
     image
 }
@@ -54,7 +55,7 @@ fn create(image: &Image, topics: &[NewTopic], validate_only: bool) -> (Vec<i16>,
     let decision =
         decide(image, SPACE, &config(), &request, &mut || id(99)).expect("for the ledger");
     let made = decision.records.iter().map(|record| match record {
-        Record::Topic { partitions, .. } => *partitions,
+        Record::Topic(TopicRecord { partitions, .. }) => *partitions,
         other => panic!("{other:?}"),
     });
     let made = made.collect();
@@ -70,7 +71,11 @@ fn grow(image: &Image, topics: &[(&str, i32)], validate_only: bool) -> (Vec<i16>
     let topics = topics.iter();
     let request = CreatePartitionsRequest {
         topics: topics
-            .map(|(name, total)| (name.to_string(), *total, None))
+            .map(|(name, total)| TopicGrowth {
+                name: name.to_string(),
+                total: *total,
+                assignments: None,
+            })
             .collect(),
         timeout_ms: 0,
         validate_only,
@@ -79,14 +84,14 @@ fn grow(image: &Image, topics: &[(&str, i32)], validate_only: bool) -> (Vec<i16>
     let decision =
         decide(image, SPACE, &config(), &request, &mut || id(99)).expect("for the ledger");
     let totals = decision.records.iter().map(|record| match record {
-        Record::Partitions { total, .. } => *total,
+        Record::Partitions(PartitionsRecord { total, .. }) => *total,
         other => panic!("{other:?}"),
     });
     let totals = totals.collect();
     let Response::CreatePartitions(response) = decision.response else {
         panic!("another answer");
     };
-    let codes = response.topics.iter().map(|(_, code, _)| code.code());
+    let codes = response.topics.iter().map(|it| it.error.code());
     (codes.collect(), totals)
 }
 
@@ -104,7 +109,10 @@ fn a_request_creates_so_many_partitions_or_none() {
     // The default counts, and so does an assignment; what is no count does not.
     let both = create(&image, &[new("a", 9_998), new("b", -1)], false);
     assert_eq!(both, (vec![44, 44], vec![]));
-    let rows = (0..3).map(|index| (index, vec![NodeId(0)]));
+    let rows = (0..3).map(|index| Assignment {
+        index,
+        brokers: vec![NodeId(0)],
+    });
     let assigned = NewTopic {
         assignments: rows.collect(),
         ..new("b", -1)
@@ -180,7 +188,7 @@ fn partitions_that_are_gone_count_until_they_are_removed() {
 
 #[test]
 fn a_topic_waits_for_room_in_the_journal_and_keeps_no_other_out() {
-    let configs = vec![("retention.ms".to_string(), Some("1".to_string()))];
+    let configs = vec![NewConfig::new("retention.ms", "1")];
     let large = NewTopic {
         configs,
         ..new("large", 1)
@@ -209,7 +217,7 @@ fn topics_take_a_sixteenth_of_the_journal_and_no_more() {
     assert_eq!(create(&image, &[new("a", 1)], false).0, [0]);
     let (a, b) = (new("a", 1), new("b", 1));
     assert_eq!(create(&image, &[a.clone(), b], false).0, [0, 44]);
-    let configs = vec![("retention.ms".to_string(), Some("1".to_string()))];
+    let configs = vec![NewConfig::new("retention.ms", "1")];
     assert_eq!(create(&image, &[NewTopic { configs, ..a }], false).0, [44]);
     image.topic_bytes += 1;
     assert_eq!(create(&image, &[new("a", 1)], false).0, [44]);
@@ -238,15 +246,21 @@ fn delete_with(
     topics: &[TopicRef],
     misnamed: &[u32],
 ) -> (Vec<(TopicRef, i16)>, Vec<Uuid>) {
+    let mut topics: Vec<TopicToDelete> = topics.iter().cloned().map(Into::into).collect();
+    for at in misnamed {
+        // Null without an id, or an empty name beside one.
+        let topic = &mut topics[*at as usize];
+        topic.name = (!topic.id.is_zero()).then(String::new);
+    }
     let request = Request::DeleteTopics(DeleteTopicsRequest {
-        topics: topics.to_vec(),
-        misnamed: misnamed.to_vec(),
+        topics,
+        topic_names: Vec::new(),
         timeout_ms: 0,
     });
     let decision =
         decide(image, SPACE, &config(), &request, &mut || id(99)).expect("for the ledger");
     let removed = decision.records.iter().map(|record| match record {
-        Record::RemoveTopic { id } => *id,
+        Record::RemoveTopic(RemoveTopicRecord { id }) => *id,
         other => panic!("{other:?}"),
     });
     let removed = removed.collect();
@@ -254,8 +268,15 @@ fn delete_with(
         panic!("another answer");
     };
     let rows = response.topics.into_iter();
-    let rows = rows.map(|(topic, code, text)| {
-        assert_eq!(text.is_some(), code != ErrorCode::None);
+    let rows = rows.map(|row| {
+        let (topic, code) = (
+            TopicRef {
+                name: row.name.unwrap_or_default(),
+                id: row.id,
+            },
+            row.error,
+        );
+        assert_eq!(row.error_message.is_some(), code != ErrorCode::None);
         (topic, code.code())
     });
     (rows.collect(), removed)
@@ -318,7 +339,10 @@ fn the_last_of_a_config_counts_and_none_is_null() {
     let image = image(&[]);
     let code = |configs: &[(&str, Option<&str>)]| {
         let configs = configs.iter();
-        let configs = configs.map(|(name, value)| (name.to_string(), value.map(str::to_string)));
+        let configs = configs.map(|(name, value)| NewConfig {
+            name: name.to_string(),
+            value: value.map(str::to_string),
+        });
         let topic = NewTopic {
             configs: configs.collect(),
             ..new("a", 1)

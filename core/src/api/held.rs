@@ -1,0 +1,80 @@
+//! The memory that an answer is charged with.
+
+use super::fetch::PartitionFetched;
+use super::metadata::TopicMetadata;
+use super::table::Response;
+use super::topic_ref::PerTopic;
+use super::topics::TopicCreated;
+
+/// Memory that an element of an answer takes beside its texts and records, in bytes: about its size on
+/// the wire and in memory.
+pub(crate) const ELEMENT_BYTES: u64 = 64;
+
+/// Bytes of topics with something about each of some partitions: their names, and [`ELEMENT_BYTES`] for
+/// every element.
+pub(crate) fn elements(topics: &[impl PerTopic]) -> u64 {
+    let each = topics
+        .iter()
+        .map(PerTopic::parts)
+        .map(|(topic, parts)| topic.name.len() as u64 + ELEMENT_BYTES * (1 + parts.len() as u64));
+    each.sum()
+}
+
+impl Response {
+    /// Bytes that the answer holds until its socket has taken them, near enough: its records and texts
+    /// exactly, and [`ELEMENT_BYTES`] for every element.
+    pub fn held_bytes(&self) -> u64 {
+        let text = |text: &Option<String>| text.as_ref().map_or(0, |text| text.len() as u64);
+        let body: u64 = match self {
+            Response::Nothing => return 0,
+            Response::Metadata(response) => {
+                let topic = |topic: &TopicMetadata| {
+                    let parts = 1 + topic.partitions.len() as u64;
+                    text(&topic.name) + ELEMENT_BYTES * parts
+                };
+                response.topics.iter().map(topic).sum()
+            }
+            Response::Produce(response) => {
+                let parts = response.topics.iter().flat_map(|topic| &topic.partitions);
+                let texts = parts.map(|part| {
+                    let named = part.record_errors.iter();
+                    let named = named.map(|record| ELEMENT_BYTES + text(&record.message));
+                    text(&part.error_message) + named.sum::<u64>()
+                });
+                elements(&response.topics) + texts.sum::<u64>()
+            }
+            Response::Fetch(response) => {
+                let parts = response.topics.iter().flat_map(|topic| &topic.partitions);
+                let records: usize = parts.map(PartitionFetched::bytes).sum();
+                elements(&response.topics) + records as u64
+            }
+            Response::ListOffsets(response) => elements(&response.topics),
+            Response::OffsetForLeaderEpoch(response) => elements(&response.topics),
+            Response::DeleteRecords(response) => elements(&response.topics),
+            Response::InitProducerId(_) => 0,
+            Response::CreateTopics(response) => {
+                let topic = |topic: &TopicCreated| {
+                    let configs = topic.configs.iter().flatten();
+                    let configs: u64 = configs.map(|it| ELEMENT_BYTES + text(&it.value)).sum();
+                    ELEMENT_BYTES + topic.name.len() as u64 + text(&topic.error_message) + configs
+                };
+                response.topics.iter().map(topic).sum()
+            }
+            Response::DeleteTopics(response) => {
+                let topics = response.topics.iter();
+                let each = topics.map(|topic| text(&topic.name) + text(&topic.error_message));
+                each.map(|bytes| bytes + ELEMENT_BYTES).sum()
+            }
+            Response::CreatePartitions(response) => {
+                let topics = response.topics.iter();
+                let each = topics.map(|topic| topic.name.len() as u64 + text(&topic.error_message));
+                each.map(|bytes| bytes + ELEMENT_BYTES).sum()
+            }
+            Response::FindCoordinator(response) => {
+                let keys = response.coordinators.iter();
+                keys.map(|it| it.key.len() as u64 + 2 * ELEMENT_BYTES).sum()
+            }
+        };
+        ELEMENT_BYTES + body
+    }
+}

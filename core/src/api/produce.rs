@@ -1,0 +1,118 @@
+//! Produce and InitProducerId.
+
+use bytes::Bytes;
+
+use super::topic_ref::{per_topic, TopicRef};
+use crate::error_code::ErrorCode;
+use crate::ids::Uuid;
+use crate::schema;
+
+schema! {
+    /// Produce.
+    pub struct ProduceRequest {
+        /// Transactional id, if any: batches of a transaction are refused with it and without.
+        transactional_id: Option<String>;
+        /// 0, 1 or -1 (all). Others are answered INVALID_REQUIRED_ACKS.
+        acks: i16;
+        /// How long the client waits, in milliseconds.
+        timeout_ms: i32;
+        /// Batches may be compressed with zstd (KIP-110).
+        zstd_allowed: bool, implied_since(7);
+        /// True if a topic id, not a name, is how the client addresses topics.
+        by_id: bool, implied_since(13);
+        /// Per topic.
+        topics: Vec<TopicProduce>, kafka("topic_data");
+    }
+
+    /// Records for the partitions of one topic.
+    pub struct TopicProduce {
+        /// The topic.
+        topic: TopicRef {
+            name: String, until(12);
+            id: Uuid, since(13), kafka("topic_id");
+        }
+        /// Per partition.
+        partitions: Vec<PartitionProduce>, kafka("partition_data");
+    }
+
+    /// Records for one partition.
+    pub struct PartitionProduce {
+        /// Partition index.
+        index: i32;
+        /// Record batches, or null.
+        records: Option<Bytes>;
+    }
+
+    /// Answer to Produce.
+    pub struct ProduceResponse {
+        /// Per topic, in request order.
+        topics: Vec<TopicProduced>, kafka("responses");
+        unused throttle_time_ms: i32;
+    }
+
+    /// Outcomes for one topic of a Produce.
+    pub struct TopicProduced {
+        /// The topic.
+        topic: TopicRef {
+            name: String, until(12);
+            id: Uuid, since(13), kafka("topic_id");
+        }
+        /// Per partition.
+        partitions: Vec<PartitionProduced>, kafka("partition_responses");
+    }
+
+    /// Outcome for one partition of a Produce.
+    pub struct PartitionProduced {
+        /// Partition index.
+        index: i32;
+        /// Outcome.
+        error: ErrorCode, kafka("error_code");
+        /// Offset of the first record; -1 on error.
+        base_offset: i64;
+        /// Broker timestamp under LogAppendTime; -1 otherwise.
+        log_append_time_ms: i64 = -1;
+        /// First offset of the log; -1 if unknown.
+        log_start_offset: i64 = -1, since(5);
+        /// Records at fault, where they can be named (KIP-467).
+        record_errors: Vec<RecordError>, since(8);
+        /// What went wrong, for people.
+        error_message: Option<String>, since(8);
+    }
+
+    /// A record for which its batch was refused.
+    pub struct RecordError {
+        /// Its place in the batch.
+        index: i32, kafka("batch_index");
+        /// Why.
+        message: Option<String>, kafka("batch_index_error_message");
+    }
+}
+
+per_topic!(TopicProduce: PartitionProduce, TopicProduced: PartitionProduced);
+
+schema! {
+    /// InitProducerId.
+    pub struct InitProducerIdRequest {
+        /// Transactional id; transactions are not served yet. An empty one is answered INVALID_REQUEST.
+        transactional_id: Option<String>;
+        unused transaction_timeout_ms: i32 = i32::MAX;
+        /// The producer's current id, -1 for none (KIP-360). With an id that has no epoch, or the reverse, the
+        /// answer is INVALID_REQUEST. With both, a producer that is not transactional gets a new id all the
+        /// same: librdkafka sends those it had.
+        producer_id: i64 = -1, since(3);
+        /// The producer's current epoch, -1 for none.
+        producer_epoch: i16 = -1, since(3);
+    }
+
+    /// Answer to InitProducerId.
+    #[derive(Copy)]
+    pub struct InitProducerIdResponse {
+        unused throttle_time_ms: i32;
+        /// Outcome.
+        error: ErrorCode, kafka("error_code");
+        /// The id; -1 on error.
+        producer_id: i64;
+        /// The epoch; -1 on error.
+        producer_epoch: i16;
+    }
+}

@@ -1,0 +1,254 @@
+//! Every API in one table, and what follows from it: [`APIS`], [`Request`], [`Response`] and their dispatch.
+
+use crate::codec::{Form, Malformed, Reader, Type, Wire, Writer, NEVER};
+
+/// Hands the table to the macro `$then`. A row is an API's name, its request and response, and its options: the
+/// methods of [`Api`](crate::api::table::Api) that return one.
+#[macro_export]
+macro_rules! with_apis {
+    ($then:ident) => {
+        $then! {
+            // Answered by a shard.
+            core {
+                // Released librdkafka versions read message format features from version 0 (KAFKA-18659).
+                Produce = 0, ProduceRequest -> ProduceResponse, versions(3, 13), flexible_since(9), advertised_since(0);
+                Fetch = 1, FetchRequest -> FetchResponse, versions(4, 18), flexible_since(12);
+                ListOffsets = 2, ListOffsetsRequest -> ListOffsetsResponse, versions(1, 11), flexible_since(6);
+                Metadata = 3, MetadataRequest -> MetadataResponse, versions(0, 13), flexible_since(9);
+                FindCoordinator = 10, FindCoordinatorRequest -> FindCoordinatorResponse,
+                    versions(0, 5), flexible_since(3);
+                CreateTopics = 19, CreateTopicsRequest -> CreateTopicsResponse, versions(2, 7), flexible_since(5);
+                DeleteTopics = 20, DeleteTopicsRequest -> DeleteTopicsResponse, versions(1, 6), flexible_since(4);
+                DeleteRecords = 21, DeleteRecordsRequest -> DeleteRecordsResponse, versions(0, 2), flexible_since(2);
+                InitProducerId = 22, InitProducerIdRequest -> InitProducerIdResponse, versions(0, 5), flexible_since(2);
+                OffsetForLeaderEpoch = 23, OffsetForLeaderEpochRequest -> OffsetForLeaderEpochResponse,
+                    versions(2, 4), flexible_since(4);
+                CreatePartitions = 37, CreatePartitionsRequest -> CreatePartitionsResponse,
+                    versions(0, 3), flexible_since(2);
+            }
+            // Answered by the connection.
+            net {
+                SaslHandshake = 17, SaslHandshakeRequest -> SaslHandshakeResponse, versions(0, 1);
+                ApiVersions = 18, ApiVersionsRequest -> ApiVersionsResponse,
+                    versions(0, 4), flexible_since(3), classic_response_header();
+                SaslAuthenticate = 36, SaslAuthenticateRequest -> SaslAuthenticateResponse,
+                    versions(0, 2), flexible_since(2);
+            }
+            // Nothing answers them yet, so they are not advertised: clients use a key as soon as they see it.
+            unserved {
+                Heartbeat = 12, HeartbeatRequest -> HeartbeatResponse, versions(0, 4), flexible_since(4);
+                DescribeConfigs = 32, DescribeConfigsRequest -> DescribeConfigsResponse,
+                    versions(1, 4), flexible_since(4);
+            }
+        }
+    };
+}
+
+/// One API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Api {
+    /// Kafka's key.
+    pub key: i16,
+    /// Kafka's name.
+    pub name: &'static str,
+    /// Lowest version served.
+    pub min: i16,
+    /// Highest version served.
+    pub max: i16,
+    /// First version with compact lengths and tagged fields.
+    pub flexible: i16,
+    /// Lowest version advertised; those below `min` are refused.
+    pub advertised_min: i16,
+    /// In flexible versions the header of a response ends in tagged fields.
+    pub tagged_response_header: bool,
+    /// Its request.
+    pub request: Type,
+    /// Its response.
+    pub response: Type,
+}
+
+impl Api {
+    const fn new<Asked: Wire, Told: Wire>(key: i16, name: &'static str) -> Api {
+        Api {
+            key,
+            name,
+            min: 0,
+            max: 0,
+            flexible: NEVER,
+            advertised_min: 0,
+            tagged_response_header: true,
+            request: Asked::TYPE,
+            response: Told::TYPE,
+        }
+    }
+
+    const fn versions(mut self, min: i16, max: i16) -> Api {
+        (self.min, self.max) = (min, max);
+        self.advertised_since(min)
+    }
+
+    const fn flexible_since(mut self, version: i16) -> Api {
+        self.flexible = version;
+        self
+    }
+
+    const fn advertised_since(mut self, version: i16) -> Api {
+        self.advertised_min = version;
+        self
+    }
+
+    /// A client must read this header before it knows which versions the broker has (KIP-511).
+    const fn classic_response_header(mut self) -> Api {
+        self.tagged_response_header = false;
+        self
+    }
+
+    /// The form of its messages at this version.
+    pub fn form(&self, version: i16) -> Form {
+        match version >= self.flexible {
+            true => Form::Flexible,
+            false => Form::Classic,
+        }
+    }
+}
+
+/// The request of an API of the table.
+pub trait ApiRequest: Wire {
+    /// Its row.
+    const API: Api;
+    /// What answers it.
+    type Response: Wire;
+}
+
+const fn by_key<const N: usize>(mut apis: [Api; N]) -> [Api; N] {
+    let mut at = 1;
+    while at < N {
+        assert!(apis[at - 1].key != apis[at].key, "two APIs have one key");
+        if apis[at - 1].key < apis[at].key {
+            at += 1;
+        } else {
+            apis.swap(at - 1, at);
+            at = 1;
+        }
+    }
+    apis
+}
+
+macro_rules! rows {
+    ($($section:ident {
+        $($name:ident = $key:literal, $request:ident -> $response:ident $(, $option:ident $values:tt)*;)*
+    })*) => {
+        $($(impl ApiRequest for super::$request {
+            const API: Api = Api::new::<Self, Self::Response>($key, stringify!($name))$(.$option $values)*;
+            type Response = super::$response;
+        })*)*
+        dispatch!($($section { $($name $key $request $response)* })*);
+    };
+}
+
+macro_rules! dispatch {
+    (
+        core { $($name:ident $key:literal $request:ident $response:ident)* }
+        net { $($_name:ident $net_key:literal $net_request:ident $_response:ident)* }
+        unserved $unserved:tt
+    ) => {
+        /// Every API that is served and advertised, by key.
+        pub static APIS: [Api; [$($key,)* $($net_key,)*].len()] =
+            by_key([$(super::$request::API,)* $(super::$net_request::API,)*]);
+
+        /// Those that have a [`Request`], by key.
+        pub static CORE_APIS: [Api; [$($key),*].len()] = by_key([$(super::$request::API),*]);
+
+        /// A request that reaches the core.
+        #[derive(Clone, Debug, PartialEq, Hash)]
+        pub enum Request {
+            $(#[doc = concat!("API ", $key, ".")] $name(super::$request),)*
+        }
+
+        /// The answer to a [`Request`]; the variant is always the request's.
+        #[derive(Clone, Debug, PartialEq, Hash)]
+        pub enum Response {
+            /// Produce with acks=0: nothing is sent.
+            Nothing,
+            $(#[doc = concat!("API ", $key, ".")] $name(super::$response),)*
+        }
+
+        impl Request {
+            /// The request of this API that has all defaults.
+            pub fn empty(key: i16) -> Option<Request> {
+                match key {
+                    $($key => Some(Request::$name(Default::default())),)*
+                    _ => None,
+                }
+            }
+
+            /// Read the body of a request of this API.
+            ///
+            /// # Errors
+            /// If it is none, or no shard answers that API.
+            pub fn read(key: i16, reader: &mut Reader) -> Result<Request, Malformed> {
+                match key {
+                    $($key => Wire::read(reader).map(Request::$name),)*
+                    _ => Err(Malformed("a request of an unknown API")),
+                }
+            }
+
+            /// Write its body.
+            pub fn write(&self, writer: &mut Writer) {
+                match self {
+                    $(Request::$name(message) => message.write(writer),)*
+                }
+            }
+
+            /// Its API.
+            pub fn api(&self) -> &'static Api {
+                match self {
+                    $(Request::$name(_) => &super::$request::API,)*
+                }
+            }
+        }
+
+        impl Response {
+            /// The response of this API that has all defaults.
+            pub fn empty(key: i16) -> Option<Response> {
+                match key {
+                    $($key => Some(Response::$name(Default::default())),)*
+                    _ => None,
+                }
+            }
+
+            /// Read the body of a response of this API.
+            ///
+            /// # Errors
+            /// If it is none, or no shard answers that API.
+            pub fn read(key: i16, reader: &mut Reader) -> Result<Response, Malformed> {
+                match key {
+                    $($key => Wire::read(reader).map(Response::$name),)*
+                    _ => Err(Malformed("a response of an unknown API")),
+                }
+            }
+
+            /// Write its body.
+            pub fn write(&self, writer: &mut Writer) {
+                match self {
+                    Response::Nothing => {}
+                    $(Response::$name(message) => message.write(writer),)*
+                }
+            }
+        }
+    };
+}
+
+with_apis!(rows);
+
+/// Produce's key.
+pub const PRODUCE: i16 = super::ProduceRequest::API.key;
+/// Fetch's key.
+pub const FETCH: i16 = super::FetchRequest::API.key;
+/// ApiVersions' key.
+pub const API_VERSIONS: i16 = super::ApiVersionsRequest::API.key;
+
+/// The API with this key, if it is served.
+pub fn find(key: i16) -> Option<&'static Api> {
+    APIS.iter().find(|api| api.key == key)
+}

@@ -1,0 +1,238 @@
+//! The one form in which a versioned message is stated.
+
+/// States structs by their fields, in the order of their bytes. From that come the struct, its `Default`, both
+/// directions ([`Wire`](crate::codec::Wire)), its description ([`Type`](crate::codec::Type)) and a table of the
+/// fields in its docs.
+///
+/// A field is `name: Type = default, option(..), ..;`. Default and options may be missing; the options are methods
+/// of [`Field`](crate::codec::Field). A field that a version lacks is not written, and has its default when read.
+/// Tagged fields that are not stated are skipped. Three more kinds of line:
+///
+/// - `unused name: ..;` has bytes but is not in the struct: it is read and dropped, and written as its default.
+/// - `local name: Type;` is in the struct but has no bytes.
+/// - `name: Type { field; .. }` keeps several fields of this struct in one value.
+///
+/// ```
+/// use seedlog_core::codec::{Form, Reader, Wire, Writer};
+///
+/// seedlog_core::schema! {
+///     /// A member of a group.
+///     pub struct Member {
+///         /// Its number.
+///         id: i8;
+///         unused weight: i8 = 7, until(1);
+///         /// -1 if unknown.
+///         epoch: i8 = -1, since(1);
+///         /// Where it runs.
+///         rack: Option<String>, since(2), tag(0);
+///     }
+/// }
+///
+/// let member = Member { id: 3, epoch: 5, rack: Some("a".into()) };
+/// let bytes = |version, form| {
+///     let mut writer = Writer::new(version, form);
+///     member.write(&mut writer);
+///     writer.into_bytes()
+/// };
+/// assert_eq!(bytes(0, Form::Classic)[..], [3, 7]);
+/// assert_eq!(bytes(2, Form::Flexible)[..], [3, 5, 1, 0, 2, 2, b'a']);
+/// let old = Member::read(&mut Reader::new(bytes(0, Form::Classic), 0, Form::Classic));
+/// assert_eq!(old, Ok(Member { id: 3, epoch: -1, rack: None }));
+/// ```
+#[macro_export]
+macro_rules! schema {
+    // Lines are sorted, one at a time, into the members of the struct and the fields that have bytes.
+    (@sort $head:tt $members:tt [$($fields:tt)*]
+        unused $name:ident: $type:ty $(= $default:expr)? $(, $option:ident($value:expr))*;
+        $($rest:tt)*
+    ) => {
+        $crate::schema!(@sort $head $members
+            [$($fields)* { $name [] $type, [$($default)?] [$($option($value))*] }] $($rest)*);
+    };
+    (@sort $head:tt [$($members:tt)*] $fields:tt
+        $(#[$doc:meta])* local $name:ident: $type:ty; $($rest:tt)*
+    ) => {
+        $crate::schema!(@sort $head [$($members)* { $(#[$doc])* $name $type, [] }] $fields $($rest)*);
+    };
+    (@sort $head:tt [$($members:tt)*] [$($fields:tt)*]
+        $(#[$doc:meta])* $name:ident: $type:ty $(= $default:expr)? $(, $option:ident($value:expr))*;
+        $($rest:tt)*
+    ) => {
+        $crate::schema!(@sort $head [$($members)* { $(#[$doc])* $name $type, [$($default)?] }]
+            [$($fields)* { $name [$name] $type, [$($default)?] [$($option($value))*] }] $($rest)*);
+    };
+    (@sort $head:tt [$($members:tt)*] [$($fields:tt)*]
+        $(#[$doc:meta])* $outer:ident: $whole:ty {
+            $($name:ident: $type:ty $(, $option:ident($value:expr))*;)*
+        }
+        $($rest:tt)*
+    ) => {
+        $crate::schema!(@sort $head [$($members)* { $(#[$doc])* $outer $whole, [] }]
+            [$($fields)* $({ $name [$outer $name] $type, [] [$($option($value))*] })*] $($rest)*);
+    };
+    (@sort [$(#[$meta:meta])* $vis:vis struct $struct:ident]
+        [$({ $(#[$doc:meta])* $name:ident $type:ty, $default:tt })*] [$($field:tt)*]
+    ) => {
+        $(#[$meta])*
+        #[doc = ""]
+        #[doc = " | field, in the order of its bytes | type | default | options |"]
+        #[doc = " |---|---|---|---|"]
+        $(#[doc = $crate::schema!(@row $field)])*
+        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        $vis struct $struct {
+            $($(#[$doc])* $vis $name: $type,)*
+        }
+
+        impl Default for $struct {
+            #[inline]
+            fn default() -> Self {
+                Self { $($name: $crate::schema!(@default $type, $default),)* }
+            }
+        }
+
+        $crate::schema!(@wire $struct $(($crate::schema!(@describe $field)) $field)*);
+    };
+    (@wire $struct:ident
+        $(($field:expr) { $name:ident $path:tt $type:ty, $default:tt $options:tt })*
+    ) => {
+        const _: () = assert!($crate::codec::Field::tags_rise(&[$($field),*]), "tags must rise");
+
+        impl $crate::codec::Element for $struct {}
+        impl $crate::codec::Nullable for $struct {}
+        impl $crate::codec::Wire for $struct {
+            const TYPE: $crate::codec::Type = $crate::codec::Type::Struct(&[$($field),*]);
+
+            fn read(reader: &mut $crate::codec::Reader) -> Result<Self, $crate::codec::Malformed> {
+                let mut message = Self::default();
+                $(if let Some(value) = $field.read_untagged::<$type>(reader)? {
+                    $crate::schema!(@set message $path value);
+                })*
+                reader.tagged(|reader, tag| {
+                    $(if $field.tag_in(reader.version()) == Some(tag) {
+                        let value = $field.read::<$type>(reader)?;
+                        $crate::schema!(@set message $path value);
+                    })*
+                    Ok(())
+                })?;
+                Ok(message)
+            }
+
+            fn write(&self, writer: &mut $crate::codec::Writer) {
+                let mut tagged = Vec::new();
+                $(
+                    let value: &$type = &$crate::schema!(@get self $path $type, $default);
+                    if $field.is_in_line(writer.version()) {
+                        $field.write(value, writer);
+                    } else if let Some(tag) = $field.tag_in(writer.version()) {
+                        let default: $type = $crate::schema!(@default $type, $default);
+                        if *value != default {
+                            tagged.push((tag, writer.apart(|writer| $field.write(value, writer))));
+                        }
+                    }
+                )*
+                writer.tagged(&tagged);
+            }
+        }
+    };
+    (@describe { $name:ident [$($path:ident)*] $type:ty, $default:tt [$($option:ident $value:tt)*] }) => {
+        const {
+            let of = <$type as $crate::codec::Wire>::TYPE;
+            $crate::codec::Field::new(stringify!($name), &[$(stringify!($path)),*], of)$(.$option $value)*
+        }
+    };
+    (@row { $name:ident $path:tt $type:ty, [$($default:expr)?] [$($option:ident $value:tt)*] }) => {
+        concat!(" | `", stringify!($name), "` | `", stringify!($type), "` | ", $(stringify!($default),)? " | ",
+            $("`", stringify!($option $value), "` ",)* "|")
+    };
+    (@default $type:ty, []) => { <$type>::default() };
+    (@default $type:ty, [$default:expr]) => { $default };
+    (@get $message:ident [] $type:ty, $default:tt) => { $crate::schema!(@default $type, $default) };
+    (@get $message:ident [$($path:ident)+] $type:ty, $default:tt) => { $message$(.$path)+ };
+    (@set $message:ident [] $value:ident) => { let _ = (&mut $message, $value); };
+    (@set $message:ident [$($path:ident)+] $value:ident) => { $message$(.$path)+ = $value; };
+    ($($(#[$meta:meta])* $vis:vis struct $struct:ident { $($lines:tt)* })*) => {
+        $($crate::schema!(@sort [$(#[$meta])* $vis struct $struct] [] [] $($lines)*);)*
+    };
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::codec::{Field, Form, Malformed, Reader, Type, Wire, Writer};
+
+    crate::schema! {
+        struct Inner {
+            number: i16 = -1;
+        }
+
+        struct Outer {
+            name: Option<String>, nullable_since(1);
+            inner: Option<Inner>, since(1);
+            capable: bool, implied_since(2);
+            local kept: u8;
+            first: i8 = 5, since(2), tag(1);
+            second: Option<Inner>, since(3), tag(4);
+        }
+    }
+
+    fn form(version: i16) -> Form {
+        [Form::Classic, Form::Flexible][usize::from(version >= 2)]
+    }
+
+    fn written(value: &Outer, version: i16) -> Vec<u8> {
+        let mut writer = Writer::new(version, form(version));
+        value.write(&mut writer);
+        writer.into_bytes().into()
+    }
+
+    fn read(bytes: &[u8], version: i16) -> Result<Outer, Malformed> {
+        let mut reader = Reader::new(bytes.to_vec().into(), version, form(version));
+        Outer::read(&mut reader).inspect(|_| assert_eq!(reader.remaining(), 0))
+    }
+
+    #[test]
+    fn null_is_neither_read_nor_written_before_its_version() {
+        assert_eq!(written(&Outer::default(), 0), [0, 0]);
+        assert_eq!(read(&[255, 255], 0), Err(Malformed("a string is null")));
+        assert_eq!(written(&Outer::default(), 1), [255; 3]);
+        assert_eq!(read(&[255; 3], 1), Ok(Outer::default()));
+    }
+
+    #[test]
+    fn tags_are_written_unless_they_have_their_default_or_the_version_lacks_them() {
+        let full = Outer {
+            inner: Some(Inner { number: 2 }),
+            capable: true,
+            first: 0,
+            second: Some(Inner { number: 3 }),
+            ..Outer::default()
+        };
+        let bytes = [0, 1, 0, 2, 0, 2, 1, 1, 0, 4, 3, 0, 3, 0];
+        assert_eq!(written(&full, 3), bytes);
+        assert_eq!(written(&full, 2), [0, 1, 0, 2, 0, 1, 1, 1, 0]);
+        assert_eq!(written(&Outer::default(), 3), [0, 255, 0]);
+        assert_eq!(read(&bytes, 3), Ok(full));
+        assert_eq!(read(&bytes, 2).map(|it| it.second), Ok(None));
+    }
+
+    #[test]
+    fn a_tagged_field_ends_where_its_length_says() {
+        let longer = [0, 255, 2, 1, 3, 7, 8, 8, 99, 1, 8];
+        assert_eq!(read(&longer, 2).map(|it| it.first), Ok(7));
+        assert!(read(&[0, 255, 1, 1, 0, 7], 2).is_err());
+    }
+
+    #[test]
+    fn the_smallest_size_is_that_of_an_empty_message() {
+        for version in 0..4 {
+            let size = written(&Outer::default(), version).len();
+            assert_eq!(Outer::TYPE.smallest(version, form(version)), size);
+        }
+    }
+
+    #[test]
+    fn tags_that_do_not_rise_are_seen() {
+        let tagged = |tag| Field::new("a", &[], Type::Bool).tag(tag);
+        assert!(Field::tags_rise(&[0, 2].map(tagged)));
+        assert!(!Field::tags_rise(&[2, 2].map(tagged)));
+    }
+}

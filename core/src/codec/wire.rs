@@ -1,0 +1,274 @@
+//! How each type is read and written, and a field of it in a version.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use super::description::{Field, Source, Type};
+use super::form::Malformed;
+use super::reader::Reader;
+use super::writer::Writer;
+use crate::error_code::ErrorCode;
+use crate::ids::{NodeId, Uuid};
+
+/// A type that has bytes. Structs get it from [`schema!`](crate::schema).
+pub trait Wire: Sized {
+    /// What it is on the wire.
+    const TYPE: Type;
+    /// What a version implies: see [`Field::implied_since`].
+    #[doc(hidden)]
+    const IMPLIED: Option<Self> = None;
+
+    /// The next value.
+    ///
+    /// # Errors
+    /// If the bytes end early, or are no such value.
+    fn read(reader: &mut Reader) -> Result<Self, Malformed>;
+
+    /// Write it; what the writer's version lacks is left out.
+    fn write(&self, writer: &mut Writer);
+
+    /// [`Wire::read`] where null is not allowed.
+    #[inline]
+    fn read_not_null(reader: &mut Reader) -> Result<Self, Malformed> {
+        Self::read(reader)
+    }
+
+    /// [`Wire::write`] where null is not allowed.
+    #[inline]
+    fn write_not_null(&self, writer: &mut Writer) {
+        self.write(writer);
+    }
+}
+
+/// A type of which there are arrays. [`Bytes`] is none: a `Vec<Bytes>` is one run of bytes in pieces.
+pub trait Element: Wire {}
+
+/// A type that may be null. As provided here it is a struct's way: a byte of -1 or 1 comes first (KIP-893).
+pub trait Nullable: Wire + Default {
+    /// [`Wire::read`], or null.
+    fn read_or_null(reader: &mut Reader) -> Result<Option<Self>, Malformed> {
+        let is_there = i8::read(reader)? >= 0;
+        is_there.then(|| Self::read(reader)).transpose()
+    }
+
+    /// [`Wire::write`], or null.
+    fn write_or_null(value: Option<&Self>, writer: &mut Writer) {
+        value.map_or(-1i8, |_| 1).write(writer);
+        if let Some(value) = value {
+            value.write(writer);
+        }
+    }
+}
+
+/// What [`schema!`](crate::schema) does with each field. The field is a constant there, so that all that is left
+/// of these is a comparison of the version, if that.
+#[doc(hidden)]
+impl Field {
+    #[inline(always)]
+    pub fn read<T: Wire>(&self, reader: &mut Reader) -> Result<T, Malformed> {
+        match reader.version() >= self.nullable {
+            true => T::read(reader),
+            false => T::read_not_null(reader),
+        }
+    }
+
+    #[inline(always)]
+    pub fn write<T: Wire>(&self, value: &T, writer: &mut Writer) {
+        match writer.version() >= self.nullable {
+            true => value.write(writer),
+            false => value.write_not_null(writer),
+        }
+    }
+
+    /// Its value, unless it is tagged or the version lacks it.
+    #[inline(always)]
+    pub fn read_untagged<T: Wire>(&self, reader: &mut Reader) -> Result<Option<T>, Malformed> {
+        match self.source {
+            _ if !self.is_in(reader.version()) => Ok(None),
+            Source::InLine => self.read(reader).map(Some),
+            Source::Version => Ok(T::IMPLIED),
+            Source::Tag(_) => Ok(None),
+        }
+    }
+}
+
+/// Types of a fixed size: what each is, its value from its bytes, and its bytes.
+macro_rules! fixed {
+    ($($type:ty: $of:expr, $from:expr, $to:expr;)*) => {$(
+        impl Wire for $type {
+            const TYPE: Type = $of;
+
+            #[inline]
+            fn read(reader: &mut Reader) -> Result<Self, Malformed> {
+                reader.fixed().map($from)
+            }
+
+            #[inline]
+            fn write(&self, writer: &mut Writer) {
+                writer.raw(&$to(*self));
+            }
+        }
+
+        impl Element for $type {}
+    )*};
+    ($($number:ty),*) => {
+        fixed! {
+            $($number: Type::Int(size_of::<Self>()), Self::from_be_bytes, Self::to_be_bytes;)*
+        }
+    };
+}
+
+fixed!(i8, i16, i32, i64, u8, u16, u32, u64);
+fixed! {
+    Uuid: Type::Uuid, Uuid, |id: Uuid| id.0;
+    NodeId: Type::Int(4), |bytes| NodeId(i32::from_be_bytes(bytes)), |id: NodeId| id.0.to_be_bytes();
+    ErrorCode: Type::Error, known_error, |error: ErrorCode| error.code().to_be_bytes();
+}
+
+/// Kafka's clients too take a code that they do not know for UNKNOWN_SERVER_ERROR (`Errors.forCode`).
+fn known_error(bytes: [u8; 2]) -> ErrorCode {
+    ErrorCode::from_code(i16::from_be_bytes(bytes)).unwrap_or(ErrorCode::UnknownServerError)
+}
+
+impl Wire for bool {
+    const TYPE: Type = Type::Bool;
+    const IMPLIED: Option<bool> = Some(true);
+
+    #[inline]
+    fn read(reader: &mut Reader) -> Result<bool, Malformed> {
+        Ok(u8::read(reader)? != 0)
+    }
+
+    #[inline]
+    fn write(&self, writer: &mut Writer) {
+        u8::from(*self).write(writer);
+    }
+}
+
+/// [`Wire`] of a type whose length can say null. Kafka closes the connection where its schema has no null.
+macro_rules! not_null {
+    ($of:expr, $refusal:literal) => {
+        const TYPE: Type = $of;
+
+        fn read(reader: &mut Reader) -> Result<Self, Malformed> {
+            Self::read_or_null(reader)?.ok_or(Malformed($refusal))
+        }
+
+        fn write(&self, writer: &mut Writer) {
+            Self::write_or_null(Some(self), writer);
+        }
+    };
+}
+
+impl Wire for String {
+    not_null!(Type::Text, "a string is null");
+}
+
+impl Element for String {}
+
+impl Nullable for String {
+    fn read_or_null(reader: &mut Reader) -> Result<Option<String>, Malformed> {
+        reader.text()
+    }
+
+    fn write_or_null(value: Option<&String>, writer: &mut Writer) {
+        writer.text(value.map(String::as_str));
+    }
+}
+
+impl Wire for Bytes {
+    not_null!(Type::Bytes, "bytes are null");
+}
+
+impl Nullable for Bytes {
+    fn read_or_null(reader: &mut Reader) -> Result<Option<Bytes>, Malformed> {
+        reader.bytes()
+    }
+
+    fn write_or_null(value: Option<&Bytes>, writer: &mut Writer) {
+        writer.bytes(value.map(std::slice::from_ref));
+    }
+}
+
+/// Fetched records. Null and empty are read as no piece; null is never written, because librdkafka takes that for
+/// a broken broker.
+impl Wire for Vec<Bytes> {
+    const TYPE: Type = Type::Bytes;
+
+    fn read(reader: &mut Reader) -> Result<Self, Malformed> {
+        let piece = reader.bytes()?.filter(|piece| !piece.is_empty());
+        Ok(Vec::from_iter(piece))
+    }
+
+    fn write(&self, writer: &mut Writer) {
+        writer.bytes(Some(self));
+    }
+}
+
+impl<T: Element> Wire for Vec<T> {
+    not_null!(Type::Array(&T::TYPE), "an array is null");
+}
+
+impl<T: Element> Nullable for Vec<T> {
+    fn read_or_null(reader: &mut Reader) -> Result<Option<Self>, Malformed> {
+        reader.array(&T::TYPE, T::read)
+    }
+
+    fn write_or_null(value: Option<&Self>, writer: &mut Writer) {
+        writer.array(value.map(|elements| elements.iter()), T::write);
+    }
+}
+
+impl<T: Nullable> Wire for Option<T> {
+    const TYPE: Type = Type::Nullable(&T::TYPE);
+
+    fn read(reader: &mut Reader) -> Result<Self, Malformed> {
+        T::read_or_null(reader)
+    }
+
+    fn write(&self, writer: &mut Writer) {
+        T::write_or_null(self.as_ref(), writer);
+    }
+
+    fn read_not_null(reader: &mut Reader) -> Result<Self, Malformed> {
+        T::read(reader).map(Some)
+    }
+
+    fn write_not_null(&self, writer: &mut Writer) {
+        self.as_ref().unwrap_or(&T::default()).write(writer);
+    }
+}
+
+/// An array in rising order.
+impl<T: Element + Ord> Wire for BTreeSet<T> {
+    const TYPE: Type = Type::Array(&T::TYPE);
+
+    fn read(reader: &mut Reader) -> Result<Self, Malformed> {
+        Vec::<T>::read(reader).map(Self::from_iter)
+    }
+
+    fn write(&self, writer: &mut Writer) {
+        writer.array(Some(self.iter()), T::write);
+    }
+}
+
+/// An array of keys, each with its value. Keys must rise: a second entry would take the first one's place.
+impl<K: Wire + Ord, V: Wire> Wire for BTreeMap<K, V> {
+    const TYPE: Type = Type::Other(1);
+
+    fn read(reader: &mut Reader) -> Result<Self, Malformed> {
+        let entry = |reader: &mut Reader| Ok((K::read(reader)?, V::read(reader)?));
+        match reader.array(&V::TYPE, entry)? {
+            Some(all) if all.is_sorted_by(|a, b| a.0 < b.0) => Ok(Self::from_iter(all)),
+            _ => Err(Malformed("a table is null, or its keys do not rise")),
+        }
+    }
+
+    fn write(&self, writer: &mut Writer) {
+        writer.array(Some(self.iter()), |(key, value), writer| {
+            key.write(writer);
+            value.write(writer);
+        });
+    }
+}

@@ -1,0 +1,107 @@
+//! What a version means beyond the fields that it has. The core knows one shape and one meaning of each message;
+//! these four functions translate, after a message is read and before it is written. Most APIs need nothing here.
+
+use std::mem::take;
+
+use seedlog_core::api::{Endpoint, PartitionOffsetQuery, Request, Response, TopicToDelete};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::Uuid;
+
+/// Host and port by which a connection reached the broker.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Address {
+    pub host: String,
+    pub port: u16,
+}
+
+impl Address {
+    /// It stands in where a broker does not say how it is reached.
+    fn fill(&self, endpoints: &mut [Endpoint]) {
+        for endpoint in endpoints.iter_mut().filter(|it| it.host.is_none()) {
+            (endpoint.host, endpoint.port) = (Some(self.host.clone()), self.port.into());
+        }
+    }
+}
+
+/// A broker has read this request.
+pub fn request_read(request: &mut Request, version: i16) {
+    match (request, version) {
+        // It has no null: an empty list means all topics.
+        (Request::Metadata(request), 0) => drop(request.topics.take_if(|all| all.is_empty())),
+        (Request::Metadata(request), 10..=11) => {
+            let mut topics = request.topics.iter().flatten();
+            request.badly_named = topics.any(|it| it.name.is_none() || !it.id.is_zero());
+        }
+        (Request::ListOffsets(request), _) => {
+            let queries = request.topics.iter_mut().flat_map(|it| &mut it.partitions);
+            for query in queries.filter(|it| special_time_is_unknown(it.timestamp, version)) {
+                query.timestamp = PartitionOffsetQuery::UNSUPPORTED;
+            }
+        }
+        (Request::DeleteTopics(request), ..=5) => {
+            let by_name = |name| TopicToDelete {
+                name: Some(name),
+                id: Uuid::ZERO,
+            };
+            let names = take(&mut request.topic_names);
+            request.topics = names.into_iter().map(by_name).collect();
+        }
+        (Request::FindCoordinator(request), ..=3) => request.keys = vec![take(&mut request.key)],
+        _ => {}
+    }
+}
+
+/// A client is about to write this request.
+pub fn request_to_write(request: &mut Request, version: i16) {
+    match (request, version) {
+        (Request::DeleteTopics(request), ..=5) => {
+            let topics = take(&mut request.topics).into_iter();
+            request.topic_names = topics.map(|it| it.name.unwrap_or_default()).collect();
+        }
+        (Request::FindCoordinator(request), ..=3) => {
+            request.key = request.keys.pop().unwrap_or_default()
+        }
+        _ => {}
+    }
+}
+
+/// A broker that was reached at `address` is about to write this response.
+pub fn response_to_write(response: &mut Response, version: i16, address: &Address) {
+    match (response, version) {
+        (Response::Metadata(response), _) => address.fill(&mut response.brokers),
+        (Response::Fetch(response), 6..) => address.fill(&mut response.endpoints),
+        // Clients of that age do not know this error, and take it for a final one
+        // (`KafkaApis.maybeDownConvertStorageError`).
+        (Response::Fetch(response), ..=5) => {
+            let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
+            for part in parts.filter(|it| it.error == ErrorCode::KafkaStorageError) {
+                part.error = ErrorCode::NotLeaderOrFollower;
+            }
+        }
+        (Response::FindCoordinator(response), ..=3) => {
+            response.single = response.coordinators.pop().unwrap_or_default()
+        }
+        _ => {}
+    }
+}
+
+/// A client has read this response.
+pub fn response_read(response: &mut Response, version: i16) {
+    if let (Response::FindCoordinator(response), ..=3) = (response, version) {
+        response.coordinators = vec![take(&mut response.single)];
+    }
+}
+
+/// A negative time that means nothing at this version (`ReplicaManager`, TIMESTAMP_MIN_VERSION): the
+/// partition is answered UNSUPPORTED_VERSION. Java and librdkafka ask in another way on that.
+fn special_time_is_unknown(timestamp: i64, version: i16) -> bool {
+    let since = match timestamp {
+        -2.. => return false,
+        -3 => 7,
+        -4 => 8,
+        -5 => 9,
+        -6 => 11,
+        _ => return true,
+    };
+    version < since
+}

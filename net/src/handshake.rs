@@ -1,0 +1,83 @@
+//! What a connection answers by itself: ApiVersions, and SASL where the listener asks for none.
+//!
+//! Kafka advertises both SASL requests on every listener and answers ILLEGAL_SASL_STATE (`KafkaApis`). A client set
+//! up for SASL then tells its user so; if they were not advertised, librdkafka would send bare SASL bytes, and the
+//! user would see a connection that closes without a reason.
+
+use seedlog_core::api::table::{Api, ApiRequest, APIS, API_VERSIONS};
+use seedlog_core::api::*;
+use seedlog_core::codec::{Malformed, Reader, Wire, Writer};
+use seedlog_core::error_code::ErrorCode;
+
+const SASL_HANDSHAKE: i16 = SaslHandshakeRequest::API.key;
+const SASL_AUTHENTICATE: i16 = SaslAuthenticateRequest::API.key;
+
+/// Reads the body of a request, and writes that of its answer.
+pub type Handler = fn(&mut Reader, &mut Writer) -> Result<(), Malformed>;
+
+/// What answers this API, unless the core does.
+pub fn handler(key: i16) -> Option<Handler> {
+    match key {
+        API_VERSIONS => Some(api_versions),
+        SASL_HANDSHAKE => Some(sasl_handshake),
+        SASL_AUTHENTICATE => Some(sasl_authenticate),
+        _ => None,
+    }
+}
+
+fn api_versions(reader: &mut Reader, writer: &mut Writer) -> Result<(), Malformed> {
+    let request = ApiVersionsRequest::read(reader)?;
+    let names = [
+        request.client_software_name,
+        request.client_software_version,
+    ];
+    match !request.is_named || names.iter().all(|name| is_client_name(name)) {
+        true => ranges(ErrorCode::None, &APIS).write(writer),
+        false => ranges(ErrorCode::InvalidRequest, &[]).write(writer),
+    }
+    Ok(())
+}
+
+/// The answer, in version 0, to an ApiVersions of a version that is not served (KIP-511).
+pub fn unsupported_version() -> ApiVersionsResponse {
+    ranges(ErrorCode::UnsupportedVersion, &[ApiVersionsRequest::API])
+}
+
+fn ranges(error: ErrorCode, apis: &[Api]) -> ApiVersionsResponse {
+    let range = |api: &Api| ApiRange {
+        key: api.key,
+        min: api.advertised_min,
+        max: api.max,
+    };
+    let apis = apis.iter().map(range).collect();
+    ApiVersionsResponse { error, apis }
+}
+
+/// Letters, digits, '.' and '-' with a letter or digit at both ends (KIP-511, `ApiVersionsRequest.isValid`): metrics
+/// bear these names.
+fn is_client_name(name: &str) -> bool {
+    let (name, outer) = (name.as_bytes(), |c: &u8| c.is_ascii_alphanumeric());
+    let inner = |c: &u8| outer(c) || matches!(c, b'.' | b'-');
+    name.first().is_some_and(outer) && name.last().is_some_and(outer) && name.iter().all(inner)
+}
+
+fn sasl_handshake(reader: &mut Reader, writer: &mut Writer) -> Result<(), Malformed> {
+    SaslHandshakeRequest::read(reader)?;
+    let response = SaslHandshakeResponse {
+        error: ErrorCode::IllegalSaslState,
+        mechanisms: Vec::new(),
+    };
+    response.write(writer);
+    Ok(())
+}
+
+fn sasl_authenticate(reader: &mut Reader, writer: &mut Writer) -> Result<(), Malformed> {
+    SaslAuthenticateRequest::read(reader)?;
+    let response = SaslAuthenticateResponse {
+        error: ErrorCode::IllegalSaslState,
+        error_message: Some("this listener takes clients without SASL".into()),
+        ..SaslAuthenticateResponse::default()
+    };
+    response.write(writer);
+    Ok(())
+}

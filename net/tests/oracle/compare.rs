@@ -1,0 +1,152 @@
+//! Our message and the other codec's, field by field under Kafka's names. Both are taken as `{:#?}` prints them,
+//! so no API needs code of its own here.
+
+use std::fmt::Debug;
+
+use seedlog_core::codec::{Field, Source, Type};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::Uuid;
+
+/// Fields whose default is not Kafka's, where a version lacks them: Kafka's, and ours.
+const OTHER_DEFAULTS: [(&str, &str, &str); 2] = [
+    // ListOffsets: a client that cannot name a time has no deadline, rather than one that is over at once.
+    ("timeout_ms", "0", "-1"),
+    // FindCoordinator: nothing went wrong that anybody has put into words.
+    ("error_message", "\"\"", "None"),
+];
+
+/// What a reader must find in an unused field, so that it means nothing.
+fn neutral(name: &str) -> &'static [&'static str] {
+    match name {
+        "replica_id" | "replica_epoch" | "log_start_offset" | "preferred_read_replica" => &["-1"],
+        "node_id" | "port" => &["-1"],
+        "transaction_timeout_ms" => &["2147483647"],
+        _ => &["0", "false", "\"\"", "None", "[]"],
+    }
+}
+
+/// A printed value: a text, or values inside it. `Some` and other wrappers are left out.
+#[derive(Clone, Debug, Default)]
+pub struct Tree {
+    name: String,
+    text: String,
+    inside: Vec<Tree>,
+}
+
+impl Tree {
+    pub fn of(value: &impl Debug) -> Tree {
+        Tree::next(&mut format!("{value:#?}").lines()).expect("a value")
+    }
+
+    /// `None` at a closing bracket.
+    fn next(lines: &mut std::str::Lines) -> Option<Tree> {
+        let line = lines.next()?.trim().trim_end_matches(',');
+        if line.starts_with([')', ']', '}']) {
+            return None;
+        }
+        let (name, text) = line.split_once(": ").unwrap_or(("", line));
+        let mut tree = Tree {
+            text: text.to_string(),
+            ..Tree::default()
+        };
+        if text.ends_with(['(', '[', '{']) {
+            tree.inside = std::iter::from_fn(|| Tree::next(lines)).collect();
+        }
+        if text.ends_with('(') {
+            tree = tree.inside.remove(0);
+        }
+        tree.name = name.to_string();
+        Some(tree)
+    }
+
+    fn field(&self, name: &str) -> Result<&Tree, String> {
+        let found = self.inside.iter().find(|it| it.name == name);
+        found.ok_or_else(|| format!("{} .. }} has no {name}", self.text))
+    }
+}
+
+/// How two messages are compared.
+#[derive(Clone, Copy)]
+pub struct Comparison {
+    pub version: i16,
+    /// The other codec has read what ours wrote: unused fields count too.
+    pub written_by_us: bool,
+}
+
+impl Comparison {
+    /// How many values were compared, or the first that differs.
+    pub fn of(&self, of: &Type, ours: &Tree, theirs: &Tree) -> Result<usize, String> {
+        let same = |ours: &str, theirs: &str| match ours == theirs {
+            true => Ok(1),
+            false => Err(format!("ours is {ours}, theirs {theirs}")),
+        };
+        match of {
+            _ if theirs.text == "None" => same(&ours.text, "None"),
+            Type::Nullable(inner) if ours.text != "None" => self.of(inner, ours, theirs),
+            Type::Struct(fields) => {
+                let stated = fields.iter().filter(|it| it.source != Source::Version);
+                let each = stated.map(|it| (it.name, self.field(it, ours, theirs)));
+                each.map(|(name, told)| told.map_err(|why| format!("{name}: {why}")))
+                    .sum()
+            }
+            Type::Array(element) => {
+                same(
+                    &ours.inside.len().to_string(),
+                    &theirs.inside.len().to_string(),
+                )?;
+                let pairs = ours.inside.iter().zip(&theirs.inside);
+                pairs
+                    .map(|(ours, theirs)| self.of(element, ours, theirs))
+                    .sum()
+            }
+            Type::Error => {
+                let code = theirs.text.parse().ok().and_then(ErrorCode::from_code);
+                same(&ours.text, &format!("{:?}", code.ok_or("no error code")?))
+            }
+            Type::Uuid => {
+                let id = u128::from_str_radix(&theirs.text.replace('-', ""), 16);
+                same(
+                    &ours.text,
+                    &Uuid(id.or(Err("no id"))?.to_be_bytes()).to_base64(),
+                )
+            }
+            // Records in pieces: a reader makes one at most.
+            Type::Bytes if ours.text.starts_with('[') => same(
+                ours.inside.first().map_or("b\"\"", |it| &it.text),
+                &theirs.text,
+            ),
+            _ => same(&ours.text, &theirs.text),
+        }
+    }
+
+    fn field(&self, field: &Field, ours: &Tree, theirs: &Tree) -> Result<usize, String> {
+        let (theirs, is_in) = (theirs.field(field.name)?, field.is_in(self.version));
+        if field.path.is_empty() {
+            let is_neutral = neutral(field.name).contains(&&*theirs.text);
+            return match self.written_by_us && is_in && !is_neutral {
+                true => Err(format!("unused, but written as {}", theirs.text)),
+                false => Ok(0),
+            };
+        }
+        let ours = field
+            .path
+            .iter()
+            .try_fold(ours, |it, name| it.field(name))?;
+        if !is_in && OTHER_DEFAULTS.contains(&(field.name, &theirs.text, &ours.text)) {
+            return Ok(0);
+        }
+        // For a tagged struct that is left out, Kafka has one in which everything is -1.
+        let is_tagged = matches!(
+            (field.source, field.of),
+            (Source::Tag(_), Type::Nullable(Type::Struct(_)))
+        );
+        let is_unset = theirs
+            .inside
+            .iter()
+            .all(|it| it.text == "-1" || it.text == "{}");
+        match is_tagged && ours.text == "None" && is_unset {
+            true => Ok(1),
+            false => self.of(&field.of, ours, theirs),
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! What a connection answers by itself, asked and read by the other codec.
+
+use bytes::BytesMut;
+use kafka_protocol::messages::*;
+use kafka_protocol::protocol::Request;
+use seedlog_core::api::table::APIS;
+
+use super::{answer_body, generated, read_theirs, server, their_frame};
+
+/// The answer; it is asked for twice, to see that the connection goes on.
+fn ask<R: Request>(version: i16, request: &R) -> R::Response {
+    let (mut server, mut body) = (server(), BytesMut::new());
+    request.encode(&mut body, version).expect("a request");
+    let [first, second] = [(); 2].map(|()| {
+        server
+            .receive(their_frame::<R>(version, &body))
+            .expect("understood");
+        answer_body::<R>(&mut server, version)
+    });
+    assert_eq!(first, second);
+    read_theirs(first, version).expect("readable")
+}
+
+fn named(name: &'static str, version: &'static str) -> ApiVersionsRequest {
+    ApiVersionsRequest::default()
+        .with_client_software_name(name.into())
+        .with_client_software_version(version.into())
+}
+
+#[test]
+fn the_table_is_advertised_by_rising_keys_and_nothing_else_is_said() {
+    assert!(APIS.is_sorted_by_key(|api| api.key));
+    for version in 0..=4 {
+        let answer = ask(version, &named("oracle", "1"));
+        let told = answer
+            .api_keys
+            .iter()
+            .map(|it| (it.api_key, it.min_version, it.max_version));
+        assert!(told.eq(APIS.map(|api| (api.key, api.advertised_min, api.max))));
+        assert_eq!(
+            answer.with_api_keys(Vec::new()),
+            ApiVersionsResponse::default()
+        );
+    }
+}
+
+#[test]
+fn only_the_oldest_versions_of_produce_are_advertised_and_refused() {
+    let mut refused = Vec::new();
+    for api in &APIS {
+        let versions = api.advertised_min..=api.max;
+        let closes = |version: &i16| server().receive(generated::request(api, *version)).is_err();
+        refused.extend(versions.filter(closes).map(|version| (api.key, version)));
+    }
+    assert_eq!(refused, [(0, 0), (0, 1), (0, 2)]);
+}
+
+#[test]
+fn sasl_where_none_is_asked_for_is_answered_illegal_sasl_state() {
+    for version in 0..=1 {
+        let told = ask(
+            version,
+            &SaslHandshakeRequest::default().with_mechanism("PLAIN".into()),
+        );
+        assert_eq!(told, SaslHandshakeResponse::default().with_error_code(34));
+    }
+    for version in 0..=2 {
+        let told = ask(
+            version,
+            &SaslAuthenticateRequest::default().with_auth_bytes("a".into()),
+        );
+        assert!(told.error_message.is_some() && told.auth_bytes.is_empty());
+        assert_eq!((told.error_code, told.session_lifetime_ms), (34, 0));
+    }
+}
+
+#[test]
+fn clients_with_names_unfit_for_metrics_are_refused() {
+    let told = |(name, version)| {
+        let answer = ask(3, &named(name, version));
+        (answer.error_code, answer.api_keys.len())
+    };
+    for client in [("a-b.c", "1"), ("a", "0.1-x"), ("9", "9")] {
+        assert_eq!(told(client), (0, APIS.len()), "{client:?}");
+    }
+    for client in [
+        ("my client", "1"),
+        ("a_b", "1"),
+        ("", "1"),
+        ("a", ""),
+        ("-a", "1"),
+        ("a", "1."),
+    ] {
+        assert_eq!(told(client), (42, 0), "{client:?}");
+    }
+}
