@@ -11,17 +11,17 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
-use seedlog_core::batch::{build_batch, parse_head, BatchSpec, HEAD_LEN};
+use seedlog_core::batch::{build_batch, BatchSpec, HEAD_LEN};
 use seedlog_core::codec::{Form, Wire, Writer};
 use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::log::frame::Frame;
 use seedlog_core::log::journal::Ring;
 use seedlog_core::log::rows::{Owner, Row};
+use seedlog_core::log::Log;
 use seedlog_core::metadata::{
     encode_records, ConfigEntry, IncarnationRecord, PartitionsRecord, ProducerIdsRecord, Record,
     RemoveTopicRecord, ShardsRecord, TopicRecord,
 };
-use seedlog_core::partition::{Replica, Segment};
 
 const PARTITION: PartitionId = PartitionId {
     topic: Uuid([7; 16]),
@@ -91,26 +91,26 @@ fn frames() -> Vec<(&'static str, Frame)> {
     ]
 }
 
-fn replica() -> Replica {
-    let mut replica = Replica::empty(PARTITION, Uuid([1; 16]), "topics/a-0".into());
-    for base in [0, 10, 20] {
-        replica.segments.push(Segment {
-            base,
-            end: base + 10,
-            size: 1_000,
-            row_count: 5,
-            max_timestamp: 7,
-            begun_ms: 5,
-            last_ms: 6,
-            rows: None,
-        });
+fn log() -> Log {
+    let mut log = Log::empty(PARTITION, Uuid([1; 16]), "topics/a-0".into());
+    // Three segments in two epochs, of which the first one is dropped.
+    for (epoch, now_ms) in [(1, 70), (1, 1 << 40), (2, 1 << 41)] {
+        let spec = BatchSpec {
+            timestamp: 70,
+            producer_id: now_ms,
+            producer_epoch: 0,
+            base_sequence: 0,
+        };
+        let batch = build_batch(spec, &[(None, b"v")]);
+        let admitted = log.admit(&batch, 70).expect("a batch");
+        log.append(&batch, &admitted, epoch, now_ms)
+            .expect("appended");
+        log.made_durable(log.end());
+        log.begin_write_behind(&|_| now_ms, u64::MAX, &mut 0);
+        log.manifest_durable(log.end(), 1, &Default::default(), true);
     }
-    replica.epochs = vec![(1, 0), (2, 15)];
-    replica.log_end = 30;
-    replica.gone = [30, 40].into();
-    let head = parse_head(&batch()).expect("a head");
-    replica.producers.record(&head, 5);
-    replica
+    log.start_at(1);
+    log
 }
 
 fn records() -> Vec<(&'static str, Record)> {
@@ -202,14 +202,14 @@ fn journals(folder: &Path) {
 fn main() {
     let folder = &PathBuf::from(std::env::args().nth(1).expect("a folder"));
     journals(folder);
-    let replica = replica();
+    let log = log();
     write(
         folder,
         "manifest",
         "manifest",
-        &[&[0], &replica.manifest(30)],
+        &[&[0], &log.manifest(log.end())],
     );
-    let table = Writer::new(0, Form::Stored).apart(|writer| replica.producers.write(writer));
+    let table = Writer::new(0, Form::Stored).apart(|writer| log.producers().write(writer));
     write(folder, "manifest", "producers", &[&[1, 4, 0, 2], &table]);
     let all: Vec<Record> = records().into_iter().map(|(_, record)| record).collect();
     write(folder, "metadata", "all", &[&encode_records(&all)]);

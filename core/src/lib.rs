@@ -12,9 +12,9 @@
 //! | `gateway/` | clients: connections, their calls in order, what they may make a shard hold |
 //! | `asks/` | what is asked of partitions hosted here, until it is answered |
 //! | `storage/` | the logs of a shard, its journal, and what is durable |
-//! | `partition/` | one replica of a partition: append, read, segments, epochs, producers |
+//! | `partition/` | a replica: a log, its role, and the rule that moves the high watermark (`partition/role.rs`) |
 //! | `metadata/` | topics: records, the image they make, the ledger that decides |
-//! | `log/` | formats on disk: journal, frames, rows beside segments, and what a start makes of them |
+//! | `log/` | one partition's log (append, read, segments, epochs, producers), and the formats on disk |
 //! | `contract/`, `config/`, `turn.rs` | what a shard is told and tells, how it is set, what a room works with |
 //! | `api/`, `batch/`, `codec/`, `error_code.rs`, `ids.rs`, `time.rs`, `timers.rs`, `seed.rs` | requests, record batches, encoding, Kafka's codes, small types, randomness |
 //! | `disk.rs`, `work/` | what the disk is asked for, and jobs for other threads |
@@ -27,17 +27,17 @@
 //!    answer, `gateway/split.rs` makes partitions of names, and `gateway/calls.rs` asks their shards.
 //! 2. There it waits for its turn (`asks/turns.rs`). `asks/produces.rs` has a job look into a compressed batch
 //!    first, and `shard/asking.rs` lets it wait for room in the journal.
-//! 3. `storage/producing.rs` appends it (`partition/append.rs`: bytes, times, the producer's sequence) and
+//! 3. `storage/producing.rs` appends it (`log/append.rs`: bytes, times, the producer's sequence) and
 //!    stages its frame (`storage/journal.rs`).
 //! 4. The turn's frames go out as one block with one sync (`storage/blocks.rs`). When that is done the high
 //!    watermark moves, `asks/mod.rs` answers, and `gateway/calls.rs` joins the answers of all shards.
-//! 5. Later `storage/checkpoints.rs` writes it behind into a segment (`partition/write_behind.rs`), and the
+//! 5. Later `storage/checkpoints.rs` writes it behind into a segment (`log/write_behind.rs`), and the
 //!    journal's block is free.
 //!
 //! # A fetched record
 //!
 //! 1. `gateway/fetch.rs` asks the shards of the partitions for as many bytes as there is room for.
-//! 2. `asks/fetches.rs` reads from memory (`partition/read.rs`), or from the disk (`asks/reads.rs`), where
+//! 2. `asks/fetches.rs` reads from memory (`log/read.rs`), or from the disk (`asks/reads.rs`), where
 //!    every batch is held against its seal.
 //! 3. If there is too little, the call waits (`gateway/parking.rs`) until `asks/interests.rs` wakes it.
 //! 4. What shards found together is cut to what the client takes (`gateway/fetching.rs`).

@@ -18,7 +18,9 @@ fn of_producer(producer_id: i64, sequence: i32) -> bytes::Bytes {
 }
 
 fn segments_of(broker: &Broker) -> usize {
-    let each = broker.replicas().map(|replica| replica.segments.len());
+    let each = broker
+        .replicas()
+        .map(|replica| replica.log().segments().len());
     each.sum()
 }
 
@@ -68,7 +70,7 @@ fn more_producers_than_the_journal_can_list_are_not_remembered() {
         assert_eq!((told.error.code(), told.base_offset), (0, ids - 1));
         broker.verb("stop");
     }
-    let tables = broker.replicas().map(|replica| &replica.producers);
+    let tables = broker.replicas().map(|replica| replica.log().producers());
     let remembered: usize = tables.map(|table| table.remembered().count()).sum();
     assert!((100..1_500).contains(&remembered), "{remembered} producers");
 }

@@ -233,7 +233,7 @@ fn records_read_back_do_not_keep_the_journal_in_memory() {
     let image = Bytes::from(journal(&whole(&[]), 1));
     let within = image.as_ptr_range();
     let start = Start::from(image.clone());
-    let tail = &start.serves().tail;
+    let tail = &start.serves().log().tail();
     assert_eq!(tail.len(), 2);
     for piece in tail.iter().flat_map(|batch| &batch.pieces) {
         assert!(!within.contains(&piece.as_ptr()), "a part of the journal");
@@ -256,12 +256,16 @@ fn a_config_that_this_build_does_not_know_is_refused_at_the_start() {
         let named =
             format!("{JOURNAL}: topic 'a': config {key}={value} is unknown to this build: ");
         assert!(reason.starts_with(&named), "{reason}");
-        assert_eq!(start.replica().tail.len(), 2, "the records are there");
+        assert_eq!(
+            start.replica().log().tail().len(),
+            2,
+            "the records are there"
+        );
     }
     // The same journal with what it knows.
     let known = [("retention.ms", "5"), ("cleanup.policy", "delete")];
     let start = Start::from(journal(&whole(&known), 1).into());
-    assert_eq!(start.serves().config.retention_ms, 5);
+    assert_eq!(start.serves().log().config().retention_ms, 5);
     // A topic that is gone needs no config any more.
     let mut gone = whole(&[("seedlog.from.tomorrow", "on")]);
     let id = PARTITION.topic;
@@ -301,7 +305,7 @@ fn metadata_whose_first_records_are_missing_is_refused_at_the_start() {
     };
     blocks.insert(4, vec![snapshot]);
     let start = Start::from(journal(&blocks, 2).into());
-    assert_eq!(start.serves().tail.len(), 2);
+    assert_eq!(start.serves().log().tail().len(), 2);
     // The first block is needed, and damaged or gone.
     for byte in 0..2 {
         let mut image = journal(&whole(&[]), 1);

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::api::Request;
 use crate::contract::{Part, PartAsk};
 use crate::ids::{ConnId, PartitionId, ShardId};
-use crate::partition::{Admitted, AppendError};
+use crate::log::{Admitted, AppendError};
 
 /// A call of a shard: whose it is, and its token there.
 pub type CallOf = (ShardId, u64);

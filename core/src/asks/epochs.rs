@@ -12,15 +12,15 @@ impl Asks {
     pub fn epoch_error(replica: &Replica, current: i32) -> Option<ErrorCode> {
         match current {
             -1 => None,
-            epoch if epoch < replica.leader_epoch => Some(ErrorCode::FencedLeaderEpoch),
-            epoch if epoch > replica.leader_epoch => Some(ErrorCode::UnknownLeaderEpoch),
+            epoch if epoch < replica.leader_epoch() => Some(ErrorCode::FencedLeaderEpoch),
+            epoch if epoch > replica.leader_epoch() => Some(ErrorCode::UnknownLeaderEpoch),
             _ => None,
         }
     }
 
     /// Where the asked epoch ends here (OffsetForLeaderEpoch).
     pub fn epoch_end(replica: &Replica, current: i32, asked: i32) -> Part {
-        let index = replica.id.index as i32;
+        let index = replica.log().id().index as i32;
         if let Some(code) = Self::epoch_error(replica, current) {
             return PartAsk::Epoch(current, asked).failed(index, code, None);
         }

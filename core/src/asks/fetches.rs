@@ -5,7 +5,8 @@ use super::Asks;
 use crate::api::{DivergingEpoch, PartitionFetch, PartitionFetched};
 use crate::contract::Part;
 use crate::error_code::ErrorCode;
-use crate::partition::{Found, Replica};
+use crate::log::Found;
+use crate::partition::Replica;
 use crate::turn::Turn;
 
 /// What was read of a partition. `more` can be read behind it: beyond what all may have together, or
@@ -16,11 +17,11 @@ pub fn fetched(
     (more, limit): (bool, Limit),
 ) -> Part {
     let mut part = PartitionFetched {
-        index: replica.id.index as i32,
+        index: replica.log().id().index as i32,
         error: ErrorCode::None,
-        high_watermark: replica.high_watermark,
-        last_stable_offset: replica.high_watermark - i64::from(replica.knobs.has(233)),
-        log_start_offset: replica.log_start,
+        high_watermark: replica.high_watermark(),
+        last_stable_offset: replica.high_watermark() - i64::from(replica.log().knobs().has(233)),
+        log_start_offset: replica.log().start(),
         records,
         ..PartitionFetched::default()
     };
@@ -70,21 +71,21 @@ impl Asks {
             true => Limit::OfAll,
             false => Limit::Own(wanted),
         };
-        match replica.read(fetch.fetch_offset, limit, whole) {
+        match replica.committed().read(fetch.fetch_offset, limit, whole) {
             Err(code) => self.done(turn, at, failed(code)),
             Ok(Found::Empty) => {
-                let more = fetch.fetch_offset < replica.high_watermark;
+                let more = fetch.fetch_offset < replica.high_watermark();
                 self.done(turn, at, fetched(replica, Vec::new(), (more, by)));
             }
             Ok(Found::Records(records)) => {
                 let size: usize = records.iter().map(bytes::Bytes::len).sum();
-                let more = replica.follows(fetch.fetch_offset, &records);
+                let more = replica.committed().follows(fetch.fetch_offset, &records);
                 row.budget = row.budget.saturating_sub(size);
                 row.served |= size > 0 && !turn.has_bug(119);
                 self.done(turn, at, fetched(replica, records, (more, by)));
             }
             Ok(Found::Cold(read)) => {
-                let expected = replica.expected_bytes(&read, limit);
+                let expected = replica.log().expected_bytes(&read, limit);
                 row.budget = row.budget.saturating_sub(expected);
                 row.served = true;
                 let purpose = ReadFor::Fetch {
@@ -95,7 +96,7 @@ impl Asks {
                     whole,
                     by,
                 };
-                let id = replica.id;
+                let id = replica.log().id();
                 self.start_read(turn, ReadRow { id, purpose, read });
             }
         }

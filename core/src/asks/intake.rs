@@ -17,7 +17,7 @@ use crate::contract::Effects;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
 use crate::limits::Limits;
-use crate::partition::{Admitted, AppendError};
+use crate::log::{Admitted, AppendError};
 use crate::time::Instant;
 use crate::work::{Weight, WorkJob, WorkRequest, PLAIN_BATCH_MAX};
 

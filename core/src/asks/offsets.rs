@@ -8,7 +8,8 @@ use crate::contract::Part;
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, WorkId};
 use crate::limits::Limits;
-use crate::partition::{Place, Replica};
+use crate::log::Place;
+use crate::partition::Replica;
 use crate::turn::Turn;
 use crate::work::{Weight, WorkJob, WorkRequest, WorkResult, PLAIN_LOGGED_MAX};
 
@@ -36,13 +37,17 @@ impl Asks {
         let wrong_epoch = Self::epoch_error(replica, query.current_leader_epoch);
         let timestamp = match (wrong_epoch, query.timestamp) {
             (Some(code), _) => Err(failed(code)),
-            (None, -1) if turn.has_bug(158) => Err(at(replica.log_end, replica.leader_epoch)),
-            (None, -1) => Err(at(replica.high_watermark, replica.leader_epoch)),
+            (None, -1) if turn.has_bug(158) => Err(at(replica.log().end(), replica.leader_epoch())),
+            (None, -1) => Err(at(replica.high_watermark(), replica.leader_epoch())),
             (None, -2 | -4) => {
-                let oldest = replica.epochs.first().filter(|_| !turn.has_bug(213));
+                let oldest = replica
+                    .log()
+                    .epochs()
+                    .first()
+                    .filter(|_| !turn.has_bug(213));
                 let oldest = oldest.map(|(epoch, _)| *epoch);
-                let epoch = oldest.unwrap_or(replica.leader_epoch);
-                Err(at(replica.log_start, epoch))
+                let epoch = oldest.unwrap_or(replica.leader_epoch());
+                Err(at(replica.log().start(), epoch))
             }
             // The first of the youngest (KIP-734).
             (None, -3) => Ok(0),
@@ -59,9 +64,9 @@ impl Asks {
             Ok(timestamp) => self.lookups.push(Lookup {
                 ask,
                 slot,
-                id: replica.id,
+                id: replica.log().id(),
                 timestamp,
-                from: replica.log_start,
+                from: replica.log().start(),
                 youngest: query.timestamp == -3,
                 weight: Weight::Light,
             }),
@@ -100,11 +105,13 @@ impl Asks {
         };
         let place = match lookup.youngest {
             true => {
-                let (place, at_least) = replica.locate_youngest(&mut lookup.from);
+                let (place, at_least) = replica.committed().locate_youngest(&mut lookup.from);
                 lookup.timestamp = at_least;
                 place
             }
-            false => replica.locate_time(lookup.timestamp, &mut lookup.from),
+            false => replica
+                .committed()
+                .locate_time(lookup.timestamp, &mut lookup.from),
         };
         match place {
             Place::Cold(read) => {
@@ -172,7 +179,7 @@ impl Asks {
             WorkResult::Found { offset, timestamp } => {
                 let index = lookup.id.index as i32;
                 let epoch = match turn.has_bug(146) {
-                    true => replica.map_or(-1, |it| it.leader_epoch),
+                    true => replica.map_or(-1, |it| it.leader_epoch()),
                     false => row.leader_epoch,
                 };
                 let part = offset_part(index, offset, timestamp, epoch);

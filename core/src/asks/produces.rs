@@ -11,7 +11,8 @@ use crate::batch::ATTRIBUTE_COMPRESSION;
 use crate::contract::Part;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
-use crate::partition::{admit_checked, is_compressed, AppendError, Replica};
+use crate::log::{admit_checked, is_compressed, AppendError};
+use crate::partition::Replica;
 use crate::storage::Appending;
 use crate::turn::Turn;
 use crate::work::{WorkJob, WorkRequest, WorkResult};
@@ -44,9 +45,9 @@ impl Asks {
     ) -> Option<Batch> {
         let mut to_check = None;
         if is_compressed(&batch.records) {
-            match replica.inspect(&batch.records) {
+            match replica.log().inspect(&batch.records) {
                 Ok(head) => {
-                    let bounds = replica.time_bounds(&head, turn.now.wall_ms);
+                    let bounds = replica.log().time_bounds(&head, turn.now.wall_ms);
                     to_check = Some((head, bounds));
                 }
                 Err(error) => batch.admitted = Some(Err(error)),

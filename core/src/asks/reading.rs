@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::lookup::Lookup;
 use crate::ids::{OpId, PartitionId};
-use crate::partition::ColdRead;
+use crate::log::ColdRead;
 use crate::turn::Turn;
 
 /// What ends a read of a partition that has more.

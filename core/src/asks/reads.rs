@@ -10,7 +10,8 @@ use crate::disk::{DiskDone, DiskResult, Path};
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, PartitionId};
 use crate::log::rows::Row;
-use crate::partition::{ColdRead, Found, Place, Replica};
+use crate::log::{ColdRead, Found, Log, Place};
+use crate::partition::Replica;
 use crate::turn::Turn;
 
 impl Asks {
@@ -37,10 +38,10 @@ impl Asks {
     fn faulty(&mut self, turn: &mut Turn, row: ReadRow, file: &Path, replica: &Replica) {
         match row.purpose {
             // Retention may have removed the file since; then the offset is out of range, not faulty.
-            ReadFor::Fetch { offset, .. } if offset < replica.log_start => {
+            ReadFor::Fetch { offset, .. } if offset < replica.log().start() => {
                 return self.read_failed(turn, row, ErrorCode::OffsetOutOfRange);
             }
-            ReadFor::Time(lookup) if !replica.lists(file) => {
+            ReadFor::Time(lookup) if !replica.log().lists(file) => {
                 return self.look(turn, lookup, Some(replica));
             }
             ReadFor::Fetch { .. } | ReadFor::Time(_) => {}
@@ -83,35 +84,39 @@ impl Asks {
         };
         match &row.read {
             ColdRead::Rows { base, count, .. } => {
-                let Some(older) = replica.rows_loaded(*base, *count, &bytes) else {
+                let Some(older) = replica.log_mut().rows_loaded(*base, *count, &bytes) else {
                     return self.faulty(turn, row, &file, replica);
                 };
-                replica.rows_read_at = turn.now.mono;
+                replica.log_mut().rows_read(turn.now.mono);
                 self.read_again(turn, row, replica, &older);
             }
             ColdRead::Data { rows, .. } => {
-                let good = replica.sift(rows, &bytes, !turn.config.knobs.ignore_seal);
+                let good = replica
+                    .log()
+                    .sift(rows, &bytes, !turn.config.knobs.ignore_seal);
                 if good.is_empty() && !rows.is_empty() {
                     return self.faulty(turn, row, &file, replica);
                 }
                 match row.purpose {
                     ReadFor::Fetch { offset, .. }
-                        if offset < replica.log_start && !turn.has_bug(99) =>
+                        if offset < replica.log().start() && !turn.has_bug(99) =>
                     {
                         self.read_failed(turn, row, ErrorCode::OffsetOutOfRange)
                     }
                     ReadFor::Fetch { ask, slot, by, .. } => {
                         // Damage, or a segment's end, is where one read ends.
-                        let by = match good.len() < rows.len() || replica.end_a_segment(rows) {
+                        let by = match good.len() < rows.len() || replica.log().end_a_segment(rows)
+                        {
                             true => Limit::OfAll,
                             false => by,
                         };
-                        let more = good.len() < rows.len() || replica.follows_rows(rows);
+                        let more =
+                            good.len() < rows.len() || replica.committed().follows_rows(rows);
                         let part = fetched(replica, good, (more, by));
                         self.done(turn, (ask, slot), part);
                     }
                     ReadFor::Time(lookup) => {
-                        let place = good.first().map(Replica::inside_whole);
+                        let place = good.first().map(Log::inside_whole);
                         self.look_inside(turn, lookup, place.unwrap_or(Place::Nowhere));
                     }
                 }
@@ -131,18 +136,18 @@ impl Asks {
                 whole,
                 by,
             } => {
-                let found = replica.read_with(older, offset, limit, whole);
+                let found = replica.committed().read_with(older, offset, limit, whole);
                 ((ask, slot), offset, by, found)
             }
         };
         match found {
             Ok(Found::Cold(read)) => self.start_read(turn, ReadRow { read, ..row }),
             Ok(Found::Empty) => {
-                let more = offset < replica.high_watermark;
+                let more = offset < replica.high_watermark();
                 self.done(turn, at, fetched(replica, Vec::new(), (more, by)));
             }
             Ok(Found::Records(records)) => {
-                let more = replica.follows(offset, &records);
+                let more = replica.committed().follows(offset, &records);
                 self.done(turn, at, fetched(replica, records, (more, by)));
             }
             Err(code) => self.read_failed(turn, row, code),

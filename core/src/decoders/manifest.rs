@@ -6,7 +6,8 @@ use super::Script;
 use crate::batch::{build_batch, parse_head, BatchHead, BatchSpec};
 use crate::codec::{Form, Reader, Wire, Writer};
 use crate::ids::{PartitionId, Uuid};
-use crate::partition::{Producers, Replica, Verdict};
+use crate::log::{Log, Producers, Verdict};
+use crate::partition::Replica;
 
 /// Manifests or producer tables, by the first byte.
 pub fn manifest(input: &[u8]) {
@@ -19,36 +20,37 @@ pub fn manifest(input: &[u8]) {
     }
 }
 
-fn replica() -> Replica {
+fn log() -> Log {
     let id = PartitionId {
         topic: Uuid([7; 16]),
         index: 0,
     };
-    Replica::empty(id, Uuid([1; 16]), "topics/a-0".into())
+    Log::empty(id, Uuid([1; 16]), "topics/a-0".into())
 }
 
-/// `Replica::adopt_manifest`: what it takes stands up to the invariants of a replica, and comes back.
+/// `Log::adopt_manifest`: what it takes stands up to the invariants of a log, and comes back.
 pub fn manifests(input: &[u8]) {
-    let mut first = replica();
+    let mut first = log();
     let bytes = Bytes::copy_from_slice(input);
     if first.adopt_manifest(bytes, 1).is_none() {
         return;
     }
-    let end = first.log_end;
+    let end = first.end();
     // The log may start among batches that are yet to follow; recovery looks once all are there.
     if first.fault().is_none() {
-        first.made_durable(end, false);
-        first.check();
+        let mut replica = Replica::new(first.clone());
+        replica.made_durable(end);
+        replica.check();
     }
-    let mut again = replica();
+    let mut again = log();
     let written = first.manifest(end);
     assert!(again.adopt_manifest(written.clone(), 1).is_some());
     assert_eq!(again.manifest(end), written);
     assert_eq!(
-        (again.segments, again.epochs),
-        (first.segments, first.epochs)
+        (again.segments(), again.epochs()),
+        (first.segments(), first.epochs())
     );
-    assert_eq!(again.producers, first.producers);
+    assert_eq!(again.producers(), first.producers());
 }
 
 /// `Producers::read`: what it takes comes back, and judges and records batches.

@@ -7,7 +7,7 @@ use super::layout::Shape;
 use crate::api::*;
 use crate::contract::PartAsk;
 use crate::error_code::ErrorCode;
-use crate::partition::{is_transactional, is_zstd, unfit_at_sight};
+use crate::log::{is_transactional, is_zstd, unfit_at_sight};
 
 /// The questions about one topic, each with its partition index.
 pub type OfTopic = (TopicRef, Vec<(i32, PartAsk)>);

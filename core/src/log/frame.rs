@@ -18,7 +18,7 @@ pub enum Frame {
     Create {
         /// The partition.
         partition: PartitionId,
-        /// Metadata offset at which its topic was seen: see [`crate::partition::Replica::seen`].
+        /// Metadata offset at which its topic was seen: see [`super::Log::seen`].
         seen: i64,
         /// Folder below the data folder.
         dir: String,
@@ -39,7 +39,7 @@ pub enum Frame {
         /// First offset kept.
         offset: i64,
     },
-    /// What the partition's segments durably hold; opaque here, see `partition::manifest`.
+    /// What the partition's segments durably hold; opaque here, see `manifest.rs`.
     Manifest {
         /// The partition.
         partition: PartitionId,

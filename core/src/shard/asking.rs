@@ -38,7 +38,11 @@ impl Shard {
                 if let Some(enough) = interest {
                     let ids = parts.iter().map(|(_, id, _)| *id).collect();
                     let storage = &self.storage;
-                    let hidden = |id| storage.replica(id).map_or(0, |it| it.hidden_bytes());
+                    let hidden = |id| {
+                        storage
+                            .replica(id)
+                            .map_or(0, |it| it.committed().hidden_bytes())
+                    };
                     let turn = turn!(self, now, out);
                     self.asks.note_interest(turn, call, ids, (enough, hidden));
                 }
@@ -254,17 +258,17 @@ impl Shard {
             return self.asks.unknown(turn, at, id, &PartAsk::Delete(offset));
         };
         let target = match offset {
-            -1 if turn.has_bug(229) => replica.log_start,
-            -1 => replica.high_watermark,
+            -1 if turn.has_bug(229) => replica.log().start(),
+            -1 => replica.high_watermark(),
             offset => offset,
         };
-        let beyond = target > replica.high_watermark && !turn.has_bug(93);
+        let beyond = target > replica.high_watermark() && !turn.has_bug(93);
         if target < 0 || beyond {
             let part = Part::Deleted(index, -1, ErrorCode::OffsetOutOfRange);
             return self.asks.done(turn, at, part);
         }
-        if target <= replica.log_start {
-            let part = Part::Deleted(index, replica.log_start, ErrorCode::None);
+        if target <= replica.log().start() {
+            let part = Part::Deleted(index, replica.log().start(), ErrorCode::None);
             return self.asks.done(turn, at, part);
         }
         let ask = Some(at).filter(|_| !turn.has_bug(84));

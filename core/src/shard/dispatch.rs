@@ -8,7 +8,6 @@ use crate::error_code::ErrorCode;
 use crate::ids::{OpId, ShardId};
 use crate::log::frame::Frame;
 use crate::metadata::{Record, Want};
-use crate::partition::Replica;
 use crate::storage::Released;
 use crate::time::Now;
 
@@ -74,7 +73,8 @@ impl Shard {
                 self.neighbour(now, self.config.shard, message, out);
             } else if let Some(lookup) = (batches > 0).then(|| self.next_lookup()).flatten() {
                 let replica = self.storage.replica(lookup.id);
-                batches = batches.saturating_sub(1 + replica.map_or(0, Replica::listed_batches));
+                let listed = replica.map_or(0, |it| it.log().listed_batches());
+                batches = batches.saturating_sub(1 + listed);
                 self.asks.look(turn!(self, now, out), lookup, replica);
             } else if calls < CALLS_AT_ONCE && self.begin_call(now, out) {
                 calls += 1;

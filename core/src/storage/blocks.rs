@@ -64,8 +64,8 @@ impl Storage {
             if self.block_frees(turn, oldest) {
                 let replicas = &self.replicas;
                 let holds = |id: &PartitionId| {
-                    let replica = replicas.get(id);
-                    replica.is_some_and(|it| it.oldest_seq() == oldest)
+                    let log = replicas.log(id);
+                    log.is_some_and(|it| it.oldest_seq() == oldest)
                 };
                 let frees = |mark: &Mark| matches!(mark, Mark::Manifest { id, .. } if holds(id));
                 self.journal.bring_first(frees);
@@ -140,7 +140,7 @@ impl Storage {
             sync,
         };
         for mark in &marks {
-            self.note_block(turn, mark, seq);
+            self.note_block(mark, seq);
         }
         self.journal.in_flight = Some(InFlight {
             seq,
@@ -159,29 +159,29 @@ impl Storage {
                 .map(|block| block.marks.clone());
             for mark in marks.unwrap_or_default() {
                 if let Mark::Batches(id, end) = mark {
-                    self.batches_durable(turn, id, end);
+                    self.batches_durable(id, end);
                 }
             }
         }
     }
 
     /// The frames of this mark are in block `seq` now.
-    fn note_block(&mut self, turn: &mut Turn, mark: &Mark, seq: u64) {
+    fn note_block(&mut self, mark: &Mark, seq: u64) {
         match mark {
             Mark::Batches(id, end) => {
-                if let Some(replica) = self.replicas.get_mut(id) {
-                    // A block may have 25,000 of these for one partition: the tail is not walked for each.
-                    let staged = replica.tail.partition_point(|batch| batch.row.next <= *end);
-                    let staged = replica.tail.range_mut(..staged).rev();
-                    let fresh = staged.take_while(|batch| batch.seq == 0);
-                    fresh.for_each(|batch| batch.seq = seq);
+                if let Some(log) = self.replicas.log_mut(id) {
+                    log.batches_in(seq, *end);
                 }
             }
-            Mark::Created(id) | Mark::Arrived(id) => match self.replicas.get_mut(id) {
-                Some(replica) => replica.manifest_seq = seq,
+            Mark::Created(id) | Mark::Arrived(id) => match self.replicas.log_mut(id) {
+                Some(log) => log.begins_in(seq),
                 None => self.note_dropping(*id, seq),
             },
-            Mark::Carried { id, end, .. } => self.note_carried(turn, *id, *end, seq),
+            Mark::Carried { id, end, .. } => {
+                if let Some(log) = self.replicas.log_mut(id) {
+                    log.carried_in(seq, *end);
+                }
+            }
             Mark::Ledger(_) => {
                 if let Some(ledger) = &mut self.ledger {
                     ledger.oldest_seq = ledger.oldest_seq.min(seq);
@@ -256,7 +256,7 @@ impl Storage {
         self.journal.attest_at = Some(turn.now.mono.plus_millis(ATTEST_AFTER_MS));
         self.journal.flush_at = None;
         for (id, end) in std::mem::take(&mut self.journal.unsynced) {
-            self.batches_durable(turn, id, end);
+            self.batches_durable(id, end);
         }
         // Of a partition's batches in this block the last says it for all: many producers may wait for each.
         let mut last = BTreeMap::new();
@@ -275,7 +275,7 @@ impl Storage {
 
     fn release_mark(&mut self, turn: &mut Turn, mark: Mark, seq: u64) {
         match mark {
-            Mark::Batches(id, end) => self.batches_durable(turn, id, end),
+            Mark::Batches(id, end) => self.batches_durable(id, end),
             Mark::Created(_) => {}
             Mark::Manifest {
                 id,
@@ -311,13 +311,12 @@ impl Storage {
         dropped: &BTreeSet<i64>,
         job: bool,
     ) {
-        let Some(replica) = self.replicas.get_mut(&id) else {
+        let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };
-        replica.manifest_pending = false;
         self.journal.jobs -= usize::from(job);
-        replica.manifest_durable(end, seq, dropped, job);
-        if replica.manifest_owed {
+        log.manifest_durable(end, seq, dropped, job);
+        if log.manifest_owed() {
             self.owed.insert(id);
         }
         self.unlinking.go_again(id, dropped);
@@ -344,15 +343,11 @@ impl Storage {
         }
         self.journal.ring.durable_seq = self.journal.ring.next_seq - 1;
         for replica in self.replicas.values_mut() {
-            replica.durable_end = replica.log_end;
-            replica.high_watermark = replica.log_end;
-            // A manifest may say that the log starts among the batches that follow it, and the frame that
-            // said so first may be gone: until a manifest takes them out, nothing is written behind.
-            replica.knobs = turn.config.knobs;
-            replica.read_back();
-            replica.drop_passed();
-            if replica.manifest_owed {
-                self.owed.insert(replica.id);
+            replica.made_durable(replica.log().end());
+            let log = replica.log_mut();
+            log.open(turn.config.knobs);
+            if log.manifest_owed() {
+                self.owed.insert(log.id());
             }
         }
         let all: Vec<PartitionId> = self.replicas.keys().collect();
@@ -378,10 +373,9 @@ impl Storage {
     }
 
     /// Batches below `end` are durable: who waits for them may be answered, and readers woken.
-    pub fn batches_durable(&mut self, turn: &mut Turn, id: PartitionId, end: i64) {
-        let back = turn.config.knobs.durable_mark_goes_back;
+    pub fn batches_durable(&mut self, id: PartitionId, end: i64) {
         if let Some(replica) = self.replicas.get_mut(&id) {
-            let moved = replica.made_durable(end, back);
+            let moved = replica.made_durable(end);
             self.tell_visible(id, moved);
         }
     }
@@ -389,7 +383,7 @@ impl Storage {
     /// Batches below `end` are written, and their topic lets them be acknowledged now.
     pub fn batches_visible(&mut self, id: PartitionId, end: i64) {
         if let Some(replica) = self.replicas.get_mut(&id) {
-            let moved = replica.made_visible(end);
+            let moved = replica.made_written(end);
             self.tell_visible(id, moved);
         }
     }
@@ -398,7 +392,7 @@ impl Storage {
         let known = self.replicas.get(&id);
         let released = known.map(|replica| Released::Visible {
             id,
-            high_watermark: replica.high_watermark,
+            high_watermark: replica.high_watermark(),
             moved,
         });
         self.released.extend(released);
@@ -406,8 +400,8 @@ impl Storage {
 
     /// The log starts here once that is durable; the ask is answered then.
     pub fn stage_log_start(&mut self, id: PartitionId, offset: i64, ask: Option<(u64, u32)>) {
-        if let Some(replica) = self.replicas.get_mut(&id) {
-            replica.pending_start = replica.pending_start.max(offset);
+        if let Some(log) = self.replicas.log_mut(&id) {
+            log.start_staged(offset);
             let frame = Frame::LogStart {
                 partition: id,
                 offset,
@@ -425,10 +419,10 @@ impl Storage {
         ask: Option<(u64, u32)>,
     ) {
         let mut start = None;
-        if let Some(replica) = self.replicas.get_mut(&id) {
-            let segments = replica.start_at(offset);
-            start = Some(replica.log_start);
-            if replica.manifest_owed && !turn.has_bug(97) {
+        if let Some(log) = self.replicas.log_mut(&id) {
+            let segments = log.start_at(offset);
+            start = Some(log.start());
+            if log.manifest_owed() && !turn.has_bug(97) {
                 self.owed.insert(id);
             }
             if ask.is_none() && segments > 0 {

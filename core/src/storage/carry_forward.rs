@@ -62,8 +62,8 @@ impl Storage {
         if !failing.contains(&id) && !any {
             return false;
         }
-        let tails = failing.iter().filter_map(|id| self.replicas.get(id));
-        let carried: u64 = tails.map(|replica| replica.tail_bytes).sum();
+        let tails = failing.iter().filter_map(|id| self.replicas.log(id));
+        let carried: u64 = tails.map(|log| log.tail_bytes()).sum();
         carried + bytes as u64 > self.journal.failing_bytes_max()
     }
 
@@ -78,43 +78,41 @@ impl Storage {
         let mut ids: Vec<PartitionId> = listed.take(most as usize).map(|(_, id)| *id).collect();
         let unwritten = self.replicas.unwritten().iter().take_while(old);
         ids.extend(unwritten.take(most as usize).map(|(_, id)| *id));
-        let replicas = ids.iter().filter_map(|id| self.replicas.get(id));
-        let pages: u64 = replicas.map(|it| pages_for(it.manifest_bytes())).sum();
+        let logs = ids.iter().filter_map(|id| self.replicas.log(id));
+        let pages: u64 = logs.map(|it| pages_for(it.manifest_bytes())).sum();
         pages.min(most)
     }
 
     /// Carry a partition's tail forward, if there is room and `kept` pages stay.
     pub fn carry(&mut self, turn: &mut Turn, id: PartitionId, kept: u64) {
-        let Some(replica) = self.replicas.get_mut(&id) else {
+        let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };
         // It is asked for in every turn: frames are made only where there may be room.
-        if !self.journal.has_room_to_carry(replica.tail_bytes, kept) {
+        if !self.journal.has_room_to_carry(log.tail_bytes(), kept) {
             return;
         }
-        let end = replica.log_end;
-        let covered = replica.covered_end();
+        let end = log.end();
+        let covered = log.covered_end();
         let begun = Frame::Carried {
             partition: id,
             base: covered,
         };
         let mut frames = vec![begun.encode()];
-        for batch in replica.tail.range(replica.passed()..) {
-            frames.extend(replica.frame_of(batch));
+        for batch in log.tail().range(log.passed()..) {
+            frames.extend(log.frame_of(batch));
         }
-        frames.push(replica.manifest_frame(covered, turn.config.listed_bytes_max()));
+        frames.push(log.manifest_frame(covered, turn.config.listed_bytes_max()));
         // Heads and manifest count: they may take another page.
         let bytes: usize = frames.iter().map(Bytes::len).sum();
         if !self.journal.has_room_to_carry(bytes as u64, kept) {
             return;
         }
-        replica.manifest_owed = false;
-        replica.manifest_pending = true;
         let mark = Mark::Carried {
             id,
             base: covered,
             end,
-            dropped: replica.doomed.clone(),
+            dropped: log.manifest_staged(),
         };
         self.journal.stage(frames, mark);
         turn.out.notes.push(Note::Carried);
@@ -125,23 +123,10 @@ impl Storage {
     pub fn take_back_carries(&mut self) {
         while let Some((id, bytes)) = self.journal.stranded_carry() {
             self.journal.take_staged(bytes);
-            if let Some(replica) = self.replicas.get_mut(&id) {
-                replica.manifest_pending = false;
-                // It may have been for segments that are to go.
-                replica.manifest_owed = true;
+            if let Some(log) = self.replicas.log_mut(&id) {
+                log.manifest_taken_back();
                 self.owed.insert(id);
             }
-        }
-    }
-
-    /// The tail up to `end` is in block `seq` now, whatever of it was in others: what was only staged
-    /// was staged before.
-    pub fn note_carried(&mut self, turn: &mut Turn, id: PartitionId, end: i64, seq: u64) {
-        let skipped = usize::from(turn.has_bug(108));
-        if let Some(replica) = self.replicas.get_mut(&id) {
-            let carried = replica.tail.iter_mut();
-            let carried = carried.take_while(|batch| batch.row.next <= end);
-            carried.skip(skipped).for_each(|batch| batch.seq = seq);
         }
     }
 }

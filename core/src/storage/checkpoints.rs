@@ -11,7 +11,7 @@ use crate::contract::Note;
 use crate::disk::{DiskError, DiskRequest, DiskResult, Path};
 use crate::ids::PartitionId;
 use crate::limits::PRODUCERS_MAX;
-use crate::partition::{Job, Looked, Replica, SEGMENT_BYTES};
+use crate::log::{Job, Log, Looked, SEGMENT_BYTES};
 use crate::turn::Turn;
 
 /// Files, folders, and the jobs that wrote there.
@@ -75,10 +75,10 @@ impl Storage {
     /// most of them.
     pub fn bound_manifests(&mut self, turn: &mut Turn) {
         let most = turn.config.listed_bytes_max();
-        let replicas = || self.replicas.values();
-        let listed: u64 = replicas().map(Replica::listed_bytes).sum();
+        let logs = || self.replicas.logs();
+        let listed: u64 = logs().map(Log::listed_bytes).sum();
         let tables = |max: usize| -> u64 {
-            let each = replicas().map(|replica| replica.producers.bytes(max));
+            let each = logs().map(|log| log.producers().bytes(max));
             each.sum()
         };
         let mut max = PRODUCERS_MAX;
@@ -91,8 +91,7 @@ impl Storage {
             turn.out.notes.push(Note::SegmentsGrow);
         }
         for replica in self.replicas.values_mut() {
-            replica.rolls = left > 0;
-            replica.producers.keep(max);
+            replica.log_mut().bound_manifest(left > 0, max);
         }
     }
 
@@ -101,13 +100,13 @@ impl Storage {
     /// manifest, and where only some did the ring was full of these before the oldest block was free.
     fn try_failing(&mut self, turn: &mut Turn) {
         for id in self.journal.failing.clone() {
-            let Some(replica) = self.replicas.get_mut(&id) else {
+            let Some(log) = self.replicas.log_mut(&id) else {
                 self.journal.failing.remove(&id);
                 continue;
             };
-            if replica.tail.len() == replica.passed() && replica.listed {
+            if log.tail().len() == log.passed() && log.listed() {
                 self.journal.failing.remove(&id);
-            } else if replica.is_idle() && self.may_start_job(turn) {
+            } else if log.is_idle() && self.may_start_job(turn) {
                 self.start_job(turn, id);
             }
         }
@@ -119,9 +118,9 @@ impl Storage {
         if journal.jobs > 0 || journal.growing || turn.now.mono < journal.no_jobs_until {
             return;
         }
-        let waiting = |replica: &&Replica| !replica.tail.is_empty() && !replica.manifest_pending;
-        let first = self.replicas.values().find(waiting);
-        let first = first.map(|replica| replica.id);
+        let waiting = |log: &&Log| !log.tail().is_empty() && !log.manifest_pending();
+        let first = self.replicas.logs().find(waiting);
+        let first = first.map(|log| log.id());
         match first {
             Some(id) => self.start_job(turn, id),
             None => self.set_disk_full(turn, false),
@@ -169,7 +168,7 @@ impl Storage {
         let enough = self.journal.jobs >= self.journal.jobs_max();
         let mut kept = None;
         for id in self.journal.failing.clone() {
-            let Some(seq) = self.replicas.get(&id).map(Replica::oldest_seq) else {
+            let Some(seq) = self.replicas.log(&id).map(Log::oldest_seq) else {
                 continue;
             };
             let old = seq < horizon && (seq == oldest_of_all || !enough);
@@ -197,11 +196,11 @@ impl Storage {
     fn write_behind(&mut self, turn: &mut Turn, id: PartitionId) {
         // While its folder is looked through a second look would lose count of the first, and files that a
         // staged manifest drops must not be begun anew: they are unlinked once it is durable.
-        let idle = |replica: &&mut Replica| replica.is_idle();
-        let Some(replica) = self.replicas.get_mut(&id).filter(idle) else {
+        let idle = |log: &&mut Log| log.is_idle();
+        let Some(log) = self.replicas.log_mut(&id).filter(idle) else {
             return;
         };
-        if !replica.listed {
+        if !log.listed() {
             return self.look_for_strays(turn, id, true);
         }
         let mut rolled = 0;
@@ -209,15 +208,15 @@ impl Storage {
         let latest_ms = self.clock.latest_ms();
         let written = |seq: u64| ring.written_ms(seq).unwrap_or(latest_ms);
         let left = self.journal.rolls_left;
-        let requests = replica.begin_write_behind(&written, left, &mut rolled);
+        let requests = log.begin_write_behind(&written, left, &mut rolled);
         if requests.is_empty() {
             return;
         }
-        replica.written_behind_at = turn.now.mono;
+        log.job_began(turn.now.mono);
         self.journal.jobs += 1;
         self.journal.rolls_left = left.saturating_sub(rolled);
         (0..rolled).for_each(|_| turn.out.notes.push(Note::SegmentRolled));
-        let number = replica.job_number;
+        let number = log.job_number();
         for request in requests {
             self.disk(turn, request, Purpose::Job(id, number));
         }
@@ -226,8 +225,8 @@ impl Storage {
     /// No manifest says that its tail is gone before its folder is looked through, unless that fails: then
     /// the ring must not wait for it, and what is found later is set aside, copy or not.
     fn must_look_first(&self, id: PartitionId) -> bool {
-        let replica = self.replicas.get(&id);
-        let open = replica.is_some_and(|it| !it.listed && !it.tail.is_empty());
+        let log = self.replicas.log(&id);
+        let open = log.is_some_and(|it| !it.listed() && !it.tail().is_empty());
         open && !self.journal.failing.contains(&id)
     }
 
@@ -237,23 +236,23 @@ impl Storage {
         if !self.may_start_job(turn) || !self.journal.written.is_empty() {
             return;
         }
-        if let Some(replica) = self.replicas.get_mut(&id) {
+        if let Some(log) = self.replicas.log_mut(&id) {
             self.journal.jobs += 1;
-            let request = replica.begin_look(to_write);
-            let purpose = Purpose::Strays(id, replica.job_number);
+            let request = log.begin_look(to_write);
+            let purpose = Purpose::Strays(id, log.job_number());
             self.disk(turn, request, purpose);
         }
     }
 
     /// An operation of a look ended.
     pub fn look_step(&mut self, turn: &mut Turn, job: (PartitionId, u64), result: DiskResult) {
-        let Some(replica) = self.working(job) else {
+        let Some(log) = self.working(job) else {
             return;
         };
-        match replica.look_on(result) {
+        match log.look_on(result) {
             Looked::Ask(request) => self.disk(turn, request, Purpose::Strays(job.0, job.1)),
             Looked::Over { aside, to_write } => {
-                let (owed, dir) = (replica.manifest_owed, replica.dir.clone());
+                let (owed, dir) = (log.manifest_owed(), log.dir().to_string());
                 self.journal.jobs -= 1;
                 if aside.files > 0 {
                     turn.out.notes.push(Note::SetAside { dir, aside });
@@ -271,33 +270,27 @@ impl Storage {
         }
     }
 
-    /// The replica that this job is at work for, if it still is.
-    fn working(&mut self, (id, number): (PartitionId, u64)) -> Option<&mut Replica> {
-        let replica = self.replicas.get_mut(&id);
-        replica.filter(|it| it.job_number == number && it.job.is_some())
+    /// The log that this job is at work for, if it still is.
+    fn working(&mut self, (id, number): (PartitionId, u64)) -> Option<&mut Log> {
+        let log = self.replicas.log_mut(&id);
+        log.filter(|it| it.job_number() == number && it.job().is_some())
     }
 
     /// A write-behind failed: its batches stay in the journal, and it is tried again.
     fn cannot_write(&mut self, turn: &mut Turn, id: PartitionId, error: DiskError) {
-        let Some(replica) = self.replicas.get_mut(&id) else {
+        let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };
-        if turn.has_bug(113) {
-            replica.job = None;
-        } else {
-            replica.job_failed();
-        }
+        log.job_failed(error == DiskError::NoSpace);
         self.journal.jobs -= 1;
         self.journal.no_jobs_until = turn.now.mono.plus_millis(RETRY_AFTER_MS);
-        // What was begun takes room that is wanted elsewhere, and nothing else may be written here for long.
-        replica.manifest_owed |= error == DiskError::NoSpace && !replica.doomed.is_empty();
-        if replica.manifest_owed {
+        if log.manifest_owed() {
             self.owed.insert(id);
         }
         match error {
             DiskError::NoSpace => self.set_disk_full(turn, true),
             _ if self.journal.failing.insert(id) => {
-                let dir = replica.dir.clone();
+                let dir = log.dir().to_string();
                 turn.out.notes.push(Note::CannotWrite { dir });
             }
             _ => {}
@@ -312,7 +305,7 @@ impl Storage {
         result: DiskResult,
     ) {
         let knobs = turn.config.knobs;
-        let Some(replica) = self.working((id, number)) else {
+        let Some(log) = self.working((id, number)) else {
             return;
         };
         match result {
@@ -321,9 +314,9 @@ impl Storage {
             }
             _ => {}
         }
-        replica.advance_job(&knobs);
-        match replica.job {
-            Some(Job::Manifest { end }) => {
+        log.advance_job(&knobs);
+        match log.job() {
+            Some(&Job::Manifest { end }) => {
                 self.journal.failing.remove(&id);
                 self.set_disk_full(turn, false);
                 self.stage_manifest(turn, id, Some(end));
@@ -342,14 +335,14 @@ impl Storage {
         }
         let mut all = (Vec::new(), Vec::new(), Vec::new());
         for id in std::mem::take(&mut self.journal.written) {
-            let Some(replica) = self.replicas.get_mut(&id) else {
+            let Some(log) = self.replicas.log_mut(&id) else {
                 continue;
             };
-            let Some((written, dir)) = replica.begin_sync() else {
+            let Some((written, dir)) = log.begin_sync() else {
                 continue;
             };
             let rows = |file: &Path| file.ends_with(".seal") && turn.has_bug(205);
-            let job = (id, replica.job_number);
+            let job = (id, log.job_number());
             let mut alone = (Vec::new(), Vec::new(), Vec::new());
             let (files, dirs, jobs) = match self.journal.failing.contains(&id) {
                 true => &mut alone,
@@ -371,19 +364,17 @@ impl Storage {
     }
 
     fn stage_manifest(&mut self, turn: &mut Turn, id: PartitionId, job_end: Option<i64>) {
-        let Some(replica) = self.replicas.get_mut(&id) else {
+        let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };
-        replica.manifest_owed = false;
-        replica.manifest_pending = true;
-        let end = job_end.unwrap_or_else(|| replica.covered_end());
-        let frame = replica.manifest_frame(end, turn.config.listed_bytes_max());
+        let end = job_end.unwrap_or_else(|| log.covered_end());
+        let frame = log.manifest_frame(end, turn.config.listed_bytes_max());
         let end = end + i64::from(turn.has_bug(105) && job_end.is_some());
         let mark = Mark::Manifest {
             id,
             end,
             job: job_end.is_some(),
-            dropped: replica.doomed.clone(),
+            dropped: log.manifest_staged(),
         };
         self.journal.stage([frame], mark);
     }
@@ -396,23 +387,23 @@ impl Storage {
             // does. Each manifest staged leaves less room for the next. What a failed try has begun is
             // begun again with the next one, on a full disk twice a second: the last room that batches
             // do not get is for what makes room there.
-            let only_begun = self.replicas.get(&id).is_some_and(Replica::owes_only_begun);
+            let only_begun = self.replicas.log(&id).is_some_and(Log::owes_only_begun);
             let roomy = match only_begun {
                 true => self.journal.has_room_for(0, false),
                 false => self.journal.admin_room(true).is_some(),
             };
-            match self.replicas.get(&id) {
-                Some(replica) if !replica.is_idle() => {
+            match self.replicas.log(&id) {
+                Some(log) if !log.is_idle() => {
                     self.owed.insert(id);
                 }
-                Some(replica) if replica.manifest_owed && self.must_look_first(id) => {
+                Some(log) if log.manifest_owed() && self.must_look_first(id) => {
                     self.owed.insert(id);
                     self.look_for_strays(turn, id, false);
                 }
-                Some(replica) if replica.manifest_owed && !roomy && !replica.would_free() => {
+                Some(log) if log.manifest_owed() && !roomy && !log.would_free() => {
                     self.owed.insert(id);
                 }
-                Some(replica) if replica.manifest_owed => self.stage_manifest(turn, id, None),
+                Some(log) if log.manifest_owed() => self.stage_manifest(turn, id, None),
                 _ => {}
             }
         }

@@ -17,13 +17,13 @@ impl Storage {
         let mut sync = self.journal.is_pressed();
         let mut loose = false;
         for mark in marks {
-            let replica = match mark {
-                Mark::Batches(id, end) => self.replicas.get(id).map(|replica| (replica, *end)),
+            let log = match mark {
+                Mark::Batches(id, end) => self.replicas.log(id).map(|log| (log, *end)),
                 _ => None,
             };
             let late = i64::from(turn.has_bug(112));
-            sync |= replica.is_none_or(|(replica, end)| replica.must_sync(end - late));
-            loose |= replica.is_some_and(|(replica, _)| replica.config.opts_out_of_syncing());
+            sync |= log.is_none_or(|(log, end)| log.must_sync(end - late));
+            loose |= log.is_some_and(|(log, _)| log.config().opts_out_of_syncing());
         }
         if loose && !self.journal.ring.loose {
             self.journal.ring.loose = true;
@@ -58,11 +58,11 @@ impl Storage {
     }
 
     fn let_wait(&mut self, turn: &mut Turn, id: PartitionId, end: i64) {
-        let Some(replica) = self.replicas.get(&id) else {
+        let Some(log) = self.replicas.log(&id) else {
             return;
         };
         self.journal.unsynced.insert(id, end);
-        if let Ok(wait) = u64::try_from(replica.config.flush_ms) {
+        if let Ok(wait) = u64::try_from(log.config().flush_ms) {
             let at = Instant(
                 turn.now
                     .mono

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::PartitionId;
-use crate::partition::{Job, Replica};
+use crate::log::{Job, Log};
+use crate::partition::Replica;
 use crate::time::Instant;
 
 /// Partitions by the oldest block that each needs.
@@ -60,19 +61,34 @@ struct Place {
 
 impl Place {
     fn of(replica: &Replica) -> Place {
+        let log = replica.log();
         Place {
-            block: replica.oldest_seq(),
-            idle: replica.is_idle(),
-            unwritten: replica.tail.len() > replica.passed(),
-            writing: matches!(replica.job, Some(Job::Looking(_) | Job::Writing { .. })),
-            at_work: replica.is_writing(),
-            loaded: (replica.loaded_rows, replica.rows_read_at),
+            block: log.oldest_seq(),
+            idle: log.is_idle(),
+            unwritten: log.tail().len() > log.passed(),
+            writing: matches!(log.job(), Some(Job::Looking(_) | Job::Writing { .. })),
+            at_work: log.is_writing(),
+            loaded: (log.loaded_rows(), log.rows_read_at()),
         }
     }
 }
 
 impl Hosted {
     /// A partition's log.
+    pub fn log(&self, id: &PartitionId) -> Option<&Log> {
+        self.get(id).map(Replica::log)
+    }
+
+    /// The same, to be changed.
+    pub fn log_mut(&mut self, id: &PartitionId) -> Option<&mut Log> {
+        self.get_mut(id).map(Replica::log_mut)
+    }
+
+    pub fn logs(&self) -> impl Iterator<Item = &Log> {
+        self.values().map(Replica::log)
+    }
+
+    /// A partition's replica.
     pub fn get(&self, id: &PartitionId) -> Option<&Replica> {
         self.rows.get(id).map(|row| &row.replica)
     }
@@ -89,7 +105,7 @@ impl Hosted {
         self.get_or_insert(id, || replica);
     }
 
-    /// A partition's log, this one if there is none.
+    /// A partition's replica, this one if there is none.
     pub fn get_or_insert(
         &mut self,
         id: PartitionId,
@@ -181,7 +197,7 @@ impl Hosted {
                 return;
             };
             if let Some(replica) = self.get_mut(&id) {
-                replica.forget_rows();
+                replica.log_mut().forget_rows();
             }
             self.place();
         }
@@ -268,9 +284,8 @@ mod tests {
     fn two() -> Hosted {
         let mut hosted = Hosted::default();
         for (index, block) in [(0, 5), (1, 3)] {
-            let mut replica = Replica::empty(id(index), Uuid([2; 16]), String::new());
-            replica.manifest_seq = block;
-            hosted.insert(id(index), replica);
+            let log = Log::empty(id(index), Uuid([2; 16]), String::new());
+            hosted.insert(id(index), Replica::new(log.created(block, 0)));
         }
         assert_eq!(hosted.oldest_block(), Some(3));
         hosted
@@ -279,8 +294,9 @@ mod tests {
     #[test]
     fn a_partition_counts_by_what_it_needs_now() {
         let mut hosted = two();
-        if let Some(replica) = hosted.get_mut(&id(1)) {
-            (replica.manifest_seq, replica.manifest_pending) = (9, true);
+        if let Some(log) = hosted.log_mut(&id(1)) {
+            log.begins_in(9);
+            log.manifest_staged();
         }
         assert_eq!(hosted.oldest_block(), Some(5));
         assert_eq!(*hosted.listed(), ByBlock::from([(5, id(0))]));
@@ -295,7 +311,7 @@ mod tests {
     fn a_change_that_was_not_noted_is_seen() {
         let mut hosted = two();
         if let Some(row) = hosted.rows.get_mut(&id(1)) {
-            row.replica.manifest_seq = 9;
+            row.replica.log_mut().begins_in(9);
         }
         hosted.check();
     }

@@ -5,6 +5,7 @@ use super::{Released, Storage};
 use crate::contract::Note;
 use crate::ids::PartitionId;
 use crate::log::frame::{Frame, TOPICS};
+use crate::log::Log;
 use crate::metadata::{
     shard_of, Image, PartitionsRecord, Record, RemoveTopicRecord, Topic, TopicRecord,
 };
@@ -70,7 +71,8 @@ impl Storage {
                 index,
             });
             let here = |id: &PartitionId| shard_of(*id, turn.config.shards) == turn.config.shard.0;
-            let served = |id: &PartitionId| self.replicas.get(id).is_some_and(|it| !it.quarantined);
+            let served =
+                |id: &PartitionId| self.replicas.get(id).is_some_and(|it| !it.is_quarantined());
             let new = |id: &PartitionId| !grows || !served(id);
             let ids: Vec<PartitionId> = ids.rev().filter(here).take_while(new).collect();
             ids.into_iter()
@@ -89,8 +91,8 @@ impl Storage {
                 }
                 false => folder_of(&topic.name, id),
             };
-            let replica = Replica::empty(id, turn.config.cluster_id, dir.clone());
-            self.replicas.insert(id, replica);
+            let log = Log::empty(id, turn.config.cluster_id, dir.clone());
+            self.replicas.insert(id, Replica::new(log));
             let frame = Frame::Create {
                 partition: id,
                 seen: image.offset,
@@ -99,20 +101,17 @@ impl Storage {
             self.journal.stage([frame.encode()], Mark::Created(id));
         }
         if let Some(replica) = self.replicas.get_mut(&id) {
-            if !known || !turn.has_bug(150) {
-                replica.config = topic.effective;
-            }
-            replica.leader_epoch = match replica.epochs.last() {
+            replica.lead(match replica.log().epochs().last() {
                 Some((epoch, _)) if turn.has_bug(127) => *epoch,
                 _ => image.incarnation,
-            };
-            replica.knobs = turn.config.knobs;
-            if replica.seen == i64::MAX {
-                // The journal still says that no metadata can tell of its deletion.
-                replica.manifest_owed = true;
+            });
+            let log = replica.log_mut();
+            if !known || !turn.has_bug(150) {
+                log.configure(topic.effective, turn.config.knobs);
+            }
+            if log.seen_at(Some(image.offset)) {
                 self.owed.insert(id);
             }
-            (replica.seen, replica.quarantined) = (image.offset, false);
         }
     }
 
@@ -123,16 +122,13 @@ impl Storage {
         let Some(replica) = self.replicas.get_mut(&id) else {
             return;
         };
-        if !first || offset > replica.seen || turn.has_bug(241) {
+        if !first || offset > replica.log().seen() || turn.has_bug(241) {
             return self.drop_replica(turn, id);
         }
-        replica.quarantined = true;
-        let dir = replica.dir.clone();
+        replica.quarantine();
+        let dir = replica.log().dir().to_string();
         turn.out.notes.push(Note::Quarantined { dir });
-        // Metadata that has gone back will be further one day, and say no more about it then.
-        if replica.seen < i64::MAX {
-            replica.seen = i64::MAX;
-            replica.manifest_owed = true;
+        if replica.log_mut().seen_at(None) {
             self.owed.insert(id);
         }
     }
@@ -141,8 +137,8 @@ impl Storage {
         let Some(replica) = self.replicas.remove(&id) else {
             return;
         };
-        self.journal.jobs -= usize::from(replica.job.is_some() && !turn.has_bug(306));
-        self.stage_drop(&replica, false);
+        self.journal.jobs -= usize::from(replica.log().job().is_some() && !turn.has_bug(306));
+        self.stage_drop(replica.log(), false);
         self.released.push_back(Released::Gone(id));
     }
 }

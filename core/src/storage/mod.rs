@@ -50,6 +50,7 @@ use crate::ids::{OpId, PartitionId};
 use crate::log::frame::Frame;
 use crate::log::journal::Ring;
 use crate::log::rows::Row;
+use crate::log::Log;
 use crate::partition::Replica;
 use crate::seed::Stream;
 use crate::time::{Instant, Now};
@@ -383,11 +384,13 @@ impl Storage {
     pub fn check(&self) {
         let replicas = || self.replicas.values();
         replicas().for_each(Replica::check);
-        let jobs = replicas().filter(|replica| replica.job.is_some()).count();
+        let jobs = replicas()
+            .filter(|replica| replica.log().job().is_some())
+            .count();
         assert_eq!(jobs, self.journal.jobs, "write-behind jobs are miscounted");
 
         self.journal.dropping.check();
-        let needed = replicas().map(Replica::oldest_seq);
+        let needed = self.replicas.logs().map(Log::oldest_seq);
         let needed = needed.chain(self.ledger.map(|ledger| ledger.oldest_seq));
         let needed = needed.chain(self.journal.dropping.oldest());
         let ring = &self.journal.ring;
@@ -439,12 +442,11 @@ impl Storage {
 
     /// A partition that is not at rest.
     pub fn busy(&self) -> Option<String> {
-        let busy = |replica: &&Replica| {
-            !replica.is_idle() || !replica.doomed.is_empty() || !replica.gone.is_empty()
-        };
-        let busy = self.replicas().find(busy)?;
-        let (dir, job) = (&busy.dir, &busy.job);
-        let (doomed, gone) = (&busy.doomed, &busy.gone);
+        let busy =
+            |log: &&Log| !log.is_idle() || !log.doomed().is_empty() || !log.gone().is_empty();
+        let busy = self.replicas.logs().find(busy)?;
+        let (dir, job) = (busy.dir(), busy.job());
+        let (doomed, gone) = (busy.doomed(), busy.gone());
         Some(format!("{dir}: {job:?}, to go: {doomed:?} and {gone:?}"))
     }
 }

@@ -8,7 +8,7 @@ use crate::batch::parse_head;
 use crate::contract::Note;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
-use crate::partition::{Admitted, AppendError};
+use crate::log::{Admitted, AppendError};
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -52,15 +52,15 @@ impl Storage {
         let room = self.has_room_for(records.len(), false);
         let full = self.is_too_much_to_carry(turn, id, records.len());
         let largest = turn.config.batch_bytes_max();
-        let replica = self.replicas.get_mut(&id)?;
-        let admitted = admitted.unwrap_or_else(|| replica.admit(records, turn.now.wall_ms));
+        let log = self.replicas.log_mut(&id)?;
+        let admitted = admitted.unwrap_or_else(|| log.admit(records, turn.now.wall_ms));
         let admitted = match admitted {
             Ok(_) if records.len() as u64 > largest && turn.has_bug(237) => Err(no_room(false)),
             Ok(_) if records.len() as u64 > largest => {
                 let text = "the batch is larger than the journal can hold";
                 Err(AppendError::of_request(ErrorCode::MessageTooLarge, text))
             }
-            Ok(_) if replica.overflows_segment(records.len()) => {
+            Ok(_) if log.overflows_segment(records.len()) => {
                 let text = "the batch is larger than segment.bytes";
                 let code = ErrorCode::RecordListTooLarge;
                 Err(AppendError::of_request(code, text))
@@ -71,20 +71,20 @@ impl Storage {
             Ok(admitted) => admitted,
             Err(error) => {
                 if let (ErrorCode::RequestTimedOut, Ok(head)) = (error.code, parse_head(records)) {
-                    replica.refuse(&head);
+                    log.refuse(&head);
                 }
-                return Some(Appending::Refused(error, replica.log_start));
+                return Some(Appending::Refused(error, log.start()));
             }
         };
         if turn.config.knobs.producers_before_append && !room {
             // M63: the table learns of a batch that is then refused.
-            replica.note_producer_early(records, &admitted, turn.now.wall_ms);
+            log.note_producer_early(records, &admitted, turn.now.wall_ms);
         }
         // What is in the log already needs no room: refused, it would be acknowledged after others
         // that were sent later.
-        let here = replica.has(&admitted) && !turn.has_bug(96);
+        let here = log.has(&admitted) && !turn.has_bug(96);
         if (!room || full) && !here {
-            replica.refuse(&admitted.head);
+            log.refuse(&admitted.head);
             if full && self.may_start_job(turn) {
                 self.start_job(turn, id);
             }
@@ -104,23 +104,27 @@ impl Storage {
         let replica = self.replicas.get_mut(&id)?;
         let appended = match replica.append(records, admitted, turn.now.wall_ms) {
             Ok(appended) => appended,
-            Err(error) => return Some(Appending::Refused(error, replica.log_start)),
+            Err(error) => return Some(Appending::Refused(error, replica.log().start())),
         };
         let until = appended.next_offset;
-        let every_ms = match self.journal.is_much_to_carry(replica.tail_bytes / 2) {
+        let every_ms = match self
+            .journal
+            .is_much_to_carry(replica.log().tail_bytes() / 2)
+        {
             true => LARGE_TRIED_EVERY_MS,
             false => TRIED_EVERY_MS,
         };
-        let tried_until = replica.written_behind_at.plus_millis(every_ms);
-        let untried = tried_until <= turn.now.mono || replica.written_behind_at == Instant(0);
-        let untried = untried && self.journal.is_much_to_carry(replica.tail_bytes);
+        let tried_until = replica.log().written_behind_at().plus_millis(every_ms);
+        let untried =
+            tried_until <= turn.now.mono || replica.log().written_behind_at() == Instant(0);
+        let untried = untried && self.journal.is_much_to_carry(replica.log().tail_bytes());
         let known = appended.frames.is_none() && turn.has_bug(95);
         let told = Appended {
             base_offset: appended.base_offset,
             next_offset: until,
             log_append_time_ms: appended.log_append_time_ms,
-            log_start: replica.log_start,
-            visible: replica.high_watermark >= until || known,
+            log_start: replica.log().start(),
+            visible: replica.high_watermark() >= until || known,
             fresh: appended.frames.is_some(),
         };
         match appended.frames {
@@ -137,7 +141,7 @@ impl Storage {
     /// Nobody has looked into this batch in time: it is refused, and its producer may send it again.
     pub fn refuse(&mut self, id: PartitionId, records: &Bytes) {
         if let (Some(replica), Ok(head)) = (self.replicas.get_mut(&id), parse_head(records)) {
-            replica.refuse(&head);
+            replica.log_mut().refuse(&head);
         }
     }
 

@@ -1,15 +1,13 @@
 //! Recovery: from a file, if there is one, to partitions that serve.
 
-use bytes::Bytes;
-
 use super::journal::Journal;
 use super::{Purpose, Released, Stage, Storage};
-use crate::batch::{verify, HEAD_LEN};
 use crate::contract::Note;
 use crate::disk::{DiskDone, DiskRequest, DiskResult};
 use crate::ids::PartitionId;
-use crate::log::frame::{seal, Frame, OFFSET_MAX};
+use crate::log::frame::Frame;
 use crate::log::recovery::{recover, Found, Recovered, RecoveryKnobs};
+use crate::log::Log;
 use crate::partition::Replica;
 use crate::turn::Turn;
 
@@ -82,23 +80,17 @@ impl Storage {
                 return self.halt(turn, reason);
             }
         }
-        if turn.config.knobs.forget_producers {
-            let replicas = self.replicas.values_mut();
-            replicas.for_each(|replica| replica.producers = Default::default());
-        }
-        let orphan = self
-            .replicas
-            .values()
-            .find(|replica| replica.manifest_seq == 0 || replica.awaits_manifest.is_some());
+        let orphan = self.replicas.logs().find(|log| log.lacks_manifest());
         if let Some(orphan) = orphan {
             let reason = format!(
                 "{}: {:?}: no manifest covers what comes before its records",
-                self.journal.path, orphan.id
+                self.journal.path,
+                orphan.id()
             );
             return self.halt(turn, reason);
         }
-        let fault = |replica: &Replica| Some((replica.id, replica.fault()?));
-        let fault = self.replicas.values().find_map(fault);
+        let fault = |log: &Log| Some((log.id(), log.fault()?));
+        let fault = self.replicas.logs().find_map(fault);
         if let Some((id, fault)) = fault {
             let reason = format!("{}: {id:?}: {fault}", self.journal.path);
             return self.halt(turn, reason);
@@ -143,39 +135,31 @@ impl Storage {
                 seen,
                 dir,
             } => {
-                let replica = Replica::empty(partition, cluster, dir);
-                self.replicas.insert(
-                    partition,
-                    Replica {
-                        manifest_seq: seq,
-                        seen,
-                        ..replica
-                    },
-                );
+                let log = Log::empty(partition, cluster, dir);
+                self.replicas
+                    .insert(partition, Replica::new(log.created(seq, seen)));
             }
             Frame::Batch {
                 partition,
                 seal,
                 batch,
-            } => self.replay_batch(turn, seq, partition, seal, batch)?,
+            } => {
+                let log = self.log_at(turn, partition);
+                log.replay_batch(seq, (&batch, seal), turn.now.wall_ms, &turn.config.knobs)?;
+            }
             Frame::LogStart { partition, offset } => {
-                if let Some(replica) = self.replicas.get_mut(&partition) {
-                    replica.start_at(offset);
+                if let Some(log) = self.replicas.log_mut(&partition) {
+                    log.start_at(offset);
                     self.owed.insert(partition);
                 }
             }
             Frame::Manifest { partition, body } => {
-                let knobs = turn.config.knobs;
-                let replica = self.replica_at(turn, partition);
-                replica
-                    .adopt_manifest(body, seq)
+                let log = self.log_at(turn, partition);
+                log.replay_manifest(seq, body, &turn.config.knobs)
                     .ok_or("a manifest is bad")?;
-                if knobs.next_offset_from_segments && replica.tail.is_empty() {
-                    replica.log_end = replica.segments.last().map_or(0, |segment| segment.end);
-                }
             }
             Frame::Carried { partition, base } => {
-                self.replica_at(turn, partition).skip_to(base);
+                self.log_at(turn, partition).skip_to(base);
             }
             Frame::Drop { partition, dir } => {
                 self.replicas.remove(&partition);
@@ -190,48 +174,10 @@ impl Storage {
         Ok(())
     }
 
-    /// The replica as read back so far: a manifest yet to come names its folder.
-    fn replica_at(&mut self, turn: &mut Turn, id: PartitionId) -> &mut Replica {
+    /// The log as read back so far: a manifest yet to come names its folder.
+    fn log_at(&mut self, turn: &mut Turn, id: PartitionId) -> &mut Log {
         let cluster = turn.config.cluster_id;
-        let new = || Replica::empty(id, cluster, String::new());
-        self.replicas.get_or_insert(id, new)
-    }
-
-    /// A batch read back. What lies between it and the log so far must be in a later manifest: its
-    /// own block was freed because that manifest was durable.
-    fn replay_batch(
-        &mut self,
-        turn: &mut Turn,
-        seq: u64,
-        partition: PartitionId,
-        stored: u32,
-        batch: Bytes,
-    ) -> Result<(), String> {
-        let cluster = turn.config.cluster_id;
-        let head = verify(&batch).map_err(|error| format!("a batch is bad: {error:?}"))?;
-        let (base, epoch) = (head.base_offset, head.leader_epoch);
-        if head.next_offset() > OFFSET_MAX {
-            return Err(format!("a batch stands at offset {base}"));
-        }
-        let found = seal(cluster, partition, base, epoch, head.crc);
-        if found != stored {
-            return Err("a batch carries another place's seal".into());
-        }
-        let replica = self.replica_at(turn, partition);
-        if base < replica.log_end {
-            return Err(format!("offset {base} follows {}", replica.log_end));
-        }
-        let unknown = replica.manifest_seq == 0 && replica.awaits_manifest.is_none();
-        if base > replica.log_end || unknown {
-            replica.skip_to(base);
-        }
-        // A slice would keep the whole journal that was read in memory.
-        let batch = Bytes::copy_from_slice(&batch);
-        let pieces = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
-        replica.push_tail(&head, stored, pieces, seq);
-        if head.has_producer() && !turn.has_bug(305) {
-            replica.producers.record(&head, turn.now.wall_ms);
-        }
-        Ok(())
+        let new = || Replica::new(Log::empty(id, cluster, String::new()));
+        self.replicas.get_or_insert(id, new).log_mut()
     }
 }

@@ -18,6 +18,7 @@ use crate::disk::{DiskRequest, DiskResult, Path};
 use crate::ids::{PartitionId, ShardId};
 use crate::log::frame::Frame;
 use crate::log::journal::PAGE;
+use crate::log::Log;
 use crate::metadata::shard_of;
 use crate::partition::Replica;
 use crate::turn::Turn;
@@ -53,14 +54,13 @@ impl Storage {
         };
         let waiting: Vec<PartitionId> = settling.here.difference(&settling.told).copied().collect();
         for id in waiting {
-            let Some(replica) = self.replicas.get(&id) else {
+            let Some(log) = self.replicas.log(&id) else {
                 continue;
             };
-            let busy = replica.job.is_some() || replica.manifest_pending;
-            if busy || self.owed.contains(&id) {
+            if !log.is_idle() || self.owed.contains(&id) {
                 continue;
             }
-            if replica.tail.is_empty() {
+            if log.tail().is_empty() {
                 self.send_home(turn, id);
             } else if self.may_start_job(turn) {
                 self.start_job(turn, id);
@@ -82,15 +82,13 @@ impl Storage {
     }
 
     fn send_home(&mut self, turn: &mut Turn, id: PartitionId) {
-        let (Some(replica), Some(settling)) = (self.replicas.get_mut(&id), &mut self.settling)
-        else {
+        let (Some(log), Some(settling)) = (self.replicas.log_mut(&id), &mut self.settling) else {
             return;
         };
         settling.told.insert(id);
         // It must fit into the other journal as well.
-        replica.producers.fit(turn.config.listed_bytes_max());
+        let manifest = log.fitted_manifest(log.end(), turn.config.listed_bytes_max());
         let home = ShardId(shard_of(id, turn.config.shards));
-        let manifest = replica.manifest(replica.log_end);
         let message = NeighbourMessage::Move {
             partition: id,
             manifest,
@@ -101,8 +99,8 @@ impl Storage {
     /// A partition comes home.
     pub fn arrives(&mut self, turn: &mut Turn, from: ShardId, id: PartitionId, manifest: Bytes) {
         let path = self.journal.path.clone();
-        if let Some(here) = self.replicas.get(&id) {
-            if !here.tail.is_empty() || !here.is_listed_by(&manifest) {
+        if let Some(here) = self.replicas.log(&id) {
+            if !here.tail().is_empty() || !here.is_listed_by(&manifest) {
                 let other = from.0;
                 let text = format!(
                     "{path}: {id:?} also stands in journal/shard-{other}.ring, and they differ"
@@ -114,14 +112,14 @@ impl Storage {
                 None => turn.tell(from, NeighbourMessage::Moved { partition: id }),
             };
         }
-        let mut replica = Replica::empty(id, turn.config.cluster_id, String::new());
-        if replica.adopt_manifest(manifest.clone(), 0).is_none() {
+        let mut log = Log::empty(id, turn.config.cluster_id, String::new());
+        if log.adopt_manifest(manifest.clone(), 0).is_none() {
             let text = format!("{path}: {id:?} comes with a bad manifest");
             return self.halt(turn, text);
         }
-        replica.durable_end = replica.log_end;
-        replica.high_watermark = replica.log_end;
-        replica.manifest_pending = true;
+        log.manifest_staged();
+        let mut replica = Replica::new(log);
+        replica.made_durable(replica.log().end());
         self.replicas.insert(id, replica);
         self.arrivals.insert(id, vec![from]);
         self.moving_in.push_back(id);
@@ -134,11 +132,11 @@ impl Storage {
     /// What has come home goes into the journal as that has room: who waits for it has it freed and grown.
     pub fn take_arrivals(&mut self, turn: &mut Turn) {
         while let Some(id) = self.moving_in.front().copied() {
-            let Some(replica) = self.replicas.get(&id) else {
+            let Some(log) = self.replicas.log(&id) else {
                 self.moving_in.pop_front();
                 continue;
             };
-            let body = replica.manifest(replica.log_end);
+            let body = log.manifest(log.end());
             if !self.journal.has_room_for(body.len(), false) {
                 return self.wait_for_room(turn);
             }
@@ -170,8 +168,8 @@ impl Storage {
 
     /// The partition is durable in this journal: whoever sent it may drop it.
     pub fn arrived(&mut self, turn: &mut Turn, id: PartitionId) {
-        if let Some(replica) = self.replicas.get_mut(&id) {
-            replica.manifest_pending = false;
+        if let Some(log) = self.replicas.log_mut(&id) {
+            log.arrived();
         }
         for sender in self.arrivals.remove(&id).unwrap_or_default() {
             turn.tell(sender, NeighbourMessage::Moved { partition: id });
@@ -202,8 +200,8 @@ impl Storage {
     pub fn moved(&mut self, turn: &mut Turn, id: PartitionId) {
         match self.replicas.remove(&id) {
             Some(replica) => {
-                self.journal.jobs -= usize::from(replica.job.is_some());
-                self.stage_drop(&replica, !turn.has_bug(124))
+                self.journal.jobs -= usize::from(replica.log().job().is_some());
+                self.stage_drop(replica.log(), !turn.has_bug(124))
             }
             None => self.journal.dropping.forget(id),
         }

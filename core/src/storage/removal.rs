@@ -7,7 +7,7 @@ use crate::contract::{NeighbourMessage, Note};
 use crate::disk::{DiskDone, DiskRequest, DiskResult, Path};
 use crate::ids::{PartitionId, ShardId};
 use crate::log::frame::{Frame, TOPICS};
-use crate::partition::Replica;
+use crate::log::Log;
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -29,9 +29,9 @@ impl Storage {
     }
 
     /// The partition is gone: the journal says so next. `moved` if its files are in use elsewhere.
-    pub fn stage_drop(&mut self, replica: &Replica, moved: bool) {
-        let dir = (!moved).then(|| replica.dir.as_str().into());
-        self.stage_gone(replica.id, dir, replica.oldest_seq());
+    pub fn stage_drop(&mut self, log: &Log, moved: bool) {
+        let dir = (!moved).then(|| log.dir().into());
+        self.stage_gone(log.id(), dir, log.oldest_seq());
     }
 
     /// The folder is to be removed, of a partition that was never in this journal.

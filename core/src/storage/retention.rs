@@ -1,7 +1,7 @@
 //! Retention by time and bytes, looked at every few seconds, and producers long unseen.
 
 use super::{Storage, RETENTION_EVERY_MS};
-use crate::partition::Ages;
+use crate::log::Ages;
 use crate::turn::Turn;
 
 /// Producers unseen for this long are forgotten (`producer.id.expiration.ms`, Kafka's default).
@@ -42,17 +42,19 @@ impl Storage {
             false => PRODUCER_EXPIRATION_MS,
         };
         for replica in self.replicas.values_mut() {
-            if sure && replica.end_future(now_ms) {
-                replica.manifest_owed = true;
-                self.owed.insert(replica.id);
+            let log = replica.log_mut();
+            let id = log.id();
+            if sure && log.end_future(now_ms) {
+                self.owed.insert(id);
             }
-            replica.producers.expire(now_ms.saturating_sub(expiration));
-            replica.refused.grow_old();
+            log.expire_producers(now_ms.saturating_sub(expiration));
             let due = replica.retention(&ages);
-            let start = due.start.filter(|start| *start > replica.pending_start);
-            starts.extend(start.map(|start| (replica.id, start)));
-            if due.write_behind && !replica.manifest_pending {
-                behind.push(replica.id);
+            let start = due
+                .start
+                .filter(|start| *start > replica.log().pending_start());
+            starts.extend(start.map(|start| (id, start)));
+            if due.write_behind && !replica.log().manifest_pending() {
+                behind.push(id);
             }
         }
         for (id, start) in starts {

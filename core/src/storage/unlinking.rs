@@ -18,8 +18,8 @@ const RETRY_AFTER_MS: u64 = 5_000;
 impl Storage {
     /// The partition has files that may go.
     pub fn wants_unlinking(&mut self, id: PartitionId) {
-        let gone = |replica: &&crate::partition::Replica| !replica.gone.is_empty();
-        if self.replicas.get(&id).filter(gone).is_some() {
+        let gone = |log: &&crate::log::Log| !log.gone().is_empty();
+        if self.replicas.log(&id).filter(gone).is_some() {
             self.unlinking.waiting.set(Instant(0), id);
         }
     }
@@ -41,11 +41,11 @@ impl Storage {
     }
 
     fn begin_unlinking(&mut self, turn: &mut Turn, id: PartitionId) {
-        let Some(replica) = self.replicas.get(&id).filter(|it| !it.gone.is_empty()) else {
+        let Some(log) = self.replicas.log(&id).filter(|it| !it.gone().is_empty()) else {
             return;
         };
         let behind = self.unlinking.failing.get(&id).copied().unwrap_or(i64::MIN);
-        let next = replica.gone.range((Excluded(behind), Unbounded));
+        let next = log.gone().range((Excluded(behind), Unbounded));
         let bases: Vec<i64> = next.copied().take(SEGMENTS_MAX).collect();
         if bases.is_empty() {
             // All were tried: those that failed are tried again later.
@@ -53,7 +53,7 @@ impl Storage {
             let at = turn.now.mono.plus_millis(RETRY_AFTER_MS);
             return self.unlinking.waiting.set(at, id);
         }
-        let paths = |base: &i64| [replica.segment_path(*base), replica.rows_path(*base)];
+        let paths = |base: &i64| [log.segment_path(*base), log.rows_path(*base)];
         let files = bases.iter().flat_map(paths);
         let rows = |file: &Path| file.ends_with(".seal") && turn.has_bug(209);
         let files: Vec<Path> = files.filter(|file| !rows(file)).collect();
@@ -80,25 +80,23 @@ impl Storage {
             return;
         }
         let (failed, synced) = (row.failed, row.syncing);
-        let replica = self.replicas.get_mut(&id);
-        match replica {
-            Some(replica) if !failed && !synced && !turn.has_bug(106) => {
+        let log = self.replicas.log_mut(&id);
+        match log {
+            Some(log) if !failed && !synced && !turn.has_bug(106) => {
                 (row.left, row.syncing) = (1, true);
-                let dir = replica.dir.as_str().into();
+                let dir = log.dir().into();
                 return self.disk(turn, DiskRequest::SyncDir { dir }, Purpose::Unlink(id));
             }
-            Some(replica) if !failed => {
-                for base in &row.bases {
-                    replica.gone.remove(base);
-                }
-                if replica.gone.is_empty() {
+            Some(log) if !failed => {
+                log.unlinked(&row.bases);
+                if log.gone().is_empty() {
                     self.unlinking.failing.remove(&id);
                 }
             }
-            Some(replica) => {
+            Some(log) => {
                 let last = row.bases.last().copied().unwrap_or(i64::MAX);
                 if self.unlinking.failing.insert(id, last).is_none() {
-                    let dir = replica.dir.clone();
+                    let dir = log.dir().to_string();
                     turn.out.notes.push(Note::CannotRemove { dir });
                 }
             }

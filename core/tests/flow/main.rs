@@ -266,8 +266,8 @@ impl World {
         let topic = image.names[name];
         let others = self.shards.iter().enumerate().filter(|row| row.0 != shard);
         let mut replicas = others.flat_map(|(_, shard)| shard.replicas());
-        let of_topic = replicas.find(|replica| replica.id.topic == topic);
-        of_topic.expect("a partition").id.index as i32
+        let of_topic = replicas.find(|replica| replica.log().id().topic == topic);
+        of_topic.expect("a partition").log().id().index as i32
     }
 
     fn held(&self) -> u64 {

@@ -190,7 +190,7 @@ fn a_fetch_that_ends_at_a_segment_is_answered_with_less_than_it_wants() {
     let size = batch(10_000).len();
     let segments = |world: &World| -> usize {
         let replicas = world.shards[0].replicas();
-        replicas.map(|replica| replica.segments.len()).sum()
+        replicas.map(|replica| replica.log().segments().len()).sum()
     };
     let mut count = 0;
     while segments(&world) < 3 {

@@ -270,11 +270,12 @@ impl Broker {
         let mut out = Vec::new();
         for replica in self
             .replicas()
-            .filter(|replica| replica.id.index == index as u32)
+            .filter(|replica| replica.log().id().index == index as u32)
         {
             out.extend(
                 replica
-                    .tail
+                    .log()
+                    .tail()
                     .iter()
                     .map(|batch| Bytes::from(batch.pieces.concat())),
             );
@@ -421,8 +422,8 @@ impl Broker {
     /// The path of a file in a partition's folder, or in that of the journals.
     fn stray(&self, folder: &str, name: &str) -> String {
         let mut replicas = self.replicas();
-        let replica = replicas.find(|replica| replica.dir.contains(folder));
-        let dir = replica.map_or(folder, |replica| replica.dir.as_str());
+        let replica = replicas.find(|replica| replica.log().dir().contains(folder));
+        let dir = replica.map_or(folder, |replica| replica.log().dir());
         format!("{dir}/{name}")
     }
 
@@ -430,12 +431,17 @@ impl Broker {
     /// with holes where a power cut takes some of it as well.
     fn begun(&mut self, folder: &str, base: i64, holes: bool) {
         let mut replicas = self.replicas();
-        let replica = replicas.find(|replica| replica.dir.contains(folder));
+        let replica = replicas.find(|replica| replica.log().dir().contains(folder));
         let replica = replica.expect("a partition");
         let (mut log, mut rows) = (Vec::new(), BytesMut::new());
-        for batch in replica.tail.iter().filter(|batch| batch.row.base >= base) {
+        for batch in replica
+            .log()
+            .tail()
+            .iter()
+            .filter(|batch| batch.row.base >= base)
+        {
             let position = log.len() as u64;
-            let owner = Owner::of(replica.cluster, replica.id);
+            let owner = Owner::of(replica.log().cluster(), replica.log().id());
             let row = Row {
                 position,
                 ..batch.row
@@ -444,8 +450,8 @@ impl Broker {
             log.extend(batch.pieces.concat());
         }
         let mut files = [
-            (replica.segment_path(base), log),
-            (replica.rows_path(base), rows.to_vec()),
+            (replica.log().segment_path(base), log),
+            (replica.log().rows_path(base), rows.to_vec()),
         ];
         drop(replicas);
         for (path, bytes) in &mut files {

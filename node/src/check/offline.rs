@@ -122,19 +122,30 @@ impl Offline {
     pub fn unlisted(&self) -> Vec<String> {
         let replicas = self.shards.iter().flat_map(Shard::replicas);
         let lines = replicas.filter_map(|replica| {
-            let bases = replica.segments.iter().map(|segment| segment.base);
-            let bases = bases.chain(replica.doomed.iter().chain(&replica.gone).copied());
-            let known =
-                bases.flat_map(|base| [replica.segment_path(base), replica.rows_path(base)]);
+            let bases = replica.log().segments().iter().map(|segment| segment.base);
+            let bases = bases.chain(
+                replica
+                    .log()
+                    .doomed()
+                    .iter()
+                    .chain(replica.log().gone())
+                    .copied(),
+            );
+            let known = bases.flat_map(|base| {
+                [
+                    replica.log().segment_path(base),
+                    replica.log().rows_path(base),
+                ]
+            });
             let known: BTreeSet<_> = known.collect();
-            let files = self.disk.stored(&replica.dir);
-            let unlisted =
-                files.filter(|name| !known.contains(format!("{}/{name}", replica.dir).as_str()));
+            let files = self.disk.stored(replica.log().dir());
+            let unlisted = files
+                .filter(|name| !known.contains(format!("{}/{name}", replica.log().dir()).as_str()));
             let unlisted: Vec<String> = unlisted.collect();
             (!unlisted.is_empty()).then(|| {
                 format!(
                     "{}: not listed by the journal: {}",
-                    replica.dir,
+                    replica.log().dir(),
                     unlisted.join(" ")
                 )
             })

@@ -213,25 +213,7 @@ impl Op {
                 };
                 (Request::DeleteRecords(request), None)
             }
-            Op::Describe { topic, by_id } => {
-                let topic = match topic {
-                    Some(topic) => known.topic(*topic, *by_id),
-                    None if *by_id => TopicRef {
-                        name: String::new(),
-                        id: Uuid([9; 16]),
-                    },
-                    None => TopicRef {
-                        name: "never-made".to_string(),
-                        id: Uuid::ZERO,
-                    },
-                };
-                let request = MetadataRequest {
-                    topics: Some(vec![topic.into()]),
-                    allow_auto_topic_creation: false,
-                    ..MetadataRequest::default()
-                };
-                (Request::Metadata(request), None)
-            }
+            Op::Describe { topic, by_id } => (describe(known, *topic, *by_id), None),
             Op::Keep(_, request @ (Request::Produce(_) | Request::Fetch(_)))
             | Op::Share(_, request) => {
                 let key = i16::from(matches!(request, Request::Fetch(_)));
@@ -240,6 +222,27 @@ impl Op {
             Op::Keep(_, request) => (request.clone(), None),
         }
     }
+}
+
+/// Metadata of a topic, or of one that was never made.
+fn describe(known: Known, topic: Option<usize>, by_id: bool) -> Request {
+    let topic = match topic {
+        Some(topic) => known.topic(topic, by_id),
+        None if by_id => TopicRef {
+            name: String::new(),
+            id: Uuid([9; 16]),
+        },
+        None => TopicRef {
+            name: "never-made".to_string(),
+            id: Uuid::ZERO,
+        },
+    };
+    let request = MetadataRequest {
+        topics: Some(vec![topic.into()]),
+        allow_auto_topic_creation: false,
+        ..MetadataRequest::default()
+    };
+    Request::Metadata(request)
 }
 
 fn create(known: Known) -> Request {

@@ -3,10 +3,9 @@
 //! against that of a shard booted from a copy of the disk.
 
 use seedlog_core::metadata::Image;
-use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
-use super::fold::{replica, tables};
+use super::fold::{replica, tables, Derived};
 use super::fork::Fork;
 use super::view::View;
 use crate::check::watch::Watch;
@@ -50,8 +49,8 @@ impl View<'_> {
                 let (live, replayed) = (replica(live, *part)?, replica(replayed, *part));
                 let differs = match replayed {
                     Some(replayed) => replica_differs(
-                        live,
-                        replayed,
+                        &Derived::of(live),
+                        &Derived::of(replayed),
                         self.history.partitions[part].producers_from,
                     ),
                     None => Some("gone".to_string()),
@@ -86,12 +85,12 @@ fn image_differs(live: &Image, replayed: &Image) -> Option<String> {
     (!same).then(|| format!("metadata: {live:?}, replayed {replayed:?}"))
 }
 
-fn replica_differs(live: &Replica, replayed: &Replica, producers_from: i64) -> Option<String> {
+fn replica_differs(live: &Derived, replayed: &Derived, producers_from: i64) -> Option<String> {
     if live.durable_end < live.log_end {
         // Not at rest: a block is on its way.
         return None;
     }
-    let marks = |replica: &Replica| (replica.log_end, replica.high_watermark);
+    let marks = |replica: &Derived| (replica.log_end, replica.high_watermark);
     if marks(live) != marks(replayed) {
         return Some(format!("{:?}, was {:?}", marks(replayed), marks(live)));
     }
@@ -125,7 +124,6 @@ mod tests {
     use crate::world::fold::Fold;
     use seedlog_core::batch::BatchHead;
     use seedlog_core::batch::{build_batch, parse_head, BatchSpec};
-    use seedlog_core::ids::{PartitionId, Uuid};
 
     fn head(epoch: i16, sequence: i32, offset: i64) -> BatchHead {
         let spec = BatchSpec {
@@ -144,12 +142,8 @@ mod tests {
 
     #[test]
     fn a_doctored_table_is_seen() {
-        let id = PartitionId {
-            topic: Uuid([3; 16]),
-            index: 0,
-        };
-        let mut good = Replica::empty(id, Uuid([1; 16]), String::new());
-        good.note_epoch(1, 0);
+        let mut good = Derived::default();
+        good.epochs.push((1, 0));
         let heads: Vec<BatchHead> = (0..7).map(|n| head(0, n * 2, i64::from(n) * 2)).collect();
         let mut fold = Fold::default();
         for head in &heads {
@@ -157,7 +151,7 @@ mod tests {
             good.producers.record(head, 0);
         }
         assert_eq!(fold.differs(&good), None);
-        let wrong = |change: &dyn Fn(&mut Replica)| {
+        let wrong = |change: &dyn Fn(&mut Derived)| {
             let mut doctored = good.clone();
             change(&mut doctored);
             assert!(fold.differs(&doctored).is_some());
@@ -166,7 +160,7 @@ mod tests {
         wrong(&|replica| replica.producers.record(&head(0, 14, 14), 0));
         wrong(&|replica| replica.producers.record(&head(1, 0, 14), 0));
         wrong(&|replica| replica.producers.expire(1));
-        wrong(&|replica| replica.note_epoch(2, 4));
+        wrong(&|replica| replica.epochs.push((2, 4)));
         wrong(&|replica| replica.epochs.clear());
         // A replay that has seen the log start move holds the epochs that are left, and no others.
         let all = [(1, 0), (3, 10), (4, 20)];

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use seedlog_core::batch::BatchHead;
+use seedlog_core::log::Producers;
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
@@ -14,6 +15,33 @@ const PRODUCER_WINDOW: usize = 5;
 
 /// A producer's batch: first and last sequence, base offset, offset after it.
 pub type Sent = (i32, i32, i64, i64);
+
+/// What a replica has derived from its log, as plain values: a test can doctor these, and not a replica.
+#[derive(Clone, Debug, Default)]
+pub struct Derived {
+    pub log_start: i64,
+    pub pending_start: i64,
+    pub high_watermark: i64,
+    pub durable_end: i64,
+    pub log_end: i64,
+    pub epochs: Vec<(i32, i64)>,
+    pub producers: Producers,
+}
+
+impl Derived {
+    pub fn of(replica: &Replica) -> Derived {
+        let log = replica.log();
+        Derived {
+            log_start: log.start(),
+            pending_start: log.pending_start(),
+            high_watermark: replica.high_watermark(),
+            durable_end: log.durable_end(),
+            log_end: log.end(),
+            epochs: log.epochs().to_vec(),
+            producers: log.producers().clone(),
+        }
+    }
+}
 
 /// What the batches of a partition, read from its start to its end, say of its producers and epochs.
 #[derive(Debug, Default)]
@@ -54,7 +82,7 @@ impl Fold {
     }
 
     /// What a replica's tables say otherwise, of a log read whole.
-    pub fn differs(&self, replica: &Replica) -> Option<String> {
+    pub fn differs(&self, replica: &Derived) -> Option<String> {
         let mut known = tables(replica, self.producers_from);
         for (id, (epoch, sent)) in &self.producers {
             let Some((table_epoch, mut window)) = known.remove(id) else {
@@ -77,7 +105,7 @@ impl Fold {
         self.epochs_differ(replica)
     }
 
-    pub fn epochs_differ(&self, replica: &Replica) -> Option<String> {
+    pub fn epochs_differ(&self, replica: &Derived) -> Option<String> {
         let of = |offset: i64| {
             // The first batch may begin before the log does; its epoch then begins with the log.
             let offset = offset.max(replica.log_start);
@@ -96,7 +124,7 @@ impl Fold {
 }
 
 /// A replica's producer table: (epoch, batches remembered from this offset on) by id.
-pub fn tables(replica: &Replica, from: i64) -> BTreeMap<i64, (i16, Vec<Sent>)> {
+pub fn tables(replica: &Derived, from: i64) -> BTreeMap<i64, (i16, Vec<Sent>)> {
     let rows = replica
         .producers
         .remembered()
@@ -114,6 +142,8 @@ pub fn replica(shards: &[Shard], (topic, index): Part) -> Option<&Replica> {
         let image = shard.image()?;
         image.names.get(&name).copied()
     })?;
-    let own = |replica: &&Replica| (replica.id.topic, replica.id.index) == (id, index as u32);
+    let own = |replica: &&Replica| {
+        (replica.log().id().topic, replica.log().id().index) == (id, index as u32)
+    };
     shards.iter().flat_map(Shard::replicas).find(own)
 }

@@ -11,7 +11,7 @@ use seedlog_core::shard::Shard;
 use seedlog_core::time::Instant;
 
 use super::broker::{config, shards_to_run, ORACLE_LIMITS};
-use super::fold::{replica, Fold};
+use super::fold::{replica, Derived, Fold};
 use super::view::View;
 use crate::check::history::Partition;
 use crate::check::part::Part;
@@ -204,7 +204,7 @@ impl Fork {
         before: &mut ReadBefore,
     ) -> Vec<Reading> {
         // What is below a log start is asked for by the last reader, not here.
-        let start = |part| replica(&self.shards, part).map_or(0, |replica| replica.log_start);
+        let start = |part| replica(&self.shards, part).map_or(0, |replica| replica.log().start());
         let readings = parts
             .iter()
             .map(|(part, known)| Reading::of(*part, start(*part), known.producers_from));
@@ -232,7 +232,7 @@ impl Fork {
     pub fn tables_differ(&self, reading: &Reading) -> Option<String> {
         let whole = !reading.faulty && reading.next == reading.end;
         let replica = replica(&self.shards, reading.part).filter(|_| whole)?;
-        let text = reading.fold.differs(replica)?;
+        let text = reading.fold.differs(&Derived::of(replica))?;
         Some(format!("{:?} after a power cut: {text}", reading.part))
     }
 

@@ -57,12 +57,21 @@ impl View<'_> {
         let must = self.plan.idle_hours > PRODUCER_HOURS && !self.history.clock.was_set();
         let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         for replica in shards.flat_map(Shard::replicas) {
-            let part = part_of(&replica.dir);
+            let part = part_of(replica.log().dir());
             if let Some(known) = part.and_then(|part| self.history.partitions.get_mut(&part)) {
-                known.producers_from = replica.log_end;
+                known.producers_from = replica.log().end();
             }
-            if let Some((id, ..)) = replica.producers.remembered().next().filter(|_| must) {
-                let text = format!("{}: producer {id} is known after a day", replica.dir);
+            if let Some((id, ..)) = replica
+                .log()
+                .producers()
+                .remembered()
+                .next()
+                .filter(|_| must)
+            {
+                let text = format!(
+                    "{}: producer {id} is known after a day",
+                    replica.log().dir()
+                );
                 self.history.violate("not-expired", text);
             }
         }

@@ -161,10 +161,10 @@ impl Monitor {
 
     /// What is wrong with the config of a replica of the plan's topics.
     fn misconfigured(&self, replica: &Replica) -> Option<String> {
-        let (topic, _) = part_of(&replica.dir)?;
+        let (topic, _) = part_of(replica.log().dir())?;
         let wanted = self.configs.get(topic)?;
-        let config = &replica.config;
-        (config != wanted).then(|| format!("{}: {config:?}, not {wanted:?}", replica.dir))
+        let config = replica.log().config();
+        (config != wanted).then(|| format!("{}: {config:?}, not {wanted:?}", replica.log().dir()))
     }
 
     /// Look at a shard after its turn. The log start and the high watermark of a topic id never go
@@ -178,7 +178,16 @@ impl Monitor {
         if !shard.is_ready() {
             return None;
         }
-        let ends = |it: &Replica| (it.id, [it.log_start, it.high_watermark, it.durable_end]);
+        let ends = |it: &Replica| {
+            (
+                it.log().id(),
+                [
+                    it.log().start(),
+                    it.high_watermark(),
+                    it.log().durable_end(),
+                ],
+            )
+        };
         let same = |before: &Vec<_>| shard.replicas().map(ends).eq(before.iter().copied());
         if self.looked.get(&at).is_some_and(same) {
             return None;
@@ -195,7 +204,7 @@ impl Monitor {
         looked.truncate(count);
         for (place, replica) in shard.replicas().enumerate() {
             let now = ends(replica);
-            let mut new = !self.marks.contains_key(&replica.id);
+            let mut new = !self.marks.contains_key(&replica.log().id());
             match looked.get_mut(place) {
                 Some(before) if *before == now => continue,
                 Some(before) => *before = now,
@@ -207,13 +216,13 @@ impl Monitor {
                     return Some(("config", text));
                 }
             }
-            self.marks.entry(replica.id).or_insert_with(|| {
-                let flush_us = u64::try_from(replica.config.flush_ms);
+            self.marks.entry(replica.log().id()).or_insert_with(|| {
+                let flush_us = u64::try_from(replica.log().config().flush_ms);
                 let flush_us = flush_us.map_or(u64::MAX, |ms| ms.saturating_mul(1000));
-                let loose = replica.config.opts_out_of_syncing();
-                Marks::new(part_of(&replica.dir), at, loose, flush_us)
+                let loose = replica.log().config().opts_out_of_syncing();
+                Marks::new(part_of(replica.log().dir()), at, loose, flush_us)
             });
-            if let Some(text) = self.moved(now_us, at, replica.id, now.1) {
+            if let Some(text) = self.moved(now_us, at, replica.log().id(), now.1) {
                 return Some(("P2", text));
             }
         }
@@ -247,7 +256,8 @@ impl Monitor {
     }
 
     fn note_removed(&mut self, now_us: u64, at: ShardId, shard: &Shard) {
-        let here: BTreeSet<PartitionId> = shard.replicas().map(|replica| replica.id).collect();
+        let here: BTreeSet<PartitionId> =
+            shard.replicas().map(|replica| replica.log().id()).collect();
         let hosted = self.marks.iter_mut().filter(|(_, marks)| marks.shard == at);
         for (_, marks) in hosted.filter(|(id, marks)| !marks.gone && !here.contains(id)) {
             marks.gone = true;

@@ -27,18 +27,18 @@ const LOOK_EVERY_US: u64 = 50_000;
 
 /// The folder of a partition whose first segment retention by size is to remove.
 fn too_much(replica: &Replica) -> Option<&str> {
-    let (_, limit) = replica.config.retention();
-    let (first, others) = replica.segments.split_first()?;
-    let left = others.iter().map(|it| it.size).sum::<u64>() + replica.tail_bytes;
-    let due = limit >= 0 && left >= limit as u64 && first.end <= replica.high_watermark;
-    (due && !others.is_empty() && !replica.quarantined).then_some(&*replica.dir)
+    let (_, limit) = replica.log().config().retention();
+    let (first, others) = replica.log().segments().split_first()?;
+    let left = others.iter().map(|it| it.size).sum::<u64>() + replica.log().tail_bytes();
+    let due = limit >= 0 && left >= limit as u64 && first.end <= replica.high_watermark();
+    (due && !others.is_empty() && !replica.is_quarantined()).then_some(&*replica.log().dir())
 }
 
 /// How long retention by time keeps the records of this partition, if it takes them in a run.
 fn expires_in_ms(replica: &Replica) -> Option<u64> {
-    let (most_ms, _) = replica.config.retention();
+    let (most_ms, _) = replica.log().config().retention();
     let most_ms = u64::try_from(most_ms).ok()?;
-    (most_ms <= EXPIRES_WITHIN_MS && !replica.quarantined).then_some(most_ms)
+    (most_ms <= EXPIRES_WITHIN_MS && !replica.is_quarantined()).then_some(most_ms)
 }
 
 impl View<'_> {
@@ -98,8 +98,8 @@ impl View<'_> {
     pub(super) fn look_at_starts(&mut self) {
         let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         let starts = shards.flat_map(Shard::replicas).filter_map(|replica| {
-            let part = part_of(&replica.dir)?;
-            (part.0 < self.plan.topics.len()).then_some((part, replica.log_start))
+            let part = part_of(replica.log().dir())?;
+            (part.0 < self.plan.topics.len()).then_some((part, replica.log().start()))
         });
         let starts: Vec<(Part, i64)> = starts.collect();
         self.history.now_ms = self.even_ms();
@@ -131,9 +131,10 @@ impl View<'_> {
     fn kept_too_long(&self) -> Option<String> {
         let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         let mut replicas = shards.flat_map(Shard::replicas);
-        let kept = replicas.find(|it| expires_in_ms(it).is_some() && it.log_start < it.log_end)?;
-        let (from, end) = (kept.log_start, kept.log_end);
-        Some(format!("{} still has {from}..{end}", kept.dir))
+        let kept =
+            replicas.find(|it| expires_in_ms(it).is_some() && it.log().start() < it.log().end())?;
+        let (from, end) = (kept.log().start(), kept.log().end());
+        Some(format!("{} still has {from}..{end}", kept.log().dir()))
     }
 
     fn unrest(&self) -> Option<String> {
@@ -158,8 +159,8 @@ impl View<'_> {
         }
         let replicas = broker.shards.iter().flat_map(|shard| shard.replicas());
         let mut kept = replicas.filter_map(|replica| {
-            let first = replica.tail.front()?;
-            (first.row.next <= replica.log_start).then_some(replica.id)
+            let first = replica.log().tail().front()?;
+            (first.row.next <= replica.log().start()).then_some(replica.log().id())
         });
         if let Some(id) = kept.next() {
             return Some(format!(
@@ -194,8 +195,11 @@ impl View<'_> {
         let replicas = || broker.shards.iter().flat_map(|shard| shard.replicas());
         let mut known: BTreeSet<String> = BTreeSet::new();
         for replica in replicas() {
-            for base in replica.segments.iter().map(|segment| segment.base) {
-                let paths = [replica.segment_path(base), replica.rows_path(base)];
+            for base in replica.log().segments().iter().map(|segment| segment.base) {
+                let paths = [
+                    replica.log().segment_path(base),
+                    replica.log().rows_path(base),
+                ];
                 known.extend(paths.map(|path| path.to_string()));
             }
         }
@@ -203,8 +207,8 @@ impl View<'_> {
         known.extend(journals);
         known.insert("founded".into());
         let unlisted: Vec<&str> = replicas()
-            .filter(|replica| !replica.listed && !replica.tail.is_empty())
-            .map(|replica| replica.dir.as_str())
+            .filter(|replica| !replica.log().listed() && !replica.log().tail().is_empty())
+            .map(|replica| replica.log().dir())
             .collect();
         let found: BTreeSet<&str> = self.node.disk.paths().collect();
         let excused = |path: &str| {

@@ -2,7 +2,7 @@
 //! journal is replaced by one from before there were topics, as a restore of that file alone would. The broker may
 //! refuse that or start; it may remove no segment.
 
-use seedlog_core::partition::SET_ASIDE;
+use seedlog_core::log::SET_ASIDE;
 
 use super::fork::Fork;
 use super::view::View;
@@ -34,9 +34,10 @@ impl View<'_> {
         let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         for replica in shards.flat_map(|shard| shard.replicas()) {
             let mut paths = replica
-                .segments
+                .log()
+                .segments()
                 .iter()
-                .map(|it| replica.segment_path(it.base));
+                .map(|it| replica.log().segment_path(it.base));
             let is_there =
                 |path: &str| fork.disk.has(path) || fork.disk.has(&format!("{path}{SET_ASIDE}"));
             if let Some(path) = paths.find(|path| !is_there(path)) {

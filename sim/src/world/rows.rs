@@ -4,7 +4,8 @@
 use seedlog_core::batch::verify;
 use seedlog_core::disk::{DiskRequest, DiskResult};
 use seedlog_core::log::frame::seal;
-use seedlog_core::partition::{Replica, Segment};
+use seedlog_core::log::{Log, Segment};
+use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
 use super::view::View;
@@ -40,14 +41,14 @@ impl View<'_> {
         broker.rows_given = others;
         let kept = |(_, file): &(usize, String)| kept_rows(&broker.shards[shard], file);
         let own: Vec<(usize, String)> = own;
-        for (replica, segment) in own.iter().filter_map(kept) {
-            let path = replica.segment_path(segment.base);
+        for (log, segment) in own.iter().filter_map(kept) {
+            let path = log.segment_path(segment.base);
             // A changed base offset or epoch is not seen in the batch alone.
             if self.node.changed.contains(&*path) {
                 continue;
             }
             let bytes = self.node.disk.bytes(&path).unwrap_or_default();
-            if let Some(text) = untrue(replica, segment, &bytes) {
+            if let Some(text) = untrue(log, segment, &bytes) {
                 return self.history.violate("rows", format!("{path}: {text}"));
             }
         }
@@ -55,26 +56,29 @@ impl View<'_> {
 }
 
 /// The segment that this side file is of, if its rows are in memory.
-fn kept_rows<'a>(shard: &'a Shard, file: &str) -> Option<(&'a Replica, &'a Segment)> {
+fn kept_rows<'a>(shard: &'a Shard, file: &str) -> Option<(&'a Log, &'a Segment)> {
     let dir = file.rsplit_once('/')?.0;
-    let replica = shard.replicas().find(|replica| replica.dir == dir)?;
-    let mut kept = replica.segments.iter().filter(|it| it.rows.is_some());
-    let segment = kept.find(|segment| *replica.rows_path(segment.base) == *file)?;
-    Some((replica, segment))
+    let log = shard
+        .replicas()
+        .map(Replica::log)
+        .find(|log| log.dir() == dir)?;
+    let mut kept = log.segments().iter().filter(|it| it.rows.is_some());
+    let segment = kept.find(|segment| *log.rows_path(segment.base) == *file)?;
+    Some((log, segment))
 }
 
 /// The first row that says otherwise than the batch where it points. What is damaged there says nothing.
-fn untrue(replica: &Replica, segment: &Segment, bytes: &[u8]) -> Option<String> {
+fn untrue(log: &Log, segment: &Segment, bytes: &[u8]) -> Option<String> {
     segment.rows.iter().flatten().find_map(|row| {
         let stored = bytes.get(usize::try_from(row.position).ok()?..)?;
         let head = verify(stored).ok()?;
-        let (id, base, epoch) = (replica.id, head.base_offset, head.leader_epoch);
+        let (id, base, epoch) = (log.id(), head.base_offset, head.leader_epoch);
         let is = (
             base,
             head.next_offset(),
             head.size,
             head.max_timestamp,
-            seal(replica.cluster, id, base, epoch, head.crc),
+            seal(log.cluster(), id, base, epoch, head.crc),
         );
         let size = row.size as usize;
         let said = (row.base, row.next, size, row.max_timestamp, row.seal);
@@ -94,7 +98,7 @@ mod tests {
     fn a_row_that_says_otherwise_than_its_batch_is_seen() {
         let topic = Uuid([3; 16]);
         let id = PartitionId { topic, index: 1 };
-        let replica = Replica::empty(id, Uuid([1; 16]), String::new());
+        let log = Log::empty(id, Uuid([1; 16]), String::new());
         let batch = records::build(&[record(0, 1, 100), record(1, 1, 100)], None).to_vec();
         let head = verify(&batch).expect("a batch");
         let (base, epoch) = (head.base_offset, head.leader_epoch);
@@ -104,7 +108,7 @@ mod tests {
             position: 0,
             size: batch.len() as u32,
             max_timestamp: head.max_timestamp,
-            seal: seal(replica.cluster, id, base, epoch, head.crc),
+            seal: seal(log.cluster(), id, base, epoch, head.crc),
         };
         let told = |change: &dyn Fn(&mut Row), bytes: &[u8]| {
             let mut row = row;
@@ -119,7 +123,7 @@ mod tests {
                 last_ms: 0,
                 rows: Some(vec![row]),
             };
-            untrue(&replica, &segment, bytes).is_some()
+            untrue(&log, &segment, bytes).is_some()
         };
         assert!(!told(&|_| {}, &batch));
         let wrong: [&dyn Fn(&mut Row); 5] = [

@@ -3,7 +3,8 @@
 //! gave up an older one: whatever the broker does, their bytes must stay.
 
 use seedlog_core::batch::parse_head;
-use seedlog_core::partition::{Replica, SET_ASIDE};
+use seedlog_core::log::SET_ASIDE;
+use seedlog_core::partition::Replica;
 
 use super::paths::{base_of, part_of};
 use super::view::View;
@@ -32,10 +33,14 @@ impl View<'_> {
         // begun none before that.
         let folders: Vec<(String, i64, i64)> = replicas
             .map(|replica| {
-                let end = replica.log_end;
-                let front = replica.tail.front().filter(|_| replica.is_idle());
+                let end = replica.log().end();
+                let front = replica
+                    .log()
+                    .tail()
+                    .front()
+                    .filter(|_| replica.log().is_idle());
                 let first = front.map_or(end, |batch| batch.row.base);
-                (replica.dir.clone(), first, end)
+                (replica.log().dir().to_string(), first, end)
             })
             .collect();
         let segments = self.node.disk.paths().filter(|path| path.ends_with(".log"));
@@ -75,7 +80,7 @@ impl View<'_> {
         };
         // What it held has left the journal where a look failed, which is not to hold up the ring, and
         // nothing is left to compare it with.
-        let start = self.replica_in(dir).map(|replica| replica.log_start);
+        let start = self.replica_in(dir).map(|replica| replica.log().start());
         let passed = base_of(name)
             .zip(start)
             .is_some_and(|(base, start)| base < start);
@@ -94,12 +99,13 @@ impl View<'_> {
     fn replica_in(&self, dir: &str) -> Option<&Replica> {
         let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         let mut replicas = shards.flat_map(|shard| shard.replicas());
-        replicas.find(|replica| replica.dir == dir)
+        replicas.find(|replica| replica.log().dir() == dir)
     }
 
     /// The broker has looked for such files in this folder: no segment is to take their names any more.
     fn was_looked_through(&self, dir: &str) -> bool {
-        self.replica_in(dir).is_some_and(|replica| replica.listed)
+        self.replica_in(dir)
+            .is_some_and(|replica| replica.log().listed())
     }
 
     /// Bytes of a foreign segment that are not there any more although their partition is.

@@ -31,19 +31,23 @@ impl View<'_> {
         let served = served.filter(|shard| shard.is_ready());
         let mut all = served.flat_map(Shard::replicas);
         let rows = name.ends_with(".seal");
-        let Some(replica) = all.find(|replica| replica.dir == dir) else {
+        let Some(replica) = all.find(|replica| replica.log().dir() == dir) else {
             return match rows && self.node.broker.is_some() {
                 true => self.node.troubles.damage_rows(part, from),
                 false => self.node.troubles.damage_open(part, from),
             };
         };
         // The last one may be written to at this time.
-        let last = replica.segments.last().is_none_or(|it| it.base == from);
-        let segment = replica.segments.iter().find(|it| it.base == from);
+        let last = replica
+            .log()
+            .segments()
+            .last()
+            .is_none_or(|it| it.base == from);
+        let segment = replica.log().segments().iter().find(|it| it.base == from);
         match (segment, rows && last) {
             (_, true) => self.node.troubles.damage_rows(part, from),
             (Some(segment), _) if !last => self.node.troubles.damage(part, (from, segment.end)),
-            _ => self.node.troubles.damage(part, (from, replica.log_end)),
+            _ => self.node.troubles.damage(part, (from, replica.log().end())),
         }
     }
 
@@ -52,10 +56,11 @@ impl View<'_> {
         let open: Vec<Part> = self.node.troubles.open().collect();
         let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         for replica in shards.flat_map(Shard::replicas) {
-            let part = part_of(&replica.dir).filter(|part| open.contains(part));
+            let part = part_of(replica.log().dir()).filter(|part| open.contains(part));
             let end = |base| {
                 replica
-                    .segments
+                    .log()
+                    .segments()
                     .iter()
                     .find(|it| it.base == base)
                     .map(|it| it.end)
@@ -72,10 +77,10 @@ impl View<'_> {
         let Some(broker) = self.node.broker.as_ref().filter(|_| !open.is_empty()) else {
             return;
         };
-        let may_be = |it: &&Replica| open.iter().any(|part| part.1 == it.id.index as i32);
+        let may_be = |it: &&Replica| open.iter().any(|part| part.1 == it.log().id().index as i32);
         for replica in broker.shards[shard].replicas().filter(may_be) {
-            let part = part_of(&replica.dir).filter(|part| open.contains(part));
-            let bases = replica.segments.iter().map(|segment| segment.base);
+            let part = part_of(replica.log().dir()).filter(|part| open.contains(part));
+            let bases = replica.log().segments().iter().map(|segment| segment.base);
             if let Some(part) = part {
                 let bases: Vec<i64> = bases.collect();
                 self.node.troubles.close(part, &bases);

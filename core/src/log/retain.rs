@@ -1,6 +1,6 @@
 //! Where the log starts: retention by time and bytes, and DeleteRecords.
 
-use super::{Replica, Segment};
+use super::{Log, Segment};
 
 /// What retention asks for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl Share {
     }
 }
 
-impl Replica {
+impl Log {
     /// What retention asks for now. Whole segments go, oldest first; the one being filled too, with the
     /// batches that are only in the journal, so that a quiet topic expires (Kafka rolls it and deletes
     /// it): the log then starts at its end, and offsets go on. Nothing above the high watermark goes.
@@ -54,11 +54,8 @@ impl Replica {
     /// one of the year 9999 for ever, with all that follows it. Here records go at the latest when
     /// `retention.ms` have passed since the segment's last append, which is what an operator who sets
     /// it for space or by law relies on; nobody needs records to stay for a stamp's sake.
-    pub fn retention(&self, ages: &Ages) -> Retention {
+    pub fn retention(&self, ages: &Ages, high_watermark: i64) -> Retention {
         let mut due = Retention::default();
-        if self.quarantined {
-            return due;
-        }
         let closed = self.closed_segments(ages.written);
         let sizes = self.segments.iter().map(|segment| segment.size);
         let mut bytes: u64 = sizes.sum::<u64>() + self.unwritten_bytes();
@@ -73,9 +70,10 @@ impl Replica {
             due.start = Some(segment.end);
         }
         if self.job.is_none() && !self.knobs.has(238) {
-            self.judge_active(closed, (bytes, all), ages, &mut due);
+            let may_go = all && self.log_end <= high_watermark;
+            self.judge_active(closed, (bytes, may_go), ages, &mut due);
         }
-        let moves = |start: &i64| *start > self.log_start && *start <= self.high_watermark;
+        let moves = |start: &i64| *start > self.log_start && *start <= high_watermark;
         due.start = due.start.filter(moves);
         due
     }
@@ -92,11 +90,12 @@ impl Replica {
         }
     }
 
-    /// The segment that is being filled. `bytes` are its own and, if not `all` before it go, more.
+    /// The segment that is being filled. It `may_go` if all before it go and all of it is committed; `bytes` are
+    /// its own then.
     fn judge_active(
         &self,
         closed: usize,
-        (bytes, all): (u64, bool),
+        (bytes, may_go): (u64, bool),
         ages: &Ages,
         due: &mut Retention,
     ) {
@@ -129,8 +128,7 @@ impl Replica {
             let times = self.tail.iter().map(|batch| batch.row.max_timestamp);
             share.max_timestamp = times.fold(share.max_timestamp, i64::max);
         }
-        let expired = all && !spans && self.is_due(&share, bytes, ages);
-        if expired && self.log_end <= self.high_watermark {
+        if may_go && !spans && self.is_due(&share, bytes, ages) {
             due.start = Some(self.log_end);
             return;
         }
@@ -184,7 +182,15 @@ impl Replica {
             segment.begun_ms = segment.begun_ms.min(now_ms);
             segment.last_ms = segment.last_ms.min(now_ms);
         });
-        changed.count() > 0
+        let changed = changed.count() > 0;
+        self.manifest_owed |= changed;
+        changed
+    }
+
+    /// Forget the producers that were last seen before this time, and let refusals grow old.
+    pub(crate) fn expire_producers(&mut self, before_ms: i64) {
+        self.producers.expire(before_ms);
+        self.refused.grow_old();
     }
 
     fn unwritten_bytes(&self) -> u64 {
@@ -205,7 +211,7 @@ impl Replica {
     }
 
     /// Drop the segments that the log start has passed, and owe a manifest that says so.
-    pub fn drop_passed(&mut self) -> u64 {
+    pub(super) fn drop_passed(&mut self) -> u64 {
         // The newest segment stays while a write-behind may be using it.
         let most = self
             .segments
@@ -238,21 +244,21 @@ mod tests {
     }
 
     /// One record per batch, each in a block of its own and as old as that; `durable` of them are.
-    fn with_tail(batches: u64, durable: i64) -> Replica {
+    fn with_tail(batches: u64, durable: i64) -> Log {
         let id = PartitionId {
             topic: Uuid([7; 16]),
             index: 0,
         };
-        let mut replica = Replica::empty(id, Uuid([1; 16]), "topics/a-0".into());
+        let mut log = Log::empty(id, Uuid([1; 16]), "topics/a-0".into());
         for seq in 1..=batches {
             let batch = build_batch(BatchSpec::plain(written(seq)), &[(None, b"a")]);
             let mut head = parse_head(&batch).expect("a head");
             head.base_offset = seq as i64 - 1;
             let pieces = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
-            replica.push_tail(&head, 0, pieces, seq);
+            log.push_tail(&head, 0, pieces, seq);
         }
-        (replica.durable_end, replica.high_watermark) = (durable, durable);
-        replica
+        log.durable_end = durable;
+        log
     }
 
     /// Filled from 1,000 to 3,000 ms.
@@ -269,138 +275,140 @@ mod tests {
         }
     }
 
-    fn due(replica: &Replica, now_ms: i64, written: &dyn Fn(u64) -> i64) -> Retention {
-        replica.retention(&Ages {
+    fn due(log: &Log, now_ms: i64, written: &dyn Fn(u64) -> i64) -> Retention {
+        let ages = Ages {
             now_ms,
             written,
             trust: false,
-        })
+        };
+        // What is durable stands in for the high watermark.
+        log.retention(&ages, log.durable_end)
     }
 
-    fn start(replica: &Replica, now_ms: i64) -> Option<i64> {
-        due(replica, now_ms, &written).start
+    fn start(log: &Log, now_ms: i64) -> Option<i64> {
+        due(log, now_ms, &written).start
     }
 
     #[test]
     fn a_record_is_kept_for_retention_ms_and_not_longer() {
         // `LogSegment` goes if now - its largest timestamp > retention.ms (`UnifiedLog.java`).
-        let mut replica = with_tail(3, 3);
-        replica.config.retention_ms = 5_000;
-        assert_eq!(start(&replica, 8_000), None);
-        assert_eq!(start(&replica, 8_001), Some(3));
-        replica.config.retention_ms = -1;
-        assert_eq!(start(&replica, i64::MAX), None);
+        let mut log = with_tail(3, 3);
+        log.config.retention_ms = 5_000;
+        assert_eq!(start(&log, 8_000), None);
+        assert_eq!(start(&log, 8_001), Some(3));
+        log.config.retention_ms = -1;
+        assert_eq!(start(&log, i64::MAX), None);
         // Any negative size is none.
         for bytes in [-1, -2, i64::MIN] {
-            replica.config.retention_bytes = bytes;
-            assert_eq!(start(&replica, i64::MAX), None, "{bytes}");
+            log.config.retention_bytes = bytes;
+            assert_eq!(start(&log, i64::MAX), None, "{bytes}");
         }
     }
 
     #[test]
     fn a_segment_that_grew_beyond_segment_ms_expires_once_nothing_is_to_be_added() {
-        let mut replica = with_tail(0, 0);
-        (replica.config.retention_ms, replica.config.segment_ms) = (5_000, 1_000);
-        replica.segments = vec![segment(0, 3)];
-        replica.made_durable(3, true);
-        replica.log_end = 3;
-        assert_eq!(start(&replica, 8_000), None);
-        assert_eq!(start(&replica, 8_001), Some(3));
+        let mut log = with_tail(0, 0);
+        (log.config.retention_ms, log.config.segment_ms) = (5_000, 1_000);
+        log.segments = vec![segment(0, 3)];
+        log.made_durable(3);
+        log.log_end = 3;
+        assert_eq!(start(&log, 8_000), None);
+        assert_eq!(start(&log, 8_001), Some(3));
     }
 
     #[test]
     fn the_last_records_of_a_segment_that_grew_beyond_segment_ms_do_not_expire_with_its_first() {
-        let mut replica = with_tail(0, 0);
-        (replica.config.retention_ms, replica.config.segment_ms) = (5_000, 800);
-        replica.segments = vec![segment(0, 3)];
-        replica.segments[0].max_timestamp = 17;
-        replica.made_durable(3, true);
-        replica.log_end = 3;
-        assert_eq!(start(&replica, 7_200), None);
-        assert_eq!(start(&replica, 7_201), Some(3));
+        let mut log = with_tail(0, 0);
+        (log.config.retention_ms, log.config.segment_ms) = (5_000, 800);
+        log.segments = vec![segment(0, 3)];
+        log.segments[0].max_timestamp = 17;
+        log.made_durable(3);
+        log.log_end = 3;
+        assert_eq!(start(&log, 7_200), None);
+        assert_eq!(start(&log, 7_201), Some(3));
         // As long as a segment may be, its first append counts.
-        replica.config.segment_ms = 2_000;
-        assert_eq!(start(&replica, 6_000), None);
-        assert_eq!(start(&replica, 6_001), Some(3));
+        log.config.segment_ms = 2_000;
+        assert_eq!(start(&log, 6_000), None);
+        assert_eq!(start(&log, 6_001), Some(3));
     }
 
     #[test]
     fn a_segment_that_a_failed_write_behind_kept_goes_if_the_log_start_has_passed_it() {
-        let mut replica = with_tail(6, 3);
-        let written_behind = |replica: &mut Replica| {
-            let asked = replica.begin_write_behind(&written, u64::MAX, &mut 0);
-            assert!(!asked.is_empty() && replica.job.is_some());
+        let mut log = with_tail(6, 3);
+        let written_behind = |log: &mut Log| {
+            let asked = log.begin_write_behind(&written, u64::MAX, &mut 0);
+            assert!(!asked.is_empty() && log.job.is_some());
         };
-        written_behind(&mut replica);
-        replica.manifest_durable(3, 9, &BTreeSet::new(), true);
-        (replica.durable_end, replica.high_watermark) = (6, 6);
-        written_behind(&mut replica);
-        let ends = |replica: &Replica| -> Vec<(i64, i64)> {
-            let segments = replica.segments.iter();
+        written_behind(&mut log);
+        log.manifest_durable(3, 9, &BTreeSet::new(), true);
+        log.durable_end = 6;
+        written_behind(&mut log);
+        let ends = |log: &Log| -> Vec<(i64, i64)> {
+            let segments = log.segments.iter();
             segments.map(|it| (it.base, it.end)).collect()
         };
-        assert_eq!(ends(&replica), [(0, 6)]);
-        replica.start_at(5);
-        assert_eq!(ends(&replica), [(0, 6)], "it is being written to");
-        replica.job_failed();
-        assert_eq!((ends(&replica), &replica.doomed), (vec![], &[0].into()));
-        assert!(replica.manifest_owed);
+        assert_eq!(ends(&log), [(0, 6)]);
+        log.start_at(5);
+        assert_eq!(ends(&log), [(0, 6)], "it is being written to");
+        log.job_failed(false);
+        assert_eq!((ends(&log), &log.doomed), (vec![], &[0].into()));
+        assert!(log.manifest_owed);
         // What stands in the journal fits together as well.
         let mut read_back = with_tail(6, 6);
-        let manifest = replica.manifest(replica.covered_end());
+        let manifest = log.manifest(log.covered_end());
         read_back.adopt_manifest(manifest, 10).expect("a manifest");
         assert_eq!((read_back.log_start, read_back.fault()), (5, None));
     }
 
     #[test]
     fn what_was_written_while_the_clock_was_ahead_is_kept_for_retention_ms_once_that_is_known() {
-        let mut replica = with_tail(0, 0);
-        (replica.config.retention_ms, replica.config.segment_ms) = (5_000, 10_000);
-        replica.segments = vec![segment(0, 3), segment(3, 6)];
-        replica.made_durable(6, true);
-        replica.log_end = 6;
+        let mut log = with_tail(0, 0);
+        (log.config.retention_ms, log.config.segment_ms) = (5_000, 10_000);
+        log.segments = vec![segment(0, 3), segment(3, 6)];
+        log.made_durable(6);
+        log.log_end = 6;
         const YEAR: i64 = 31_536_000_000;
-        (replica.segments[1].begun_ms, replica.segments[1].last_ms) = (YEAR, YEAR);
+        (log.segments[1].begun_ms, log.segments[1].last_ms) = (YEAR, YEAR);
         // Of imported records the timestamps say nothing.
-        replica.segments[1].max_timestamp = 17;
-        assert_eq!(start(&replica, 100_000), Some(3));
-        assert!(replica.end_future(100_000) && !replica.end_future(100_000));
-        assert_eq!(start(&replica, 105_000), Some(3));
-        assert_eq!(start(&replica, 105_001), Some(6));
+        log.segments[1].max_timestamp = 17;
+        assert_eq!(start(&log, 100_000), Some(3));
+        assert!(log.end_future(100_000) && !log.end_future(100_000));
+        assert_eq!(start(&log, 105_000), Some(3));
+        assert_eq!(start(&log, 105_001), Some(6));
         // In the tail as well.
-        let mut replica = with_tail(9, 9);
-        (replica.config.retention_ms, replica.config.segment_ms) = (5_000, 10_000);
-        assert_eq!(due(&replica, 100_000, &|_| YEAR).start, None);
+        let mut log = with_tail(9, 9);
+        (log.config.retention_ms, log.config.segment_ms) = (5_000, 10_000);
+        assert_eq!(due(&log, 100_000, &|_| YEAR).start, None);
     }
 
     #[test]
     fn a_segment_of_many_batches_is_closed_however_small_they_are() {
-        let mut replica = with_tail(0, 0);
-        (replica.config.segment_ms, replica.config.segment_bytes) = (10_000, 1 << 30);
-        (replica.rolls, replica.roll_next) = (true, false);
-        replica.segments = vec![segment(0, 65_535)];
+        let mut log = with_tail(0, 0);
+        (log.config.segment_ms, log.config.segment_bytes) = (10_000, 1 << 30);
+        (log.rolls, log.roll_next) = (true, false);
+        log.segments = vec![segment(0, 65_535)];
         for (row_count, closed) in [(65_535, false), (65_536, true)] {
-            replica.segments[0].row_count = row_count;
-            assert_eq!(replica.must_roll(100, 1_001), closed);
+            log.segments[0].row_count = row_count;
+            assert_eq!(log.must_roll(100, 1_001), closed);
         }
     }
 
     #[test]
     fn nothing_goes_that_is_not_below_the_high_watermark() {
-        let mut replica = with_tail(3, 2);
-        (replica.config.retention_ms, replica.config.segment_ms) = (1, 10_000);
-        let due = due(&replica, 60_000, &written);
+        let mut log = with_tail(3, 2);
+        (log.config.retention_ms, log.config.segment_ms) = (1, 10_000);
+        let due = due(&log, 60_000, &written);
         assert_eq!((due.start, due.write_behind), (None, true), "it rolls");
-        replica.high_watermark = 3;
-        assert_eq!(start(&replica, 60_000), Some(3));
+        log.durable_end = 3;
+        assert_eq!(start(&log, 60_000), Some(3));
         // Segments hold what is durable here, and yet one may end above what all replicas hold.
-        replica.segments = vec![segment(0, 2), segment(2, 3)];
-        replica.tail.clear();
+        log.segments = vec![segment(0, 2), segment(2, 3)];
+        log.tail.clear();
         for (watermark, wanted) in [(1, None), (2, Some(2)), (3, Some(3))] {
-            replica.high_watermark = watermark;
-            assert_eq!(start(&replica, 60_000), wanted, "{watermark}");
+            log.durable_end = watermark;
+            assert_eq!(start(&log, 60_000), wanted, "{watermark}");
         }
-        replica.log_start = 3;
-        assert_eq!(start(&replica, 60_000), None, "it is there already");
+        log.log_start = 3;
+        assert_eq!(start(&log, 60_000), None, "it is there already");
     }
 }

@@ -19,7 +19,7 @@ use bytes::BytesMut;
 
 use super::job::Job;
 use super::look::{Look, Place, Step, Stray, Verdict};
-use super::Replica;
+use super::Log;
 use crate::contract::Aside;
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult, Path};
 use crate::log::frame::OFFSET_MAX;
@@ -69,10 +69,10 @@ fn is_copy(found: &[u8], known: &[u8]) -> bool {
     found.len() <= known.len() && pairs.all(|(found, known)| found == known || *found == 0)
 }
 
-impl Replica {
+impl Log {
     /// It is read back. Below its tail all segments are listed, and no write-behind begins one there again,
     /// so that what a manifest names as to be unlinked holds; from there on it is left to the look.
-    pub fn read_back(&mut self) {
+    pub(super) fn read_back(&mut self) {
         let first = self.tail.front().map(|batch| batch.row.base);
         let listed_to = first.unwrap_or(self.log_end);
         self.listed = self.knobs.has(141) && self.tail.is_empty();

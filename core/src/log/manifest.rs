@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::{Producers, Replica, Segment};
+use super::{Log, Producers, Segment};
 use crate::batch::HEAD_LEN;
 use crate::codec::{Form, Malformed, Reader, Type, Wire, Writer};
 use crate::log::frame::{folder, Frame, OFFSET_MAX};
@@ -51,7 +51,7 @@ schema! {
 /// Bytes of a segment in a manifest.
 pub const SEGMENT_BYTES: u64 = 56;
 
-impl Replica {
+impl Log {
     /// The manifest for the segments as they are and `end`, the offset after their last batch.
     pub fn manifest(&self, end: i64) -> Bytes {
         let epochs = self.epochs.iter().copied();
@@ -91,20 +91,24 @@ impl Replica {
         LEAST + self.dir.len() as u64 + self.listed_bytes() + self.producers.bytes(usize::MAX)
     }
 
-    /// That manifest as a frame of the journal, after the oldest producers beyond so many bytes are
-    /// forgotten.
-    pub fn manifest_frame(&mut self, end: i64, producers_bytes: u64) -> Bytes {
+    /// That manifest, after the oldest producers beyond so many bytes are forgotten.
+    pub fn fitted_manifest(&mut self, end: i64, producers_bytes: u64) -> Bytes {
         self.producers.fit(producers_bytes);
-        let (partition, body) = (self.id, self.manifest(end));
+        self.manifest(end)
+    }
+
+    /// The same as a frame of the journal.
+    pub fn manifest_frame(&mut self, end: i64, producers_bytes: u64) -> Bytes {
+        let (partition, body) = (self.id, self.fitted_manifest(end, producers_bytes));
         Frame::Manifest { partition, body }.encode()
     }
 
-    /// This manifest lists what this replica has, all of it. Producers apart: who holds a table forgets
+    /// This manifest lists what this log has, all of it. Producers apart: who holds a table forgets
     /// the oldest of it in its own time.
     pub fn is_listed_by(&self, manifest: &Bytes) -> bool {
         let listed = Manifest::decode(manifest.clone());
         listed.is_some_and(|(_, producers)| {
-            let same = Replica {
+            let same = Log {
                 producers,
                 ..self.clone()
             };
@@ -231,13 +235,13 @@ mod tests {
     use crate::batch::{build_batch, parse_head, BatchHead, BatchSpec};
     use crate::ids::{PartitionId, Uuid};
 
-    fn replica(end: i64) -> Replica {
+    fn log(end: i64) -> Log {
         let id = PartitionId {
             topic: Uuid([7; 16]),
             index: 0,
         };
-        let mut replica = Replica::empty(id, Uuid([1; 16]), "topics/a-0".into());
-        replica.segments.push(Segment {
+        let mut log = Log::empty(id, Uuid([1; 16]), "topics/a-0".into());
+        log.segments.push(Segment {
             base: 0,
             end,
             size: 100,
@@ -247,15 +251,15 @@ mod tests {
             last_ms: 5,
             rows: None,
         });
-        replica
+        log
     }
 
     #[test]
     fn a_segment_that_a_later_manifest_lists_keeps_its_files() {
-        let (early, late) = (replica(10).manifest(10), replica(15).manifest(15));
-        let mut read_back = Replica {
+        let (early, late) = (log(10).manifest(10), log(15).manifest(15));
+        let mut read_back = Log {
             segments: Vec::new(),
-            ..replica(0)
+            ..log(0)
         };
         read_back.adopt_manifest(early, 1).expect("a manifest");
         assert_eq!(read_back.start_at(10), 1);
@@ -273,7 +277,7 @@ mod tests {
             producer_epoch: 0,
             base_sequence: 0,
         };
-        let mut here = replica(10);
+        let mut here = log(10);
         here.log_end = 10;
         for id in 0..10 {
             let batch = build_batch(spec(id), &[(None, b"a")]);
@@ -297,11 +301,11 @@ mod tests {
     fn a_manifest_that_no_broker_wrote_is_refused_and_changes_nothing() {
         // Version, log start, end, where the topic was seen, the folder's length and name, then the
         // count of segments and the first one's base, end, size and rows.
-        let good = replica(10).manifest(10);
+        let good = log(10).manifest(10);
         let adopt = |bytes: Vec<u8>| {
-            let mut read_back = Replica {
+            let mut read_back = Log {
                 segments: Vec::new(),
-                ..replica(0)
+                ..log(0)
             };
             let adopted = read_back.adopt_manifest(bytes.into(), 1);
             assert!(adopted.is_some() || read_back.segments.is_empty());
@@ -333,15 +337,15 @@ mod tests {
         for cut in 0..good.len() {
             assert!(!adopt(good[..cut].to_vec()), "cut at {cut}");
         }
-        let of = |change: &dyn Fn(&mut Replica)| {
-            let mut doctored = replica(10);
+        let of = |change: &dyn Fn(&mut Log)| {
+            let mut doctored = log(10);
             change(&mut doctored);
             adopt(doctored.manifest(10).to_vec())
         };
         let second = |base, end, size| {
-            move |replica: &mut Replica| {
-                let first = replica.segments[0].clone();
-                replica.segments.push(Segment {
+            move |log: &mut Log| {
+                let first = log.segments[0].clone();
+                log.segments.push(Segment {
                     base,
                     end,
                     size,
@@ -354,13 +358,13 @@ mod tests {
         assert!(!of(&second(9, 12, 100)), "an overlap");
         assert!(!of(&second(10, 12, BYTES_MAX)), "a sum of sizes");
         assert!(
-            !of(&|replica| replica.gone = BTreeSet::from([0])),
+            !of(&|log| log.gone = BTreeSet::from([0])),
             "listed and dropped"
         );
-        assert!(!of(&|replica| replica.epochs = vec![(2, 0), (1, 5)]));
-        assert!(!of(&|replica| replica.epochs = vec![(1, 5), (2, 5)]));
+        assert!(!of(&|log| log.epochs = vec![(2, 0), (1, 5)]));
+        assert!(!of(&|log| log.epochs = vec![(1, 5), (2, 5)]));
         for dir in ["", "topics/..", "topics/a/b", "../a", "/a"] {
-            assert!(!of(&|replica| replica.dir = dir.into()), "{dir}");
+            assert!(!of(&|log| log.dir = dir.into()), "{dir}");
         }
     }
 }

@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use bytes::{Bytes, BytesMut};
 
 use super::job::Job;
-use super::{Replica, Segment, TailBatch};
+use super::{Log, Segment, TailBatch};
 use crate::config::Knobs;
 use crate::disk::{DiskRequest, Path};
 use crate::log::rows::{Owner, Row, ROW_LEN};
+use crate::time::Instant;
 
 /// A segment of so many batches is closed: who reads from it reads its rows first, 44 bytes each. With batches of
 /// one small record a gigabyte would have six million.
@@ -40,7 +41,7 @@ impl Segment {
     }
 }
 
-impl Replica {
+impl Log {
     /// Begin writing every durable tail batch behind. Returns the operations; none if there is
     /// nothing to do, or if a manifest must first take out what the log start has passed. Segments roll
     /// by size and age here, as if each batch had been written when it was appended: `written` says
@@ -238,6 +239,7 @@ impl Replica {
     /// files of the segments that were `dropped` when it was staged may go. `job` if it completes a
     /// write-behind.
     pub fn manifest_durable(&mut self, end: i64, seq: u64, dropped: &BTreeSet<i64>, job: bool) {
+        self.manifest_pending = false;
         if job {
             self.job = None;
         }
@@ -268,12 +270,22 @@ impl Replica {
 
     /// A write or sync of the job failed. The files it touched are not trusted beyond what the last
     /// manifest says; the batches are still in the journal and go to a new segment next time.
-    pub fn job_failed(&mut self) {
+    pub fn job_failed(&mut self, disk_full: bool) {
         self.job = None;
+        if self.knobs.has(113) {
+            return;
+        }
         self.forget_begun();
         // The log start may have passed the segment that the job kept: a manifest that lists it would
         // leave a gap before the tail.
         self.drop_passed();
+        // What was begun takes room that is wanted elsewhere, and nothing else may be written here for long.
+        self.manifest_owed |= disk_full && !self.doomed.is_empty();
+    }
+
+    /// The requests of a write-behind go out now.
+    pub(crate) fn job_began(&mut self, now: Instant) {
+        self.written_behind_at = now;
     }
 
     fn forget_begun(&mut self) {

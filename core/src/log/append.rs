@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::{Replica, TailBatch, Verdict};
+use super::{Log, TailBatch, Verdict};
 use crate::batch::{
     check_records, crc_holds, parse_head, place, BatchError, BatchHead, Checked, Stamp, TimeBounds,
     ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL, ATTRIBUTE_LOG_APPEND_TIME, ATTRIBUTE_TRANSACTIONAL,
@@ -104,7 +104,7 @@ fn attributes(records: &[u8]) -> i16 {
     }
 }
 
-impl Replica {
+impl Log {
     /// Check one produced batch that is not compressed.
     pub fn admit(&self, records: &[u8], now_ms: i64) -> Result<Admitted, AppendError> {
         let head = self.inspect(records)?;
@@ -140,6 +140,7 @@ impl Replica {
         &mut self,
         records: &Bytes,
         admitted: &Admitted,
+        leader_epoch: i32,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         match self.judge(admitted) {
@@ -157,7 +158,7 @@ impl Replica {
             }
         }
         let stamp = self.stamp(admitted, now_ms);
-        let (head, front, rest) = place(records, self.log_end, self.leader_epoch, stamp);
+        let (head, front, rest) = place(records, self.log_end, leader_epoch, stamp);
         let frames = self.take(&head, front, rest, now_ms);
         Ok(Appended {
             base_offset: head.base_offset,
@@ -219,7 +220,7 @@ impl Replica {
 
     /// M63: the producer table learns of a batch that is not appended.
     pub fn note_producer_early(&mut self, records: &Bytes, admitted: &Admitted, now_ms: i64) {
-        let (head, ..) = place(records, self.log_end, self.leader_epoch, None);
+        let (head, ..) = place(records, self.log_end, -1, None);
         if head.has_producer() && self.judge(admitted) == Verdict::Next {
             self.producers.record(&head, now_ms);
         }
@@ -436,14 +437,12 @@ mod tests {
     /// The time at the broker, ms.
     const NOW_MS: i64 = 1_000_000;
 
-    fn replica() -> Replica {
+    fn log() -> Log {
         let id = PartitionId {
             topic: Uuid([3; 16]),
             index: 0,
         };
-        let mut replica = Replica::empty(id, Uuid([1; 16]), String::new());
-        replica.leader_epoch = 4;
-        replica
+        Log::empty(id, Uuid([1; 16]), String::new())
     }
 
     /// Two records of the broker's time, changed before the batch's length and CRC are set.
@@ -460,9 +459,9 @@ mod tests {
         batch.into()
     }
 
-    fn append(replica: &mut Replica, bytes: &Bytes) -> Result<Appended, AppendError> {
-        let admitted = replica.admit(bytes, NOW_MS)?;
-        replica.append(bytes, &admitted, NOW_MS)
+    fn append(log: &mut Log, bytes: &Bytes) -> Result<Appended, AppendError> {
+        let admitted = log.admit(bytes, NOW_MS)?;
+        log.append(bytes, &admitted, 4, NOW_MS)
     }
 
     /// What no topic takes, and the code that says so.
@@ -513,29 +512,28 @@ mod tests {
     fn what_cannot_be_appended_is_refused_with_kafkas_code_and_changes_nothing() {
         use ErrorCode::{InvalidTimestamp, MessageTooLarge};
         let whole = batch(|_| {});
-        let code = |config: &dyn Fn(&mut Replica), bytes: Bytes| {
-            let mut replica = replica();
-            config(&mut replica);
-            let before = replica.clone();
-            let refused = append(&mut replica, &bytes).err();
-            let same = (replica.log_end, replica.tail.len(), &replica.producers)
+        let code = |config: &dyn Fn(&mut Log), bytes: Bytes| {
+            let mut log = log();
+            config(&mut log);
+            let before = log.clone();
+            let refused = append(&mut log, &bytes).err();
+            let same = (log.log_end, log.tail.len(), &log.producers)
                 == (before.log_end, before.tail.len(), &before.producers);
             assert!(refused.is_none() || same);
             refused.map(|refused| refused.code)
         };
-        let plain = |_: &mut Replica| {};
+        let plain = |_: &mut Log| {};
         assert_eq!(code(&plain, whole.clone()), None);
         for (wanted, bytes) in refused_batches(&whole) {
             assert_eq!(code(&plain, bytes), Some(wanted));
         }
         let size = whole.len() as i64;
-        let bound = |max: i64| move |replica: &mut Replica| replica.config.max_message_bytes = max;
+        let bound = |max: i64| move |log: &mut Log| log.config.max_message_bytes = max;
         assert_eq!(code(&bound(size), whole.clone()), None);
         assert_eq!(code(&bound(size - 1), whole.clone()), Some(MessageTooLarge));
         for (age, wanted) in [(10, None), (-10, None), (11, Some(())), (-11, Some(()))] {
-            let bounds = |replica: &mut Replica| {
-                (replica.config.before_max_ms, replica.config.after_max_ms) = (10, 10)
-            };
+            let bounds =
+                |log: &mut Log| (log.config.before_max_ms, log.config.after_max_ms) = (10, 10);
             let time = (NOW_MS - age).to_be_bytes();
             let moved = batch(|batch| {
                 batch[27..35].copy_from_slice(&time);
@@ -550,13 +548,13 @@ mod tests {
     fn the_broker_puts_in_offset_epoch_and_the_true_youngest_time() {
         let honest = batch(|_| {});
         let lying = batch(|batch| batch[35..43].copy_from_slice(&i64::MAX.to_be_bytes()));
-        let appended = |config: &dyn Fn(&mut Replica), bytes: &Bytes| {
-            let mut replica = replica();
-            config(&mut replica);
-            replica.log_end = 20;
-            let told = append(&mut replica, bytes).expect("taken");
+        let appended = |config: &dyn Fn(&mut Log), bytes: &Bytes| {
+            let mut log = log();
+            config(&mut log);
+            log.log_end = 20;
+            let told = append(&mut log, bytes).expect("taken");
             assert_eq!((told.base_offset, told.next_offset), (20, 22));
-            let tail = replica.tail.back().expect("it is there");
+            let tail = log.tail.back().expect("it is there");
             let whole = tail.pieces.concat();
             let head = verify(&whole).expect("its CRC holds");
             assert_eq!((head.base_offset, head.leader_epoch), (20, 4));
@@ -566,13 +564,13 @@ mod tests {
         for bytes in [&honest, &lying] {
             assert_eq!(appended(&|_| {}, bytes), (NOW_MS, 0, -1));
         }
-        let by_broker = |replica: &mut Replica| replica.config.log_append_time = true;
+        let by_broker = |log: &mut Log| log.config.log_append_time = true;
         let flag = crate::batch::ATTRIBUTE_LOG_APPEND_TIME;
         assert_eq!(appended(&by_broker, &honest), (NOW_MS, flag, NOW_MS));
         // What needs no change keeps its producer's CRC.
-        let mut replica = replica();
-        append(&mut replica, &honest).expect("taken");
+        let mut log = log();
+        append(&mut log, &honest).expect("taken");
         let crc = |bytes: &[u8]| verify(bytes).expect("a batch").crc;
-        assert_eq!(crc(&replica.tail[0].pieces.concat()), crc(&honest));
+        assert_eq!(crc(&log.tail[0].pieces.concat()), crc(&honest));
     }
 }

@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 
-use super::{Replica, Segment};
+use super::{Log, Segment};
 use crate::batch::{head_alone, verify, BatchHead, HEAD_LEN};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;
 use crate::log::frame::seal;
 use crate::log::rows::{decode_rows, Owner, Row, ROW_LEN};
+use crate::time::Instant;
 
 /// A read that needs the disk.
 #[derive(Clone, Debug, PartialEq)]
@@ -92,7 +93,24 @@ pub enum Place {
     Cold(ColdRead),
 }
 
-impl Replica {
+/// A log as far as a reader may see it.
+#[derive(Clone, Copy, Debug)]
+pub struct Prefix<'a> {
+    pub(super) log: &'a Log,
+    pub(super) end: i64,
+}
+
+impl Log {
+    /// The batches that end at `end` or before it.
+    pub fn below(&self, end: i64) -> Prefix<'_> {
+        Prefix { log: self, end }
+    }
+
+    /// Rows were read now: those that nobody has read for longest leave the memory first.
+    pub(crate) fn rows_read(&mut self, now: Instant) {
+        self.rows_read_at = now;
+    }
+
     /// Bytes of batches that this read gives at most, if no more than `limit` are wanted.
     pub fn expected_bytes(&self, read: &ColdRead, limit: usize) -> usize {
         match read {
@@ -105,50 +123,6 @@ impl Replica {
         }
     }
 
-    /// Batches from the one that holds `offset` on, up to the high watermark and about `max_bytes`:
-    /// with `whole`, at least one whole batch if there is one (KIP-74).
-    pub fn read(&self, offset: i64, max_bytes: usize, whole: bool) -> Result<Found, ErrorCode> {
-        if offset < self.log_start || offset > self.log_end {
-            return Err(ErrorCode::OffsetOutOfRange);
-        }
-        if offset >= self.high_watermark {
-            return Ok(Found::Empty);
-        }
-        if self
-            .tail
-            .front()
-            .is_some_and(|batch| batch.row.base <= offset)
-        {
-            let records = self.read_tail(offset, max_bytes, whole);
-            return Ok(Found::Records(records));
-        }
-        let index = self
-            .segments
-            .partition_point(|segment| segment.end <= offset);
-        match self.segments.get(index) {
-            Some(segment) if segment.base <= offset => {
-                Ok(self.plan(segment, offset, max_bytes, whole))
-            }
-            _ => Err(ErrorCode::KafkaStorageError),
-        }
-    }
-
-    fn read_tail(&self, offset: i64, max_bytes: usize, whole: bool) -> Vec<Bytes> {
-        let from = self.tail.partition_point(|batch| batch.row.next <= offset);
-        let mut records = Vec::new();
-        let mut size = 0;
-        for batch in self.tail.range(from..) {
-            size += batch.row.size as usize;
-            let over = size > max_bytes && !(whole && records.is_empty());
-            let hidden = batch.row.next > self.high_watermark && !self.knobs.has(94);
-            if over || hidden {
-                break;
-            }
-            records.extend(batch.pieces.iter().cloned());
-        }
-        records
-    }
-
     pub(super) fn rows_first(&self, segment: &Segment) -> ColdRead {
         let file = self.rows_path(segment.base);
         ColdRead::Rows {
@@ -158,68 +132,12 @@ impl Replica {
         }
     }
 
-    fn plan(&self, segment: &Segment, offset: i64, max_bytes: usize, whole: bool) -> Found {
-        if max_bytes == 0 && !whole {
-            return Found::Empty;
-        }
-        match &segment.rows {
-            None => Found::Cold(self.rows_first(segment)),
-            Some(all) => self.plan_rows(segment.base, all, offset, max_bytes, whole),
-        }
-    }
-
-    fn plan_rows(
-        &self,
-        base: i64,
-        all: &[Row],
-        offset: i64,
-        max_bytes: usize,
-        whole: bool,
-    ) -> Found {
-        let from = all.partition_point(|row| row.next <= offset);
-        let mut size = 0;
-        let mut rows = Vec::new();
-        for row in &all[from..] {
-            size += row.size as usize;
-            let over = size > max_bytes && !(whole && rows.is_empty());
-            if over || row.next > self.high_watermark {
-                break;
-            }
-            rows.push(*row);
-        }
-        if rows.is_empty() {
-            return Found::Empty;
-        }
-        Found::Cold(ColdRead::Data {
-            file: self.segment_path(base),
-            rows,
-        })
-    }
-
-    /// What can be read goes on behind these rows of a segment.
-    pub fn follows_rows(&self, rows: &[Row]) -> bool {
-        rows.last().map_or(0, |row| row.next) < self.high_watermark
-    }
-
     /// These rows are the last of their segment, or of what is in no tail.
     pub fn end_a_segment(&self, rows: &[Row]) -> bool {
         let end = rows.last().map_or(0, |row| row.next);
         let in_tail = self.tail.front().is_some_and(|batch| batch.row.base == end);
         let at = self.segments.partition_point(|segment| segment.end < end);
         in_tail || self.segments.get(at).is_some_and(|it| it.end == end)
-    }
-
-    /// What can be read goes on in memory behind these batches, which were read there from `offset` on.
-    pub fn follows(&self, offset: i64, batches: &[Bytes]) -> bool {
-        let from = self.tail.partition_point(|batch| batch.row.next <= offset);
-        let mut read = batches.len();
-        for batch in self.tail.range(from..) {
-            if read == 0 {
-                return batch.row.next <= self.high_watermark;
-            }
-            read = read.saturating_sub(batch.pieces.len());
-        }
-        false
     }
 
     /// Rows came from the disk. `None` if they are damaged. Only one old segment's rows are kept. Where there are
@@ -258,24 +176,6 @@ impl Replica {
         segments.binary_search_by_key(&base, |it| it.base).ok()
     }
 
-    /// As [`Replica::read`], with these rows of a segment whose own are not loaded.
-    pub fn read_with(
-        &self,
-        rows: &[Row],
-        offset: i64,
-        max_bytes: usize,
-        whole: bool,
-    ) -> Result<Found, ErrorCode> {
-        let holds = rows.first().is_some_and(|first| first.base <= offset)
-            && rows.last().is_some_and(|last| last.next > offset);
-        match self.read(offset, max_bytes, whole)? {
-            Found::Cold(ColdRead::Rows { base, .. }) if holds => {
-                Ok(self.plan_rows(base, rows, offset, max_bytes, whole))
-            }
-            found => Ok(found),
-        }
-    }
-
     /// The whole, right batches at the front of what the disk gave for `rows`. Fewer than asked
     /// means that the next one is damaged or of another place. `check_seal` is off only for M47.
     pub fn sift(&self, rows: &[Row], bytes: &Bytes, check_seal: bool) -> Vec<Bytes> {
@@ -312,47 +212,6 @@ impl Replica {
         self.tail.len() + rows.map_or(0, Vec::len)
     }
 
-    /// Where the first record may stand, from offset `from` on, whose timestamp is at least
-    /// `timestamp`. `from` moves past the segments that do not hold it: only one old segment's rows
-    /// are kept, so each must be looked at once.
-    pub fn locate_time(&self, timestamp: i64, from: &mut i64) -> Place {
-        *from = self.log_start.max(*from);
-        let front = self.tail.front().map_or(i64::MAX, |batch| batch.row.base);
-        let youngest = timestamp.saturating_add(i64::from(self.knobs.has(203)));
-        for segment in &self.segments {
-            // What is being written behind is listed already, and in the tail as well: the log may start there.
-            let searched = segment.end.min(front);
-            let is_over = match self.knobs.has(162) {
-                true => segment.end <= *from,
-                false => searched <= *from || segment.base >= front,
-            };
-            if segment.max_timestamp < youngest || is_over {
-                continue;
-            }
-            let Some(all) = &segment.rows else {
-                return Place::Cold(self.rows_first(segment));
-            };
-            let young = |row: &&Row| row.max_timestamp >= timestamp && row.next > *from;
-            let row = all.iter().find(young);
-            if let Some(row) = row.filter(|row| row.next <= self.high_watermark) {
-                let file = self.segment_path(segment.base);
-                return Place::Cold(ColdRead::Data {
-                    file,
-                    rows: vec![*row],
-                });
-            }
-            *from = searched;
-        }
-        let batch = self.tail.iter().find(|batch| {
-            let row = &batch.row;
-            row.max_timestamp >= timestamp && row.next > *from && row.next <= self.high_watermark
-        });
-        batch.map_or(Place::Nowhere, |batch| {
-            let [front, records] = &batch.pieces;
-            Self::inside(front, records.clone())
-        })
-    }
-
     /// A batch that was read whole.
     pub fn inside_whole(batch: &Bytes) -> Place {
         Self::inside(batch, batch.slice(HEAD_LEN.min(batch.len())..))
@@ -369,6 +228,186 @@ impl Replica {
             *file == self.segment_path(segment.base) || *file == self.rows_path(segment.base)
         };
         self.segments.iter().any(names)
+    }
+}
+
+impl Prefix<'_> {
+    /// Batches from the one that holds `offset` on, up to its end and about `max_bytes`:
+    /// with `whole`, at least one whole batch if there is one (KIP-74).
+    pub fn read(&self, offset: i64, max_bytes: usize, whole: bool) -> Result<Found, ErrorCode> {
+        if offset < self.log.log_start || offset > self.log.log_end {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        if offset >= self.end {
+            return Ok(Found::Empty);
+        }
+        if self
+            .log
+            .tail
+            .front()
+            .is_some_and(|batch| batch.row.base <= offset)
+        {
+            let records = self.read_tail(offset, max_bytes, whole);
+            return Ok(Found::Records(records));
+        }
+        let index = self
+            .log
+            .segments
+            .partition_point(|segment| segment.end <= offset);
+        match self.log.segments.get(index) {
+            Some(segment) if segment.base <= offset => {
+                Ok(self.plan(segment, offset, max_bytes, whole))
+            }
+            _ => Err(ErrorCode::KafkaStorageError),
+        }
+    }
+
+    fn read_tail(&self, offset: i64, max_bytes: usize, whole: bool) -> Vec<Bytes> {
+        let from = self
+            .log
+            .tail
+            .partition_point(|batch| batch.row.next <= offset);
+        let mut records = Vec::new();
+        let mut size = 0;
+        for batch in self.log.tail.range(from..) {
+            size += batch.row.size as usize;
+            let over = size > max_bytes && !(whole && records.is_empty());
+            let hidden = batch.row.next > self.end && !self.log.knobs.has(94);
+            if over || hidden {
+                break;
+            }
+            records.extend(batch.pieces.iter().cloned());
+        }
+        records
+    }
+
+    fn plan(&self, segment: &Segment, offset: i64, max_bytes: usize, whole: bool) -> Found {
+        if max_bytes == 0 && !whole {
+            return Found::Empty;
+        }
+        match &segment.rows {
+            None => Found::Cold(self.log.rows_first(segment)),
+            Some(all) => self.plan_rows(segment.base, all, offset, max_bytes, whole),
+        }
+    }
+
+    fn plan_rows(
+        &self,
+        base: i64,
+        all: &[Row],
+        offset: i64,
+        max_bytes: usize,
+        whole: bool,
+    ) -> Found {
+        let from = all.partition_point(|row| row.next <= offset);
+        let mut size = 0;
+        let mut rows = Vec::new();
+        for row in &all[from..] {
+            size += row.size as usize;
+            let over = size > max_bytes && !(whole && rows.is_empty());
+            if over || row.next > self.end {
+                break;
+            }
+            rows.push(*row);
+        }
+        if rows.is_empty() {
+            return Found::Empty;
+        }
+        Found::Cold(ColdRead::Data {
+            file: self.log.segment_path(base),
+            rows,
+        })
+    }
+
+    /// What can be read goes on behind these rows of a segment.
+    pub fn follows_rows(&self, rows: &[Row]) -> bool {
+        rows.last().map_or(0, |row| row.next) < self.end
+    }
+
+    /// What can be read goes on in memory behind these batches, which were read there from `offset` on.
+    pub fn follows(&self, offset: i64, batches: &[Bytes]) -> bool {
+        let from = self
+            .log
+            .tail
+            .partition_point(|batch| batch.row.next <= offset);
+        let mut read = batches.len();
+        for batch in self.log.tail.range(from..) {
+            if read == 0 {
+                return batch.row.next <= self.end;
+            }
+            read = read.saturating_sub(batch.pieces.len());
+        }
+        false
+    }
+
+    /// As [`Prefix::read`], with these rows of a segment whose own are not loaded.
+    pub fn read_with(
+        &self,
+        rows: &[Row],
+        offset: i64,
+        max_bytes: usize,
+        whole: bool,
+    ) -> Result<Found, ErrorCode> {
+        let holds = rows.first().is_some_and(|first| first.base <= offset)
+            && rows.last().is_some_and(|last| last.next > offset);
+        match self.read(offset, max_bytes, whole)? {
+            Found::Cold(ColdRead::Rows { base, .. }) if holds => {
+                Ok(self.plan_rows(base, rows, offset, max_bytes, whole))
+            }
+            found => Ok(found),
+        }
+    }
+
+    /// Where the first record may stand, from offset `from` on, whose timestamp is at least
+    /// `timestamp`. `from` moves past the segments that do not hold it: only one old segment's rows
+    /// are kept, so each must be looked at once.
+    pub fn locate_time(&self, timestamp: i64, from: &mut i64) -> Place {
+        *from = self.log.log_start.max(*from);
+        let front = self
+            .log
+            .tail
+            .front()
+            .map_or(i64::MAX, |batch| batch.row.base);
+        let youngest = timestamp.saturating_add(i64::from(self.log.knobs.has(203)));
+        for segment in &self.log.segments {
+            // What is being written behind is listed already, and in the tail as well: the log may start there.
+            let searched = segment.end.min(front);
+            let is_over = match self.log.knobs.has(162) {
+                true => segment.end <= *from,
+                false => searched <= *from || segment.base >= front,
+            };
+            if segment.max_timestamp < youngest || is_over {
+                continue;
+            }
+            let Some(all) = &segment.rows else {
+                return Place::Cold(self.log.rows_first(segment));
+            };
+            let young = |row: &&Row| row.max_timestamp >= timestamp && row.next > *from;
+            let row = all.iter().find(young);
+            if let Some(row) = row.filter(|row| row.next <= self.end) {
+                let file = self.log.segment_path(segment.base);
+                return Place::Cold(ColdRead::Data {
+                    file,
+                    rows: vec![*row],
+                });
+            }
+            *from = searched;
+        }
+        let batch = self.log.tail.iter().find(|batch| {
+            let row = &batch.row;
+            row.max_timestamp >= timestamp && row.next > *from && row.next <= self.end
+        });
+        batch.map_or(Place::Nowhere, |batch| {
+            let [front, records] = &batch.pieces;
+            Log::inside(front, records.clone())
+        })
+    }
+
+    /// Bytes of batches that were appended and cannot be seen yet.
+    pub fn hidden_bytes(&self) -> u64 {
+        let hidden = self.log.tail.iter().rev();
+        let hidden = hidden.take_while(|batch| batch.row.next > self.end);
+        hidden.map(|batch| u64::from(batch.row.size)).sum()
     }
 }
 
@@ -437,21 +476,18 @@ mod tests {
     /// A misdirected write, or read, brings another segment's rows.
     #[test]
     fn rows_of_another_segment_are_damage() {
-        let mut replica = Replica::empty(ID, CLUSTER, "topics/a-0".into());
+        let mut log = Log::empty(ID, CLUSTER, "topics/a-0".into());
         let (first, first_side) = segment(&[row(0, 5, 100), row(5, 10, 50)]);
         let (second, second_side) = segment(&[row(10, 20, 100), row(20, 30, 100)]);
-        replica.segments = vec![first, second];
+        log.segments = vec![first, second];
         for (base, own, other) in [
             (0, &first_side, &second_side),
             (10, &second_side, &first_side),
         ] {
-            assert!(replica.rows_loaded(base, 2, other).is_none(), "{base}");
-            assert!(replica
-                .segments
-                .iter()
-                .all(|segment| segment.rows.is_none()));
-            assert!(replica.rows_loaded(base, 2, own).is_some(), "{base}");
-            replica.segments.iter_mut().for_each(|it| it.rows = None);
+            assert!(log.rows_loaded(base, 2, other).is_none(), "{base}");
+            assert!(log.segments.iter().all(|segment| segment.rows.is_none()));
+            assert!(log.rows_loaded(base, 2, own).is_some(), "{base}");
+            log.segments.iter_mut().for_each(|it| it.rows = None);
         }
         let broken: [fn(&mut Row); 4] = [
             |row| row.base += 1,
@@ -466,56 +502,53 @@ mod tests {
             rows[1].position = 100;
             let owner = Owner::of(CLUSTER, ID);
             rows.iter().for_each(|row| row.encode(owner, &mut side));
-            assert!(
-                replica.rows_loaded(10, 2, &side.freeze()).is_none(),
-                "{rows:?}"
-            );
+            assert!(log.rows_loaded(10, 2, &side.freeze()).is_none(), "{rows:?}");
         }
     }
 
     #[test]
     fn a_lookup_goes_through_each_segment_once() {
-        let mut replica = Replica::empty(ID, CLUSTER, "topics/a-0".into());
+        let mut log = Log::empty(ID, CLUSTER, "topics/a-0".into());
         // The record that makes the first segment look young enough is before the log start.
         let (first, first_side) = segment(&[row(0, 5, 100), row(5, 10, 50)]);
         let (second, second_side) = segment(&[row(10, 20, 100)]);
         let (last, _) = segment(&[row(20, 30, 20)]);
-        replica.segments = vec![first, second, last];
-        (replica.log_start, replica.log_end, replica.high_watermark) = (5, 30, 30);
+        log.segments = vec![first, second, last];
+        (log.log_start, log.log_end) = (5, 30);
         let mut from = 0;
         for side in [(0, 2, first_side), (10, 1, second_side)] {
-            let found = replica.locate_time(80, &mut from);
+            let found = log.below(30).locate_time(80, &mut from);
             assert!(
                 matches!(found, Place::Cold(ColdRead::Rows { base, .. }) if base == side.0),
                 "{found:?}"
             );
-            assert!(replica.rows_loaded(side.0, side.1, &side.2).is_some());
+            assert!(log.rows_loaded(side.0, side.1, &side.2).is_some());
         }
-        let found = replica.locate_time(80, &mut from);
+        let found = log.below(30).locate_time(80, &mut from);
         assert!(
             matches!(&found, Place::Cold(ColdRead::Data { rows, .. }) if rows[0].base == 10),
             "{found:?}"
         );
-        assert_eq!(replica.locate_time(101, &mut from), Place::Nowhere);
+        assert_eq!(log.below(30).locate_time(101, &mut from), Place::Nowhere);
     }
 
     #[test]
     fn a_lookup_does_not_go_back_to_before_the_log_start() {
-        let mut replica = Replica::empty(ID, CLUSTER, "topics/a-0".into());
+        let mut log = Log::empty(ID, CLUSTER, "topics/a-0".into());
         // The last two batches are being written behind, and the log starts between them.
         let (written, side) = segment(&[row(0, 1, 100), row(1, 2, 100), row(2, 3, 100)]);
-        replica.segments = vec![written];
-        assert!(replica.rows_loaded(0, 3, &side).is_some());
+        log.segments = vec![written];
+        assert!(log.rows_loaded(0, 3, &side).is_some());
         for base in [1, 2] {
             let mut batch = build_batch(BatchSpec::plain(100), &[(None, b"v")]).to_vec();
             batch[..8].copy_from_slice(&i64::to_be_bytes(base));
             let head = verify(&batch).expect("whole");
             let batch = Bytes::from(batch);
             let pieces = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
-            replica.push_tail(&head, 0, pieces, 1);
+            log.push_tail(&head, 0, pieces, 1);
         }
-        (replica.log_start, replica.high_watermark) = (2, 3);
-        let found = replica.locate_time(100, &mut 0);
+        log.log_start = 2;
+        let found = log.below(3).locate_time(100, &mut 0);
         let base = match found {
             Place::Inside(head, _) => head.base_offset,
             found => panic!("{found:?}"),

@@ -1,0 +1,141 @@
+//! What others may look at in a log. Only this module's files change one.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use super::{Job, Log, Producers, Segment, TailBatch};
+use crate::config::Knobs;
+use crate::ids::{PartitionId, Uuid};
+use crate::metadata::TopicConfig;
+use crate::time::Instant;
+
+impl Log {
+    /// Which partition.
+    pub fn id(&self) -> PartitionId {
+        self.id
+    }
+
+    /// The cluster, which is part of every seal.
+    pub fn cluster(&self) -> Uuid {
+        self.cluster
+    }
+
+    /// Its folder below the data folder.
+    pub fn dir(&self) -> &str {
+        &self.dir
+    }
+
+    /// Its topic's configs.
+    pub fn config(&self) -> &TopicConfig {
+        &self.config
+    }
+
+    /// First offset kept.
+    pub fn start(&self) -> i64 {
+        self.log_start
+    }
+
+    /// The highest log start that was staged; it may not be durable yet.
+    pub fn pending_start(&self) -> i64 {
+        self.pending_start
+    }
+
+    /// Next offset to give out.
+    pub fn end(&self) -> i64 {
+        self.log_end
+    }
+
+    /// Everything below is durable here.
+    pub fn durable_end(&self) -> i64 {
+        self.durable_end
+    }
+
+    /// Batches after the last checkpoint, oldest first.
+    pub fn tail(&self) -> &VecDeque<TailBatch> {
+        &self.tail
+    }
+
+    /// Bytes of those.
+    pub fn tail_bytes(&self) -> u64 {
+        self.tail_bytes
+    }
+
+    /// Segments, oldest first.
+    pub fn segments(&self) -> &[Segment] {
+        &self.segments
+    }
+
+    /// (epoch, first offset), oldest first.
+    pub fn epochs(&self) -> &[(i32, i64)] {
+        &self.epochs
+    }
+
+    /// Idempotent producers.
+    pub fn producers(&self) -> &Producers {
+        &self.producers
+    }
+
+    /// The write-behind in progress.
+    pub fn job(&self) -> Option<&Job> {
+        self.job.as_ref()
+    }
+
+    /// Number of the newest write-behind; completions of an older one are ignored.
+    pub fn job_number(&self) -> u64 {
+        self.job_number
+    }
+
+    /// When that began.
+    pub fn written_behind_at(&self) -> Instant {
+        self.written_behind_at
+    }
+
+    /// Rows of segments that are in memory.
+    pub fn loaded_rows(&self) -> usize {
+        self.loaded_rows
+    }
+
+    /// When some were last read.
+    pub fn rows_read_at(&self) -> Instant {
+        self.rows_read_at
+    }
+
+    /// Its folder was searched for unlisted files since the broker started.
+    pub fn listed(&self) -> bool {
+        self.listed
+    }
+
+    /// Base offsets of segments that are dropped, though no durable manifest says so yet.
+    pub fn doomed(&self) -> &BTreeSet<i64> {
+        &self.doomed
+    }
+
+    /// Base offsets of segments that are durably dropped, and whose files may still be there.
+    pub fn gone(&self) -> &BTreeSet<i64> {
+        &self.gone
+    }
+
+    /// Only metadata beyond this offset says, by not having the topic, that it was deleted.
+    pub fn seen(&self) -> i64 {
+        self.seen
+    }
+
+    /// A manifest is owed though no data was written.
+    pub fn manifest_owed(&self) -> bool {
+        self.manifest_owed
+    }
+
+    /// A manifest is staged or in flight.
+    pub fn manifest_pending(&self) -> bool {
+        self.manifest_pending
+    }
+
+    /// Planted bugs.
+    pub fn knobs(&self) -> &Knobs {
+        &self.knobs
+    }
+
+    /// Everything below counts as held by this replica: it is durable, or written where the topic asks for no more.
+    pub fn counted_end(&self) -> i64 {
+        self.durable_end.max(self.written_end)
+    }
+}
