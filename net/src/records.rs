@@ -3,7 +3,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use seedlog_core::batch::{
-    complete, parse_head, put_varint, take_record, BatchError, BatchHead, HEAD_LEN,
+    complete, parse_header, put_varint, take_record, BatchError, BatchHeader, HEAD_LEN,
 };
 use seedlog_core::codec::Malformed;
 
@@ -74,10 +74,10 @@ pub fn build(records: &[Record], producer: Option<Producer>) -> Bytes {
 
 /// The records of the batches in `bytes`, with the head of each batch. A cut-off batch at the end is
 /// left out, as Kafka's clients do.
-pub fn batches(mut bytes: Bytes) -> Result<Vec<(BatchHead, Bytes)>, Malformed> {
+pub fn batches(mut bytes: Bytes) -> Result<Vec<(BatchHeader, Bytes)>, Malformed> {
     let mut found = Vec::new();
     while bytes.len() >= HEAD_LEN {
-        let head = match parse_head(&bytes) {
+        let head = match parse_header(&bytes) {
             Err(BatchError::Truncated) => break,
             head => head.map_err(|_| Malformed("a batch is malformed"))?,
         };
@@ -103,7 +103,7 @@ pub struct Borrowed<'a> {
 
 /// Go through the records of a batch whose plain (decompressed) records section is `plain`.
 pub fn each<'a>(
-    head: &BatchHead,
+    head: &BatchHeader,
     mut plain: &'a [u8],
     mut take: impl FnMut(Borrowed<'a>) -> Result<(), Malformed>,
 ) -> Result<(), Malformed> {
@@ -121,7 +121,7 @@ pub fn each<'a>(
 }
 
 /// The records of a batch whose plain (decompressed) records section is `plain`.
-pub fn read(head: &BatchHead, plain: Bytes) -> Result<Vec<Record>, Malformed> {
+pub fn read(head: &BatchHeader, plain: Bytes) -> Result<Vec<Record>, Malformed> {
     let mut records = Vec::new();
     let keep = |field: &[u8]| plain.slice_ref(field);
     each(head, &plain, |record| {

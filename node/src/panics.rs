@@ -30,9 +30,9 @@ mod tests {
             return;
         }
         super::end_the_process();
-        let doomed = thread::Builder::new().name("journal-7".into());
-        let doomed = doomed.spawn(|| panic!("planted:\nof two lines"));
-        let _ = doomed.expect("spawned").join();
+        let to_drop = thread::Builder::new().name("journal-7".into());
+        let to_drop = to_drop.spawn(|| panic!("planted:\nof two lines"));
+        let _ = to_drop.expect("spawned").join();
         // Not reached: the process does not outlive its thread.
         std::process::exit(0);
     }

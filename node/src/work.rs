@@ -153,12 +153,12 @@ fn threads(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_core::batch::{build_batch, parse_head, BatchSpec, TimeBounds};
+    use seedlog_core::batch::{build_batch, parse_header, BatchSpec, TimeBounds};
     use seedlog_core::ids::WorkId;
 
     fn job(id: u64, lookup: bool) -> WorkJob {
         let batch = build_batch(BatchSpec::plain(5), &[(None, &b"x"[..])]);
-        let head = parse_head(&batch).expect("a head");
+        let head = parse_header(&batch).expect("a head");
         let records = batch;
         let request = match lookup {
             true => WorkRequest::FindTimestamp {

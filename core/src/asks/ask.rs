@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::api::Request;
-use crate::contract::{Part, PartAsk};
+use crate::contract::{PartitionRequest, PartitionResult};
 use crate::ids::{ConnId, PartitionId, ShardId};
 use crate::log::{Admitted, AppendError};
 
@@ -21,7 +21,7 @@ pub struct AskRow {
     /// It asks for more than a turn's worth to be written.
     pub large: bool,
     pub remaining: usize,
-    pub parts: Vec<(u32, Part)>,
+    pub parts: Vec<(u32, PartitionResult)>,
     /// Bytes a fetch may still take.
     pub budget: usize,
     /// A partition gives records already: the others give none that do not fit.
@@ -35,7 +35,7 @@ pub struct AskRow {
 }
 
 /// What waits for a partition's high watermark: by the offset that it waits for, then by ask and slot.
-pub type Waits = BTreeMap<(i64, u64, u32), Part>;
+pub type Waits = BTreeMap<(i64, u64, u32), PartitionResult>;
 
 /// Something that waits for room in the journal.
 #[derive(Clone, Debug)]
@@ -43,7 +43,7 @@ pub enum Stalled {
     /// A batch.
     Batch(Batch),
     /// A part of an ask: a log start.
-    Part(u64, u32, PartitionId, PartAsk),
+    LogStart(u64, u32, PartitionId, PartitionRequest),
     /// A request to the metadata ledger.
     Admin(CallOf, Request),
 }
@@ -52,7 +52,7 @@ impl Stalled {
     /// Something is deleted: that frees room, and may use more of what is kept back.
     pub fn frees_room(&self) -> bool {
         let deletes = matches!(self, Stalled::Admin(_, Request::DeleteTopics(_)));
-        deletes || matches!(self, Stalled::Part(..))
+        deletes || matches!(self, Stalled::LogStart(..))
     }
 }
 
@@ -86,7 +86,7 @@ impl Batch {
 
 /// An ask that acted on metadata not in force here.
 #[derive(Clone, Debug)]
-pub struct Ahead {
+pub struct AwaitsMetadata {
     pub call: CallOf,
     pub conn: ConnId,
     pub metadata: i64,

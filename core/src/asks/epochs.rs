@@ -2,7 +2,7 @@
 
 use super::Asks;
 use crate::api::EpochEnd;
-use crate::contract::{Part, PartAsk};
+use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::partition::Replica;
 
@@ -19,13 +19,13 @@ impl Asks {
     }
 
     /// Where the asked epoch ends here (OffsetForLeaderEpoch).
-    pub fn epoch_end(replica: &Replica, current: i32, asked: i32) -> Part {
+    pub fn epoch_end(replica: &Replica, current: i32, asked: i32) -> PartitionResult {
         let index = replica.log().id().index as i32;
         if let Some(code) = Self::epoch_error(replica, current) {
-            return PartAsk::Epoch(current, asked).failed(index, code, None);
+            return PartitionRequest::Epoch(current, asked).failed(index, code, None);
         }
         let (leader_epoch, end_offset) = replica.epoch_end(asked);
-        Part::Epoch(EpochEnd {
+        PartitionResult::Epoch(EpochEnd {
             index,
             error: ErrorCode::None,
             leader_epoch,

@@ -3,9 +3,9 @@
 use super::reading::{Limit, ReadFor, ReadRow};
 use super::Asks;
 use crate::api::{DivergingEpoch, PartitionFetch, PartitionFetched};
-use crate::contract::Part;
+use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
-use crate::log::Found;
+use crate::log::ReadPlan;
 use crate::partition::Replica;
 use crate::turn::Turn;
 
@@ -15,7 +15,7 @@ pub fn fetched(
     replica: &Replica,
     records: Vec<bytes::Bytes>,
     (more, limit): (bool, Limit),
-) -> Part {
+) -> PartitionResult {
     let mut part = PartitionFetched {
         index: replica.log().id().index as i32,
         error: ErrorCode::None,
@@ -32,7 +32,7 @@ pub fn fetched(
         }
         Limit::Own(_) => {}
     }
-    Part::Fetched(part)
+    PartitionResult::Fetched(part)
 }
 
 impl Asks {
@@ -47,7 +47,7 @@ impl Asks {
         let Some(row) = self.rows.get_mut(&at.0) else {
             return;
         };
-        let failed = |code| Part::Fetched(PartitionFetched::failed(fetch.index, code));
+        let failed = |code| PartitionResult::Fetched(PartitionFetched::failed(fetch.index, code));
         // Of a fetch every negative epoch is none (`FetchRequest.optionalEpoch`), not -1 alone.
         if let Some(code) = Self::epoch_error(replica, fetch.current_leader_epoch.max(-1)) {
             return self.done(turn, at, failed(code));
@@ -56,7 +56,7 @@ impl Asks {
             Err(code) => return self.done(turn, at, failed(code)),
             Ok(Some(diverging)) => {
                 let mut part = fetched(replica, Vec::new(), (false, Limit::OfAll));
-                if let Part::Fetched(part) = &mut part {
+                if let PartitionResult::Fetched(part) = &mut part {
                     let (epoch, end_offset) = diverging;
                     part.diverging = Some(DivergingEpoch { epoch, end_offset });
                 }
@@ -73,18 +73,18 @@ impl Asks {
         };
         match replica.committed().read(fetch.fetch_offset, limit, whole) {
             Err(code) => self.done(turn, at, failed(code)),
-            Ok(Found::Empty) => {
+            Ok(ReadPlan::Empty) => {
                 let more = fetch.fetch_offset < replica.high_watermark();
                 self.done(turn, at, fetched(replica, Vec::new(), (more, by)));
             }
-            Ok(Found::Records(records)) => {
+            Ok(ReadPlan::Records(records)) => {
                 let size: usize = records.iter().map(bytes::Bytes::len).sum();
                 let more = replica.committed().follows(fetch.fetch_offset, &records);
                 row.budget = row.budget.saturating_sub(size);
                 row.served |= size > 0 && !turn.has_bug(119);
                 self.done(turn, at, fetched(replica, records, (more, by)));
             }
-            Ok(Found::Cold(read)) => {
+            Ok(ReadPlan::Cold(read)) => {
                 let expected = replica.log().expected_bytes(&read, limit);
                 row.budget = row.budget.saturating_sub(expected);
                 row.served = true;

@@ -12,7 +12,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::collections::{BTreeSet, VecDeque};
 
 use super::ask::Batch;
-use crate::batch::{BatchHead, TimeBounds, HEAD_LEN};
+use crate::batch::{BatchHeader, TimeBounds, HEAD_LEN};
 use crate::contract::Effects;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
@@ -26,7 +26,7 @@ use crate::work::{Weight, WorkJob, WorkRequest, PLAIN_BATCH_MAX};
 pub struct Arrival {
     batch: Batch,
     /// What must be looked into yet: its head, and the times that its records may have.
-    to_check: Option<(BatchHead, TimeBounds)>,
+    to_check: Option<(BatchHeader, TimeBounds)>,
     /// No heavy job begins with it any more: it has waited long enough, or nobody waits for it.
     hurried: bool,
     /// It was refused before its turn came, and only keeps its place.
@@ -40,7 +40,7 @@ impl Arrival {
     /// gone already, or has waited long enough.
     pub fn new(
         batch: Batch,
-        to_check: Option<(BatchHead, TimeBounds)>,
+        to_check: Option<(BatchHeader, TimeBounds)>,
         hurried: bool,
         of: (ConnId, Instant),
     ) -> Arrival {
@@ -211,7 +211,7 @@ impl Intake {
     pub fn checked(
         &mut self,
         work: WorkId,
-        judge: impl FnOnce(BatchHead, TimeBounds) -> Option<Result<Admitted, AppendError>>,
+        judge: impl FnOnce(BatchHeader, TimeBounds) -> Option<Result<Admitted, AppendError>>,
     ) -> Option<(PartitionId, bool)> {
         let (id, number, weight, plain_max) = self.jobs.remove(&work)?;
         self.lanes[weight as usize].running -= 1;
@@ -240,7 +240,7 @@ impl Intake {
 
     /// Asks whose batches wait for heavy jobs in this partition, before another connection's that has waited since
     /// then.
-    pub fn ahead_of_others(&self, id: PartitionId, since: Instant) -> BTreeSet<u64> {
+    pub fn blocking_others(&self, id: PartitionId, since: Instant) -> BTreeSet<u64> {
         let mut asks = BTreeSet::new();
         let heavy = self.lanes[Weight::Heavy as usize].waiting.get(&id);
         let (Some(heavy), Some(queue)) = (heavy, self.queues.get(&id)) else {
@@ -357,7 +357,7 @@ pub fn given_up() -> AppendError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_head, BatchSpec};
+    use crate::batch::{build_batch, parse_header, BatchSpec};
     use crate::ids::Uuid;
 
     fn partition(index: u32) -> PartitionId {
@@ -367,7 +367,7 @@ mod tests {
 
     fn push(intake: &mut Intake, index: u32) {
         let records = build_batch(BatchSpec::plain(7), &[(None, b"a")]);
-        let head = parse_head(&records).expect("a head");
+        let head = parse_header(&records).expect("a head");
         let batch = Batch {
             ask: 0,
             slot: 0,

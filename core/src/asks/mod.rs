@@ -24,7 +24,7 @@ mod reads;
 mod room;
 mod turns;
 
-pub(crate) use ask::{Ahead, Batch, CallOf, Stalled};
+pub(crate) use ask::{AwaitsMetadata, Batch, CallOf, Stalled};
 pub(crate) use intake::given_up;
 pub(crate) use lookup::Lookup;
 
@@ -40,7 +40,7 @@ use room::Stalls;
 use turns::{bytes_of, Turns, BYTES_IN_TURN};
 
 use crate::batch::NAMED_MAX;
-use crate::contract::{Answer, Ask, NeighbourMessage, Part, PartAsk};
+use crate::contract::{Answer, Ask, NeighbourMessage, PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
 use crate::turn::Turn;
@@ -54,9 +54,9 @@ pub(crate) struct Asks {
     next: u64,
     /// In order of arrival: a sender's metadata never goes back, so its own order is kept. They are few:
     /// clients' pools bound what a shard may ask, and shard 0 publishes to all at once.
-    ahead: Vec<Ahead>,
+    awaiting: Vec<AwaitsMetadata>,
     /// What is asked of partitions and has not begun.
-    turns: Turns<turns::Part>,
+    turns: Turns<turns::Queued>,
     waits: BTreeMap<PartitionId, Waits>,
     stalled: Stalls,
     /// What takes little and may use the reserve, in order: it does not wait behind batches. What deletes
@@ -80,7 +80,7 @@ impl Asks {
     pub fn begin(
         &mut self,
         (call, conn): (CallOf, ConnId),
-        parts: Vec<(u32, PartitionId, PartAsk)>,
+        parts: Vec<(u32, PartitionId, PartitionRequest)>,
         (max_bytes, interest): (usize, Option<u64>),
     ) {
         let ask = self.next;
@@ -106,7 +106,7 @@ impl Asks {
     }
 
     /// The next partition of which something is asked.
-    pub fn next_part(&mut self) -> Option<((u64, u32), PartitionId, PartAsk)> {
+    pub fn next_part(&mut self) -> Option<((u64, u32), PartitionId, PartitionRequest)> {
         self.turns.pop()
     }
 
@@ -116,11 +116,11 @@ impl Asks {
     }
 
     /// One part of an ask is over; the last one sends the answer.
-    pub fn done(&mut self, turn: &mut Turn, (ask, slot): (u64, u32), mut part: Part) {
+    pub fn done(&mut self, turn: &mut Turn, (ask, slot): (u64, u32), mut part: PartitionResult) {
         let Some(row) = self.rows.get_mut(&ask) else {
             return;
         };
-        if let Part::Produced(part) = &mut part {
+        if let PartitionResult::Produced(part) = &mut part {
             // All of a request's partitions together name no more records than one may.
             let most = NAMED_MAX / (row.remaining + row.parts.len());
             part.record_errors.truncate(most.max(1));
@@ -142,7 +142,7 @@ impl Asks {
             let bytes = row.parts.iter().map(|(_, part)| part.counted_bytes());
             (enough, bytes.sum())
         });
-        let answer = Answer::Parts(row.parts);
+        let answer = Answer::Partitions(row.parts);
         turn.tell(to, NeighbourMessage::Answer { token, answer });
         if let Some((enough, bytes)) = read {
             self.has_read(turn, row.call, enough, bytes);
@@ -150,7 +150,13 @@ impl Asks {
     }
 
     /// Nobody has the partition.
-    pub fn unknown(&mut self, turn: &mut Turn, at: (u64, u32), id: PartitionId, what: &PartAsk) {
+    pub fn unknown(
+        &mut self,
+        turn: &mut Turn,
+        at: (u64, u32),
+        id: PartitionId,
+        what: &PartitionRequest,
+    ) {
         let code = ErrorCode::UnknownTopicOrPartition;
         self.done(turn, at, what.failed(id.index as i32, code, None));
     }
@@ -158,20 +164,20 @@ impl Asks {
     /// An ask waits for metadata that its asker acted on (design.md section 4). Without that a shard that
     /// has not heard of this life's epoch yet would append under none, and one that has not heard of a topic
     /// would deny it.
-    pub fn wait_for_metadata(&mut self, ahead: Ahead) {
-        self.ahead.push(ahead);
+    pub fn wait_for_metadata(&mut self, awaiting: AwaitsMetadata) {
+        self.awaiting.push(awaiting);
     }
 
     /// Newer metadata is in force: what waited for some is to be asked again.
-    pub fn take_ahead(&mut self) -> Vec<Ahead> {
-        std::mem::take(&mut self.ahead)
+    pub fn take_awaiting(&mut self) -> Vec<AwaitsMetadata> {
+        std::mem::take(&mut self.awaiting)
     }
 
     /// A fetch that may not have been looked at yet is over: when it is, nobody is to be woken.
     pub fn cancelled(&mut self, call: CallOf) {
-        for ahead in &mut self.ahead {
-            if let Ask::Parts { interest, .. } = &mut ahead.ask {
-                interest.take_if(|_| ahead.call == call);
+        for awaiting in &mut self.awaiting {
+            if let Ask::Partitions { interest, .. } = &mut awaiting.ask {
+                interest.take_if(|_| awaiting.call == call);
             }
         }
         self.interests.forget(call.0, call.1);
@@ -217,7 +223,7 @@ impl Asks {
     pub fn is_behind(&self, what: &Stalled) -> bool {
         match what {
             Stalled::Batch(batch) => self.stalled.goes_before(self.is_of_large(batch)),
-            Stalled::Part(..) | Stalled::Admin(..) => {
+            Stalled::LogStart(..) | Stalled::Admin(..) => {
                 !self.stalled_admin[usize::from(!what.frees_room())].is_empty()
             }
         }
@@ -284,8 +290,12 @@ impl Asks {
         for ((_, ask, slot), part) in self.waits.remove(&id).unwrap_or_default() {
             let code = ErrorCode::UnknownTopicOrPartition;
             let part = match part {
-                Part::Deleted(index, ..) => Part::Deleted(index, -1, code),
-                _ => PartAsk::Produce(bytes::Bytes::new()).failed(id.index as i32, code, None),
+                PartitionResult::Deleted(index, ..) => PartitionResult::Deleted(index, -1, code),
+                _ => PartitionRequest::Produce(bytes::Bytes::new()).failed(
+                    id.index as i32,
+                    code,
+                    None,
+                ),
             };
             self.done(turn, (ask, slot), part);
         }
@@ -355,7 +365,7 @@ impl Asks {
         let Asks {
             rows,
             of_call,
-            ahead,
+            awaiting,
             turns,
             waits,
             stalled,
@@ -373,7 +383,7 @@ impl Asks {
             ("reads", reads.len()),
             ("batches looked into", intake.len() + looking.len()),
             ("lookups", lookups.len()),
-            ("asks", ahead.len() + rows.len() + turns.len()),
+            ("asks", awaiting.len() + rows.len() + turns.len()),
             ("numbers of asks", of_call.len()),
             ("waits", waits.values().map(|waits| waits.len()).sum()),
             (

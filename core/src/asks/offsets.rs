@@ -4,7 +4,7 @@ use super::lookup::{Looking, Lookup};
 use super::reading::{ReadFor, ReadRow};
 use super::Asks;
 use crate::api::{PartitionOffset, PartitionOffsetQuery};
-use crate::contract::Part;
+use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, WorkId};
 use crate::limits::Limits;
@@ -13,8 +13,8 @@ use crate::partition::Replica;
 use crate::turn::Turn;
 use crate::work::{Weight, WorkJob, WorkRequest, WorkResult, PLAIN_LOGGED_MAX};
 
-fn offset_part(index: i32, offset: i64, timestamp: i64, leader_epoch: i32) -> Part {
-    Part::Offset(PartitionOffset {
+fn offset_part(index: i32, offset: i64, timestamp: i64, leader_epoch: i32) -> PartitionResult {
+    PartitionResult::Offset(PartitionOffset {
         index,
         error: ErrorCode::None,
         timestamp,
@@ -32,7 +32,7 @@ impl Asks {
         replica: &Replica,
         query: PartitionOffsetQuery,
     ) {
-        let failed = |code| Part::Offset(PartitionOffset::none(query.index, code));
+        let failed = |code| PartitionResult::Offset(PartitionOffset::none(query.index, code));
         let at = |offset, epoch| offset_part(query.index, offset, -1, epoch);
         let wrong_epoch = Self::epoch_error(replica, query.current_leader_epoch);
         let timestamp = match (wrong_epoch, query.timestamp) {
@@ -89,7 +89,7 @@ impl Asks {
         for lookup in self.lookups.take(ask, all) {
             let index = lookup.id.index as i32;
             let none = PartitionOffset::none(index, ErrorCode::RequestTimedOut);
-            self.done(turn, (ask, lookup.slot), Part::Offset(none));
+            self.done(turn, (ask, lookup.slot), PartitionResult::Offset(none));
         }
     }
 
@@ -99,7 +99,11 @@ impl Asks {
             let code = ErrorCode::UnknownTopicOrPartition;
             if turn.has_bug(149) {
                 let none = PartitionOffset::none(lookup.id.index as i32, code);
-                return self.done(turn, (lookup.ask, lookup.slot), Part::Offset(none));
+                return self.done(
+                    turn,
+                    (lookup.ask, lookup.slot),
+                    PartitionResult::Offset(none),
+                );
             }
             return self.found_none(turn, lookup, code);
         };
@@ -176,7 +180,7 @@ impl Asks {
         let lookup = row.lookup;
         let hurried = || self.rows.get(&lookup.ask).is_some_and(|row| row.hurried);
         match result {
-            WorkResult::Found { offset, timestamp } => {
+            WorkResult::Record { offset, timestamp } => {
                 let index = lookup.id.index as i32;
                 let epoch = match turn.has_bug(146) {
                     true => replica.map_or(-1, |it| it.leader_epoch()),
@@ -213,10 +217,10 @@ impl Asks {
     /// It found nothing: for this reason, or, without an error, because nothing is that young.
     pub(super) fn found_none(&mut self, turn: &mut Turn, lookup: Lookup, code: ErrorCode) {
         let none = PartitionOffset::none(lookup.id.index as i32, code);
-        self.looked(turn, lookup, Part::Offset(none));
+        self.looked(turn, lookup, PartitionResult::Offset(none));
     }
 
-    fn looked(&mut self, turn: &mut Turn, lookup: Lookup, part: Part) {
+    fn looked(&mut self, turn: &mut Turn, lookup: Lookup, part: PartitionResult) {
         self.lookups.ended(&lookup);
         self.done(turn, (lookup.ask, lookup.slot), part);
     }

@@ -8,7 +8,7 @@ use super::intake::Arrival;
 use super::Asks;
 use crate::api::{PartitionProduced, RecordError};
 use crate::batch::ATTRIBUTE_COMPRESSION;
-use crate::contract::Part;
+use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
 use crate::log::{admit_checked, is_compressed, AppendError};
@@ -82,7 +82,7 @@ impl Asks {
             WorkResult::Malformed(text) => {
                 Some(Err(AppendError::of_log(ErrorCode::InvalidRecord, text)))
             }
-            WorkResult::Unreadable | WorkResult::Found { .. } | WorkResult::Nothing => {
+            WorkResult::Unreadable | WorkResult::Record { .. } | WorkResult::Nothing => {
                 let text = "the records are not what their compression says";
                 Some(Err(AppendError::of_log(ErrorCode::InvalidRecord, text)))
             }
@@ -98,11 +98,11 @@ impl Asks {
     /// Asks whose batches of this partition wait for heavy jobs, and others' behind them have waited too long for
     /// that: 12 KB keep a job busy for a second. After a heavy job those of all partitions, as its own may come to
     /// its turn a minute later.
-    pub fn ahead_of_others(&self, turn: &Turn, (id, heavy): (PartitionId, bool)) -> BTreeSet<u64> {
+    pub fn blocking_others(&self, turn: &Turn, (id, heavy): (PartitionId, bool)) -> BTreeSet<u64> {
         let most_ms = turn.config.limits.pressed_stall_ms;
         let since = turn.now.mono.minus_millis(most_ms);
         let others = self.intake.heavy().filter(|_| heavy);
-        let of = |id| self.intake.ahead_of_others(id, since);
+        let of = |id| self.intake.blocking_others(id, since);
         others.chain([id]).flat_map(of).collect()
     }
 
@@ -124,7 +124,7 @@ impl Asks {
             let bytes = batch.records.len() as u64;
             self.interests.appended(id, bytes);
         }
-        let part = Part::Produced(PartitionProduced {
+        let part = PartitionResult::Produced(PartitionProduced {
             index: id.index as i32,
             error: ErrorCode::None,
             base_offset: appended.base_offset,
@@ -148,7 +148,7 @@ impl Asks {
     /// A batch is not taken. What the log refuses is answered with its start, as Kafka does.
     pub fn refused(&mut self, turn: &mut Turn, batch: &Batch, error: AppendError, log_start: i64) {
         let records = error.records.into_iter();
-        let part = Part::Produced(PartitionProduced {
+        let part = PartitionResult::Produced(PartitionProduced {
             index: batch.id.index as i32,
             error: error.code,
             base_offset: -1,

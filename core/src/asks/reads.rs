@@ -5,12 +5,12 @@ use super::fetches::fetched;
 use super::reading::{Limit, ReadFor, ReadRow};
 use super::Asks;
 use crate::api::PartitionFetched;
-use crate::contract::{Note, Part};
+use crate::contract::{Note, PartitionResult};
 use crate::disk::{DiskDone, DiskResult, Path};
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, PartitionId};
 use crate::log::rows::Row;
-use crate::log::{ColdRead, Found, Log, Place};
+use crate::log::{ColdRead, Log, Place, ReadPlan};
 use crate::partition::Replica;
 use crate::turn::Turn;
 
@@ -28,7 +28,7 @@ impl Asks {
         let index = row.id.index as i32;
         match row.purpose {
             ReadFor::Fetch { ask, slot, .. } => {
-                let part = Part::Fetched(PartitionFetched::failed(index, code));
+                let part = PartitionResult::Fetched(PartitionFetched::failed(index, code));
                 self.done(turn, (ask, slot), part);
             }
             ReadFor::Time(lookup) => self.found_none(turn, lookup, code),
@@ -91,9 +91,10 @@ impl Asks {
                 self.read_again(turn, row, replica, &older);
             }
             ColdRead::Data { rows, .. } => {
-                let good = replica
-                    .log()
-                    .sift(rows, &bytes, !turn.config.knobs.ignore_seal);
+                let good =
+                    replica
+                        .log()
+                        .verified_batches(rows, &bytes, !turn.config.knobs.ignore_seal);
                 if good.is_empty() && !rows.is_empty() {
                     return self.faulty(turn, row, &file, replica);
                 }
@@ -141,12 +142,12 @@ impl Asks {
             }
         };
         match found {
-            Ok(Found::Cold(read)) => self.start_read(turn, ReadRow { read, ..row }),
-            Ok(Found::Empty) => {
+            Ok(ReadPlan::Cold(read)) => self.start_read(turn, ReadRow { read, ..row }),
+            Ok(ReadPlan::Empty) => {
                 let more = offset < replica.high_watermark();
                 self.done(turn, at, fetched(replica, Vec::new(), (more, by)));
             }
-            Ok(Found::Records(records)) => {
+            Ok(ReadPlan::Records(records)) => {
                 let more = replica.committed().follows(offset, &records);
                 self.done(turn, at, fetched(replica, records, (more, by)));
             }

@@ -6,7 +6,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
 use super::ask::Batch;
-use crate::contract::PartAsk;
+use crate::contract::PartitionRequest;
 use crate::ids::{ConnId, PartitionId};
 
 /// A connection's turn ends after so many bytes.
@@ -16,13 +16,13 @@ pub const BYTES_IN_TURN: usize = 64 << 10;
 const BYTES_EACH: usize = 1 << 10;
 
 /// One partition of an ask: ask and slot, which partition, and what.
-pub type Part = ((u64, u32), PartitionId, PartAsk);
+pub type Queued = ((u64, u32), PartitionId, PartitionRequest);
 
 /// Bytes that something asked of a partition counts as.
-pub fn bytes_of(what: &PartAsk) -> usize {
+pub fn bytes_of(what: &PartitionRequest) -> usize {
     BYTES_EACH
         + match what {
-            PartAsk::Produce(records) => records.len(),
+            PartitionRequest::Produce(records) => records.len(),
             _ => 0,
         }
 }
@@ -33,7 +33,7 @@ pub trait Waiting {
     fn bytes(&self) -> usize;
 }
 
-impl Waiting for Part {
+impl Waiting for Queued {
     fn bytes(&self) -> usize {
         bytes_of(&self.2)
     }
@@ -144,7 +144,7 @@ mod tests {
             (0..count).map(move |slot| {
                 let topic = Uuid([1; 16]);
                 let id = PartitionId { topic, index: slot };
-                ((ask, slot), id, PartAsk::Delete(0))
+                ((ask, slot), id, PartitionRequest::Delete(0))
             })
         };
         turns.push(ConnId(1), parts(0, 200));

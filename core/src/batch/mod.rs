@@ -31,7 +31,7 @@ pub const ATTRIBUTE_CONTROL: i16 = 0x20;
 
 /// The fields of a batch head (`DefaultRecordBatch.java`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct BatchHead {
+pub struct BatchHeader {
     /// Offset of the first record.
     pub base_offset: i64,
     /// Bytes of the whole batch, head included.
@@ -58,7 +58,7 @@ pub struct BatchHead {
     pub record_count: i32,
 }
 
-impl BatchHead {
+impl BatchHeader {
     /// Offset of the last record.
     pub fn last_offset(&self) -> i64 {
         self.base_offset + i64::from(self.last_offset_delta)
@@ -110,8 +110,8 @@ fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 
 /// Read the head at the start of `bytes`, which may hold more after the batch. Checks lengths, not
 /// the CRC.
-pub fn parse_head(bytes: &[u8]) -> Result<BatchHead, BatchError> {
-    let head = head_alone(bytes)?;
+pub fn parse_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
+    let head = header_alone(bytes)?;
     match head.size > bytes.len() {
         true => Err(BatchError::Truncated),
         false => Ok(head),
@@ -119,7 +119,7 @@ pub fn parse_head(bytes: &[u8]) -> Result<BatchHead, BatchError> {
 }
 
 /// Read a head whose records are kept elsewhere.
-pub fn head_alone(bytes: &[u8]) -> Result<BatchHead, BatchError> {
+pub fn header_alone(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     if bytes.len() < HEAD_LEN {
         return Err(BatchError::Truncated);
     }
@@ -132,7 +132,7 @@ pub fn head_alone(bytes: &[u8]) -> Result<BatchHead, BatchError> {
         0 | 1 => return Err(BatchError::OldMagic),
         _ => return Err(BatchError::UnknownMagic),
     }
-    let head = BatchHead {
+    let head = BatchHeader {
         base_offset: i64::from_be_bytes(array(bytes, 0)),
         size: length as usize + 12,
         leader_epoch: i32::from_be_bytes(array(bytes, 12)),
@@ -163,8 +163,8 @@ pub fn crc_holds(bytes: &[u8], size: usize) -> bool {
 }
 
 /// Read and verify the one batch that `bytes` start with: lengths and CRC.
-pub fn verify(bytes: &[u8]) -> Result<BatchHead, BatchError> {
-    let head = parse_head(bytes)?;
+pub fn verify(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
+    let head = parse_header(bytes)?;
     if crc32c::crc32c(&bytes[CRC_START..head.size]) != head.crc {
         return Err(BatchError::BadCrc);
     }
@@ -196,7 +196,7 @@ pub fn place(
     base_offset: i64,
     leader_epoch: i32,
     stamp: Option<Stamp>,
-) -> (BatchHead, Bytes, Bytes) {
+) -> (BatchHeader, Bytes, Bytes) {
     let mut head = BytesMut::from(&batch[..HEAD_LEN]);
     let rest = batch.slice(HEAD_LEN..);
     head[0..8].copy_from_slice(&base_offset.to_be_bytes());
@@ -218,7 +218,7 @@ pub fn place(
         head[17..21].copy_from_slice(&crc.to_be_bytes());
     }
     let head = head.freeze();
-    let fields =
-        head_alone(&head).unwrap_or_else(|error| panic!("a verified head is readable: {error:?}"));
+    let fields = header_alone(&head)
+        .unwrap_or_else(|error| panic!("a verified head is readable: {error:?}"));
     (fields, head, rest)
 }

@@ -5,7 +5,7 @@ use std::io::{self, Read};
 
 use bytes::{BufMut, BytesMut};
 
-use super::BatchHead;
+use super::BatchHeader;
 use crate::codec::Malformed;
 
 /// Write a zigzag varint, as records have them.
@@ -207,7 +207,7 @@ pub struct Tally {
 
 impl Tally {
     /// Before the first record of the batch with this head.
-    pub fn new(head: &BatchHead, bounds: TimeBounds) -> Tally {
+    pub fn new(head: &BatchHeader, bounds: TimeBounds) -> Tally {
         Tally {
             base_timestamp: head.base_timestamp,
             count: head.record_count,
@@ -277,7 +277,7 @@ impl Tally {
 /// Walk the uncompressed records of a batch: every length fits, offsets go up by one, and nothing is
 /// left over. One malformed record would stop each reader at its offset for ever.
 pub fn check_records(
-    head: &BatchHead,
+    head: &BatchHeader,
     mut records: &[u8],
     bounds: TimeBounds,
 ) -> Result<Checked, Malformed> {
@@ -296,7 +296,7 @@ pub fn check_records(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_head, BatchSpec, HEAD_LEN};
+    use crate::batch::{build_batch, parse_header, BatchSpec, HEAD_LEN};
 
     #[test]
     fn short_varints_are_read_as_any_other() {
@@ -310,19 +310,19 @@ mod tests {
         }
     }
 
-    fn batch() -> (BatchHead, Vec<u8>) {
+    fn batch() -> (BatchHeader, Vec<u8>) {
         let batch = build_batch(
             BatchSpec::plain(70),
             &[(Some(b"key"), b"value"), (None, b"w")],
         );
-        let head = parse_head(&batch).expect("a head");
+        let head = parse_header(&batch).expect("a head");
         (head, batch[HEAD_LEN..].to_vec())
     }
 
     #[test]
     fn well_formed_records_pass_with_their_times() {
         let (head, mut records) = batch();
-        let youngest = |head: &BatchHead, records: &[u8]| {
+        let youngest = |head: &BatchHeader, records: &[u8]| {
             let checked = check_records(head, records, TimeBounds::NONE).expect("well formed");
             assert_eq!(checked.outside, []);
             checked.youngest
@@ -343,7 +343,7 @@ mod tests {
         let base_timestamp = -80;
         assert_eq!(
             youngest(
-                &BatchHead {
+                &BatchHeader {
                     base_timestamp,
                     ..head
                 },
@@ -368,7 +368,7 @@ mod tests {
         assert_eq!(outside(67, 69), [(1, 70)]);
         assert_eq!(outside(100, 200), [(0, 67), (1, 70)]);
         // -1 is no timestamp, any other before 1970 is one.
-        let bare = BatchHead {
+        let bare = BatchHeader {
             base_timestamp: 2,
             ..head
         };
@@ -386,7 +386,7 @@ mod tests {
             BatchSpec::plain(70),
             &vec![(None, &b"v"[..]); NAMED_MAX + 5],
         );
-        let head = parse_head(&many).expect("a head");
+        let head = parse_header(&many).expect("a head");
         let all = check_records(&head, &many[HEAD_LEN..], bounds).expect("well formed");
         assert_eq!(all.outside.len(), NAMED_MAX);
     }
@@ -405,14 +405,14 @@ mod tests {
             records.put_slice(&record);
         }
         let (head, _) = batch();
-        let head = BatchHead {
+        let head = BatchHeader {
             base_timestamp: 0,
             record_count: 3,
             ..head
         };
         let checked = check_records(&head, &records, TimeBounds::NONE).expect("well formed");
         assert_eq!(checked.youngest, now);
-        let beyond = BatchHead {
+        let beyond = BatchHeader {
             base_timestamp: i64::MAX - 2,
             ..head
         };

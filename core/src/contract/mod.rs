@@ -1,9 +1,11 @@
 //! The shard's contract: what goes in, what comes out (design.md section 2).
+//!
+//! Plain values only: nothing here holds a handle, a closure or a future, so both drivers can keep and compare them.
 
 mod neighbour;
 mod note;
 
-pub use neighbour::{Answer, Ask, NeighbourMessage, Part, PartAsk};
+pub use neighbour::{Answer, Ask, NeighbourMessage, PartitionRequest, PartitionResult};
 pub use note::{Aside, Note};
 
 use crate::api::{Request, Response};

@@ -44,7 +44,7 @@ pub enum NeighbourMessage {
         token: u64,
     },
     /// From shard 0: the broker is new, so that a journal without a block may begin.
-    Found,
+    BeginJournal,
     /// To shard 0: this shard's journal is open.
     Opened {
         /// It has no block yet: it was just made, or its first start did not get further.
@@ -62,9 +62,9 @@ pub enum NeighbourMessage {
         records: Vec<Record>,
     },
     /// From shard 0: partitions that are not at home move there.
-    Settle,
+    Rehome,
     /// To shard 0: none is left here that is not at home.
-    Settled,
+    Rehomed,
     /// A partition moves to the receiver.
     Move {
         /// Which.
@@ -84,8 +84,8 @@ pub enum NeighbourMessage {
         /// Which.
         partition: PartitionId,
     },
-    /// From shard 0: all have settled; the broker is booted again.
-    Again,
+    /// From shard 0: all are rehomed; the broker is booted again.
+    Reboot,
     /// The broker stops, and this shard owes its clients no answer any more.
     Drained,
     /// To shard 0: metadata up to this offset is in force here.
@@ -101,9 +101,9 @@ pub enum NeighbourMessage {
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum Ask {
     /// Things to do to partitions; `slot` names each in the asker's answer.
-    Parts {
+    Partitions {
         /// (slot, partition, what).
-        parts: Vec<(u32, PartitionId, PartAsk)>,
+        parts: Vec<(u32, PartitionId, PartitionRequest)>,
         /// For a fetch: bytes in all.
         max_bytes: usize,
         /// For a fetch that will wait: wake the asker once there are so many bytes for it, or nearly.
@@ -115,7 +115,7 @@ pub enum Ask {
 
 /// What to do to one partition.
 #[derive(Clone, Debug, PartialEq, Hash)]
-pub enum PartAsk {
+pub enum PartitionRequest {
     /// Append a batch.
     Produce(Bytes),
     /// Read.
@@ -130,7 +130,7 @@ pub enum PartAsk {
 
 /// The outcome for one partition.
 #[derive(Clone, Debug, PartialEq, Hash)]
-pub enum Part {
+pub enum PartitionResult {
     /// Of a produce.
     Produced(PartitionProduced),
     /// Of a fetch.
@@ -147,16 +147,16 @@ pub enum Part {
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum Answer {
     /// Per slot.
-    Parts(Vec<(u32, Part)>),
+    Partitions(Vec<(u32, PartitionResult)>),
     /// From the ledger.
     Admin(Response),
 }
 
-impl Part {
+impl PartitionResult {
     /// Bytes that count towards what a fetch waits for.
     pub(crate) fn counted_bytes(&self) -> u64 {
         match self {
-            Part::Fetched(part) => part.bytes() as u64 + part.unread,
+            PartitionResult::Fetched(part) => part.bytes() as u64 + part.unread,
             _ => 0,
         }
     }
@@ -164,25 +164,25 @@ impl Part {
     /// The outcome.
     pub fn error(&self) -> crate::error_code::ErrorCode {
         match self {
-            Part::Produced(part) => part.error,
-            Part::Fetched(part) => part.error,
-            Part::Offset(part) => part.error,
-            Part::Epoch(part) => part.error,
-            Part::Deleted(_, _, error) => *error,
+            PartitionResult::Produced(part) => part.error,
+            PartitionResult::Fetched(part) => part.error,
+            PartitionResult::Offset(part) => part.error,
+            PartitionResult::Epoch(part) => part.error,
+            PartitionResult::Deleted(_, _, error) => *error,
         }
     }
 }
 
-impl PartAsk {
+impl PartitionRequest {
     /// The outcome that is this error and nothing else.
     pub fn failed(
         &self,
         index: i32,
         error: crate::error_code::ErrorCode,
         text: Option<&str>,
-    ) -> Part {
+    ) -> PartitionResult {
         match self {
-            PartAsk::Produce(_) => Part::Produced(PartitionProduced {
+            PartitionRequest::Produce(_) => PartitionResult::Produced(PartitionProduced {
                 index,
                 error,
                 base_offset: -1,
@@ -191,15 +191,19 @@ impl PartAsk {
                 record_errors: Vec::new(),
                 error_message: text.map(str::to_string),
             }),
-            PartAsk::Fetch(_) => Part::Fetched(PartitionFetched::failed(index, error)),
-            PartAsk::Offset(_) => Part::Offset(PartitionOffset::none(index, error)),
-            PartAsk::Epoch(..) => Part::Epoch(EpochEnd {
+            PartitionRequest::Fetch(_) => {
+                PartitionResult::Fetched(PartitionFetched::failed(index, error))
+            }
+            PartitionRequest::Offset(_) => {
+                PartitionResult::Offset(PartitionOffset::none(index, error))
+            }
+            PartitionRequest::Epoch(..) => PartitionResult::Epoch(EpochEnd {
                 index,
                 error,
                 leader_epoch: -1,
                 end_offset: -1,
             }),
-            PartAsk::Delete(_) => Part::Deleted(index, -1, error),
+            PartitionRequest::Delete(_) => PartitionResult::Deleted(index, -1, error),
         }
     }
 }

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 
 use super::Script;
-use crate::batch::{check_records, head_alone, BatchHead, TimeBounds, HEAD_LEN};
+use crate::batch::{check_records, header_alone, BatchHeader, TimeBounds, HEAD_LEN};
 use crate::work::{plain, run, WorkRequest, WorkResult};
 
 /// Bytes that may come out.
@@ -49,7 +49,7 @@ pub fn decompression(input: &[u8]) {
         plain_max: PLAIN_MAX,
     });
     match found {
-        WorkResult::Found { offset, timestamp } => {
+        WorkResult::Record { offset, timestamp } => {
             assert!(offset >= from && timestamp >= time, "{found:?}");
         }
         WorkResult::Nothing | WorkResult::Unreadable | WorkResult::TooLarge => {}
@@ -58,12 +58,12 @@ pub fn decompression(input: &[u8]) {
 }
 
 /// The head of a batch of so many records, if there can be one.
-fn head(attributes: i16, count: i32) -> Option<BatchHead> {
+fn head(attributes: i16, count: i32) -> Option<BatchHeader> {
     let built =
         crate::batch::build_batch(crate::batch::BatchSpec::plain(1000), &[(None, &b"x"[..])]);
     let mut front = BytesMut::from(&built[..HEAD_LEN]);
     front[21..23].copy_from_slice(&attributes.to_be_bytes());
     front[23..27].copy_from_slice(&count.wrapping_sub(1).to_be_bytes());
     front[57..61].copy_from_slice(&count.to_be_bytes());
-    head_alone(&front).ok()
+    header_alone(&front).ok()
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::Script;
-use crate::batch::{build_batch, parse_head, BatchHead, BatchSpec};
+use crate::batch::{build_batch, parse_header, BatchHeader, BatchSpec};
 use crate::codec::{Form, Reader, Wire, Writer};
 use crate::ids::{PartitionId, Uuid};
 use crate::log::{Log, Producers, Verdict};
@@ -73,7 +73,7 @@ pub fn producers(input: &[u8]) {
 }
 
 /// The head of a batch with a producer.
-fn head(script: &mut Script) -> BatchHead {
+fn head(script: &mut Script) -> BatchHeader {
     let spec = BatchSpec {
         timestamp: 0,
         producer_id: script.signed() & i64::MAX,
@@ -81,5 +81,5 @@ fn head(script: &mut Script) -> BatchHead {
         base_sequence: script.number() as i32 & i32::MAX,
     };
     let batch = build_batch(spec, &[(None, b"a")]);
-    parse_head(&batch).unwrap_or_else(|error| panic!("a built batch: {error:?}"))
+    parse_header(&batch).unwrap_or_else(|error| panic!("a built batch: {error:?}"))
 }

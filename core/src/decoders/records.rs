@@ -4,8 +4,8 @@ use bytes::{Bytes, BytesMut};
 
 use super::Script;
 use crate::batch::{
-    check_records, complete, crc_holds, head_alone, parse_head, place, put_varint, take_record,
-    verify, BatchHead, RawRecord, Stamp, TimeBounds, CRC_START, HEAD_LEN,
+    check_records, complete, crc_holds, header_alone, parse_header, place, put_varint, take_record,
+    verify, BatchHeader, RawRecord, Stamp, TimeBounds, CRC_START, HEAD_LEN,
 };
 use crate::codec::Malformed;
 
@@ -19,8 +19,8 @@ pub fn records(input: &[u8]) {
         complete(&mut batch);
     }
     let batch = batch.freeze();
-    let _ = head_alone(&batch);
-    let Ok(head) = parse_head(&batch) else {
+    let _ = header_alone(&batch);
+    let Ok(head) = parse_header(&batch) else {
         return;
     };
     assert!(head.size >= HEAD_LEN && head.size <= batch.len());
@@ -39,7 +39,7 @@ pub fn records(input: &[u8]) {
 }
 
 /// What checks records and what reads them are of one mind, and nothing is read twice.
-fn walk(head: &BatchHead, records: &[u8], time: i64) {
+fn walk(head: &BatchHeader, records: &[u8], time: i64) {
     let bounds = TimeBounds {
         oldest: time,
         youngest: time.saturating_add(1000),
@@ -77,7 +77,7 @@ fn headers(record: RawRecord) -> Result<usize, Malformed> {
 }
 
 /// A verified batch is placed at any offset that a log can have.
-fn placed(batch: &Bytes, head: &BatchHead, base: i64, stamp: Option<Stamp>) {
+fn placed(batch: &Bytes, head: &BatchHeader, base: i64, stamp: Option<Stamp>) {
     let base = base & (i64::MAX >> 1);
     let (stands, front, rest) = place(batch, base, 3, stamp);
     let whole = [&front[..], &rest[..]].concat();

@@ -8,7 +8,7 @@ use crate::batch::{build_batch, place, BatchSpec};
 use crate::ids::{PartitionId, Uuid};
 use crate::log::frame::{seal, Frame};
 use crate::log::journal::{file_header, BlockHeader, Owner, BLOCK_HEADER, FIRST_PAGE, PAGE};
-use crate::log::recovery::{recover, Found, RecoveryKnobs};
+use crate::log::recovery::{recover, Recovery, RecoveryKnobs};
 use crate::metadata::{
     encode_records, IncarnationRecord, PartitionsRecord, ProducerIdsRecord, Record,
     RemoveTopicRecord, ShardsRecord, TopicRecord,
@@ -31,7 +31,7 @@ pub fn recovery(input: &[u8]) {
 }
 
 /// The same; `seen` is told what was recovered.
-pub fn recovery_of(input: &[u8], seen: impl FnOnce(&Found)) {
+pub fn recovery_of(input: &[u8], seen: impl FnOnce(&Recovery)) {
     let mut script = Script::new(input);
     let file = match script.byte() {
         0xff => Bytes::copy_from_slice(script.all()),
@@ -39,7 +39,7 @@ pub fn recovery_of(input: &[u8], seen: impl FnOnce(&Found)) {
     };
     let found = recover(&file, OWNER, RecoveryKnobs::default());
     seen(&found);
-    let Found::Journal(recovered) = found else {
+    let Recovery::Journal(recovered) = found else {
         return;
     };
     let ring = &recovered.ring;
@@ -48,7 +48,7 @@ pub fn recovery_of(input: &[u8], seen: impl FnOnce(&Found)) {
         .live
         .iter()
         .all(|block| block.page + block.pages <= ring.capacity));
-    assert!(ring.durable_seq < ring.next_seq && ring.head <= ring.capacity);
+    assert!(ring.durable_seq < ring.next_seq && ring.next_page <= ring.capacity);
     goes_on(&file, recovered.ring.clone(), recovered.frames);
 }
 
@@ -70,7 +70,7 @@ fn goes_on(file: &Bytes, mut ring: crate::log::journal::Ring, mut frames: Vec<(u
     bytes[at..at + block.len()].copy_from_slice(&block);
     frames.push((seq, frame));
     match recover(&bytes.freeze(), OWNER, RecoveryKnobs::default()) {
-        Found::Journal(again) => assert_eq!(again.frames, frames),
+        Recovery::Journal(again) => assert_eq!(again.frames, frames),
         other => panic!("a ring that was gone on from: {other:?}"),
     }
 }
@@ -156,7 +156,7 @@ fn blank() -> BlockHeader {
         incarnation: 5,
         attested: 0,
         tail: 1,
-        loose: false,
+        unsynced_acks: false,
         written_ms: 7,
     }
 }

@@ -1,17 +1,17 @@
 //! A client's call while it is worked on.
 
 use super::fetching::Fetching;
-use super::layout::Layout;
+use super::partial::PartialResponse;
 use crate::api::{MetadataRequest, Response};
 use crate::ids::{CallId, ConnId};
 use crate::time::Instant;
 
 /// What a call waits for.
 #[derive(Clone, Debug)]
-pub enum Kind {
+pub enum Awaited {
     /// Answers from partitions.
-    Parts {
-        layout: Layout,
+    Partitions {
+        partial: PartialResponse,
         /// Nobody waits for the answer: a failure closes the connection.
         silent: bool,
     },
@@ -41,14 +41,14 @@ pub struct Call {
     pub deadline: Option<Instant>,
     /// What its answer may hold, if the ledger makes it.
     pub promised: u64,
-    pub kind: Kind,
+    pub awaits: Awaited,
 }
 
 impl Call {
     /// This call, now that it is known what it waits for, and until when.
-    pub fn of(self, kind: Kind, deadline: Option<Instant>) -> Call {
+    pub fn of(self, awaits: Awaited, deadline: Option<Instant>) -> Call {
         Call {
-            kind,
+            awaits,
             deadline,
             ..self
         }
@@ -56,8 +56,8 @@ impl Call {
 
     /// Bytes held for records that are being read.
     pub fn reserved(&self) -> u64 {
-        match &self.kind {
-            Kind::Fetch(fetch) => fetch.reserved,
+        match &self.awaits {
+            Awaited::Fetch(fetch) => fetch.reserved,
             _ => 0,
         }
     }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::call::{Call, Kind};
-use super::layout::Asks;
+use super::call::{Awaited, Call};
 use super::metadata::Cluster;
-use super::split::lay_out;
+use super::partial::Asks;
+use super::split::split;
 use super::Gateway;
 use crate::api::*;
 use crate::contract::{Answer, Ask, CloseReason, NeighbourMessage};
@@ -39,13 +39,13 @@ impl Gateway {
             pending: 0,
             deadline: None,
             promised: 0,
-            kind: Kind::Admin { late: None },
+            awaits: Awaited::Admin { late: None },
         };
         match request {
             Request::Metadata(request) => {
                 let deadline = self.timeout(turn, 0);
-                let kind = Kind::AutoCreate(request);
-                self.metadata(turn, call.of(kind, deadline))
+                let awaits = Awaited::AutoCreate(request);
+                self.metadata(turn, call.of(awaits, deadline))
             }
             Request::FindCoordinator(request) => {
                 let response = no_coordinators(request);
@@ -53,7 +53,7 @@ impl Gateway {
             }
             Request::InitProducerId(request) => {
                 let deadline = self.timeout(turn, 0);
-                self.init_producer_id(turn, call.of(Kind::ProducerIds, deadline), request)
+                self.init_producer_id(turn, call.of(Awaited::ProducerIds, deadline), request)
             }
             Request::CreateTopics(_) | Request::DeleteTopics(_) | Request::CreatePartitions(_) => {
                 self.change_topics(turn, call, request)
@@ -77,9 +77,9 @@ impl Gateway {
             }
             _ => (false, None),
         };
-        let (layout, asks) = lay_out(turn.image, request);
+        let (partial, asks) = split(turn.image, request);
         let conn = call.conn;
-        let token = self.open_call(call.of(Kind::Parts { layout, silent }, deadline));
+        let token = self.open_call(call.of(Awaited::Partitions { partial, silent }, deadline));
         let nothing = |_: u16, _: &Asks| (usize::MAX, None);
         self.spread(turn, token, asks, nothing);
         if self.conns.get(&conn).is_none_or(|row| row.gone) {
@@ -117,7 +117,7 @@ impl Gateway {
         if let Some(row) = self.conns.get_mut(&call.conn) {
             row.open.remove(&token);
         }
-        if let Kind::Fetch(fetch) = &mut call.kind {
+        if let Awaited::Fetch(fetch) = &mut call.awaits {
             self.pools.fetches.give(std::mem::take(&mut fetch.reserved));
             let shards = self.shards_of(turn, &fetch.asks);
             if !turn.has_bug(98) {
@@ -157,17 +157,17 @@ impl Gateway {
             return;
         };
         let pending = call.pending;
-        if let Kind::Fetch(fetch) = &mut call.kind {
+        if let Awaited::Fetch(fetch) = &mut call.awaits {
             fetch.gone = true;
             if pending == 0 {
                 self.drop_call(turn, token);
             }
             return;
         }
-        let wanted = match &call.kind {
-            Kind::Parts { silent, .. } => *silent && !turn.has_bug(228),
-            Kind::Admin { .. } | Kind::AutoCreate(_) | Kind::ProducerIds => false,
-            Kind::Fetch(_) | Kind::Answered => true,
+        let wanted = match &call.awaits {
+            Awaited::Partitions { silent, .. } => *silent && !turn.has_bug(228),
+            Awaited::Admin { .. } | Awaited::AutoCreate(_) | Awaited::ProducerIds => false,
+            Awaited::Fetch(_) | Awaited::Answered => true,
         };
         if !wanted {
             self.leave_unbegun(turn, token);
@@ -191,13 +191,13 @@ impl Gateway {
             .as_ref()
             .and_then(|(timeout_ms, _)| self.timeout(turn, *timeout_ms));
         let late = timed_out.map(|(_, response)| Box::new(response));
-        let call = call.of(Kind::Admin { late }, deadline);
+        let call = call.of(Awaited::Admin { late }, deadline);
         self.ask_ledger(turn, call, request);
     }
 
     fn ask_ledger(&mut self, turn: &mut Turn, call: Call, request: Request) {
-        let promised = match &call.kind {
-            Kind::AutoCreate(asked) => Cluster::of(turn).metadata_bytes(asked),
+        let promised = match &call.awaits {
+            Awaited::AutoCreate(asked) => Cluster::of(turn).metadata_bytes(asked),
             _ => Cluster::of(turn).answer_bytes(&request),
         };
         self.promise(promised);
@@ -210,7 +210,7 @@ impl Gateway {
     }
 
     fn metadata(&mut self, turn: &mut Turn, call: Call) {
-        let Kind::AutoCreate(request) = &call.kind else {
+        let Awaited::AutoCreate(request) = &call.awaits else {
             return;
         };
         let missing = Cluster::of(turn).topics_to_create(request);
@@ -286,7 +286,7 @@ impl Gateway {
         }
         for (shard, parts) in by_shard {
             let (max_bytes, interest) = budget(shard, &parts);
-            let ask = Ask::Parts {
+            let ask = Ask::Partitions {
                 max_bytes,
                 parts,
                 interest,
@@ -315,15 +315,15 @@ impl Gateway {
         call.pending -= 1;
         match answer {
             Answer::Admin(response) => self.ledger_answered(turn, token, response),
-            Answer::Parts(parts) => {
-                let layout = match &mut call.kind {
-                    Kind::Parts { layout, .. } => Some(layout),
-                    Kind::Fetch(fetch) => Some(&mut fetch.layout),
+            Answer::Partitions(parts) => {
+                let partial = match &mut call.awaits {
+                    Awaited::Partitions { partial, .. } => Some(partial),
+                    Awaited::Fetch(fetch) => Some(&mut fetch.partial),
                     _ => None,
                 };
-                if let Some(layout) = layout {
+                if let Some(partial) = partial {
                     let parts = parts.into_iter();
-                    parts.for_each(|(slot, part)| layout.put(slot, part));
+                    parts.for_each(|(slot, part)| partial.put(slot, part));
                 }
                 if call.pending == 0 {
                     self.joined(turn, token);
@@ -336,18 +336,18 @@ impl Gateway {
         let Some(call) = self.calls.get(&token) else {
             return;
         };
-        match (&call.kind, &response) {
-            (Kind::AutoCreate(request), _) => {
+        match (&call.awaits, &response) {
+            (Awaited::AutoCreate(request), _) => {
                 let response = Cluster::of(turn).describe(&request.clone());
                 self.reply(turn, token, Response::Metadata(response));
             }
-            (Kind::ProducerIds, Response::InitProducerId(block)) => {
+            (Awaited::ProducerIds, Response::InitProducerId(block)) => {
                 let first = block.producer_id + i64::from(!turn.has_bug(122));
                 let end = block.producer_id + turn.config.limits.producer_id_block;
                 self.producer_ids = (first, end);
                 self.reply(turn, token, response);
             }
-            (Kind::Answered, Response::InitProducerId(block)) => {
+            (Awaited::Answered, Response::InitProducerId(block)) => {
                 // It came too late for who asked, and is there for the next (`RPCProducerIdManager.java`).
                 let (next, end) = self.producer_ids;
                 if next == end && block.error == ErrorCode::None {
@@ -356,7 +356,7 @@ impl Gateway {
                 }
                 self.drop_answered(turn, token)
             }
-            (Kind::Answered, _) => self.drop_answered(turn, token),
+            (Awaited::Answered, _) => self.drop_answered(turn, token),
             _ => self.reply(turn, token, response),
         }
     }
@@ -374,9 +374,9 @@ impl Gateway {
             return;
         };
         let conn = call.conn;
-        match &mut call.kind {
-            Kind::Parts { layout, silent } => {
-                if *silent && layout.any_error() && !turn.has_bug(210) {
+        match &mut call.awaits {
+            Awaited::Partitions { partial, silent } => {
+                if *silent && partial.any_error() && !turn.has_bug(210) {
                     // The call is never answered, so nothing that was asked after it leaves before
                     // the connection is closed.
                     self.close(turn, conn, CloseReason::UnansweredFailure);
@@ -384,13 +384,13 @@ impl Gateway {
                 }
                 let response = match silent {
                     true => Response::Nothing,
-                    false => layout.take(),
+                    false => partial.take(),
                 };
                 self.reply(turn, token, response);
             }
-            Kind::Fetch(_) => self.fetch_joined(turn, token),
-            Kind::Answered => self.drop_answered(turn, token),
-            Kind::Admin { .. } | Kind::AutoCreate(_) | Kind::ProducerIds => {}
+            Awaited::Fetch(_) => self.fetch_joined(turn, token),
+            Awaited::Answered => self.drop_answered(turn, token),
+            Awaited::Admin { .. } | Awaited::AutoCreate(_) | Awaited::ProducerIds => {}
         }
     }
 
@@ -411,28 +411,28 @@ impl Gateway {
         let Some(call) = self.calls.get_mut(&token) else {
             return;
         };
-        let response = match &mut call.kind {
+        let response = match &mut call.awaits {
             // Nobody waits for the answer.
-            Kind::Parts { silent: true, .. } => return,
-            Kind::Parts { layout, .. } => {
-                layout.fill(ErrorCode::RequestTimedOut);
-                layout.take()
+            Awaited::Partitions { silent: true, .. } => return,
+            Awaited::Partitions { partial, .. } => {
+                partial.fill(ErrorCode::RequestTimedOut);
+                partial.take()
             }
-            Kind::Admin { late } => match late.take() {
+            Awaited::Admin { late } => match late.take() {
                 Some(response) => *response,
                 None => return,
             },
             // Nothing can be created: what there is already is told all the same.
-            Kind::AutoCreate(request) => Response::Metadata(Cluster::of(turn).describe(request)),
+            Awaited::AutoCreate(request) => Response::Metadata(Cluster::of(turn).describe(request)),
             // Clients ask again (`RPCProducerIdManager.java`).
-            Kind::ProducerIds => Response::InitProducerId(InitProducerIdResponse {
+            Awaited::ProducerIds => Response::InitProducerId(InitProducerIdResponse {
                 error: ErrorCode::CoordinatorLoadInProgress,
                 producer_id: -1,
                 producer_epoch: -1,
             }),
-            Kind::Fetch(_) | Kind::Answered => return,
+            Awaited::Fetch(_) | Awaited::Answered => return,
         };
-        call.kind = Kind::Answered;
+        call.awaits = Awaited::Answered;
         let (conn, number) = (call.conn, call.call);
         let promised = std::mem::take(&mut call.promised);
         self.redeem(promised);

@@ -8,11 +8,11 @@
 
 use std::collections::BTreeMap;
 
-use super::call::{Call, Kind};
+use super::call::{Awaited, Call};
 use super::fetching::{wanted_bytes, Fetching};
-use super::layout::Asks;
 use super::metadata::Cluster;
-use super::split::lay_out;
+use super::partial::Asks;
+use super::split::split;
 use super::Gateway;
 use crate::api::*;
 use crate::error_code::ErrorCode;
@@ -38,16 +38,16 @@ impl Gateway {
         let max_bytes = max_bytes.min(turn.config.limits.fetch_max_bytes);
         // More than an answer may hold is not waited for (`KafkaApis.handleFetchRequest`).
         let min_bytes = min_bytes.min(max_bytes);
-        let (mut layout, mut asks) = lay_out(turn.image, Request::Fetch(request));
+        let (mut partial, mut asks) = split(turn.image, Request::Fetch(request));
         if session {
             // No session is ever granted, so none can be continued (KIP-227).
-            layout.refuse_session();
+            partial.refuse_session();
             asks.clear();
         }
         let last = wait == 0 || asks.is_empty() || self.is_leaving(call.conn);
         let batches = self.largest_batches(turn, &asks);
         let fetch = Fetching {
-            layout,
+            partial,
             asks,
             min_bytes,
             max_bytes,
@@ -63,7 +63,7 @@ impl Gateway {
         let deadline = Some(turn.now.mono.plus_millis(wait)).filter(|_| !last);
         let token = self.open_call(Call {
             deadline,
-            kind: Kind::Fetch(Box::new(fetch)),
+            awaits: Awaited::Fetch(Box::new(fetch)),
             ..call
         });
         self.ask_for_records(turn, token);
@@ -89,7 +89,7 @@ impl Gateway {
         let (spare, held) = (self.pools.fetches.spare(), self.pools.fetches.held());
         let small = turn.config.limits.small_answer_bytes;
         let Some(Call {
-            kind: Kind::Fetch(fetch),
+            awaits: Awaited::Fetch(fetch),
             ..
         }) = self.calls.get_mut(&token)
         else {
@@ -143,30 +143,30 @@ impl Gateway {
             return;
         };
         let shards = turn.config.shards;
-        let Kind::Fetch(fetch) = &mut call.kind else {
+        let Awaited::Fetch(fetch) = &mut call.awaits else {
             return;
         };
         if fetch.gone {
             return self.drop_call(turn, token);
         }
-        fetch.have = fetch.layout.bytes_by_shard(&fetch.asks, shards);
+        fetch.have = fetch.partial.bytes_by_shard(&fetch.asks, shards);
         let bytes = fetch.have.values().sum::<u64>() as usize;
         let granted = match turn.has_bug(145) {
             true => usize::MAX,
             false => fetch.granted,
         };
-        fetch.layout.limit_bytes(&fetch.asks, granted);
+        fetch.partial.limit_bytes(&fetch.asks, granted);
         let least = match turn.has_bug(117) {
             true => fetch.min_bytes,
             false => fetch.wanted_least(),
         };
-        let enough = bytes >= least || fetch.layout.has_news(&fetch.asks);
+        let enough = bytes >= least || fetch.partial.has_news(&fetch.asks);
         // One read does not go beyond a segment, and an answer not beyond its size: what follows is asked
         // for next, and not waited for (`DelayedFetch.scala`, case F; it counts what could be read).
-        let early = fetch.layout.any_ends_early() && !turn.has_bug(147);
+        let early = fetch.partial.any_ends_early() && !turn.has_bug(147);
         let enough = enough || (bytes > 0 && early);
         if enough || fetch.last {
-            let mut response = fetch.layout.take();
+            let mut response = fetch.partial.take();
             self.name_leaders(turn, &mut response);
             return self.reply(turn, token, response);
         }
@@ -174,7 +174,7 @@ impl Gateway {
             return self.ask_for_records(turn, token);
         }
         // Parked: what was read is read again when it is wanted, and not held meanwhile.
-        fetch.layout.drop_records();
+        fetch.partial.drop_records();
         self.pools.fetches.give(std::mem::take(&mut fetch.reserved));
         self.park(turn, token);
     }
@@ -208,7 +208,7 @@ impl Gateway {
             return;
         };
         let pending = call.pending;
-        if let Kind::Fetch(fetch) = &mut call.kind {
+        if let Awaited::Fetch(fetch) = &mut call.awaits {
             fetch.woken = true;
             if pending == 0 {
                 fetch.woken = false;
@@ -224,7 +224,7 @@ impl Gateway {
             return;
         };
         let pending = call.pending;
-        let Kind::Fetch(fetch) = &mut call.kind else {
+        let Awaited::Fetch(fetch) = &mut call.awaits else {
             return;
         };
         if pending > 0 && turn.has_bug(302) {

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::layout::{Asks, Layout};
-use crate::contract::{Part, PartAsk};
+use super::partial::{Asks, PartialResponse};
+use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::metadata::shard_of;
 
 /// A fetch being worked on.
 #[derive(Clone, Debug)]
 pub struct Fetching {
-    pub layout: Layout,
+    pub partial: PartialResponse,
     pub asks: Asks,
     pub min_bytes: usize,
     /// What the client takes.
@@ -48,19 +48,20 @@ impl Fetching {
 /// Bytes that all partitions of a fetch may give together.
 pub fn wanted_bytes(asks: &Asks) -> usize {
     let each = asks.iter().map(|(_, _, ask)| match ask {
-        PartAsk::Fetch(fetch) => usize::try_from(fetch.max_bytes).unwrap_or(0).max(1),
+        PartitionRequest::Fetch(fetch) => usize::try_from(fetch.max_bytes).unwrap_or(0).max(1),
         _ => 0,
     });
     each.fold(0, usize::saturating_add)
 }
 
-impl Layout {
+impl PartialResponse {
     /// Bytes that were fetched from each shard.
     pub fn bytes_by_shard(&self, asks: &Asks, shards: u16) -> BTreeMap<u16, u64> {
         let mut sums = BTreeMap::new();
         for (slot, id, _) in asks {
             let part = self.slot(*slot);
-            *sums.entry(shard_of(*id, shards)).or_default() += part.map_or(0, Part::counted_bytes);
+            *sums.entry(shard_of(*id, shards)).or_default() +=
+                part.map_or(0, PartitionResult::counted_bytes);
         }
         sums
     }
@@ -70,7 +71,8 @@ impl Layout {
     pub fn limit_bytes(&mut self, asks: &Asks, max_bytes: usize) {
         let mut total = 0;
         for (slot, _, ask) in asks {
-            let (Some(Part::Fetched(fetched)), PartAsk::Fetch(ask)) = (self.part_mut(*slot), ask)
+            let (Some(PartitionResult::Fetched(fetched)), PartitionRequest::Fetch(ask)) =
+                (self.part_mut(*slot), ask)
             else {
                 continue;
             };
@@ -87,7 +89,7 @@ impl Layout {
     /// Forget what was fetched, but not that it was there.
     pub fn drop_records(&mut self) {
         for part in self.parts_mut() {
-            if let Part::Fetched(fetched) = part {
+            if let PartitionResult::Fetched(fetched) = part {
                 fetched.records.clear();
             }
         }
@@ -95,7 +97,7 @@ impl Layout {
 
     /// More follows what was read of some partition.
     pub fn any_ends_early(&self) -> bool {
-        let early = |part: &Part| matches!(part, Part::Fetched(fetched) if fetched.ends_early);
+        let early = |part: &PartitionResult| matches!(part, PartitionResult::Fetched(fetched) if fetched.ends_early);
         self.parts().any(early)
     }
 
@@ -103,8 +105,7 @@ impl Layout {
     /// What was refused before a shard was asked keeps no reader from waiting for the rest
     /// (`KafkaApis.handleFetchRequest`).
     pub fn has_news(&self, asks: &Asks) -> bool {
-        let diverges =
-            |part: &Part| matches!(part, Part::Fetched(part) if part.diverging.is_some());
+        let diverges = |part: &PartitionResult| matches!(part, PartitionResult::Fetched(part) if part.diverging.is_some());
         let mut parts = asks.iter().filter_map(|(slot, ..)| self.slot(*slot));
         parts.any(|part| part.error() != ErrorCode::None || diverges(part))
     }

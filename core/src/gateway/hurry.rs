@@ -6,7 +6,7 @@
 //! heavy job is told to try again later (REQUEST_TIMED_OUT), and who is gone waits for nothing. Light jobs are
 //! in proportion to what was sent: those who wait for them wait for their turn.
 
-use super::call::Kind;
+use super::call::Awaited;
 use super::Gateway;
 use crate::contract::NeighbourMessage;
 use crate::turn::Turn;
@@ -35,39 +35,44 @@ impl Gateway {
                     break;
                 }
                 self.hurried.before[nth] = token + 1;
-                if usize::from(call.produce) == nth && matches!(call.kind, Kind::Parts { .. }) {
+                if usize::from(call.produce) == nth
+                    && matches!(call.awaits, Awaited::Partitions { .. })
+                {
                     late.push(*token);
                 }
             }
             for token in late {
                 turn.tell_all(turn.config.shards, &NeighbourMessage::Hurry { token });
             }
-            self.hurry_ahead(turn, nth == 1);
+            self.hurry_blocking(turn, nth == 1);
         }
     }
 
     /// Calls of the other kind hold some of the pool up as well: what was sent behind them.
-    fn hurry_ahead(&mut self, turn: &mut Turn, produce: bool) {
+    fn hurry_blocking(&mut self, turn: &mut Turn, produce: bool) {
         let most_ms = turn.config.limits.pressed_stall_ms;
-        if self.hurried.ahead_at <= turn.now.mono {
+        if self.hurried.blocking_at <= turn.now.mono {
             let blocked = self.conns.values().filter(|row| {
                 row.running > 0 && row.running_produce != produce && row.has_waiting(produce)
             });
             let late = |token: &&u64| {
                 let call = self.calls.get(token);
                 call.is_some_and(|call| {
-                    let parts = matches!(call.kind, Kind::Parts { .. });
+                    let parts = matches!(call.awaits, Awaited::Partitions { .. });
                     parts && call.begun.plus_millis(most_ms) <= turn.now.mono
                 })
             };
-            let ahead = blocked.flat_map(|row| &row.open).filter(late);
-            let ahead: Vec<u64> = ahead.copied().collect();
-            for token in ahead {
+            let blocking = blocked.flat_map(|row| &row.open).filter(late);
+            let blocking: Vec<u64> = blocking.copied().collect();
+            for token in blocking {
                 turn.tell_all(turn.config.shards, &NeighbourMessage::Hurry { token });
             }
-            self.hurried.ahead_at = turn.now.mono.plus_millis(most_ms);
+            self.hurried.blocking_at = turn.now.mono.plus_millis(most_ms);
         }
-        let again = self.hurried.again_at.get_or_insert(self.hurried.ahead_at);
-        *again = self.hurried.ahead_at.min(*again);
+        let again = self
+            .hurried
+            .again_at
+            .get_or_insert(self.hurried.blocking_at);
+        *again = self.hurried.blocking_at.min(*again);
     }
 }

@@ -7,7 +7,7 @@
 //! - `connection.rs` what is known of one; `connections.rs` what it sends and takes; `stalled.rs` when it is given up
 //! - `work_list.rs`, `admission.rs` whose call begins next
 //! - `call.rs`, `calls.rs` a call from its beginning to its answer; `hurry.rs` those that hold others up
-//! - `questions.rs`, `split.rs`, `layout.rs` a request over partitions, and its answer
+//! - `questions.rs`, `split.rs`, `partial.rs` a request over partitions, and its answer
 //! - `fetching.rs`, `fetch.rs`, `parked.rs`, `parking.rs` fetches, which may wait
 //! - `metadata.rs` what is told of topics
 
@@ -19,10 +19,10 @@ mod connections;
 mod fetch;
 mod fetching;
 mod hurry;
-mod layout;
 mod metadata;
 mod parked;
 mod parking;
+mod partial;
 mod questions;
 mod split;
 mod stalled;
@@ -87,7 +87,7 @@ struct Hurried {
     /// When the next ones will have waited long.
     again_at: Option<Instant>,
     /// When those with others behind them are looked for next.
-    ahead_at: Instant,
+    blocking_at: Instant,
 }
 
 impl Gateway {

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 pub struct Parked {
     pub waiting: BTreeSet<u64>,
     /// Those of them with other calls behind them on their connections.
-    pub ahead: BTreeSet<u64>,
+    pub blocking: BTreeSet<u64>,
 }
 
 impl Parked {
     /// Rows, for reports.
     pub fn len(&self) -> usize {
-        self.waiting.len() + self.ahead.len()
+        self.waiting.len() + self.blocking.len()
     }
 
     pub fn contains(&self, token: u64) -> bool {
@@ -23,6 +23,6 @@ impl Parked {
     /// A call was heard on a connection with these open ones.
     pub fn queued_behind(&mut self, open: &BTreeSet<u64>) {
         let parked = open.iter().filter(|token| self.waiting.contains(token));
-        self.ahead.extend(parked);
+        self.blocking.extend(parked);
     }
 }

@@ -1,7 +1,7 @@
 //! Fetches that wait for records. They are many and may wait long, so they have a pool of their own: what
 //! they hold must not keep requests out that could be answered now.
 
-use super::call::Kind;
+use super::call::Awaited;
 use super::connection::Conn;
 use super::Gateway;
 use crate::turn::Turn;
@@ -16,7 +16,7 @@ impl Gateway {
         let held = call.held;
         let more = |row: &Conn| row.has_calls() || row.has_whole_request();
         if self.conns.get(&call.conn).is_some_and(more) {
-            self.parked.ahead.insert(token);
+            self.parked.blocking.insert(token);
         }
         if self.parked.waiting.insert(token) {
             self.pools.requests.give(held);
@@ -28,7 +28,7 @@ impl Gateway {
             }
         }
         // Where many wait, going through all of them each time would take all there is of the turn.
-        if self.parked.ahead.contains(&token) && self.is_in_the_way(token) {
+        if self.parked.blocking.contains(&token) && self.is_in_the_way(token) {
             self.give_way(turn, token);
         }
     }
@@ -38,7 +38,7 @@ impl Gateway {
         if !self.parked.waiting.remove(&token) {
             return;
         }
-        self.parked.ahead.remove(&token);
+        self.parked.blocking.remove(&token);
         if let Some(call) = self.calls.get(&token) {
             self.pools.parked.give(call.held);
             self.pools.requests.take(call.held);
@@ -57,9 +57,11 @@ impl Gateway {
         if !pools.iter().any(|pool| pool.is_pressed()) {
             return;
         }
-        let ahead = self.parked.ahead.iter().copied();
-        let ahead: Vec<u64> = ahead.filter(|token| self.is_in_the_way(*token)).collect();
-        for token in ahead {
+        let blocking = self.parked.blocking.iter().copied();
+        let blocking: Vec<u64> = blocking
+            .filter(|token| self.is_in_the_way(*token))
+            .collect();
+        for token in blocking {
             self.give_way(turn, token);
         }
     }
@@ -88,7 +90,7 @@ impl Gateway {
         let held: u64 = parked
             .map(|token| {
                 let call = &self.calls[token];
-                let Kind::Fetch(fetch) = &call.kind else {
+                let Awaited::Fetch(fetch) = &call.awaits else {
                     panic!("{call:?} is parked");
                 };
                 let is_set = |at| self.call_deadlines.contains(at, *token);

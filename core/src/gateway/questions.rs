@@ -3,20 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::layout::Shape;
+use super::partial::PartitionApi;
 use crate::api::*;
-use crate::contract::PartAsk;
+use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::log::{is_transactional, is_zstd, unfit_at_sight};
 
 /// The questions about one topic, each with its partition index.
-pub type OfTopic = (TopicRef, Vec<(i32, PartAsk)>);
+pub type OfTopic = (TopicRef, Vec<(i32, PartitionRequest)>);
 /// A request's questions by topic, in its order.
 pub type Topics = Vec<OfTopic>;
 
 /// What a request says about all of its partitions.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Manner {
+pub struct RequestOptions {
     /// Topics are named by their ids.
     pub by_id: bool,
     /// Every partition is answered with this, known or not.
@@ -40,42 +40,42 @@ pub fn is_internal(name: &str) -> bool {
     INTERNAL_TOPICS.contains(&name)
 }
 
-impl Manner {
-    pub fn of(request: &Request) -> Manner {
+impl RequestOptions {
+    pub fn of(request: &Request) -> RequestOptions {
         match request {
-            Request::Produce(request) => Manner {
+            Request::Produce(request) => RequestOptions {
                 by_id: request.by_id,
                 whole: has_transactional(request)
                     .then_some(ErrorCode::TransactionalIdAuthorizationFailed),
                 bad_acks: !(-1..=1).contains(&request.acks),
                 no_zstd: !request.zstd_allowed,
                 no_internal: true,
-                ..Manner::default()
+                ..RequestOptions::default()
             },
-            Request::Fetch(request) => Manner {
+            Request::Fetch(request) => RequestOptions {
                 by_id: request.by_id,
                 whole: bad_isolation(request.isolation),
                 from_replica: request.is_from_replica(),
-                ..Manner::default()
+                ..RequestOptions::default()
             },
-            Request::ListOffsets(request) => Manner {
+            Request::ListOffsets(request) => RequestOptions {
                 whole: bad_isolation(request.isolation),
-                ..Manner::default()
+                ..RequestOptions::default()
             },
-            Request::DeleteRecords(_) => Manner {
+            Request::DeleteRecords(_) => RequestOptions {
                 no_internal: true,
-                ..Manner::default()
+                ..RequestOptions::default()
             },
-            _ => Manner::default(),
+            _ => RequestOptions::default(),
         }
     }
 
     /// Why a partition that exists is not asked, if it is not; `internal` if it is of a topic that
     /// clients do not write to. Kafka lets the client id `__admin_client` produce to those
     /// (`KafkaApis.handleProduceRequest`); the core does not know client ids, and lets none.
-    pub fn refused(&self, ask: &PartAsk, internal: bool) -> Option<ErrorCode> {
+    pub fn refused(&self, ask: &PartitionRequest, internal: bool) -> Option<ErrorCode> {
         let error = match ask {
-            PartAsk::Produce(batch) if self.no_zstd && is_zstd(batch) => {
+            PartitionRequest::Produce(batch) if self.no_zstd && is_zstd(batch) => {
                 return Some(ErrorCode::UnsupportedCompressionType)
             }
             _ if self.bad_acks => ErrorCode::InvalidRequiredAcks,
@@ -85,7 +85,7 @@ impl Manner {
         };
         // Kafka looks at the bytes before (`ProduceRequest.validateRecords`).
         Some(match ask {
-            PartAsk::Produce(batch) => unfit_at_sight(batch).unwrap_or(error),
+            PartitionRequest::Produce(batch) => unfit_at_sight(batch).unwrap_or(error),
             _ => error,
         })
     }
@@ -104,16 +104,18 @@ fn has_transactional(request: &ProduceRequest) -> bool {
 }
 
 /// A special time of ListOffsets that nobody knows, or not at the request's version.
-pub fn time_refused(ask: &PartAsk) -> Option<ErrorCode> {
+pub fn time_refused(ask: &PartitionRequest) -> Option<ErrorCode> {
     match ask {
-        PartAsk::Offset(query) if query.timestamp < -6 => Some(ErrorCode::UnsupportedVersion),
+        PartitionRequest::Offset(query) if query.timestamp < -6 => {
+            Some(ErrorCode::UnsupportedVersion)
+        }
         _ => None,
     }
 }
 
 /// Questions to be answered as they stand.
 #[derive(Debug, Default)]
-pub struct Once {
+pub struct Deduplicated {
     pub topics: Topics,
     /// Places of the questions that are refused because they were there twice: of the topic, and in it.
     pub twice: BTreeSet<(usize, usize)>,
@@ -125,9 +127,9 @@ pub struct Once {
 /// topic again where another one stands between: its order says what is read first.
 ///
 /// OffsetForLeaderEpoch alone answers whatever is asked.
-pub fn told_once(shape: Shape, topics: Topics) -> Once {
-    let mut once = Once::default();
-    if shape == Shape::Epochs || is_plain(&topics) {
+pub fn deduplicated(api: PartitionApi, topics: Topics) -> Deduplicated {
+    let mut once = Deduplicated::default();
+    if api == PartitionApi::Epochs || is_plain(&topics) {
         once.topics = topics;
         return once;
     }
@@ -140,11 +142,12 @@ pub fn told_once(shape: Shape, topics: Topics) -> Once {
         for (index, ask) in parts {
             let first: Option<(usize, usize)> = seen.get(&(number, index)).copied();
             match first {
-                Some(place) if shape == Shape::Offsets => drop(once.twice.insert(place)),
+                Some(place) if api == PartitionApi::Offsets => drop(once.twice.insert(place)),
                 Some((at, part)) => all[at].1[part].1 = ask,
                 None => {
                     let place = places.get(&number).copied();
-                    let place = place.filter(|at| shape != Shape::Fetch || at + 1 == all.len());
+                    let place =
+                        place.filter(|at| api != PartitionApi::Fetch || at + 1 == all.len());
                     let at = place.unwrap_or_else(|| {
                         all.push((topic.clone(), Vec::new()));
                         all.len() - 1

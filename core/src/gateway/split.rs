@@ -1,9 +1,11 @@
 //! Names become partitions here, once: a request over partitions becomes what each of them is asked.
 
-use super::layout::{Asks, Layout, Shape};
-use super::questions::{is_internal, time_refused, told_once, Manner, Once, Topics};
+use super::partial::{Asks, PartialResponse, PartitionApi};
+use super::questions::{
+    deduplicated, is_internal, time_refused, Deduplicated, RequestOptions, Topics,
+};
 use crate::api::*;
-use crate::contract::PartAsk;
+use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
 use crate::metadata::Image;
@@ -38,8 +40,11 @@ fn name_of<'a>(image: &'a Image, topic: &'a TopicRef) -> &'a str {
 }
 
 /// A request's questions by topic, each with its partition index.
-fn questions(request: Request) -> Option<(Shape, Topics)> {
-    fn each<T: PerTopic>(topics: Vec<T>, ask: impl Fn(T::Partition) -> (i32, PartAsk)) -> Topics {
+fn questions(request: Request) -> Option<(PartitionApi, Topics)> {
+    fn each<T: PerTopic>(
+        topics: Vec<T>,
+        ask: impl Fn(T::Partition) -> (i32, PartitionRequest),
+    ) -> Topics {
         let topics = topics.into_iter().map(T::into_parts);
         topics
             .map(|(topic, parts)| (topic, parts.into_iter().map(&ask).collect()))
@@ -48,71 +53,74 @@ fn questions(request: Request) -> Option<(Shape, Topics)> {
     Some(match request {
         Request::Produce(request) => {
             let ask = |PartitionProduce { index, records }| {
-                (index, PartAsk::Produce(records.unwrap_or_default()))
+                (
+                    index,
+                    PartitionRequest::Produce(records.unwrap_or_default()),
+                )
             };
-            (Shape::Produce, each(request.topics, ask))
+            (PartitionApi::Produce, each(request.topics, ask))
         }
         Request::Fetch(request) => {
-            let ask = |part: PartitionFetch| (part.index, PartAsk::Fetch(part));
-            (Shape::Fetch, each(request.topics, ask))
+            let ask = |part: PartitionFetch| (part.index, PartitionRequest::Fetch(part));
+            (PartitionApi::Fetch, each(request.topics, ask))
         }
         Request::ListOffsets(request) => {
-            let ask = |part: PartitionOffsetQuery| (part.index, PartAsk::Offset(part));
-            (Shape::Offsets, each(request.topics, ask))
+            let ask = |part: PartitionOffsetQuery| (part.index, PartitionRequest::Offset(part));
+            (PartitionApi::Offsets, each(request.topics, ask))
         }
         Request::OffsetForLeaderEpoch(request) => {
             let ask = |part: EpochQuery| {
-                let ask = PartAsk::Epoch(part.current_leader_epoch, part.leader_epoch);
+                let ask = PartitionRequest::Epoch(part.current_leader_epoch, part.leader_epoch);
                 (part.index, ask)
             };
-            (Shape::Epochs, each(request.topics, ask))
+            (PartitionApi::Epochs, each(request.topics, ask))
         }
         Request::DeleteRecords(request) => {
-            let ask = |part: NewLogStart| (part.index, PartAsk::Delete(part.offset));
-            (Shape::Deletes, each(request.topics, ask))
+            let ask = |part: NewLogStart| (part.index, PartitionRequest::Delete(part.offset));
+            (PartitionApi::Deletes, each(request.topics, ask))
         }
         _ => return None,
     })
 }
 
 /// Turn a request over partitions into asks, and the shape of its answer. What cannot be resolved
-/// is answered in the layout already.
-pub fn lay_out(image: &Image, request: Request) -> (Layout, Asks) {
-    let manner = Manner::of(&request);
-    let mut layout = Layout {
-        shape: Shape::Produce,
+/// is answered in the partial response already.
+pub fn split(image: &Image, request: Request) -> (PartialResponse, Asks) {
+    let options = RequestOptions::of(&request);
+    let mut partial = PartialResponse {
+        api: PartitionApi::Produce,
         topics: Vec::new(),
         slots: Vec::new(),
         error: ErrorCode::None,
         committed: matches!(&request, Request::Fetch(fetch) if fetch.isolation == 1),
     };
     let mut asks = Asks::new();
-    let Some((shape, topics)) = questions(request) else {
-        return (layout, asks);
+    let Some((api, topics)) = questions(request) else {
+        return (partial, asks);
     };
-    layout.shape = shape;
-    if shape == Shape::Fetch {
-        layout.error = manner.whole.unwrap_or(ErrorCode::None);
+    partial.api = api;
+    if api == PartitionApi::Fetch {
+        partial.error = options.whole.unwrap_or(ErrorCode::None);
     }
-    let Once { topics, twice } = told_once(shape, topics);
+    let Deduplicated { topics, twice } = deduplicated(api, topics);
     for (at, (mut topic, parts)) in topics.into_iter().enumerate() {
         let count = parts.len();
         let internal = is_internal(name_of(image, &topic));
         for (part, (index, ask)) in parts.into_iter().enumerate() {
-            let slot = layout.slots.len() as u32;
-            layout.slots.push((index, None));
-            let refusal = match manner.whole {
+            let slot = partial.slots.len() as u32;
+            partial.slots.push((index, None));
+            let refusal = match options.whole {
                 None if twice.contains(&(at, part)) => Some(ErrorCode::InvalidRequest),
                 None => time_refused(&ask),
                 whole => whole,
             };
             let resolved = match refusal {
                 Some(error) => Err(error),
-                None => resolve(image, &topic, manner.by_id, index),
+                None => resolve(image, &topic, options.by_id, index),
             };
-            match resolved.and_then(|id| manner.refused(&ask, internal).map_or(Ok(id), Err)) {
+            match resolved.and_then(|id| options.refused(&ask, internal).map_or(Ok(id), Err)) {
                 Ok(id) => asks.push((slot, id, ask)),
-                Err(error) => layout.put(slot, ask.failed(index, error, None)),
+                Err(error) => partial.put(slot, ask.failed(index, error, None)),
             }
         }
         if topic.id.is_zero() {
@@ -120,9 +128,9 @@ pub fn lay_out(image: &Image, request: Request) -> (Layout, Asks) {
         } else if let Some(known) = image.topics.get(&topic.id) {
             topic.name = known.name.clone();
         }
-        layout.topics.push((topic, count));
+        partial.topics.push((topic, count));
     }
-    (layout, asks)
+    (partial, asks)
 }
 
 #[cfg(test)]

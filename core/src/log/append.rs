@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 use super::{Log, TailBatch, Verdict};
 use crate::batch::{
-    check_records, crc_holds, parse_head, place, BatchError, BatchHead, Checked, Stamp, TimeBounds,
-    ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL, ATTRIBUTE_LOG_APPEND_TIME, ATTRIBUTE_TRANSACTIONAL,
-    HEAD_LEN,
+    check_records, crc_holds, parse_header, place, BatchError, BatchHeader, Checked, Stamp,
+    TimeBounds, ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL, ATTRIBUTE_LOG_APPEND_TIME,
+    ATTRIBUTE_TRANSACTIONAL, HEAD_LEN,
 };
 use crate::error_code::ErrorCode;
 use crate::log::frame::{batch_pieces, seal};
@@ -48,7 +48,7 @@ pub struct AppendError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Admitted {
     /// Its head as it was sent.
-    pub head: BatchHead,
+    pub head: BatchHeader,
     /// Timestamp of its youngest record, ms.
     youngest: i64,
 }
@@ -121,7 +121,7 @@ impl Log {
     /// (`LogValidator.validateTimestamp`). Where times are the producers', Kafka reads such a batch's
     /// largest timestamp as that of every record; here each is judged by its own, which is the one that
     /// readers see, as the mark is cleared.
-    pub fn time_bounds(&self, head: &BatchHead, now_ms: i64) -> TimeBounds {
+    pub fn time_bounds(&self, head: &BatchHeader, now_ms: i64) -> TimeBounds {
         let config = &self.config;
         let claims = head.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;
         match config.log_append_time {
@@ -205,7 +205,7 @@ impl Log {
     }
 
     /// A batch is refused that its producer will send again: none that it sent later may come before.
-    pub fn refuse(&mut self, head: &BatchHead) {
+    pub fn refuse(&mut self, head: &BatchHeader) {
         // One that was sent again and is here already is owed by nobody.
         let here = matches!(self.producers.judge(head), Verdict::Duplicate(..));
         if head.has_producer() && !here {
@@ -265,7 +265,7 @@ impl Log {
     }
 
     /// The placed batch becomes the log's end.
-    fn take(&mut self, head: &BatchHead, front: Bytes, rest: Bytes, now_ms: i64) -> [Bytes; 2] {
+    fn take(&mut self, head: &BatchHeader, front: Bytes, rest: Bytes, now_ms: i64) -> [Bytes; 2] {
         let seal = seal(
             self.cluster,
             self.id,
@@ -289,7 +289,7 @@ impl Log {
     }
 
     /// Put a batch at the end of the tail: a new one, or one read back from the journal.
-    pub fn push_tail(&mut self, head: &BatchHead, seal: u32, pieces: [Bytes; 2], seq: u64) {
+    pub fn push_tail(&mut self, head: &BatchHeader, seal: u32, pieces: [Bytes; 2], seq: u64) {
         self.note_epoch(head.leader_epoch, head.base_offset);
         self.log_end = head.next_offset();
         self.tail_bytes += head.size as u64;
@@ -310,8 +310,8 @@ impl Log {
     }
 
     /// Everything in a batch's head that can refuse it, and its CRC. Returns its head as it was sent.
-    pub fn inspect(&self, records: &[u8]) -> Result<BatchHead, AppendError> {
-        let head = parse_head(records).map_err(|error| unfit(error, records))?;
+    pub fn inspect(&self, records: &[u8]) -> Result<BatchHeader, AppendError> {
+        let head = parse_header(records).map_err(|error| unfit(error, records))?;
         if head.size != records.len() {
             return refuse(
                 ErrorCode::InvalidRecord,
@@ -374,7 +374,7 @@ impl Log {
 
 /// A batch whose records are well formed is admitted, unless some are too old or too young.
 pub fn admit_checked(
-    head: BatchHead,
+    head: BatchHeader,
     checked: &Checked,
     bounds: TimeBounds,
 ) -> Result<Admitted, AppendError> {
@@ -405,7 +405,7 @@ pub fn admit_checked(
 /// Why these bytes are refused before anything is asked about their partition, as far as they are
 /// looked at then (`ProduceRequest.validateRecords`): not the CRC, nor what a head says beyond them.
 pub fn unfit_at_sight(records: &[u8]) -> Option<ErrorCode> {
-    match parse_head(records) {
+    match parse_header(records) {
         Ok(head) if head.size != records.len() => Some(ErrorCode::InvalidRecord),
         Ok(_) | Err(BatchError::BadCounts | BatchError::BadCrc) => None,
         Err(error) => Some(unfit(error, records).code),

@@ -67,7 +67,7 @@ pub struct BlockHeader {
     pub tail: u64,
     /// Blocks after this one may hold what was acknowledged without a sync, for a topic that opted
     /// out. A clean stop ends with a block that says no.
-    pub loose: bool,
+    pub unsynced_acks: bool,
     /// See [`BlockPlace::written_ms`].
     pub written_ms: i64,
 }
@@ -85,7 +85,7 @@ impl BlockHeader {
         out.put_u64(self.incarnation);
         out.put_u64(self.attested);
         out.put_u64(self.tail);
-        out.put_u8(u8::from(self.loose));
+        out.put_u8(u8::from(self.unsynced_acks));
         out.put_i64(self.written_ms);
         out.put_bytes(0, BLOCK_HEADER - 4 - out.len());
         let crc = crc32c::crc32c(&out);
@@ -113,7 +113,7 @@ impl BlockHeader {
             incarnation: bytes.get_u64(),
             attested: bytes.get_u64(),
             tail: bytes.get_u64(),
-            loose: bytes.get_u8() == 1,
+            unsynced_acks: bytes.get_u8() == 1,
             written_ms: bytes.get_i64(),
         })
     }
@@ -181,7 +181,7 @@ pub struct Ring {
     /// Pages of the file, headers included.
     pub capacity: u64,
     /// Next page to write.
-    pub head: u64,
+    pub next_page: u64,
     /// Sequence of the next block.
     pub next_seq: u64,
     /// The last block's link.
@@ -190,8 +190,8 @@ pub struct Ring {
     pub incarnation: u64,
     /// Highest sequence known to be durable.
     pub durable_seq: u64,
-    /// See [`BlockHeader::loose`]: what the next block says.
-    pub loose: bool,
+    /// See [`BlockHeader::unsynced_acks`]: what the next block says.
+    pub unsynced_acks: bool,
     /// Live blocks, oldest first; they come by [`Ring::hold`] and go by [`Ring::release`].
     pub live: VecDeque<BlockPlace>,
     /// Pages of the live blocks. Asked for several times a turn, where live blocks may be many
@@ -205,12 +205,12 @@ impl Ring {
         Ring {
             ring,
             capacity,
-            head: FIRST_PAGE,
+            next_page: FIRST_PAGE,
             next_seq: 1,
             previous: 0,
             incarnation: 0,
             durable_seq: 0,
-            loose: false,
+            unsynced_acks: false,
             live: VecDeque::new(),
             used: 0,
         }
@@ -233,11 +233,11 @@ impl Ring {
             return (self.capacity - FIRST_PAGE, 0);
         };
         // One page stays free so that a full ring is never taken for an empty one.
-        if self.head > oldest.page {
+        if self.next_page > oldest.page {
             let wrapped = (oldest.page - FIRST_PAGE).saturating_sub(1);
-            return (self.capacity.saturating_sub(self.head), wrapped);
+            return (self.capacity.saturating_sub(self.next_page), wrapped);
         }
-        ((oldest.page - self.head).saturating_sub(1), 0)
+        ((oldest.page - self.next_page).saturating_sub(1), 0)
     }
 
     /// Pages of the largest block that can be written now.
@@ -263,28 +263,28 @@ impl Ring {
     pub fn room_for(&self, pages: u64) -> Option<u64> {
         let Some(oldest) = self.live.front() else {
             // Nothing is needed: anywhere will do, but not over the newest attestation.
-            let at = if self.head + pages <= self.capacity {
-                self.head
+            let at = if self.next_page + pages <= self.capacity {
+                self.next_page
             } else {
                 FIRST_PAGE
             };
             return (at + pages <= self.capacity).then_some(at);
         };
-        if self.head > oldest.page {
-            if self.head + pages <= self.capacity {
-                return Some(self.head);
+        if self.next_page > oldest.page {
+            if self.next_page + pages <= self.capacity {
+                return Some(self.next_page);
             }
             // One page stays free so that a full ring is never taken for an empty one.
             return (FIRST_PAGE + pages < oldest.page).then_some(FIRST_PAGE);
         }
-        (self.head + pages < oldest.page).then_some(self.head)
+        (self.next_page + pages < oldest.page).then_some(self.next_page)
     }
 
     /// True if growing at the end makes room now.
     pub fn can_grow(&self) -> bool {
         self.live
             .front()
-            .is_none_or(|oldest| self.head > oldest.page)
+            .is_none_or(|oldest| self.next_page > oldest.page)
     }
 
     /// Blocks that were written later than now were so while the wall clock was ahead: they count as written now.
@@ -324,7 +324,7 @@ impl Ring {
             incarnation: self.incarnation,
             attested: self.durable_seq,
             tail,
-            loose: self.loose,
+            unsynced_acks: self.unsynced_acks,
             written_ms: now_ms,
         };
         let pages = header.pages();
@@ -339,7 +339,7 @@ impl Ring {
             pages,
             written_ms: now_ms,
         });
-        self.head = page + pages;
+        self.next_page = page + pages;
         self.next_seq += 1;
         self.previous = header.link();
         (header.seq, pieces)

@@ -55,7 +55,7 @@ impl Log {
     /// Its manifest is staged. Returns the segments that this one drops, for [`Log::manifest_durable`].
     pub(crate) fn manifest_staged(&mut self) -> BTreeSet<i64> {
         (self.manifest_owed, self.manifest_pending) = (false, true);
-        self.doomed.clone()
+        self.to_drop.clone()
     }
 
     /// The staged manifest does not go out. It may have been for segments that are to go, so it is owed.

@@ -67,7 +67,7 @@ impl Log {
             epochs: epochs
                 .map(|(epoch, start)| EpochStart { epoch, start })
                 .collect(),
-            dropped: &self.gone | &self.doomed,
+            dropped: &self.gone | &self.to_drop,
         };
         let mut writer = Writer::new(VERSION.into(), Form::Stored);
         VERSION.write(&mut writer);
@@ -79,7 +79,7 @@ impl Log {
     /// Bytes that a manifest has beyond those of a partition with one segment, its producers apart, near
     /// enough.
     pub fn listed_bytes(&self) -> u64 {
-        let dropped = self.gone.len() + self.doomed.len();
+        let dropped = self.gone.len() + self.to_drop.len();
         let rest = self.epochs.len().saturating_sub(1) * 12 + dropped * 8;
         self.segments.len().saturating_sub(1) as u64 * SEGMENT_BYTES + rest as u64
     }
@@ -140,7 +140,7 @@ impl Log {
         // adding to when it was staged: this manifest lists it, so its files stay.
         let listed = |base| self.segments.binary_search_by_key(&base, |it| it.base);
         let passed = |base: &i64| listed(*base).is_err() && !read.dropped.contains(base);
-        self.doomed.retain(passed);
+        self.to_drop.retain(passed);
         self.gone = read.dropped;
         Some(())
     }
@@ -232,7 +232,7 @@ impl Wire for Folder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_head, BatchHead, BatchSpec};
+    use crate::batch::{build_batch, parse_header, BatchHeader, BatchSpec};
     use crate::ids::{PartitionId, Uuid};
 
     fn log(end: i64) -> Log {
@@ -263,10 +263,10 @@ mod tests {
         };
         read_back.adopt_manifest(early, 1).expect("a manifest");
         assert_eq!(read_back.start_at(10), 1);
-        assert_eq!(read_back.doomed, BTreeSet::from([0]));
+        assert_eq!(read_back.to_drop, BTreeSet::from([0]));
         read_back.adopt_manifest(late, 2).expect("a manifest");
         assert_eq!((read_back.log_start, read_back.log_end), (10, 15));
-        assert!(read_back.doomed.is_empty(), "{:?}", read_back.doomed);
+        assert!(read_back.to_drop.is_empty(), "{:?}", read_back.to_drop);
     }
 
     #[test]
@@ -281,9 +281,9 @@ mod tests {
         here.log_end = 10;
         for id in 0..10 {
             let batch = build_batch(spec(id), &[(None, b"a")]);
-            let head = BatchHead {
+            let head = BatchHeader {
                 base_offset: id,
-                ..parse_head(&batch).expect("a head")
+                ..parse_header(&batch).expect("a head")
             };
             here.producers.record(&head, 7);
         }

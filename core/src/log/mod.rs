@@ -40,7 +40,7 @@ pub use append::{
 pub use job::Job;
 pub use manifest::SEGMENT_BYTES;
 pub use producers::{Producers, Verdict, PRODUCER_WINDOW};
-pub use read::{ColdRead, Found, Place, Prefix};
+pub use read::{ColdRead, Place, Prefix, ReadPlan};
 pub use refused::Refused;
 pub use retain::{Ages, Retention};
 pub use strays::{Looked, SET_ASIDE};
@@ -146,7 +146,7 @@ pub struct Log {
     listed: bool,
     /// Base offsets of dropped segments, and of files that no manifest knew, until a manifest that says
     /// so is durable.
-    doomed: BTreeSet<i64>,
+    to_drop: BTreeSet<i64>,
     /// Base offsets of dropped segments whose files may still be there: manifests name them until the
     /// files are durably gone.
     gone: BTreeSet<i64>,
@@ -196,7 +196,7 @@ impl Log {
             roll_next: true,
             rolls: true,
             listed: false,
-            doomed: BTreeSet::new(),
+            to_drop: BTreeSet::new(),
             gone: BTreeSet::new(),
             seen: -1,
             manifest_owed: false,
@@ -287,7 +287,7 @@ impl Log {
     /// The manifest that is owed would only drop files that a failed write-behind has begun.
     pub fn owes_only_begun(&self) -> bool {
         let end = self.covered_end();
-        let begun = !self.doomed.is_empty() && self.doomed.iter().all(|base| *base >= end);
+        let begun = !self.to_drop.is_empty() && self.to_drop.iter().all(|base| *base >= end);
         begun && !self.would_free()
     }
 
@@ -314,7 +314,7 @@ impl Log {
 
     /// A segment of this base offset is not listed any more, and its files may still be there.
     fn is_dropped(&self, base: i64) -> bool {
-        self.doomed.contains(&base) || self.gone.contains(&base)
+        self.to_drop.contains(&base) || self.gone.contains(&base)
     }
 
     /// What in this log does not fit together, if anything: segments, tail, epochs and the ends of

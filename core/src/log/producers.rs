@@ -4,7 +4,7 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::batch::{sequence_after, BatchHead};
+use crate::batch::{sequence_after, BatchHeader};
 use crate::codec::{Malformed, Reader, Type, Wire, Writer};
 use crate::error_code::ErrorCode;
 use crate::limits::PRODUCERS_MAX;
@@ -82,7 +82,7 @@ impl Default for Producers {
 impl Producers {
     /// May this batch be appended? (`ProducerAppendInfo.checkSequence`; Kafka 4.3 never answers
     /// DUPLICATE_SEQUENCE_NUMBER.)
-    pub fn judge(&self, head: &BatchHead) -> Verdict {
+    pub fn judge(&self, head: &BatchHeader) -> Verdict {
         // Of a producer that idled past its expiry, or whose topic is a new one of its old name, any
         // sequence is the next: it has no way to know, and refused it would never come back.
         let Some(producer) = self.table.get(&head.producer_id) else {
@@ -112,7 +112,7 @@ impl Producers {
     }
 
     /// The sequences of its producer went on from 0 with this batch, or with the one before it: for M231.
-    pub fn has_wrapped(&self, head: &BatchHead) -> bool {
+    pub fn has_wrapped(&self, head: &BatchHeader) -> bool {
         let producer = self.table.get(&head.producer_id);
         let producer = producer.filter(|producer| producer.epoch == head.producer_epoch);
         let last = producer.and_then(|producer| producer.window.back());
@@ -123,7 +123,7 @@ impl Producers {
     }
 
     /// This batch begins with the last sequence that its producer has used: for M235.
-    pub fn overlaps(&self, head: &BatchHead) -> bool {
+    pub fn overlaps(&self, head: &BatchHeader) -> bool {
         let producer = self
             .table
             .get(&head.producer_id)
@@ -138,7 +138,7 @@ impl Producers {
     }
 
     /// A batch was appended.
-    pub fn record(&mut self, head: &BatchHead, now_ms: i64) {
+    pub fn record(&mut self, head: &BatchHeader, now_ms: i64) {
         let producer = self.table.entry(head.producer_id).or_default();
         if producer.epoch != head.producer_epoch {
             producer.window.clear();
@@ -228,7 +228,7 @@ impl Wire for Producers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_head, BatchSpec};
+    use crate::batch::{build_batch, parse_header, BatchSpec};
     use crate::codec::Form;
     use bytes::{BufMut, Bytes, BytesMut};
 
@@ -240,7 +240,7 @@ mod tests {
         Writer::new(0, Form::Stored).apart(|writer| producers.write(writer))
     }
 
-    fn head(epoch: i16, sequence: i32, offset: i64) -> BatchHead {
+    fn head(epoch: i16, sequence: i32, offset: i64) -> BatchHeader {
         let spec = BatchSpec {
             timestamp: 0,
             producer_id: 4,
@@ -248,17 +248,17 @@ mod tests {
             base_sequence: sequence,
         };
         let batch = build_batch(spec, &[(None, b"a"), (None, b"b")]);
-        BatchHead {
+        BatchHeader {
             base_offset: offset,
-            ..parse_head(&batch).expect("head")
+            ..parse_header(&batch).expect("head")
         }
     }
 
     const GAP: Verdict = Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber);
 
     /// The head with so many records instead of two.
-    fn of(records: i32, head: BatchHead) -> BatchHead {
-        BatchHead {
+    fn of(records: i32, head: BatchHeader) -> BatchHeader {
+        BatchHeader {
             record_count: records,
             last_offset_delta: records - 1,
             ..head
@@ -335,14 +335,14 @@ mod tests {
             // Producer 1 goes on all the time; each other appends twice, and a while later once more.
             for id in [1, 1_000 + round, 1_000 + round, 1_000 - 3 + round] {
                 let spec = head(0, offset as i32, offset);
-                batches.push(BatchHead {
+                batches.push(BatchHeader {
                     producer_id: id,
                     ..spec
                 });
                 offset += 2;
             }
         }
-        let fold = |mut producers: Producers, batches: &[BatchHead]| {
+        let fold = |mut producers: Producers, batches: &[BatchHeader]| {
             for batch in batches {
                 producers.keep(max);
                 producers.record(batch, 7);

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{Log, Segment};
-use crate::batch::{head_alone, verify, BatchHead, HEAD_LEN};
+use crate::batch::{header_alone, verify, BatchHeader, HEAD_LEN};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;
 use crate::log::frame::seal;
@@ -73,7 +73,7 @@ impl ColdRead {
 
 /// Where a reader's offset leads.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Found {
+pub enum ReadPlan {
     /// Nothing (yet).
     Empty,
     /// Whole batches.
@@ -88,7 +88,7 @@ pub enum Place {
     /// No record is that young.
     Nowhere,
     /// A batch that may hold it: its head and its records.
-    Inside(BatchHead, Bytes),
+    Inside(BatchHeader, Bytes),
     /// The disk must be read.
     Cold(ColdRead),
 }
@@ -178,7 +178,7 @@ impl Log {
 
     /// The whole, right batches at the front of what the disk gave for `rows`. Fewer than asked
     /// means that the next one is damaged or of another place. `check_seal` is off only for M47.
-    pub fn sift(&self, rows: &[Row], bytes: &Bytes, check_seal: bool) -> Vec<Bytes> {
+    pub fn verified_batches(&self, rows: &[Row], bytes: &Bytes, check_seal: bool) -> Vec<Bytes> {
         let mut good = Vec::new();
         let mut at = 0;
         for row in rows {
@@ -219,7 +219,7 @@ impl Log {
 
     pub(super) fn inside(front: &[u8], records: Bytes) -> Place {
         // It was verified when it came in, or when it was read.
-        head_alone(front).map_or(Place::Nowhere, |head| Place::Inside(head, records))
+        header_alone(front).map_or(Place::Nowhere, |head| Place::Inside(head, records))
     }
 
     /// True if this is the name of a file of a segment that is listed.
@@ -234,12 +234,12 @@ impl Log {
 impl Prefix<'_> {
     /// Batches from the one that holds `offset` on, up to its end and about `max_bytes`:
     /// with `whole`, at least one whole batch if there is one (KIP-74).
-    pub fn read(&self, offset: i64, max_bytes: usize, whole: bool) -> Result<Found, ErrorCode> {
+    pub fn read(&self, offset: i64, max_bytes: usize, whole: bool) -> Result<ReadPlan, ErrorCode> {
         if offset < self.log.log_start || offset > self.log.log_end {
             return Err(ErrorCode::OffsetOutOfRange);
         }
         if offset >= self.end {
-            return Ok(Found::Empty);
+            return Ok(ReadPlan::Empty);
         }
         if self
             .log
@@ -248,7 +248,7 @@ impl Prefix<'_> {
             .is_some_and(|batch| batch.row.base <= offset)
         {
             let records = self.read_tail(offset, max_bytes, whole);
-            return Ok(Found::Records(records));
+            return Ok(ReadPlan::Records(records));
         }
         let index = self
             .log
@@ -281,12 +281,12 @@ impl Prefix<'_> {
         records
     }
 
-    fn plan(&self, segment: &Segment, offset: i64, max_bytes: usize, whole: bool) -> Found {
+    fn plan(&self, segment: &Segment, offset: i64, max_bytes: usize, whole: bool) -> ReadPlan {
         if max_bytes == 0 && !whole {
-            return Found::Empty;
+            return ReadPlan::Empty;
         }
         match &segment.rows {
-            None => Found::Cold(self.log.rows_first(segment)),
+            None => ReadPlan::Cold(self.log.rows_first(segment)),
             Some(all) => self.plan_rows(segment.base, all, offset, max_bytes, whole),
         }
     }
@@ -298,7 +298,7 @@ impl Prefix<'_> {
         offset: i64,
         max_bytes: usize,
         whole: bool,
-    ) -> Found {
+    ) -> ReadPlan {
         let from = all.partition_point(|row| row.next <= offset);
         let mut size = 0;
         let mut rows = Vec::new();
@@ -311,9 +311,9 @@ impl Prefix<'_> {
             rows.push(*row);
         }
         if rows.is_empty() {
-            return Found::Empty;
+            return ReadPlan::Empty;
         }
-        Found::Cold(ColdRead::Data {
+        ReadPlan::Cold(ColdRead::Data {
             file: self.log.segment_path(base),
             rows,
         })
@@ -347,11 +347,11 @@ impl Prefix<'_> {
         offset: i64,
         max_bytes: usize,
         whole: bool,
-    ) -> Result<Found, ErrorCode> {
+    ) -> Result<ReadPlan, ErrorCode> {
         let holds = rows.first().is_some_and(|first| first.base <= offset)
             && rows.last().is_some_and(|last| last.next > offset);
         match self.read(offset, max_bytes, whole)? {
-            Found::Cold(ColdRead::Rows { base, .. }) if holds => {
+            ReadPlan::Cold(ColdRead::Rows { base, .. }) if holds => {
                 Ok(self.plan_rows(base, rows, offset, max_bytes, whole))
             }
             found => Ok(found),

@@ -15,7 +15,7 @@ use crate::ids::Uuid;
 
 /// What a journal file turned out to be.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Found {
+pub enum Recovery {
     /// A journal: its ring and the frames in order, each with its block's sequence.
     Journal(Box<Recovered>),
     /// It cannot be used; the text says why.
@@ -32,7 +32,7 @@ pub struct Recovered {
     /// Blocks cut off as torn.
     pub torn: u64,
     /// A topic that opted out of syncing may have lost its last acknowledged records.
-    pub loose: bool,
+    pub unsynced_acks: bool,
     /// Copies of the file's header that are damaged or name fewer pages than there are, the worst first.
     pub stale_headers: Vec<u64>,
 }
@@ -99,7 +99,7 @@ fn read_header(page: &[u8], owner: Owner, knobs: RecoveryKnobs) -> Result<(u64, 
 }
 
 /// Read a whole journal file.
-pub fn recover(file: &Bytes, owner: Owner, knobs: RecoveryKnobs) -> Found {
+pub fn recover(file: &Bytes, owner: Owner, knobs: RecoveryKnobs) -> Recovery {
     let header = |index: u64| {
         let from = ((index * PAGE) as usize).min(file.len());
         let to = (((index + 1) * PAGE) as usize).min(file.len());
@@ -108,13 +108,13 @@ pub fn recover(file: &Bytes, owner: Owner, knobs: RecoveryKnobs) -> Found {
     let copies = [header(0), header(1)];
     let ring = match &copies {
         [Ok((ring, _)), _] | [_, Ok((ring, _))] => *ring,
-        [Err(reason), _] => return Found::Unusable(reason.clone()),
+        [Err(reason), _] => return Recovery::Unusable(reason.clone()),
     };
     let named = |copy: &Result<(u64, u64), String>| copy.as_ref().map_or(0, |(_, pages)| *pages);
     let capacity = file.len() as u64 / PAGE;
     let pages = copies.iter().map(named).max().unwrap_or(0);
     if capacity < pages.max(FIRST_PAGE + 1) && !knobs.short_file_is_whole {
-        return Found::Unusable(format!(
+        return Recovery::Unusable(format!(
             "it has {} bytes, and had {pages} pages of {PAGE}: its end is missing",
             file.len()
         ));
@@ -134,7 +134,7 @@ pub fn recover(file: &Bytes, owner: Owner, knobs: RecoveryKnobs) -> Found {
                 knobs,
             )
         }
-        Err(reason) => Found::Unusable(reason),
+        Err(reason) => Recovery::Unusable(reason),
     }
 }
 
@@ -345,10 +345,10 @@ fn assemble(
     chain: Chain,
     stale_headers: Vec<u64>,
     knobs: RecoveryKnobs,
-) -> Found {
+) -> Recovery {
     let mut frames = Vec::new();
     if !are_in_a_ring(&chain.live) {
-        return Found::Unusable("its blocks lie over each other".into());
+        return Recovery::Unusable("its blocks lie over each other".into());
     }
     for (header, page) in &chain.live {
         let at = (page * PAGE) as usize + BLOCK_HEADER;
@@ -357,7 +357,7 @@ fn assemble(
             match Frame::decode(&mut bytes) {
                 Ok(frame) => frames.push((header.seq, frame)),
                 Err(_) => {
-                    return Found::Unusable(format!("block {} holds a bad frame", header.seq))
+                    return Recovery::Unusable(format!("block {} holds a bad frame", header.seq))
                 }
             }
         }
@@ -370,16 +370,19 @@ fn assemble(
                 false => header.written_ms,
             },
         });
-        out.head = page + header.pages();
+        out.next_page = page + header.pages();
         out.next_seq = header.seq + 1;
         out.previous = header.link();
     }
     out.durable_seq = chain.attested.min(out.next_seq - 1);
-    Found::Journal(Box::new(Recovered {
+    Recovery::Journal(Box::new(Recovered {
         ring: out,
         frames,
         torn: chain.torn,
-        loose: chain.live.last().is_some_and(|(block, _)| block.loose),
+        unsynced_acks: chain
+            .live
+            .last()
+            .is_some_and(|(block, _)| block.unsynced_acks),
         stale_headers,
     }))
 }
@@ -425,7 +428,7 @@ mod tests {
         (file, ring)
     }
 
-    fn read(file: &[u8]) -> Found {
+    fn read(file: &[u8]) -> Recovery {
         recover(
             &Bytes::copy_from_slice(file),
             OWNER,
@@ -436,7 +439,7 @@ mod tests {
     #[test]
     fn a_whole_journal_comes_back() {
         let (file, ring) = journal(5);
-        let Found::Journal(found) = read(&file) else {
+        let Recovery::Journal(found) = read(&file) else {
             panic!("journal")
         };
         let offsets: Vec<_> = found
@@ -449,8 +452,8 @@ mod tests {
             (0..5).map(|o| (o as u64 + 1, frame(o))).collect::<Vec<_>>()
         );
         assert_eq!(
-            (found.ring.head, found.ring.next_seq, found.torn),
-            (ring.head, 6, 0)
+            (found.ring.next_page, found.ring.next_seq, found.torn),
+            (ring.next_page, 6, 0)
         );
     }
 
@@ -461,8 +464,10 @@ mod tests {
             let mut bad = file.clone();
             bad[((FIRST_PAGE + block) * PAGE) as usize + BLOCK_HEADER + 3] ^= 1;
             match (block, read(&bad)) {
-                (4, Found::Journal(found)) => assert_eq!((found.frames.len(), found.torn), (4, 1)),
-                (0..=3, Found::Unusable(_)) => {}
+                (4, Recovery::Journal(found)) => {
+                    assert_eq!((found.frames.len(), found.torn), (4, 1))
+                }
+                (0..=3, Recovery::Unusable(_)) => {}
                 (_, found) => panic!("block {block}: {found:?}"),
             }
         }
@@ -476,7 +481,7 @@ mod tests {
             .chain([PAGE as usize, 2 * PAGE as usize])
         {
             match read(&file[..len]) {
-                Found::Unusable(reason) => assert!(
+                Recovery::Unusable(reason) => assert!(
                     reason.contains("its end is missing") || len < FILE_HEADER + 4,
                     "{len}: {reason}"
                 ),
@@ -489,7 +494,7 @@ mod tests {
         };
         let cut = Bytes::copy_from_slice(&file[..4 * PAGE as usize]);
         match recover(&cut, OWNER, knobs) {
-            Found::Journal(found) => assert_eq!(found.frames.len(), 2, "the planted bug"),
+            Recovery::Journal(found) => assert_eq!(found.frames.len(), 2, "the planted bug"),
             found => panic!("{found:?}"),
         }
     }
@@ -506,7 +511,7 @@ mod tests {
                 }
             }
             match read(&file) {
-                Found::Journal(found) => {
+                Recovery::Journal(found) => {
                     assert_eq!((found.frames.len(), found.ring.capacity), (2, 64));
                     found.stale_headers
                 }
@@ -529,7 +534,7 @@ mod tests {
             bad_block_is_torn_tail: true,
             ..RecoveryKnobs::default()
         };
-        let Found::Journal(found) = recover(&Bytes::from(file), OWNER, knobs) else {
+        let Recovery::Journal(found) = recover(&Bytes::from(file), OWNER, knobs) else {
             panic!()
         };
         assert_eq!(found.frames.len(), 2);
@@ -546,7 +551,7 @@ mod tests {
         let mut header = BlockHeader::decode(&cut[last..]).expect("block 5");
         header.attested = 3;
         cut[last..last + BLOCK_HEADER].copy_from_slice(&header.encode());
-        let Found::Journal(mut found) = read(&cut) else {
+        let Recovery::Journal(mut found) = read(&cut) else {
             panic!("journal")
         };
         assert_eq!((found.frames.len(), found.torn), (3, 2));
@@ -555,7 +560,7 @@ mod tests {
             .ring
             .next_block(FIRST_PAGE + 3, vec![frame(3).encode()], 1, 8);
         cut[at..at + PAGE as usize].copy_from_slice(&pieces.concat());
-        let Found::Journal(found) = read(&cut) else {
+        let Recovery::Journal(found) = read(&cut) else {
             panic!("journal")
         };
         assert_eq!((found.frames.len(), found.torn), (4, 1));
@@ -575,7 +580,7 @@ mod tests {
         // A far one that is not linked is torn, however many numbers lie between.
         let mut file = good.clone();
         reword(&mut file, 4, |header| header.seq = SEQ_MAX);
-        let Found::Journal(found) = read(&file) else {
+        let Recovery::Journal(found) = read(&file) else {
             panic!("journal")
         };
         assert_eq!((found.frames.len(), found.torn), (4, SEQ_MAX - 4));
@@ -588,7 +593,7 @@ mod tests {
         ] {
             let mut file = good.clone();
             reword(&mut file, 4, forge);
-            assert!(matches!(read(&file), Found::Unusable(_)));
+            assert!(matches!(read(&file), Recovery::Unusable(_)));
         }
         let mut only = good.clone();
         reword(&mut only, 0, |header| {
@@ -598,7 +603,7 @@ mod tests {
             let at = ((FIRST_PAGE + block) * PAGE) as usize;
             only[at..at + PAGE as usize].fill(0);
         }
-        let Found::Journal(found) = read(&only) else {
+        let Recovery::Journal(found) = read(&only) else {
             panic!("journal")
         };
         assert_eq!(found.ring.next_seq, SEQ_MAX + 1);
@@ -615,9 +620,9 @@ mod tests {
             let mut file = file.clone();
             file[damaged + BLOCK_HEADER + 3] ^= 1;
             match (damaged == twin, read(&file)) {
-                (true, Found::Journal(found)) => assert_eq!(found.frames.len(), 5),
+                (true, Recovery::Journal(found)) => assert_eq!(found.frames.len(), 5),
                 // Whole, but not where a ring would have put it.
-                (false, Found::Unusable(reason)) => assert!(reason.contains("over each other")),
+                (false, Recovery::Unusable(reason)) => assert!(reason.contains("over each other")),
                 (_, found) => panic!("{found:?}"),
             }
         }
@@ -657,10 +662,10 @@ mod tests {
             for (file, head) in [(&file, 25), (&last, 26)] {
                 let mut file = file.clone();
                 file.copy_within(at.clone(), (twin * PAGE) as usize);
-                let Found::Journal(found) = read(&file) else {
+                let Recovery::Journal(found) = read(&file) else {
                     panic!("{block} at {twin}");
                 };
-                assert_eq!(found.ring.head, head, "{block} at {twin}");
+                assert_eq!(found.ring.next_page, head, "{block} at {twin}");
                 assert_eq!(found.frames.len() as u64, head - 20, "{block} at {twin}");
             }
         }
@@ -678,8 +683,8 @@ mod tests {
             let at = (page * PAGE) as usize;
             file[at..at + bytes.len()].copy_from_slice(&bytes);
             match (page, read(&file)) {
-                (5, Found::Unusable(reason)) => assert!(reason.contains("over each other")),
-                (10 | 20 | 21, Found::Journal(_)) => {}
+                (5, Recovery::Unusable(reason)) => assert!(reason.contains("over each other")),
+                (10 | 20 | 21, Recovery::Journal(_)) => {}
                 (_, found) => panic!("{page}: {found:?}"),
             }
         }
@@ -695,7 +700,7 @@ mod tests {
         let bytes = Bytes::from(file.clone());
         assert!(matches!(
             recover(&bytes, other, RecoveryKnobs::default()),
-            Found::Unusable(_)
+            Recovery::Unusable(_)
         ));
         for version in [FORMAT_VERSION as u8 - 1, FORMAT_VERSION as u8 + 1] {
             let mut stamped = file.clone();
@@ -708,13 +713,13 @@ mod tests {
             }
             let named = format!("version {version} ");
             assert!(
-                matches!(read(&stamped), Found::Unusable(reason) if reason.contains(&named)),
+                matches!(read(&stamped), Recovery::Unusable(reason) if reason.contains(&named)),
                 "{named}"
             );
         }
         // A journal gets its name when it is whole, so what is blank was not always so.
         for blank in [&[0; 8192][..], &[]] {
-            assert!(matches!(read(blank), Found::Unusable(_)));
+            assert!(matches!(read(blank), Recovery::Unusable(_)));
         }
     }
 }

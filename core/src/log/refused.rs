@@ -8,7 +8,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use crate::batch::BatchHead;
+use crate::batch::BatchHeader;
 use crate::limits::PRODUCERS_MAX;
 
 /// Clients send again within seconds, and give up after two minutes (`delivery.timeout.ms`): this many looks of
@@ -36,7 +36,7 @@ pub struct Refused {
 
 impl Refused {
     /// This batch was refused, and its producer is to send it again.
-    pub fn note(&mut self, head: &BatchHead) {
+    pub fn note(&mut self, head: &BatchHeader) {
         self.noted += 1;
         let refused = Owed {
             epoch: head.producer_epoch,
@@ -60,7 +60,7 @@ impl Refused {
     }
 
     /// An earlier batch of this one's producer was refused and has not come again.
-    pub fn has_before(&self, head: &BatchHead) -> bool {
+    pub fn has_before(&self, head: &BatchHeader) -> bool {
         let row = self.rows.get(&head.producer_id);
         row.is_some_and(|row| {
             row.epoch == head.producer_epoch && comes_before(row.sequence, head.base_sequence)

@@ -220,7 +220,7 @@ impl Log {
         let passed = |segment: &Segment| segment.end <= self.log_start;
         let dropped = self.segments[..most].partition_point(passed);
         let gone = self.segments.drain(..dropped);
-        self.doomed.extend(gone.map(|segment| segment.base));
+        self.to_drop.extend(gone.map(|segment| segment.base));
         self.count_rows();
         self.manifest_owed |= dropped > 0 || self.passed() > 0;
         dropped as u64
@@ -232,7 +232,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::batch::{build_batch, parse_head, BatchSpec, HEAD_LEN};
+    use crate::batch::{build_batch, parse_header, BatchSpec, HEAD_LEN};
     use crate::ids::{PartitionId, Uuid};
 
     /// Of block 1 at 1,000 ms, of block 2 at 2,000 and so on; what is only staged, now.
@@ -252,7 +252,7 @@ mod tests {
         let mut log = Log::empty(id, Uuid([1; 16]), "topics/a-0".into());
         for seq in 1..=batches {
             let batch = build_batch(BatchSpec::plain(written(seq)), &[(None, b"a")]);
-            let mut head = parse_head(&batch).expect("a head");
+            let mut head = parse_header(&batch).expect("a head");
             head.base_offset = seq as i64 - 1;
             let pieces = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
             log.push_tail(&head, 0, pieces, seq);
@@ -351,7 +351,7 @@ mod tests {
         log.start_at(5);
         assert_eq!(ends(&log), [(0, 6)], "it is being written to");
         log.job_failed(false);
-        assert_eq!((ends(&log), &log.doomed), (vec![], &[0].into()));
+        assert_eq!((ends(&log), &log.to_drop), (vec![], &[0].into()));
         assert!(log.manifest_owed);
         // What stands in the journal fits together as well.
         let mut read_back = with_tail(6, 6);

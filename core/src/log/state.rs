@@ -105,8 +105,8 @@ impl Log {
     }
 
     /// Base offsets of segments that are dropped, though no durable manifest says so yet.
-    pub fn doomed(&self) -> &BTreeSet<i64> {
-        &self.doomed
+    pub fn to_drop(&self) -> &BTreeSet<i64> {
+        &self.to_drop
     }
 
     /// Base offsets of segments that are durably dropped, and whose files may still be there.

@@ -143,7 +143,7 @@ impl Log {
             if let Some(base) = segment_base(&name)
                 .filter(|base| !self.knows_files_of(*base) && !look.leaving.contains(base))
             {
-                look.found(base, name.clone(), size);
+                look.add_file(base, name.clone(), size);
             }
             look.names.insert(name);
         }
@@ -272,7 +272,7 @@ impl Log {
         // Held back while this was under way.
         self.drop_passed();
         self.manifest_owed |= !look.useless.is_empty();
-        self.doomed.extend(&look.useless);
+        self.to_drop.extend(&look.useless);
         let (files, bytes) = look.aside;
         Aside {
             now: look.set_aside,
@@ -283,7 +283,7 @@ impl Log {
 }
 
 impl Look {
-    fn found(&mut self, base: i64, name: String, size: u64) {
+    fn add_file(&mut self, base: i64, name: String, size: u64) {
         // A listing is sorted by name: the files of a segment follow each other.
         if let Some(stray) = self.left.last_mut().filter(|stray| stray.base == base) {
             return stray.files.push((name, size));

@@ -30,7 +30,7 @@ impl Segment {
     }
 
     /// A batch leaves the tail: if its row follows those that are loaded, it joins them.
-    fn has_settled(&mut self, row: Row) {
+    fn keep_row(&mut self, row: Row) {
         if let Some(rows) = &mut self.rows {
             let next = rows.last().map_or(self.base, |last| last.next);
             match next == row.base {
@@ -139,7 +139,7 @@ impl Log {
             file: self.rows_path(base),
         });
         // The name is in use again: an older file of it is unlinked now, not later.
-        self.doomed.remove(&base);
+        self.to_drop.remove(&base);
         self.gone.remove(&base);
         self.roll_next = false;
         self.segments.push(Segment {
@@ -256,12 +256,12 @@ impl Log {
             }
             let segment = self.segments.get_mut(at);
             if let Some(segment) = segment.filter(|it| it.base <= row.base) {
-                segment.has_settled(row);
+                segment.keep_row(row);
             }
         }
         self.forget_sealed_rows();
-        self.gone.extend(self.doomed.intersection(dropped));
-        self.doomed.retain(|base| !dropped.contains(base));
+        self.gone.extend(self.to_drop.intersection(dropped));
+        self.to_drop.retain(|base| !dropped.contains(base));
         // A write-behind that was under way when the log start passed its segment held that back.
         if self.job.is_none() {
             self.drop_passed();
@@ -280,7 +280,7 @@ impl Log {
         // leave a gap before the tail.
         self.drop_passed();
         // What was begun takes room that is wanted elsewhere, and nothing else may be written here for long.
-        self.manifest_owed |= disk_full && !self.doomed.is_empty();
+        self.manifest_owed |= disk_full && !self.to_drop.is_empty();
     }
 
     /// The requests of a write-behind go out now.
@@ -295,7 +295,7 @@ impl Log {
         self.roll_next = true;
         // Files that were begun go, unless the next try begins them anew.
         let begun = self.segments.iter().map(|segment| segment.base);
-        self.doomed.extend(begun.filter(|base| *base >= first));
+        self.to_drop.extend(begun.filter(|base| *base >= first));
         self.segments.retain(|segment| segment.base < first);
         if let (Some(last), Some(before)) = (self.segments.last_mut(), self.before_job.take()) {
             if last.end > first && last.base == before.base && !self.knobs.has(308) {

@@ -92,7 +92,7 @@ impl Prefix<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_head, BatchSpec, HEAD_LEN};
+    use crate::batch::{build_batch, parse_header, BatchSpec, HEAD_LEN};
     use crate::ids::{PartitionId, Uuid};
     use crate::log::rows::Owner;
     use bytes::BytesMut;
@@ -168,7 +168,7 @@ mod tests {
     fn what_is_left_of_a_batch_in_the_tail_is_looked_into() {
         let mut log = log();
         let batch = build_batch(BatchSpec::plain(154), &[(None, b"a"), (None, b"b")]);
-        let head = parse_head(&batch).expect("a head");
+        let head = parse_header(&batch).expect("a head");
         let pieces = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
         log.push_tail(&head, 0, pieces, 1);
         log.durable_end = 2;

@@ -18,11 +18,11 @@ use crate::turn::Turn;
 
 /// What the ledger wants of the journal and of the data folder.
 #[derive(Clone, Debug)]
-pub(crate) enum Want {
+pub(crate) enum StorageRequest {
     /// This frame is to be durable: with it, what stands below the offset is.
     Record(Bytes, i64),
     /// The data folder is to say that the broker has started.
-    Found,
+    WriteFounded,
     /// The broker cannot go on.
     Halt(String),
 }
@@ -36,7 +36,7 @@ enum Phase {
     Founding,
     /// Noting that partitions move.
     Marking,
-    /// They move; these shards have settled.
+    /// They move; these shards are rehomed.
     Moving(BTreeSet<ShardId>),
     /// Noting that they have moved.
     Marked,
@@ -73,7 +73,7 @@ pub(crate) struct Ledger {
     read: bool,
     /// Everything up to there: the log's first record, or a snapshot, was among it.
     whole: bool,
-    wants: VecDeque<Want>,
+    wants: VecDeque<StorageRequest>,
     draws: Stream,
 }
 
@@ -124,10 +124,10 @@ impl Ledger {
     /// All journals are open: what is noted first, of a new incarnation or of partitions that move.
     fn first_records(&mut self) -> Vec<Record> {
         let (shards, hard) = (self.shards, &self.hard);
-        let settled = (hard.journals, hard.home) == (shards, shards);
+        let rehomed = (hard.journals, hard.home) == (shards, shards);
         let new = hard.journals == 0;
         let number = hard.incarnation + 1;
-        if self.running != shards || !(settled || new) {
+        if self.running != shards || !(rehomed || new) {
             self.phase = Phase::Marking;
             let (journals, home) = (self.running, 0);
             return vec![Record::Shards(ShardsRecord { journals, home })];
@@ -205,7 +205,7 @@ impl Ledger {
     }
 
     /// What it wants next.
-    pub fn next_want(&mut self) -> Option<Want> {
+    pub fn next_want(&mut self) -> Option<StorageRequest> {
         self.wants.pop_front()
     }
 
@@ -233,7 +233,7 @@ impl Ledger {
         }
         let lost = self.what_is_lost();
         if let Some(reason) = lost.filter(|_| !turn.config.knobs.lost_is_new) {
-            return self.wants.push_back(Want::Halt(reason));
+            return self.wants.push_back(StorageRequest::Halt(reason));
         }
         // A journal begins with a block of its own, before the ledger knows of it: from then on one
         // without a block is a lost one.
@@ -242,13 +242,13 @@ impl Ledger {
         if !new.is_empty() {
             self.opened.retain(|_, (fresh, _)| !*fresh);
             for shard in new {
-                turn.tell(shard, NeighbourMessage::Found);
+                turn.tell(shard, NeighbourMessage::BeginJournal);
             }
             return;
         }
         if !self.founded {
             self.phase = Phase::Founding;
-            return self.wants.push_back(Want::Found);
+            return self.wants.push_back(StorageRequest::WriteFounded);
         }
         self.begin_life(turn);
     }
@@ -259,7 +259,7 @@ impl Ledger {
         if self.phase == Phase::Marking {
             if all > most {
                 let shards = self.shards;
-                return self.wants.push_back(Want::Halt(format!(
+                return self.wants.push_back(StorageRequest::Halt(format!(
                     "{all} partitions cannot move to {shards} journals, which have room for {most}: start with more \
                      shards, or with a larger --journal-max-bytes"
                 )));
@@ -270,12 +270,12 @@ impl Ledger {
     }
 
     /// A shard holds nothing any more that is not at home there.
-    pub fn shard_settled(&mut self, turn: &mut Turn, from: ShardId) {
-        let Phase::Moving(settled) = &mut self.phase else {
+    pub fn shard_rehomed(&mut self, turn: &mut Turn, from: ShardId) {
+        let Phase::Moving(rehomed) = &mut self.phase else {
             return;
         };
-        settled.insert(from);
-        if settled.len() == usize::from(self.running) {
+        rehomed.insert(from);
+        if rehomed.len() == usize::from(self.running) {
             self.phase = Phase::Marked;
             let (journals, home) = (self.shards, self.shards);
             self.record(
@@ -312,7 +312,7 @@ impl Ledger {
             self.deleted.extend(deleted);
             self.pending.push_back((offset, records));
             self.wants
-                .push_back(Want::Record(frame.encode(), offset + 1));
+                .push_back(StorageRequest::Record(frame.encode(), offset + 1));
         }
         if let Some((to, token, response)) = reply {
             // Even an answer that changes nothing may rest on records still on their way.
@@ -360,9 +360,9 @@ impl Ledger {
             Phase::Leading => None,
             Phase::Marking => {
                 self.phase = Phase::Moving(BTreeSet::new());
-                Some(NeighbourMessage::Settle)
+                Some(NeighbourMessage::Rehome)
             }
-            Phase::Marked => Some(NeighbourMessage::Again),
+            Phase::Marked => Some(NeighbourMessage::Reboot),
             Phase::Opening | Phase::Founding | Phase::Moving(_) => return,
         };
         if let Some(message) = next {

@@ -1,5 +1,8 @@
 //! Topic metadata: the first ledger. Hard state is the fold of the ledger's log; `decide` looks at it
 //! and proposes records; the shard appends them, applies them, and answers once they are durable.
+//!
+//! Applying a record never fails and reads no clock, and no partition's log is touched here. What is refused, and with
+//! which error, follows Kafka's `ReplicationControlManager` and `ControllerApis`.
 
 mod configs;
 mod decide;
@@ -9,7 +12,7 @@ mod record;
 
 pub use configs::TopicConfig;
 pub use decide::{check_name as decide_name, decide, partitions_max, Decision, Space, ADDED_MAX};
-pub(crate) use ledger::{Ledger, Want};
+pub(crate) use ledger::{Ledger, StorageRequest};
 pub use record::{
     decode_records, encode_records, ConfigEntry, IncarnationRecord, PartitionsRecord,
     ProducerIdsRecord, Record, RemoveTopicRecord, ShardsRecord, TopicRecord,

@@ -2,8 +2,8 @@
 
 use super::{turn, Shard};
 use crate::api::Response;
-use crate::asks::{given_up, Ahead, Asks, Batch, CallOf, Stalled};
-use crate::contract::{Answer, Ask, Effects, NeighbourMessage, Part, PartAsk};
+use crate::asks::{given_up, Asks, AwaitsMetadata, Batch, CallOf, Stalled};
+use crate::contract::{Answer, Ask, Effects, NeighbourMessage, PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
 use crate::time::Now;
@@ -21,7 +21,7 @@ impl Shard {
     ) {
         let offset = turn!(self, now, out).image.offset;
         if metadata > offset && !self.config.knobs.has(126) {
-            return self.asks.wait_for_metadata(Ahead {
+            return self.asks.wait_for_metadata(AwaitsMetadata {
                 call,
                 conn,
                 metadata,
@@ -30,7 +30,7 @@ impl Shard {
         }
         match ask {
             Ask::Admin(request) => self.stall_or_go(now, Stalled::Admin(call, request), out),
-            Ask::Parts {
+            Ask::Partitions {
                 parts,
                 max_bytes,
                 interest,
@@ -57,7 +57,7 @@ impl Shard {
         now: Now,
         at: (u64, u32),
         id: PartitionId,
-        what: PartAsk,
+        what: PartitionRequest,
         out: &mut Effects,
     ) {
         let turn = turn!(self, now, out);
@@ -65,7 +65,7 @@ impl Shard {
             return self.asks.unknown(turn, at, id, &what);
         };
         match what {
-            PartAsk::Produce(records) => {
+            PartitionRequest::Produce(records) => {
                 let batch = Batch {
                     ask: at.0,
                     slot: at.1,
@@ -78,10 +78,12 @@ impl Shard {
                     None => self.let_in(now, id, out),
                 }
             }
-            PartAsk::Delete(_) => self.stall_or_go(now, Stalled::Part(at.0, at.1, id, what), out),
-            PartAsk::Fetch(fetch) => self.asks.fetch(turn, at, fetch, replica),
-            PartAsk::Offset(query) => self.asks.find_offset(turn, at, replica, query),
-            PartAsk::Epoch(current, asked) => {
+            PartitionRequest::Delete(_) => {
+                self.stall_or_go(now, Stalled::LogStart(at.0, at.1, id, what), out)
+            }
+            PartitionRequest::Fetch(fetch) => self.asks.fetch(turn, at, fetch, replica),
+            PartitionRequest::Offset(query) => self.asks.find_offset(turn, at, replica, query),
+            PartitionRequest::Epoch(current, asked) => {
                 let part = Asks::epoch_end(replica, current, asked);
                 self.asks.done(turn, at, part);
             }
@@ -111,8 +113,8 @@ impl Shard {
             }
             None => {
                 let checked = self.asks.batch_checked(id, result);
-                let ahead = checked.map(|checked| self.asks.ahead_of_others(turn, checked));
-                for ask in ahead.into_iter().flatten() {
+                let blocking = checked.map(|checked| self.asks.blocking_others(turn, checked));
+                for ask in blocking.into_iter().flatten() {
                     self.leave_batches(now, ask, false, out);
                 }
                 self.asks.start_checks(turn!(self, now, out));
@@ -150,7 +152,7 @@ impl Shard {
     fn must_stall(&self, what: &Stalled) -> bool {
         match what {
             Stalled::Batch(batch) => self.lacks_room(batch, self.asks.is_of_large(batch)),
-            Stalled::Part(..) | Stalled::Admin(..) => {
+            Stalled::LogStart(..) | Stalled::Admin(..) => {
                 self.storage.admin_room(what.frees_room()).is_none()
             }
         }
@@ -231,15 +233,15 @@ impl Shard {
                 match self.storage.produce(turn, *id, records, admitted) {
                     Some(appending) => self.asks.produced(turn, &batch, appending),
                     None => {
-                        let gone = PartAsk::Produce(bytes::Bytes::new());
+                        let gone = PartitionRequest::Produce(bytes::Bytes::new());
                         self.asks.unknown(turn, (batch.ask, batch.slot), *id, &gone);
                     }
                 }
             }
-            Stalled::Part(ask, slot, id, PartAsk::Delete(offset)) => {
+            Stalled::LogStart(ask, slot, id, PartitionRequest::Delete(offset)) => {
                 self.delete(now, (ask, slot), id, offset, out)
             }
-            Stalled::Part(..) => {}
+            Stalled::LogStart(..) => {}
         }
     }
 
@@ -255,7 +257,9 @@ impl Shard {
         let turn = turn!(self, now, out);
         let index = id.index as i32;
         let Some(replica) = self.storage.replica(id) else {
-            return self.asks.unknown(turn, at, id, &PartAsk::Delete(offset));
+            return self
+                .asks
+                .unknown(turn, at, id, &PartitionRequest::Delete(offset));
         };
         let target = match offset {
             -1 if turn.has_bug(229) => replica.log().start(),
@@ -264,16 +268,16 @@ impl Shard {
         };
         let beyond = target > replica.high_watermark() && !turn.has_bug(93);
         if target < 0 || beyond {
-            let part = Part::Deleted(index, -1, ErrorCode::OffsetOutOfRange);
+            let part = PartitionResult::Deleted(index, -1, ErrorCode::OffsetOutOfRange);
             return self.asks.done(turn, at, part);
         }
         if target <= replica.log().start() {
-            let part = Part::Deleted(index, replica.log().start(), ErrorCode::None);
+            let part = PartitionResult::Deleted(index, replica.log().start(), ErrorCode::None);
             return self.asks.done(turn, at, part);
         }
         let ask = Some(at).filter(|_| !turn.has_bug(84));
         if ask.is_none() {
-            let part = Part::Deleted(index, target, ErrorCode::None);
+            let part = PartitionResult::Deleted(index, target, ErrorCode::None);
             self.asks.done(turn, at, part);
         }
         self.storage.stage_log_start(id, target, ask);

@@ -2,12 +2,12 @@
 
 use super::{turn, Shard};
 use crate::asks::Lookup;
-use crate::contract::{Effects, Input, NeighbourMessage, Note, Part};
+use crate::contract::{Effects, Input, NeighbourMessage, Note, PartitionResult};
 use crate::disk::DiskResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, ShardId};
 use crate::log::frame::Frame;
-use crate::metadata::{Record, Want};
+use crate::metadata::{Record, StorageRequest};
 use crate::storage::Released;
 use crate::time::Now;
 
@@ -126,13 +126,13 @@ impl Shard {
                 self.hurry(now, (from, token), true, out);
             }
             NeighbourMessage::Hurry { token } => self.hurry(now, (from, token), false, out),
-            NeighbourMessage::Found => self.storage.begin_journal(),
+            NeighbourMessage::BeginJournal => self.storage.begin_journal(),
             NeighbourMessage::Published {
                 first,
                 offset,
                 records,
             } => self.published(now, (first, offset), &records, out),
-            NeighbourMessage::Settle => self.storage.begin_settling(turn),
+            NeighbourMessage::Rehome => self.storage.begin_rehoming(turn),
             NeighbourMessage::Move {
                 partition,
                 manifest,
@@ -141,10 +141,10 @@ impl Shard {
                 self.storage.removal_arrives(turn, from, partition, dir);
             }
             NeighbourMessage::Moved { partition } => self.storage.moved(turn, partition),
-            NeighbourMessage::Again => self.storage.leave_next(),
+            NeighbourMessage::Reboot => self.storage.leave_next(),
             NeighbourMessage::Drained => drop(self.stopping.heard.insert(from)),
             NeighbourMessage::Opened { .. }
-            | NeighbourMessage::Settled
+            | NeighbourMessage::Rehomed
             | NeighbourMessage::Applied { .. } => self.tell_ledger(now, from, message, out),
         }
     }
@@ -165,7 +165,7 @@ impl Shard {
             NeighbourMessage::Opened { fresh, holds } => {
                 ledger.shard_opened(turn, from, (fresh, holds));
             }
-            NeighbourMessage::Settled => ledger.shard_settled(turn, from),
+            NeighbourMessage::Rehomed => ledger.shard_rehomed(turn, from),
             NeighbourMessage::Applied { offset, removing } => {
                 ledger.shard_applied(turn, from, (offset, removing));
             }
@@ -178,9 +178,9 @@ impl Shard {
     pub(super) fn heed_ledger(&mut self, now: Now, out: &mut Effects) {
         while let Some(want) = self.ledger.as_mut().and_then(|ledger| ledger.next_want()) {
             match want {
-                Want::Record(frame, offset) => self.storage.stage_ledger(frame, offset),
-                Want::Found => self.storage.found(turn!(self, now, out)),
-                Want::Halt(reason) => self.storage.halt(turn!(self, now, out), reason),
+                StorageRequest::Record(frame, offset) => self.storage.stage_ledger(frame, offset),
+                StorageRequest::WriteFounded => self.storage.write_founded(turn!(self, now, out)),
+                StorageRequest::Halt(reason) => self.storage.halt(turn!(self, now, out), reason),
             }
         }
     }
@@ -198,7 +198,7 @@ impl Shard {
                     Some(_) => ErrorCode::None,
                     None => ErrorCode::UnknownTopicOrPartition,
                 };
-                let part = Part::Deleted(id.index as i32, start.unwrap_or(-1), error);
+                let part = PartitionResult::Deleted(id.index as i32, start.unwrap_or(-1), error);
                 self.asks.done(turn, ask, part);
             }
             Released::Gone(id) => self.asks.gone(turn, id),
@@ -263,12 +263,12 @@ impl Shard {
         self.image = Some(image);
         self.storage.tell_applied(turn!(self, now, out));
         if !late {
-            for ahead in self.asks.take_ahead() {
+            for waited in self.asks.take_awaiting() {
                 self.asked(
                     now,
-                    (ahead.call, ahead.conn),
-                    ahead.metadata,
-                    ahead.ask,
+                    (waited.call, waited.conn),
+                    waited.metadata,
+                    waited.ask,
                     out,
                 );
             }

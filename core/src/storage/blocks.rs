@@ -21,8 +21,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::hosted::ByBlock;
-use super::journal::{InFlight, Mark};
-use super::{LedgerFrames, Purpose, Released, Stage, Storage};
+use super::journal::{InFlight, StagedChange};
+use super::{DiskTask, LedgerFrames, Released, Stage, Storage};
 use crate::contract::{NeighbourMessage, Note};
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult};
 use crate::ids::{PartitionId, ShardId};
@@ -53,7 +53,7 @@ impl Storage {
         // With nothing to write, a block of its own tells that room is free: who waits needs it.
         let waited_for = self.waited_for || journal.is_pressed() || tight;
         let telling = (journal.owes_tail() && waited_for) || self.wants_flush(turn);
-        if journal.marks.is_empty() && !telling {
+        if journal.changes.is_empty() && !telling {
             return self.attest(turn);
         }
         if tight {
@@ -67,7 +67,7 @@ impl Storage {
                     let log = replicas.log(id);
                     log.is_some_and(|it| it.oldest_seq() == oldest)
                 };
-                let frees = |mark: &Mark| matches!(mark, Mark::Manifest { id, .. } if holds(id));
+                let frees = |change: &StagedChange| matches!(change, StagedChange::Manifest { id, .. } if holds(id));
                 self.journal.bring_first(frees);
                 pages = self.journal.last_pages(whole);
             }
@@ -76,13 +76,13 @@ impl Storage {
         }
         let journal = &mut self.journal;
         if let Some(page) = journal.ring.room_for(pages).filter(|_| pages > 0) {
-            let (frames, marks) = journal.take_staged(limit);
-            if telling || !marks.is_empty() {
-                if self.stopping && marks.is_empty() {
-                    self.journal.ring.loose = false;
+            let (frames, changes) = journal.take_staged(limit);
+            if telling || !changes.is_empty() {
+                if self.stopping && changes.is_empty() {
+                    self.journal.ring.unsynced_acks = false;
                 }
-                let sync = self.must_sync(turn, &marks) || telling;
-                return self.put_block(turn, page, frames, marks, sync);
+                let sync = self.must_sync(turn, &changes) || telling;
+                return self.put_block(turn, page, frames, changes, sync);
             }
         }
         // There is no room to attest either: another try each turn would keep the shard awake for nothing.
@@ -124,7 +124,7 @@ impl Storage {
         turn: &mut Turn,
         page: u64,
         frames: Vec<Bytes>,
-        marks: Vec<Mark>,
+        changes: Vec<StagedChange>,
         sync: bool,
     ) {
         self.clock.read(turn.now, turn.has_bug(220));
@@ -139,60 +139,62 @@ impl Storage {
             pieces,
             sync,
         };
-        for mark in &marks {
-            self.note_block(mark, seq);
+        for change in &changes {
+            self.note_block(change, seq);
         }
         self.journal.in_flight = Some(InFlight {
             seq,
             tail,
             synced: sync,
-            marks,
+            changes,
         });
         self.journal.attest_at = None;
-        self.disk(turn, request, Purpose::Block);
+        self.disk(turn, request, DiskTask::Block);
         if turn.config.knobs.ack_before_sync {
             // M1: what waits for the sync is released by the write being asked for.
-            let marks = self
+            let changes = self
                 .journal
                 .in_flight
                 .as_ref()
-                .map(|block| block.marks.clone());
-            for mark in marks.unwrap_or_default() {
-                if let Mark::Batches(id, end) = mark {
+                .map(|block| block.changes.clone());
+            for change in changes.unwrap_or_default() {
+                if let StagedChange::Batches(id, end) = change {
                     self.batches_durable(id, end);
                 }
             }
         }
     }
 
-    /// The frames of this mark are in block `seq` now.
-    fn note_block(&mut self, mark: &Mark, seq: u64) {
-        match mark {
-            Mark::Batches(id, end) => {
+    /// The frames of this change are in block `seq` now.
+    fn note_block(&mut self, change: &StagedChange, seq: u64) {
+        match change {
+            StagedChange::Batches(id, end) => {
                 if let Some(log) = self.replicas.log_mut(id) {
                     log.batches_in(seq, *end);
                 }
             }
-            Mark::Created(id) | Mark::Arrived(id) => match self.replicas.log_mut(id) {
-                Some(log) => log.begins_in(seq),
-                None => self.note_dropping(*id, seq),
-            },
-            Mark::Carried { id, end, .. } => {
+            StagedChange::Created(id) | StagedChange::Arrived(id) => {
+                match self.replicas.log_mut(id) {
+                    Some(log) => log.begins_in(seq),
+                    None => self.note_dropping(*id, seq),
+                }
+            }
+            StagedChange::Carried { id, end, .. } => {
                 if let Some(log) = self.replicas.log_mut(id) {
                     log.carried_in(seq, *end);
                 }
             }
-            Mark::Ledger(_) => {
+            StagedChange::Ledger(_) => {
                 if let Some(ledger) = &mut self.ledger {
                     ledger.oldest_seq = ledger.oldest_seq.min(seq);
                 }
             }
-            Mark::Manifest { .. }
-            | Mark::LogStart(..)
-            | Mark::Dropped(..)
-            | Mark::MovedOut(_)
-            | Mark::Founded
-            | Mark::Snapshot => {}
+            StagedChange::Manifest { .. }
+            | StagedChange::LogStart(..)
+            | StagedChange::Dropped(..)
+            | StagedChange::MovedOut(_)
+            | StagedChange::Founded
+            | StagedChange::Snapshot => {}
         }
     }
 
@@ -234,7 +236,7 @@ impl Storage {
         };
         if turn.config.knobs.durable_mark_goes_back {
             // M10: completions are applied out of order, and the mark is set instead of raised.
-            block.marks.reverse();
+            block.changes.reverse();
         }
         if let Err(error) = result {
             let knobs = turn.config.knobs;
@@ -247,7 +249,7 @@ impl Storage {
             }
         }
         if !block.synced && !turn.has_bug(111) {
-            return self.written_unsynced(turn, block.marks);
+            return self.written_unsynced(turn, block.changes);
         }
         self.journal.ring.durable_seq = self.journal.ring.durable_seq.max(block.seq);
         if !turn.has_bug(104) {
@@ -260,42 +262,44 @@ impl Storage {
         }
         // Of a partition's batches in this block the last says it for all: many producers may wait for each.
         let mut last = BTreeMap::new();
-        for (nth, mark) in block.marks.iter().enumerate() {
-            if let Mark::Batches(id, _) = mark {
+        for (nth, change) in block.changes.iter().enumerate() {
+            if let StagedChange::Batches(id, _) = change {
                 last.insert(*id, nth);
             }
         }
-        for (nth, mark) in block.marks.into_iter().enumerate() {
+        for (nth, change) in block.changes.into_iter().enumerate() {
             let said = |id| last.get(id).is_some_and(|last| *last > nth);
-            if !matches!(&mark, Mark::Batches(id, _) if said(id)) {
-                self.release_mark(turn, mark, block.seq);
+            if !matches!(&change, StagedChange::Batches(id, _) if said(id)) {
+                self.release(turn, change, block.seq);
             }
         }
     }
 
-    fn release_mark(&mut self, turn: &mut Turn, mark: Mark, seq: u64) {
-        match mark {
-            Mark::Batches(id, end) => self.batches_durable(id, end),
-            Mark::Created(_) => {}
-            Mark::Manifest {
+    fn release(&mut self, turn: &mut Turn, change: StagedChange, seq: u64) {
+        match change {
+            StagedChange::Batches(id, end) => self.batches_durable(id, end),
+            StagedChange::Created(_) => {}
+            StagedChange::Manifest {
                 id,
                 end,
                 job,
                 dropped,
             } => self.manifest_durable(id, (end, seq), &dropped, job),
-            Mark::Carried {
+            StagedChange::Carried {
                 id, base, dropped, ..
             } => self.manifest_durable(id, (base, seq), &dropped, false),
-            Mark::LogStart(id, offset, reply) => self.log_start_durable(turn, id, offset, reply),
-            Mark::Arrived(id) => self.arrived(turn, id),
-            Mark::MovedOut(id) => self.moved_out(id, seq),
-            Mark::Dropped(id) => {
+            StagedChange::LogStart(id, offset, reply) => {
+                self.log_start_durable(turn, id, offset, reply)
+            }
+            StagedChange::Arrived(id) => self.arrived(turn, id),
+            StagedChange::MovedOut(id) => self.moved_out(id, seq),
+            StagedChange::Dropped(id) => {
                 self.drop_durable(id, seq);
                 self.arrived(turn, id);
             }
-            Mark::Founded => self.tell_opened(turn, false),
-            Mark::Ledger(offset) => self.released.push_back(Released::Ledger(offset)),
-            Mark::Snapshot => {
+            StagedChange::Founded => self.tell_opened(turn, false),
+            StagedChange::Ledger(offset) => self.released.push_back(Released::Ledger(offset)),
+            StagedChange::Snapshot => {
                 if let Some(ledger) = &mut self.ledger {
                     ledger.oldest_seq = seq;
                     ledger.snapshot_staged = false;
@@ -329,7 +333,7 @@ impl Storage {
         self.stage = Stage::Opening { fresh };
         let (mut files, dirs) = (vec![self.journal.path.clone()], vec!["journal".into()]);
         files.retain(|_| !turn.has_bug(83));
-        self.disk(turn, DiskRequest::SyncMany { files, dirs }, Purpose::Open);
+        self.disk(turn, DiskRequest::SyncMany { files, dirs }, DiskTask::Open);
     }
 
     /// The journal is synced: recovery may promise.
@@ -407,7 +411,8 @@ impl Storage {
                 offset,
             }
             .encode();
-            self.journal.stage([frame], Mark::LogStart(id, offset, ask));
+            self.journal
+                .stage([frame], StagedChange::LogStart(id, offset, ask));
         }
     }
 
@@ -435,6 +440,6 @@ impl Storage {
 
     /// Put ledger records into the journal: those below `offset` are told once they are durable.
     pub fn stage_ledger(&mut self, frame: Bytes, offset: i64) {
-        self.journal.stage([frame], Mark::Ledger(offset));
+        self.journal.stage([frame], StagedChange::Ledger(offset));
     }
 }

@@ -11,7 +11,7 @@
 
 use bytes::Bytes;
 
-use super::journal::{Journal, Mark};
+use super::journal::{Journal, StagedChange};
 use super::Storage;
 use crate::contract::Note;
 use crate::ids::PartitionId;
@@ -32,8 +32,8 @@ impl Journal {
     /// The partition and the bytes of a carried tail that is staged first and does not fit into the ring
     /// with a page left for telling what it has freed.
     fn stranded_carry(&self) -> Option<(PartitionId, usize)> {
-        match self.marks.front() {
-            Some((Mark::Carried { id, .. }, _, bytes))
+        match self.changes.front() {
+            Some((StagedChange::Carried { id, .. }, _, bytes))
                 if !self.ring.leaves(pages_for(*bytes as u64), 1) =>
             {
                 Some((*id, *bytes))
@@ -108,13 +108,13 @@ impl Storage {
         if !self.journal.has_room_to_carry(bytes as u64, kept) {
             return;
         }
-        let mark = Mark::Carried {
+        let change = StagedChange::Carried {
             id,
             base: covered,
             end,
             dropped: log.manifest_staged(),
         };
-        self.journal.stage(frames, mark);
+        self.journal.stage(frames, change);
         turn.out.notes.push(Note::Carried);
     }
 

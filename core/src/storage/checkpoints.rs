@@ -5,8 +5,8 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::journal::{Mark, RETRY_AFTER_MS};
-use super::{Purpose, Stage, Storage};
+use super::journal::{StagedChange, RETRY_AFTER_MS};
+use super::{DiskTask, Stage, Storage};
 use crate::contract::Note;
 use crate::disk::{DiskError, DiskRequest, DiskResult, Path};
 use crate::ids::PartitionId;
@@ -65,7 +65,7 @@ impl Storage {
         let ledger = self.ledger.as_mut();
         if let Some(ledger) = ledger.filter(|ledger| !ledger.snapshot_staged) {
             ledger.snapshot_staged = true;
-            self.journal.stage([snapshot()], Mark::Snapshot);
+            self.journal.stage([snapshot()], StagedChange::Snapshot);
         }
     }
 
@@ -218,7 +218,7 @@ impl Storage {
         (0..rolled).for_each(|_| turn.out.notes.push(Note::SegmentRolled));
         let number = log.job_number();
         for request in requests {
-            self.disk(turn, request, Purpose::Job(id, number));
+            self.disk(turn, request, DiskTask::Job(id, number));
         }
     }
 
@@ -239,8 +239,8 @@ impl Storage {
         if let Some(log) = self.replicas.log_mut(&id) {
             self.journal.jobs += 1;
             let request = log.begin_look(to_write);
-            let purpose = Purpose::Strays(id, log.job_number());
-            self.disk(turn, request, purpose);
+            let task = DiskTask::Strays(id, log.job_number());
+            self.disk(turn, request, task);
         }
     }
 
@@ -250,7 +250,7 @@ impl Storage {
             return;
         };
         match log.look_on(result) {
-            Looked::Ask(request) => self.disk(turn, request, Purpose::Strays(job.0, job.1)),
+            Looked::Ask(request) => self.disk(turn, request, DiskTask::Strays(job.0, job.1)),
             Looked::Over { aside, to_write } => {
                 let (owed, dir) = (log.manifest_owed(), log.dir().to_string());
                 self.journal.jobs -= 1;
@@ -359,7 +359,7 @@ impl Storage {
     fn sync_jobs(&mut self, turn: &mut Turn, (files, dirs, jobs): ToSync) {
         if !jobs.is_empty() {
             let request = DiskRequest::SyncMany { files, dirs };
-            self.disk(turn, request, Purpose::SyncJobs(jobs));
+            self.disk(turn, request, DiskTask::SyncJobs(jobs));
         }
     }
 
@@ -370,13 +370,13 @@ impl Storage {
         let end = job_end.unwrap_or_else(|| log.covered_end());
         let frame = log.manifest_frame(end, turn.config.listed_bytes_max());
         let end = end + i64::from(turn.has_bug(105) && job_end.is_some());
-        let mark = Mark::Manifest {
+        let change = StagedChange::Manifest {
             id,
             end,
             job: job_end.is_some(),
             dropped: log.manifest_staged(),
         };
-        self.journal.stage([frame], mark);
+        self.journal.stage([frame], change);
     }
 
     /// Manifests that only drop segments or note a new log start.

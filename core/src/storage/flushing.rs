@@ -1,32 +1,32 @@
 //! Topics that opt out of syncing (`flush.messages`, `flush.ms`, Kafka's `TopicConfig.java`): their
 //! batches are acknowledged once written, and synced with the next block that must be.
 //!
-//! The first such block is synced and says that what follows may be loose; a clean stop ends with a
+//! The first such block is synced and says that what follows may not be synced; a clean stop ends with a
 //! block that takes it back. So a start knows whether it may have lost something acknowledged, even
 //! if no trace of that is left.
 
-use super::journal::Mark;
+use super::journal::StagedChange;
 use super::Storage;
 use crate::ids::PartitionId;
 use crate::time::Instant;
 use crate::turn::Turn;
 
 impl Storage {
-    /// A block of these marks is synced before any of them is released.
-    pub fn must_sync(&mut self, turn: &mut Turn, marks: &[Mark]) -> bool {
+    /// A block of these changes is synced before any of them is released.
+    pub fn must_sync(&mut self, turn: &mut Turn, changes: &[StagedChange]) -> bool {
         let mut sync = self.journal.is_pressed();
-        let mut loose = false;
-        for mark in marks {
-            let log = match mark {
-                Mark::Batches(id, end) => self.replicas.log(id).map(|log| (log, *end)),
+        let mut unsynced_acks = false;
+        for change in changes {
+            let log = match change {
+                StagedChange::Batches(id, end) => self.replicas.log(id).map(|log| (log, *end)),
                 _ => None,
             };
             let late = i64::from(turn.has_bug(112));
             sync |= log.is_none_or(|(log, end)| log.must_sync(end - late));
-            loose |= log.is_some_and(|(log, _)| log.config().opts_out_of_syncing());
+            unsynced_acks |= log.is_some_and(|(log, _)| log.config().opts_out_of_syncing());
         }
-        if loose && !self.journal.ring.loose {
-            self.journal.ring.loose = true;
+        if unsynced_acks && !self.journal.ring.unsynced_acks {
+            self.journal.ring.unsynced_acks = true;
             return true;
         }
         sync
@@ -38,7 +38,7 @@ impl Storage {
         let due = journal.flush_at.is_some_and(|at| at <= turn.now.mono);
         let needed = journal.is_pressed() || journal.disk_full || self.waited_for;
         let waiting = !journal.unsynced.is_empty();
-        (waiting && (due || needed)) || (self.stopping && (waiting || journal.ring.loose))
+        (waiting && (due || needed)) || (self.stopping && (waiting || journal.ring.unsynced_acks))
     }
 
     /// When the next flush is due, if it could be done then.
@@ -48,9 +48,9 @@ impl Storage {
     }
 
     /// A block is written and was not to be synced: its batches are acknowledged.
-    pub fn written_unsynced(&mut self, turn: &mut Turn, marks: Vec<Mark>) {
-        for mark in marks {
-            if let Mark::Batches(id, end) = mark {
+    pub fn written_unsynced(&mut self, turn: &mut Turn, changes: Vec<StagedChange>) {
+        for change in changes {
+            if let StagedChange::Batches(id, end) = change {
                 self.let_wait(turn, id, end);
                 self.batches_visible(id, end);
             }

@@ -1,6 +1,6 @@
 //! Partitions are hosted here, and are not any more, as the committed metadata says.
 
-use super::journal::Mark;
+use super::journal::StagedChange;
 use super::{Released, Storage};
 use crate::contract::Note;
 use crate::ids::PartitionId;
@@ -98,7 +98,8 @@ impl Storage {
                 seen: image.offset,
                 dir,
             };
-            self.journal.stage([frame.encode()], Mark::Created(id));
+            self.journal
+                .stage([frame.encode()], StagedChange::Created(id));
         }
         if let Some(replica) = self.replicas.get_mut(&id) {
             replica.lead(match replica.log().epochs().last() {

@@ -19,13 +19,13 @@ const PAGES_PER_JOB: u64 = 64;
 const BLOCK_BYTES_MAX: usize = 8 << 20;
 const BLOCKS_PER_RING: u64 = 16;
 /// Large asks wait while so many frames are staged: each takes some microseconds once it is durable.
-const MARKS_STAGED: usize = 10_000;
+const CHANGES_STAGED: usize = 10_000;
 /// After a failed write-behind or growth the next try waits this long.
 pub const RETRY_AFTER_MS: u64 = 500;
 
 /// What a staged frame changes once its block is durable.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Mark {
+pub enum StagedChange {
     /// Batches up to this offset.
     Batches(PartitionId, i64),
     /// The partition's first frame.
@@ -68,19 +68,19 @@ pub enum Mark {
     Snapshot,
 }
 
-impl Mark {
+impl StagedChange {
     /// The partition whose frames these are, if they are one's.
     pub fn partition(&self) -> Option<PartitionId> {
         match self {
-            Mark::Batches(id, _)
-            | Mark::Created(id)
-            | Mark::Manifest { id, .. }
-            | Mark::LogStart(id, ..)
-            | Mark::Carried { id, .. }
-            | Mark::Arrived(id)
-            | Mark::MovedOut(id)
-            | Mark::Dropped(id) => Some(*id),
-            Mark::Founded | Mark::Ledger(_) | Mark::Snapshot => None,
+            StagedChange::Batches(id, _)
+            | StagedChange::Created(id)
+            | StagedChange::Manifest { id, .. }
+            | StagedChange::LogStart(id, ..)
+            | StagedChange::Carried { id, .. }
+            | StagedChange::Arrived(id)
+            | StagedChange::MovedOut(id)
+            | StagedChange::Dropped(id) => Some(*id),
+            StagedChange::Founded | StagedChange::Ledger(_) | StagedChange::Snapshot => None,
         }
     }
 }
@@ -91,7 +91,7 @@ pub struct InFlight {
     pub seq: u64,
     pub tail: u64,
     pub synced: bool,
-    pub marks: Vec<Mark>,
+    pub changes: Vec<StagedChange>,
 }
 
 /// The journal as the shard drives it.
@@ -102,7 +102,7 @@ pub struct Journal {
     pub staged: Vec<Bytes>,
     pub staged_bytes: usize,
     /// What each staged frame changes, with its pieces and bytes.
-    pub marks: VecDeque<(Mark, usize, usize)>,
+    pub changes: VecDeque<(StagedChange, usize, usize)>,
     pub in_flight: Option<InFlight>,
     pub growing: bool,
     pub no_growth_until: Instant,
@@ -137,7 +137,7 @@ impl Journal {
             ring,
             staged: Vec::new(),
             staged_bytes: 0,
-            marks: VecDeque::new(),
+            changes: VecDeque::new(),
             in_flight: None,
             growing: false,
             no_growth_until: Instant(0),
@@ -158,52 +158,52 @@ impl Journal {
         }
     }
 
-    pub fn stage(&mut self, pieces: impl IntoIterator<Item = Bytes>, mark: Mark) {
+    pub fn stage(&mut self, pieces: impl IntoIterator<Item = Bytes>, change: StagedChange) {
         let (before, size) = (self.staged.len(), self.staged_bytes);
         for piece in pieces {
             self.staged_bytes += piece.len();
             self.staged.push(piece);
         }
         let (pieces, bytes) = (self.staged.len() - before, self.staged_bytes - size);
-        self.marks.push_back((mark, pieces, bytes));
+        self.changes.push_back((change, pieces, bytes));
     }
 
     /// These manifests go first: what frees the ring's oldest block must not stand behind frames
     /// that take its last pages. A manifest speaks of all that its partition has appended, so it never goes
     /// before a frame of its own; but a log start on its way stands in it too, and says the same once more.
-    pub fn bring_first(&mut self, wanted: impl Fn(&Mark) -> bool) {
+    pub fn bring_first(&mut self, wanted: impl Fn(&StagedChange) -> bool) {
         let mut before = BTreeSet::new();
         let (mut first, mut rest) = (Vec::new(), Vec::new());
         let mut staged = std::mem::take(&mut self.staged).into_iter();
-        for (mark, pieces, bytes) in std::mem::take(&mut self.marks) {
+        for (change, pieces, bytes) in std::mem::take(&mut self.changes) {
             let frames: Vec<Bytes> = staged.by_ref().take(pieces).collect();
-            let of = mark.partition();
-            let goes = wanted(&mark) && of.is_none_or(|id| !before.contains(&id));
-            let again = matches!(mark, Mark::LogStart(..));
+            let of = change.partition();
+            let goes = wanted(&change) && of.is_none_or(|id| !before.contains(&id));
+            let again = matches!(change, StagedChange::LogStart(..));
             before.extend(of.filter(|_| !goes && !again));
             let list = if goes { &mut first } else { &mut rest };
-            list.push(((mark, pieces, bytes), frames));
+            list.push(((change, pieces, bytes), frames));
         }
-        for (mark, frames) in first.into_iter().chain(rest) {
-            self.marks.push_back(mark);
+        for (change, frames) in first.into_iter().chain(rest) {
+            self.changes.push_back(change);
             self.staged.extend(frames);
         }
     }
 
     /// The staged frames, from the first on, that fit into a block of `limit` bytes.
-    pub fn take_staged(&mut self, limit: usize) -> (Vec<Bytes>, Vec<Mark>) {
-        let (mut count, mut size, mut marks) = (0, 0, Vec::new());
-        while let Some((_, pieces, bytes)) = self.marks.front() {
+    pub fn take_staged(&mut self, limit: usize) -> (Vec<Bytes>, Vec<StagedChange>) {
+        let (mut count, mut size, mut changes) = (0, 0, Vec::new());
+        while let Some((_, pieces, bytes)) = self.changes.front() {
             if size + bytes > limit {
                 break;
             }
             count += pieces;
             size += bytes;
-            marks.extend(self.marks.pop_front().map(|(mark, ..)| mark));
+            changes.extend(self.changes.pop_front().map(|(change, ..)| change));
         }
         self.staged_bytes -= size;
         let rest = self.staged.split_off(count);
-        (std::mem::replace(&mut self.staged, rest), marks)
+        (std::mem::replace(&mut self.staged, rest), changes)
     }
 
     pub fn block_bytes_max(&self) -> usize {
@@ -212,7 +212,7 @@ impl Journal {
 
     /// Bytes of frames that the next block is to hold.
     pub fn next_block_bytes(&self) -> usize {
-        let first = self.marks.front().map_or(0, |(_, _, bytes)| *bytes);
+        let first = self.changes.front().map_or(0, |(_, _, bytes)| *bytes);
         self.staged_bytes.min(self.block_bytes_max()).max(first)
     }
 
@@ -221,11 +221,11 @@ impl Journal {
     /// page, which is for telling what others have freed, unless this block tells so itself.
     pub fn last_pages(&self, whole: u64) -> u64 {
         let (at_head, at_start) = self.ring.runs();
-        let first = self.marks.front().map_or(0, |(_, _, bytes)| *bytes);
+        let first = self.changes.front().map_or(0, |(_, _, bytes)| *bytes);
         let kept = u64::from(!self.owes_tail());
-        let head = at_head.saturating_sub(kept.saturating_sub(at_start));
-        match pages_for(first as u64) <= head {
-            true => whole.min(head),
+        let next_page = at_head.saturating_sub(kept.saturating_sub(at_start));
+        match pages_for(first as u64) <= next_page {
+            true => whole.min(next_page),
             false => whole.min(at_start.saturating_sub(kept)),
         }
     }
@@ -244,7 +244,7 @@ impl Journal {
     /// The next two blocks are full, or hold as much as is soon released: the disk always has the next one, and
     /// what comes now does not wait for many.
     pub fn has_enough_staged(&self) -> bool {
-        self.staged_bytes > 2 * self.block_bytes_max() || self.marks.len() > MARKS_STAGED
+        self.staged_bytes > 2 * self.block_bytes_max() || self.changes.len() > CHANGES_STAGED
     }
 
     /// Room for what an administrator asks for, if there is some, in bytes: of a reserve of six parts the first, and
@@ -286,7 +286,7 @@ impl Journal {
     /// Frames that are staged or on their way to the disk, and folders to remove once they are there.
     pub fn unfinished(&self) -> usize {
         let pending = self.in_flight.is_some() || !self.dropping.is_empty();
-        self.marks.len() + usize::from(pending)
+        self.changes.len() + usize::from(pending)
     }
 
     /// Blocks that hold nothing needed any more are not yet said to be free.
@@ -302,7 +302,7 @@ mod tests {
     use crate::log::journal::{BlockPlace, BLOCK_HEADER, FIRST_PAGE};
 
     /// A journal of 64 pages whose needed blocks begin at a page, the next one to be written at another.
-    fn journal(oldest: u64, head: u64) -> Journal {
+    fn journal(oldest: u64, next_page: u64) -> Journal {
         let mut ring = Ring::fresh(9, 64);
         ring.hold(BlockPlace {
             seq: 7,
@@ -310,7 +310,7 @@ mod tests {
             pages: 1,
             written_ms: 0,
         });
-        ring.head = head;
+        ring.next_page = next_page;
         Journal::new("journal/shard-0.ring".into(), ring)
     }
 
@@ -320,7 +320,7 @@ mod tests {
             topic: crate::ids::Uuid([7; 16]),
             index,
         };
-        let manifest = |index| Mark::Manifest {
+        let manifest = |index| StagedChange::Manifest {
             id: id(index),
             end: 1,
             job: false,
@@ -328,22 +328,22 @@ mod tests {
         };
         let mut journal = journal(9, 60);
         let piece = |byte: u8| Bytes::from(vec![byte; usize::from(byte)]);
-        journal.stage([piece(1), piece(2)], Mark::Batches(id(1), 5));
+        journal.stage([piece(1), piece(2)], StagedChange::Batches(id(1), 5));
         journal.stage([piece(3)], manifest(2));
-        journal.stage([piece(4)], Mark::Batches(id(3), 5));
+        journal.stage([piece(4)], StagedChange::Batches(id(3), 5));
         journal.stage([piece(5)], manifest(3));
-        journal.stage([piece(7)], Mark::LogStart(id(4), 1, None));
+        journal.stage([piece(7)], StagedChange::LogStart(id(4), 1, None));
         journal.stage([piece(6)], manifest(4));
         let before = journal.staged_bytes;
         for _ in 0..2 {
             journal.bring_first(
-                |mark| matches!(mark, Mark::Manifest { id: of, .. } if [id(3), id(4)].contains(of)),
+                |change| matches!(change, StagedChange::Manifest { id: of, .. } if [id(3), id(4)].contains(of)),
             );
             let staged: Vec<usize> = journal.staged.iter().map(Bytes::len).collect();
             assert_eq!(staged, [6, 1, 2, 3, 4, 5, 7]);
-            let marks = journal.marks.iter();
-            let marks: Vec<_> = marks
-                .map(|(mark, n, b)| (mark.partition(), *n, *b))
+            let changes = journal.changes.iter();
+            let changes: Vec<_> = changes
+                .map(|(change, n, b)| (change.partition(), *n, *b))
                 .collect();
             let of = |index, pieces, bytes| (Some(id(index)), pieces, bytes);
             let expected = [
@@ -354,7 +354,7 @@ mod tests {
                 of(3, 1, 5),
                 of(4, 1, 7),
             ];
-            assert_eq!(marks, expected);
+            assert_eq!(changes, expected);
         }
         assert_eq!(journal.staged_bytes, before);
     }
@@ -375,7 +375,7 @@ mod tests {
     fn the_very_last_page_tells_what_is_free_and_none_are_lost_at_the_end() {
         // The oldest block and the head, pages of the first frame and of all, and pages of the block if
         // it tells of freed ones, and if not.
-        for (oldest, head, first, whole, telling, other) in [
+        for (oldest, next_page, first, whole, telling, other) in [
             (9, 60, 1, 9, 4, 4),
             (9, 60, 4, 9, 4, 4),
             // The first frame fits at the start alone.
@@ -390,13 +390,17 @@ mod tests {
             (9, 7, 1, 9, 1, 0),
             (FIRST_PAGE, 64, 1, 1, 0, 0),
         ] {
-            let mut journal = journal(oldest, head);
+            let mut journal = journal(oldest, next_page);
             let bytes = (first * PAGE) as usize - BLOCK_HEADER;
-            journal.stage([Bytes::from(vec![0; bytes])], Mark::Snapshot);
+            journal.stage([Bytes::from(vec![0; bytes])], StagedChange::Snapshot);
             let of = |journal: &Journal| journal.last_pages(whole);
-            assert_eq!(of(&journal), other, "{oldest} {head} {first} {whole}");
+            assert_eq!(of(&journal), other, "{oldest} {next_page} {first} {whole}");
             journal.tail = 8;
-            assert_eq!(of(&journal), telling, "{oldest} {head} {first} {whole}");
+            assert_eq!(
+                of(&journal),
+                telling,
+                "{oldest} {next_page} {first} {whole}"
+            );
         }
     }
 }

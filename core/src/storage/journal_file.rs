@@ -1,7 +1,7 @@
 //! The journal's file: found, made, and grown. And the file that says that there was one.
 
 use super::journal::{Journal, RETRY_AFTER_MS};
-use super::{shards_to_run, Purpose, Released, Stage, Storage};
+use super::{shards_to_run, DiskTask, Released, Stage, Storage};
 use crate::disk::{DiskError, DiskRequest, DiskResult, Path};
 use crate::log::journal::{file_header, Owner, Ring, PAGE};
 use crate::turn::Turn;
@@ -21,7 +21,7 @@ impl Storage {
             len: PAGE,
             past_cache: true,
         };
-        self.disk(turn, request, Purpose::FindFounded);
+        self.disk(turn, request, DiskTask::FindFounded);
     }
 
     /// It is there, whatever it holds, or it is not.
@@ -37,7 +37,7 @@ impl Storage {
 
     pub fn list_journal(&mut self, turn: &mut Turn) {
         let dir = "journal".into();
-        self.disk(turn, DiskRequest::List { dir }, Purpose::ListJournal);
+        self.disk(turn, DiskRequest::List { dir }, DiskTask::ListJournal);
     }
 
     /// A crash may have cut short how a journal was made. A shard that makes one begins with its draft;
@@ -51,7 +51,7 @@ impl Storage {
             let journal = name.strip_suffix(DRAFT).filter(|it| it.ends_with(".ring"));
             if journal.is_some_and(|journal| shards_to_run(0, [journal]) > running) {
                 let file = format!("journal/{name}").into();
-                self.disk(turn, DiskRequest::Unlink { file }, Purpose::Draft);
+                self.disk(turn, DiskRequest::Unlink { file }, DiskTask::Draft);
             }
         }
     }
@@ -89,7 +89,7 @@ impl Storage {
         ];
         self.stage = Stage::Formatting { left: 5 };
         for request in requests {
-            self.disk(turn, request, Purpose::Format);
+            self.disk(turn, request, DiskTask::Format);
         }
     }
 
@@ -123,11 +123,11 @@ impl Storage {
             0 => self.open_journal(turn, true),
             1 => {
                 let dir = "journal".into();
-                self.disk(turn, DiskRequest::SyncDir { dir }, Purpose::Format);
+                self.disk(turn, DiskRequest::SyncDir { dir }, DiskTask::Format);
             }
             2 => {
                 let (from, to) = (self.draft(), self.journal.path.clone());
-                self.disk(turn, DiskRequest::Rename { from, to }, Purpose::Format);
+                self.disk(turn, DiskRequest::Rename { from, to }, DiskTask::Format);
             }
             _ => {}
         }
@@ -142,7 +142,7 @@ impl Storage {
             return;
         }
         let wanted = (journal.ring.capacity * 2)
-            .max(journal.ring.head + pages + 1)
+            .max(journal.ring.next_page + pages + 1)
             .min(max);
         journal.growing = true;
         if turn.has_bug(110) {
@@ -152,7 +152,7 @@ impl Storage {
             file: journal.path.clone(),
             len: wanted * PAGE,
         };
-        self.disk(turn, request, Purpose::Grow(wanted));
+        self.disk(turn, request, DiskTask::Grow(wanted));
     }
 
     /// The file has grown; a full disk only means that the ring stays as it is.
@@ -198,7 +198,7 @@ impl Storage {
             sync: true,
         };
         let left = copies;
-        self.disk(turn, request, Purpose::Header { left, pages });
+        self.disk(turn, request, DiskTask::Header { left, pages });
     }
 
     pub fn header_written(
@@ -219,7 +219,7 @@ impl Storage {
     }
 
     /// A copy of the journal's first page, under another name.
-    pub fn found(&mut self, turn: &mut Turn) {
+    pub fn write_founded(&mut self, turn: &mut Turn) {
         let ring = &self.journal.ring;
         let page = file_header(ring.ring, ring.capacity, &self.owner(turn));
         let request = DiskRequest::Write {
@@ -228,7 +228,7 @@ impl Storage {
             pieces: vec![page],
             sync: true,
         };
-        self.disk(turn, request, Purpose::Found { named: false });
+        self.disk(turn, request, DiskTask::WriteFounded { named: false });
     }
 
     /// That is written, or its name is durable too.
@@ -238,8 +238,8 @@ impl Storage {
         }
         if !named {
             let dir = "".into();
-            let purpose = Purpose::Found { named: true };
-            return self.disk(turn, DiskRequest::SyncDir { dir }, purpose);
+            let task = DiskTask::WriteFounded { named: true };
+            return self.disk(turn, DiskRequest::SyncDir { dir }, task);
         }
         self.released.push_back(Released::Founded);
     }

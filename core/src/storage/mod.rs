@@ -38,8 +38,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use hosted::Hosted;
-use journal::{Journal, Mark};
-use moves::{Arrivals, Leaving, Settling};
+use journal::{Journal, StagedChange};
+use moves::{Arrivals, Leaving, Rehoming};
 use steady::SteadyClock;
 use unlinked::Unlinking;
 
@@ -78,7 +78,7 @@ enum Stage {
 
 /// What a disk operation was for.
 #[derive(Clone, Debug)]
-enum Purpose {
+enum DiskTask {
     FindFounded,
     ListJournal,
     ReadJournal,
@@ -97,7 +97,7 @@ enum Purpose {
     /// A journal that was never whole.
     Draft,
     SyncJobs(Vec<(PartitionId, u64)>),
-    Found {
+    WriteFounded {
         named: bool,
     },
     Leave,
@@ -153,7 +153,7 @@ struct LedgerFrames {
 #[derive(Clone, Debug)]
 pub(crate) struct Storage {
     stage: Stage,
-    ops: BTreeMap<OpId, Purpose>,
+    ops: BTreeMap<OpId, DiskTask>,
     journal: Journal,
     replicas: Hosted,
     /// Partitions that owe the journal a manifest.
@@ -166,7 +166,7 @@ pub(crate) struct Storage {
     waited_for: bool,
     /// A clean stop is asked for.
     stopping: bool,
-    settling: Option<Settling>,
+    rehoming: Option<Rehoming>,
     arrivals: Arrivals,
     /// Those of them that wait for room in the journal, and the block from which on there was none.
     moving_in: VecDeque<PartitionId>,
@@ -196,7 +196,7 @@ impl Storage {
             clock: SteadyClock::new(now),
             waited_for: false,
             stopping: false,
-            settling: None,
+            rehoming: None,
             arrivals: Arrivals::new(),
             moving_in: VecDeque::new(),
             no_room_since: None,
@@ -257,38 +257,38 @@ impl Storage {
 
     /// A disk operation ended.
     pub fn disk_done(&mut self, turn: &mut Turn, op: OpId, result: DiskResult) {
-        let Some(purpose) = self.ops.remove(&op) else {
+        let Some(task) = self.ops.remove(&op) else {
             return;
         };
-        match purpose {
-            Purpose::FindFounded => self.founded_before(turn, result),
-            Purpose::ListJournal => self.journal_listed(turn, result),
-            Purpose::ReadJournal => self.journal_read(turn, result),
-            Purpose::Format => self.formatted(turn, result),
-            Purpose::Open => self.journal_open(turn, result),
-            Purpose::Block => self.block_done(turn, result),
-            Purpose::Grow(pages) => self.grown(turn, pages, result),
-            Purpose::Header { left, pages } => self.header_written(turn, left, pages, result),
-            Purpose::Job(id, number) => self.job_step(turn, (id, number), result),
-            Purpose::Strays(id, number) => self.look_step(turn, (id, number), result),
+        match task {
+            DiskTask::FindFounded => self.founded_before(turn, result),
+            DiskTask::ListJournal => self.journal_listed(turn, result),
+            DiskTask::ReadJournal => self.journal_read(turn, result),
+            DiskTask::Format => self.formatted(turn, result),
+            DiskTask::Open => self.journal_open(turn, result),
+            DiskTask::Block => self.block_done(turn, result),
+            DiskTask::Grow(pages) => self.grown(turn, pages, result),
+            DiskTask::Header { left, pages } => self.header_written(turn, left, pages, result),
+            DiskTask::Job(id, number) => self.job_step(turn, (id, number), result),
+            DiskTask::Strays(id, number) => self.look_step(turn, (id, number), result),
             // If it cannot be removed, the next start tries again.
-            Purpose::Draft => {}
-            Purpose::SyncJobs(jobs) => {
+            DiskTask::Draft => {}
+            DiskTask::SyncJobs(jobs) => {
                 for job in jobs {
                     self.job_step(turn, job, result.clone());
                 }
             }
-            Purpose::Found { named } => self.founded(turn, named, result),
-            Purpose::Leave => self.left(turn, result),
-            Purpose::Remove(id) => self.removal_step(turn, id, result),
-            Purpose::SyncRemoved(ids) => self.removed_synced(turn, ids, result),
-            Purpose::Unlink(id) => self.unlink_step(turn, id, result),
+            DiskTask::WriteFounded { named } => self.founded(turn, named, result),
+            DiskTask::Leave => self.left(turn, result),
+            DiskTask::Remove(id) => self.removal_step(turn, id, result),
+            DiskTask::SyncRemoved(ids) => self.removed_synced(turn, ids, result),
+            DiskTask::Unlink(id) => self.unlink_step(turn, id, result),
         }
     }
 
     /// The broker is new: the journal may begin, with a block of its own.
     pub fn begin_journal(&mut self) {
-        self.journal.stage([], Mark::Founded);
+        self.journal.stage([], StagedChange::Founded);
     }
 
     /// The broker is booted again: this shard ends.
@@ -303,8 +303,8 @@ impl Storage {
         self.unlink_gone(turn);
     }
 
-    fn disk(&mut self, turn: &mut Turn, request: DiskRequest, purpose: Purpose) {
-        self.ops.insert(turn.disk(request), purpose);
+    fn disk(&mut self, turn: &mut Turn, request: DiskRequest, task: DiskTask) {
+        self.ops.insert(turn.disk(request), task);
     }
 
     /// It cannot go on: the text names the file and the reason.
@@ -361,7 +361,7 @@ impl Storage {
         let journal = &self.journal;
         let quiet = journal.in_flight.is_none() && journal.staged.is_empty() && journal.jobs == 0;
         let attested = journal.attested >= journal.ring.durable_seq;
-        quiet && attested && !journal.ring.loose && journal.unsynced.is_empty()
+        quiet && attested && !journal.ring.unsynced_acks && journal.unsynced.is_empty()
     }
 
     /// A clean stop is over, if it may be: a journal that does not take frames yet only has to be left alone.
@@ -423,7 +423,7 @@ impl Storage {
             clock: _,
             waited_for: _,
             stopping: _,
-            settling: _,
+            rehoming: _,
             no_room_since: _,
             draws: _,
         } = self;
@@ -443,10 +443,10 @@ impl Storage {
     /// A partition that is not at rest.
     pub fn busy(&self) -> Option<String> {
         let busy =
-            |log: &&Log| !log.is_idle() || !log.doomed().is_empty() || !log.gone().is_empty();
+            |log: &&Log| !log.is_idle() || !log.to_drop().is_empty() || !log.gone().is_empty();
         let busy = self.replicas.logs().find(busy)?;
         let (dir, job) = (busy.dir(), busy.job());
-        let (doomed, gone) = (busy.doomed(), busy.gone());
-        Some(format!("{dir}: {job:?}, to go: {doomed:?} and {gone:?}"))
+        let (to_drop, gone) = (busy.to_drop(), busy.gone());
+        Some(format!("{dir}: {job:?}, to go: {to_drop:?} and {gone:?}"))
     }
 }

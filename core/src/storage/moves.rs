@@ -6,7 +6,7 @@ use crate::ids::{PartitionId, ShardId};
 
 /// What moves out of a shard.
 #[derive(Clone, Debug, Default)]
-pub struct Settling {
+pub struct Rehoming {
     /// Partitions still here.
     pub here: BTreeSet<PartitionId>,
     /// Those whose new home has been told.

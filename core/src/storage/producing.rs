@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::journal::Mark;
+use super::journal::StagedChange;
 use super::Storage;
-use crate::batch::parse_head;
+use crate::batch::parse_header;
 use crate::contract::Note;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
@@ -70,7 +70,8 @@ impl Storage {
         let admitted = match admitted {
             Ok(admitted) => admitted,
             Err(error) => {
-                if let (ErrorCode::RequestTimedOut, Ok(head)) = (error.code, parse_head(records)) {
+                if let (ErrorCode::RequestTimedOut, Ok(head)) = (error.code, parse_header(records))
+                {
                     log.refuse(&head);
                 }
                 return Some(Appending::Refused(error, log.start()));
@@ -128,7 +129,7 @@ impl Storage {
             fresh: appended.frames.is_some(),
         };
         match appended.frames {
-            Some(frames) => self.journal.stage(frames, Mark::Batches(id, until)),
+            Some(frames) => self.journal.stage(frames, StagedChange::Batches(id, until)),
             None => turn.out.notes.push(Note::DuplicateSequence),
         }
         // If its files cannot be written, that shows while its tail can still be carried.
@@ -140,7 +141,7 @@ impl Storage {
 
     /// Nobody has looked into this batch in time: it is refused, and its producer may send it again.
     pub fn refuse(&mut self, id: PartitionId, records: &Bytes) {
-        if let (Some(replica), Ok(head)) = (self.replicas.get_mut(&id), parse_head(records)) {
+        if let (Some(replica), Ok(head)) = (self.replicas.get_mut(&id), parse_header(records)) {
             replica.log_mut().refuse(&head);
         }
     }

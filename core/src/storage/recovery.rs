@@ -1,12 +1,12 @@
 //! Recovery: from a file, if there is one, to partitions that serve.
 
 use super::journal::Journal;
-use super::{Purpose, Released, Stage, Storage};
+use super::{DiskTask, Released, Stage, Storage};
 use crate::contract::Note;
 use crate::disk::{DiskDone, DiskRequest, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::frame::Frame;
-use crate::log::recovery::{recover, Found, Recovered, RecoveryKnobs};
+use crate::log::recovery::{recover, Recovered, Recovery, RecoveryKnobs};
 use crate::log::Log;
 use crate::partition::Replica;
 use crate::turn::Turn;
@@ -27,7 +27,7 @@ impl Storage {
                             len: *size,
                             past_cache: true,
                         };
-                        self.disk(turn, request, Purpose::ReadJournal);
+                        self.disk(turn, request, DiskTask::ReadJournal);
                     }
                     None => self.format_journal(turn),
                 }
@@ -53,14 +53,14 @@ impl Storage {
             blocks_without_time: turn.has_bug(310),
         };
         match recover(&bytes, self.owner(turn), knobs) {
-            Found::Unusable(reason) => self.halt(turn, format!("{path}: {reason}")),
-            Found::Journal(recovered) => self.adopt(turn, *recovered),
+            Recovery::Unusable(reason) => self.halt(turn, format!("{path}: {reason}")),
+            Recovery::Journal(recovered) => self.adopt(turn, *recovered),
         }
     }
 
     /// Fold the journal's frames into partitions and ledger.
     fn adopt(&mut self, turn: &mut Turn, recovered: Recovered) {
-        if recovered.loose {
+        if recovered.unsynced_acks {
             turn.out.notes.push(Note::LossyRestart);
         }
         if recovered.torn > 0 {

@@ -10,9 +10,9 @@
 
 use bytes::Bytes;
 
-use super::journal::Mark;
-use super::moves::{Leaving, Settling};
-use super::{Purpose, Stage, Storage};
+use super::journal::StagedChange;
+use super::moves::{Leaving, Rehoming};
+use super::{DiskTask, Stage, Storage};
 use crate::contract::{Halt, NeighbourMessage};
 use crate::disk::{DiskRequest, DiskResult, Path};
 use crate::ids::{PartitionId, ShardId};
@@ -38,21 +38,21 @@ pub fn shards_to_run<'a>(wanted: u16, journals: impl IntoIterator<Item = &'a str
 
 impl Storage {
     /// Shard 0 says: what is not at home moves.
-    pub fn begin_settling(&mut self, turn: &mut Turn) {
+    pub fn begin_rehoming(&mut self, turn: &mut Turn) {
         let (shards, me) = (turn.config.shards, turn.config.shard.0);
         let strangers = self.replicas.keys();
-        self.settling = Some(Settling {
+        self.rehoming = Some(Rehoming {
             here: strangers.filter(|id| shard_of(*id, shards) != me).collect(),
-            ..Settling::default()
+            ..Rehoming::default()
         });
     }
 
     /// Go on with what moves out.
     pub fn move_on(&mut self, turn: &mut Turn) {
-        let Some(settling) = &self.settling else {
+        let Some(rehoming) = &self.rehoming else {
             return;
         };
-        let waiting: Vec<PartitionId> = settling.here.difference(&settling.told).copied().collect();
+        let waiting: Vec<PartitionId> = rehoming.here.difference(&rehoming.told).copied().collect();
         for id in waiting {
             let Some(log) = self.replicas.log(&id) else {
                 continue;
@@ -73,19 +73,19 @@ impl Storage {
             self.send_removals(turn);
         }
         let owes = (unwanted || turn.has_bug(227)) && !self.journal.dropping.is_empty();
-        let settled =
-            |settling: &&mut Settling| settling.here.is_empty() && !settling.done && !owes;
-        if let Some(settling) = self.settling.as_mut().filter(settled) {
-            settling.done = true;
-            turn.tell(ShardId(0), NeighbourMessage::Settled);
+        let rehomed =
+            |rehoming: &&mut Rehoming| rehoming.here.is_empty() && !rehoming.done && !owes;
+        if let Some(rehoming) = self.rehoming.as_mut().filter(rehomed) {
+            rehoming.done = true;
+            turn.tell(ShardId(0), NeighbourMessage::Rehomed);
         }
     }
 
     fn send_home(&mut self, turn: &mut Turn, id: PartitionId) {
-        let (Some(log), Some(settling)) = (self.replicas.log_mut(&id), &mut self.settling) else {
+        let (Some(log), Some(rehoming)) = (self.replicas.log_mut(&id), &mut self.rehoming) else {
             return;
         };
-        settling.told.insert(id);
+        rehoming.told.insert(id);
         // It must fit into the other journal as well.
         let manifest = log.fitted_manifest(log.end(), turn.config.listed_bytes_max());
         let home = ShardId(shard_of(id, turn.config.shards));
@@ -146,7 +146,8 @@ impl Storage {
                 partition: id,
                 body,
             };
-            self.journal.stage([frame.encode()], Mark::Arrived(id));
+            self.journal
+                .stage([frame.encode()], StagedChange::Arrived(id));
         }
     }
 
@@ -209,15 +210,15 @@ impl Storage {
 
     pub fn moved_out(&mut self, id: PartitionId, seq: u64) {
         self.drop_durable(id, seq);
-        if let Some(settling) = &mut self.settling {
-            settling.here.remove(&id);
+        if let Some(rehoming) = &mut self.rehoming {
+            rehoming.here.remove(&id);
         }
     }
 
-    /// All have settled: this shard ends, and takes its journal with it if that is not wanted any
+    /// All are rehomed: this shard ends, and takes its journal with it if that is not wanted any
     /// more. What is under way ends first.
     pub fn leave(&mut self, turn: &mut Turn) {
-        if !self.journal.marks.is_empty() {
+        if !self.journal.changes.is_empty() {
             // What the ring has no room for, as nothing frees it any more, was promised to nobody: the
             // next boot finds the journal as after a crash. All that moved is durable where it went.
             self.write_block(turn);
@@ -230,12 +231,12 @@ impl Storage {
         match self.leaving {
             Some(Leaving::Asked) if unwanted => {
                 self.leaving = Some(Leaving::Unlinking);
-                self.disk(turn, DiskRequest::Unlink { file }, Purpose::Leave);
+                self.disk(turn, DiskRequest::Unlink { file }, DiskTask::Leave);
             }
             Some(Leaving::Unlinking) => {
                 self.leaving = Some(Leaving::Syncing);
                 let dir = "journal".into();
-                self.disk(turn, DiskRequest::SyncDir { dir }, Purpose::Leave);
+                self.disk(turn, DiskRequest::SyncDir { dir }, DiskTask::Leave);
             }
             Some(Leaving::Asked | Leaving::Syncing) => {
                 self.stage = Stage::Halted;

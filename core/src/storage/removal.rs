@@ -1,8 +1,8 @@
 //! How what is left of partitions that are gone is removed: see `dropped.rs`.
 
 use super::dropped::{Dropped, Step, ACTIVE_MAX};
-use super::journal::Mark;
-use super::{Purpose, Stage, Storage};
+use super::journal::StagedChange;
+use super::{DiskTask, Stage, Storage};
 use crate::contract::{NeighbourMessage, Note};
 use crate::disk::{DiskDone, DiskRequest, DiskResult, Path};
 use crate::ids::{PartitionId, ShardId};
@@ -58,12 +58,12 @@ impl Storage {
         };
         row.staged = true;
         let dir = row.dir.as_deref().unwrap_or_default().to_string();
-        let mark = match row.dir {
-            Some(_) => Mark::Dropped(id),
-            None => Mark::MovedOut(id),
+        let change = match row.dir {
+            Some(_) => StagedChange::Dropped(id),
+            None => StagedChange::MovedOut(id),
         };
         let frame = Frame::Drop { partition: id, dir };
-        self.journal.stage([frame.encode()], mark);
+        self.journal.stage([frame.encode()], change);
     }
 
     /// Its first frame was still staged, and is in this block now.
@@ -113,7 +113,7 @@ impl Storage {
                 break;
             };
             // A write-behind that was given to the disk may yet write, and would make the folder anew.
-            let writes = |purpose: &Purpose| matches!(purpose, Purpose::Job(of, _) if *of == id);
+            let writes = |task: &DiskTask| matches!(task, DiskTask::Job(of, _) if *of == id);
             if self.ops.values().any(writes) {
                 self.removal_waits(turn, id);
                 continue;
@@ -134,7 +134,7 @@ impl Storage {
             self.disk(
                 turn,
                 DiskRequest::SyncDir { dir },
-                Purpose::SyncRemoved(removed),
+                DiskTask::SyncRemoved(removed),
             );
         }
     }
@@ -150,7 +150,7 @@ impl Storage {
         };
         row.step = Step::Listing;
         let dir = row.dir.clone().unwrap_or_else(|| TOPICS.into());
-        self.disk(turn, DiskRequest::List { dir }, Purpose::Remove(id));
+        self.disk(turn, DiskRequest::List { dir }, DiskTask::Remove(id));
     }
 
     /// An operation of a removal ended.
@@ -164,7 +164,7 @@ impl Storage {
         match (&mut row.step, result) {
             (Step::Listing, Ok(DiskDone::Listing(files))) if files.is_empty() => {
                 row.step = Step::Removing;
-                self.disk(turn, DiskRequest::RemoveDir { dir }, Purpose::Remove(id));
+                self.disk(turn, DiskRequest::RemoveDir { dir }, DiskTask::Remove(id));
             }
             (Step::Listing, Ok(DiskDone::Listing(files))) => {
                 let left = files.len().min(UNLINKS_MAX);
@@ -174,7 +174,7 @@ impl Storage {
                 };
                 for (name, _) in files.into_iter().take(UNLINKS_MAX) {
                     let file = format!("{dir}/{name}").into();
-                    self.disk(turn, DiskRequest::Unlink { file }, Purpose::Remove(id));
+                    self.disk(turn, DiskRequest::Unlink { file }, DiskTask::Remove(id));
                 }
             }
             (Step::Unlinking { left, failed }, result) => {

@@ -3,7 +3,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::unlinked::{Row, ACTIVE_MAX};
-use super::{Purpose, Stage, Storage};
+use super::{DiskTask, Stage, Storage};
 use crate::contract::Note;
 use crate::disk::{DiskRequest, DiskResult, Path};
 use crate::ids::PartitionId;
@@ -65,7 +65,7 @@ impl Storage {
         };
         self.unlinking.active.insert(id, row);
         for file in files {
-            self.disk(turn, DiskRequest::Unlink { file }, Purpose::Unlink(id));
+            self.disk(turn, DiskRequest::Unlink { file }, DiskTask::Unlink(id));
         }
     }
 
@@ -85,7 +85,7 @@ impl Storage {
             Some(log) if !failed && !synced && !turn.has_bug(106) => {
                 (row.left, row.syncing) = (1, true);
                 let dir = log.dir().into();
-                return self.disk(turn, DiskRequest::SyncDir { dir }, Purpose::Unlink(id));
+                return self.disk(turn, DiskRequest::SyncDir { dir }, DiskTask::Unlink(id));
             }
             Some(log) if !failed => {
                 log.unlinked(&row.bases);

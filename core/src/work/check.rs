@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Read};
 
 use super::compression::open;
 use super::WorkResult;
-use crate::batch::{narrow, BatchHead, Tally, TimeBounds};
+use crate::batch::{narrow, BatchHeader, Tally, TimeBounds};
 use crate::codec::Malformed;
 
 /// Records up to this size are looked at where they stand in the buffer, larger ones piece by piece.
@@ -13,7 +13,7 @@ const BUFFER: usize = 64 << 10;
 
 /// Read through a compressed batch of which no more than `plain_max` bytes come out.
 pub(super) fn check_batch(
-    head: &BatchHead,
+    head: &BatchHeader,
     records: &[u8],
     bounds: TimeBounds,
     plain_max: u64,
@@ -251,7 +251,7 @@ mod tests {
     use bytes::{BufMut, BytesMut};
 
     use super::*;
-    use crate::batch::{build_batch, head_alone, put_varint, BatchSpec, Checked, HEAD_LEN};
+    use crate::batch::{build_batch, header_alone, put_varint, BatchSpec, Checked, HEAD_LEN};
     use crate::work::samples::KINDS;
 
     const PLENTY: u64 = 1 << 20;
@@ -278,13 +278,13 @@ mod tests {
     }
 
     /// The head of so many records from time 1000 on.
-    fn head(attributes: i16, record_count: i32) -> BatchHead {
+    fn head(attributes: i16, record_count: i32) -> BatchHeader {
         let built = build_batch(BatchSpec::plain(1000), &[(None, &b"x"[..])]);
-        BatchHead {
+        BatchHeader {
             attributes,
             record_count,
             last_offset_delta: record_count - 1,
-            ..head_alone(&built[..HEAD_LEN]).expect("a head")
+            ..header_alone(&built[..HEAD_LEN]).expect("a head")
         }
     }
 

@@ -19,7 +19,7 @@ pub use records::run;
 
 use bytes::Bytes;
 
-use crate::batch::{BatchHead, Checked, TimeBounds};
+use crate::batch::{BatchHeader, Checked, TimeBounds};
 use crate::ids::WorkId;
 
 /// What compressed bytes that make no sense are refused with.
@@ -77,7 +77,7 @@ pub enum WorkRequest {
     /// `timestamp` (ms), or for the youngest of them.
     FindTimestamp {
         /// The batch's head.
-        head: BatchHead,
+        head: BatchHeader,
         /// What follows the head: records, maybe compressed.
         records: Bytes,
         /// Records below this offset are not meant.
@@ -92,7 +92,7 @@ pub enum WorkRequest {
     /// Look at every record of a compressed batch that is produced, before it may enter the log.
     CheckBatch {
         /// The batch's head.
-        head: BatchHead,
+        head: BatchHeader,
         /// What follows the head: compressed records.
         records: Bytes,
         /// The timestamps that they may have.
@@ -106,7 +106,7 @@ pub enum WorkRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum WorkResult {
     /// The record that was looked for.
-    Found {
+    Record {
         /// Its offset.
         offset: i64,
         /// Its timestamp, ms.

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 use super::check::check_batch;
 use super::compression::open;
 use super::{WorkRequest, WorkResult};
-use crate::batch::{get_varint, BatchHead, ATTRIBUTE_LOG_APPEND_TIME};
+use crate::batch::{get_varint, BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
 
 /// Run a job.
 pub fn run(request: &WorkRequest) -> WorkResult {
@@ -51,7 +51,7 @@ impl<R: Read> Read for Bounded<R> {
 
 /// As Kafka's `FileRecords.searchForTimestamp`: the first such record, whatever follows it.
 fn find_timestamp(
-    head: &BatchHead,
+    head: &BatchHeader,
     records: &[u8],
     (from, timestamp, youngest): (i64, i64, bool),
     plain_max: u64,
@@ -60,7 +60,7 @@ fn find_timestamp(
         // All its records have the batch's time.
         let offset = head.base_offset.max(from);
         return Ok(match offset <= head.last_offset() {
-            true if head.max_timestamp >= timestamp => WorkResult::Found {
+            true if head.max_timestamp >= timestamp => WorkResult::Record {
                 offset,
                 timestamp: head.max_timestamp,
             },
@@ -80,7 +80,7 @@ fn find_timestamp(
             continue;
         }
         let timestamp = time;
-        found = WorkResult::Found { offset, timestamp };
+        found = WorkResult::Record { offset, timestamp };
         if !youngest {
             break;
         }
@@ -106,13 +106,13 @@ fn next_record(plain: &mut impl BufRead) -> io::Result<(i64, i64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, head_alone, BatchSpec, HEAD_LEN};
+    use crate::batch::{build_batch, header_alone, BatchSpec, HEAD_LEN};
     use crate::work::plain;
     use crate::work::samples::KINDS;
     use bytes::Bytes;
 
     /// A batch at offset 100 of records at 1000, 1005, 1003, 1010: head and plain records.
-    fn batch() -> (BatchHead, Vec<u8>) {
+    fn batch() -> (BatchHeader, Vec<u8>) {
         let mut plain = Vec::new();
         for (index, late) in [0u8, 5, 3, 10].iter().enumerate() {
             let body = [0, late * 2, index as u8 * 2, 1, 6, b'a', b'b', b'c', 0];
@@ -120,15 +120,15 @@ mod tests {
             plain.extend(body);
         }
         let built = build_batch(BatchSpec::plain(1000), &[(None, &b"x"[..]); 4]);
-        let head = BatchHead {
+        let head = BatchHeader {
             base_offset: 100,
             max_timestamp: 1010,
-            ..head_alone(&built[..HEAD_LEN]).expect("a head")
+            ..header_alone(&built[..HEAD_LEN]).expect("a head")
         };
         (head, plain)
     }
 
-    fn look(head: BatchHead, records: Vec<u8>, from: i64, timestamp: i64) -> WorkResult {
+    fn look(head: BatchHeader, records: Vec<u8>, from: i64, timestamp: i64) -> WorkResult {
         run(&WorkRequest::FindTimestamp {
             head,
             records: records.into(),
@@ -152,7 +152,7 @@ mod tests {
                 plain_max: 1 << 20,
             })
         };
-        let found = |offset, timestamp| WorkResult::Found { offset, timestamp };
+        let found = |offset, timestamp| WorkResult::Record { offset, timestamp };
         assert_eq!(youngest(0, 1001), found(103, 1010));
         assert_eq!(youngest(101, 0), found(103, 1010));
         assert_eq!(youngest(0, 1011), WorkResult::Nothing);
@@ -161,9 +161,9 @@ mod tests {
     #[test]
     fn the_first_record_of_a_time_is_found_in_every_compression() {
         let (head, records) = batch();
-        let found = |offset, timestamp| WorkResult::Found { offset, timestamp };
+        let found = |offset, timestamp| WorkResult::Record { offset, timestamp };
         for (attributes, compress) in KINDS {
-            let head = BatchHead { attributes, ..head };
+            let head = BatchHeader { attributes, ..head };
             let look = |from, timestamp| look(head, compress(&records), from, timestamp);
             assert_eq!(look(0, 0), found(100, 1000), "{attributes}");
             assert_eq!(look(0, 1001), found(101, 1005), "{attributes}");
@@ -178,9 +178,9 @@ mod tests {
     fn a_batch_of_the_brokers_time_is_not_read() {
         let (head, _) = batch();
         let attributes = ATTRIBUTE_LOG_APPEND_TIME | 4;
-        let head = BatchHead { attributes, ..head };
+        let head = BatchHeader { attributes, ..head };
         let (offset, timestamp) = (102, 1010);
-        let found = WorkResult::Found { offset, timestamp };
+        let found = WorkResult::Record { offset, timestamp };
         assert_eq!(look(head, vec![9], 102, 7), found);
         assert_eq!(look(head, vec![9], 0, 1011), WorkResult::Nothing);
     }
@@ -189,7 +189,7 @@ mod tests {
     fn bytes_that_are_no_records_are_told_and_never_a_panic() {
         let (head, records) = batch();
         for (attributes, compress) in KINDS {
-            let head = BatchHead { attributes, ..head };
+            let head = BatchHeader { attributes, ..head };
             let good = compress(&records);
             for cut in 0..good.len() {
                 let found = look(head, good[..cut].to_vec(), 0, 1011);
@@ -207,7 +207,7 @@ mod tests {
             }
         }
         let attributes = 5;
-        let head = BatchHead { attributes, ..head };
+        let head = BatchHeader { attributes, ..head };
         assert_eq!(look(head, records, 0, 0), WorkResult::Unreadable);
     }
 

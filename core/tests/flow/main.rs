@@ -16,7 +16,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use disk::Disk;
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, parse_head, BatchSpec};
+use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
 use seedlog_core::config::Config;
 use seedlog_core::contract::{CloseReason, Effects, Halt, Input, NeighbourMessage};
 use seedlog_core::disk::{DiskOp, DiskRequest};
@@ -359,7 +359,7 @@ fn with_data(parts: &[PartitionFetched]) -> (Vec<i32>, usize) {
     let parts = parts.iter().filter(|part| !part.records.is_empty());
     let size = |part: &PartitionFetched| -> usize {
         let bytes = Bytes::from(part.records.concat());
-        assert!(parse_head(&bytes).is_ok(), "whole batches");
+        assert!(parse_header(&bytes).is_ok(), "whole batches");
         bytes.len()
     };
     parts.fold((Vec::new(), 0), |(mut indexes, sum), part| {

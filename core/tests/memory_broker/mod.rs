@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, parse_head, BatchSpec};
+use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
 use seedlog_core::config::Config;
 use seedlog_core::contract::{Effects, Halt, Input, Note};
 use seedlog_core::ids::{CallId, ConnId, Uuid};
@@ -648,7 +648,7 @@ impl Broker {
         )];
         let mut bytes = Bytes::from(part.records.concat());
         while !bytes.is_empty() {
-            let head = parse_head(&bytes).expect("a batch");
+            let head = parse_header(&bytes).expect("a batch");
             let batch = bytes.split_to(head.size);
             let value: String = batch[seedlog_core::batch::HEAD_LEN..]
                 .iter()

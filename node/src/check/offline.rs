@@ -126,7 +126,7 @@ impl Offline {
             let bases = bases.chain(
                 replica
                     .log()
-                    .doomed()
+                    .to_drop()
                     .iter()
                     .chain(replica.log().gone())
                     .copied(),

@@ -8,7 +8,7 @@ mod offsets;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use seedlog_core::batch::{BatchHead, ATTRIBUTE_LOG_APPEND_TIME};
+use seedlog_core::batch::{BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{ConnId, NodeId, Uuid};
 
@@ -399,7 +399,7 @@ impl History {
 
     /// Batches with these heads were read: leader epochs rise with the offsets, and who stamps a record
     /// is the topic's to say.
-    pub fn heads(&mut self, part: Part, heads: &[BatchHead], by_broker: bool) {
+    pub fn heads(&mut self, part: Part, heads: &[BatchHeader], by_broker: bool) {
         for head in heads {
             let base = head.base_offset;
             self.of_epoch(part, base, head.leader_epoch);

@@ -5,7 +5,7 @@ use super::answers::Why;
 /// Its partitions.
 pub const PARTITIONS: i32 = 2;
 
-/// Whether the topic is there, as far as the keeper knows.
+/// Whether the topic is there, as far as the admin client knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum There {
     /// It is not.
@@ -36,7 +36,7 @@ impl Shared {
         (self.there, self.since_us) = (there, now_us);
     }
 
-    /// The keeper asks for it, or for its removal. True for the first.
+    /// The admin client asks for it, or for its removal. True for the first.
     pub fn begin(&mut self, now_us: u64) -> bool {
         if self.there == There::Maybe {
             // What was asked for may still come about: another name is used from here on.
@@ -53,7 +53,7 @@ impl Shared {
         creates
     }
 
-    /// The keeper's answer.
+    /// The admin client's answer.
     pub fn done(&mut self, created: bool, now_us: u64) {
         let there = if created { There::Yes } else { There::No };
         self.becomes(there, now_us);

@@ -1,7 +1,7 @@
 //! What a client makes of an answer: it is judged, written to the history, and decides what comes next.
 
 use seedlog_core::api::*;
-use seedlog_core::batch::parse_head;
+use seedlog_core::batch::parse_header;
 use seedlog_core::error_code::ErrorCode;
 
 use super::batches::Sent;
@@ -215,7 +215,7 @@ impl Client {
     ) {
         let (part, base) = (one.part, told.base_offset);
         self.end_told(part, base + one.values.len() as i64);
-        if let Ok(head) = parse_head(&one.batch) {
+        if let Ok(head) = parse_header(&one.batch) {
             self.known_in.insert(part, head.last_sequence());
         }
         history.acked(part, base, &one.values, one.acked_before);

@@ -8,9 +8,9 @@ use seedlog_core::api::PartitionFetched;
 use seedlog_core::ids::ConnId;
 use seedlog_net::client::Connection;
 
+use super::admin::Churn;
 use super::batches::Sent;
 use super::hello::Hello;
-use super::keeper::Churn;
 use super::ops::{Asked, Epoch, Op, Reading, WHOLE};
 use super::shared::{used, Use};
 use super::Role;
@@ -106,9 +106,9 @@ pub struct Client {
     pub(super) positions: BTreeMap<Part, (i64, bool)>,
     draws: Draws,
     pub(super) next_value: u64,
-    /// What it keeps, if it is a keeper.
+    /// What it keeps, if it is an admin client.
     pub churn: Churn,
-    loose: Option<usize>,
+    opted_out: Option<usize>,
     /// Topics whose records the broker stamps.
     pub(super) stamped: Vec<bool>,
 }
@@ -148,7 +148,7 @@ impl Client {
             draws: Draws::new(seed),
             next_value: (number + 1) << 32,
             churn: Churn::new(seed, plan.features.contains(&Feature::LongNames)),
-            loose: plan.loose_topic(),
+            opted_out: plan.opted_out_topic(),
             stamped: plan.topics.iter().map(Topic::is_stamped).collect(),
         }
     }
@@ -221,7 +221,7 @@ impl Client {
             return ops;
         }
         let mut choice = self.draw("at-once");
-        let many = self.role != Role::Keeper && choice.chance(1, 6);
+        let many = self.role != Role::Admin && choice.chance(1, 6);
         let count = match many {
             true => choice.between(2, 6).min(self.left),
             false => 1,
@@ -301,7 +301,7 @@ impl Client {
         wall_ms: i64,
         reads: &mut BTreeSet<Part>,
     ) -> Op {
-        if self.role == Role::Keeper {
+        if self.role == Role::Admin {
             let step = self.churn.next_step(history);
             let request = self.churn.request(&step);
             return Op::Keep(step, request);
@@ -503,7 +503,7 @@ pub fn all_of(plan: &Plan) -> Vec<Client> {
     let client = |number| {
         let role = Role::of(number, plan.clients);
         let operations = match role {
-            Role::Keeper => plan.operations / 2,
+            Role::Admin => plan.operations / 2,
             _ => plan.operations,
         };
         Client::new(plan, number as u64, role, operations)

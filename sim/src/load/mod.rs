@@ -1,10 +1,10 @@
 //! The load: clients that do what real ones do, and remember enough to judge every answer.
 
+pub mod admin;
 pub mod answered;
 pub mod batches;
 pub mod client;
 pub mod hello;
-pub mod keeper;
 pub mod leaving;
 pub mod moment;
 pub mod ops;
@@ -24,7 +24,7 @@ pub enum Role {
     /// Reads, looks up offsets, trims now and then.
     Consumer,
     /// Makes, grows and removes topics of its own.
-    Keeper,
+    Admin,
 }
 
 impl Role {
@@ -32,7 +32,7 @@ impl Role {
     /// more keeps topics of its own.
     pub fn of(number: usize, clients: usize) -> Role {
         if number == clients {
-            return Role::Keeper;
+            return Role::Admin;
         }
         match (number * 2 < clients, number % 3) {
             (true, 2) => Role::Producer { idempotent: false },

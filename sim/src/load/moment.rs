@@ -38,7 +38,7 @@ impl Moment<'_> {
         }
     }
 
-    /// Reasons of a keeper's answer: what its model says, and what the disk does.
+    /// Reasons of an admin client's answer: what its model says, and what the disk does.
     pub fn whys(&self, model: Why, api: Api, part: Part) -> Vec<Why> {
         let mut why = vec![model];
         self.slow(&mut why);

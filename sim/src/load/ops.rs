@@ -13,9 +13,9 @@ use crate::plan::Topic;
 /// Nobody has records of this partition deleted: what never came can only be told where all the rest still is.
 pub const WHOLE: Part = (1, 0);
 
-/// Topics from this number on are the keeper's.
+/// Topics from this number on are the admin client's.
 pub const KEPT_FROM: usize = 1_000;
-/// These of the keeper's have names of [`NAME_MAX`] characters. Few: they count against the metadata's bound.
+/// These of the admin client's have names of [`NAME_MAX`] characters. Few: they count against the metadata's bound.
 pub const LONG_NAMES: std::ops::Range<usize> = 500_000..500_004;
 /// Characters of a topic's name at most (`Topic.java`).
 const NAME_MAX: usize = 249;
@@ -101,7 +101,7 @@ pub enum Op {
     },
     /// Ask for the metadata of a topic; `None`: of one that never was.
     Describe { topic: Option<usize>, by_id: bool },
-    /// A keeper's step, as it is asked for.
+    /// An admin client's step, as it is asked for.
     Keep(Step, Request),
     /// Use the shared topic of this name.
     Share(usize, Request),

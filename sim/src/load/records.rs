@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use seedlog_core::batch::{verify, BatchHead, ATTRIBUTE_LOG_APPEND_TIME, HEAD_LEN};
+use seedlog_core::batch::{verify, BatchHeader, ATTRIBUTE_LOG_APPEND_TIME, HEAD_LEN};
 use seedlog_core::codec::Malformed;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Borrowed, Record};
@@ -134,7 +134,7 @@ fn number_of(record: &Borrowed) -> Result<u64, Malformed> {
 pub fn read_batches(
     pieces: &[Bytes],
     from: i64,
-    head: &mut dyn FnMut(&BatchHead),
+    head: &mut dyn FnMut(&BatchHeader),
 ) -> Result<Vec<Seen>, String> {
     let mut found = Vec::new();
     for batch in records::batches(whole(pieces)).map_err(|bad| bad.0.to_string())? {
@@ -157,7 +157,7 @@ fn whole(pieces: &[Bytes]) -> Bytes {
 }
 
 /// Every record of a batch whose CRC holds.
-fn read_batch(head: &BatchHead, batch: &Bytes, take: &mut dyn FnMut(Seen)) -> Result<(), String> {
+fn read_batch(head: &BatchHeader, batch: &Bytes, take: &mut dyn FnMut(Seen)) -> Result<(), String> {
     let plain = plain(head.attributes, &batch.slice(HEAD_LEN..), 1 << 20)
         .map_err(|_| "a batch cannot be decompressed")?;
     let by_broker = head.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;
@@ -178,7 +178,7 @@ fn read_batch(head: &BatchHead, batch: &Bytes, take: &mut dyn FnMut(Seen)) -> Re
 /// What batches hold that were read before, by where they stand. Their CRC is computed at every reading, and
 /// only under the same head and CRC are their records not taken apart again.
 #[derive(Clone, Debug, Default)]
-pub struct ReadBefore(BTreeMap<(Part, i64), (BatchHead, Vec<Seen>)>);
+pub struct ReadBefore(BTreeMap<(Part, i64), (BatchHeader, Vec<Seen>)>);
 
 impl ReadBefore {
     /// Add the records in fetched bytes of a partition to `found`, from `from` on, as [`read_batches`]
@@ -188,7 +188,7 @@ impl ReadBefore {
         part: Part,
         (pieces, from): (&[Bytes], i64),
         found: &mut Vec<Seen>,
-        head: &mut dyn FnMut(&BatchHead),
+        head: &mut dyn FnMut(&BatchHeader),
     ) -> Result<(), String> {
         for batch in records::batches(whole(pieces)).map_err(|bad| bad.0.to_string())? {
             let checked = verify(&batch.1).map_err(|bad| format!("{bad:?}"))?;

@@ -1,4 +1,4 @@
-//! A topic that the keeper makes and removes while others write to it and read it: what they are answered
+//! A topic that the admin client makes and removes while others write to it and read it: what they are answered
 //! must fit what it may be at some time of their request.
 
 use seedlog_core::api::*;

@@ -1,4 +1,4 @@
-//! What the keeper of topics does next.
+//! What the admin client does next.
 
 /// One operation on the topic.
 #[derive(Clone, Debug, PartialEq)]

@@ -115,7 +115,7 @@ kinds! {
     Bursts = "bursts";
     /// They send batches whose first record has a sequence that was acknowledged, and whose others are new.
     Overlaps = "overlaps";
-    /// The keeper's first topics have the longest names that Kafka allows.
+    /// The admin client's first topics have the longest names that Kafka allows.
     LongNames = "long-names";
     /// The journals have a file system of their own: one of the two is full at a time.
     JournalDisk = "journal-disk";

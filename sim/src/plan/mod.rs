@@ -96,7 +96,7 @@ pub struct Plan {
     pub shards: u16,
     /// The topics that clients share.
     pub topics: Vec<Topic>,
-    /// Clients: the first half produce, the others consume. A keeper of topics comes on top.
+    /// Clients: the first half produce, the others consume. An admin client comes on top.
     pub clients: usize,
     /// Operations per client.
     pub operations: u64,
@@ -122,8 +122,8 @@ impl Plan {
     }
 
     /// The topic that opts out of syncing, if one does.
-    pub fn loose_topic(&self) -> Option<usize> {
-        let loose = |topic: &Topic| topic.config("flush.messages").is_some();
-        self.topics.iter().position(loose)
+    pub fn opted_out_topic(&self) -> Option<usize> {
+        let opted_out = |topic: &Topic| topic.config("flush.messages").is_some();
+        self.topics.iter().position(opted_out)
     }
 }

@@ -164,7 +164,7 @@ mod tests {
             where_so(|plan| plan.tasks),
             where_so(|plan| plan.ending.is_some()),
             where_so(|plan| plan.topics[0].kept_ms().is_some()),
-            where_so(|plan| plan.loose_topic().is_some()),
+            where_so(|plan| plan.opted_out_topic().is_some()),
             where_so(|plan| plan.shards == 3),
             where_so(|plan| plan.idle_hours > 0),
             where_so(|plan| plan.clock.skew_ms > 0),

@@ -323,7 +323,7 @@ impl Read {
             ending: self.ending,
             expect: self.expect,
         };
-        match (plan.topics.len(), plan.loose_topic()) {
+        match (plan.topics.len(), plan.opted_out_topic()) {
             (0, _) => Err(last.error("topic is missing")),
             (1, Some(_)) => Err(last.error("a topic that syncs is missing")),
             _ => Ok(plan),

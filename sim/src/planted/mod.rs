@@ -153,7 +153,7 @@ const OF_CLIENTS: [&str; 31] = [
     "closed",
     "duplicate",
     "inconsistent-offsets",
-    "keeper",
+    "admin",
     "lost-write",
     "nonmonotonic-poll",
     "nonmonotonic-send",

@@ -169,10 +169,10 @@ impl View<'_> {
             (again + churn.made_again, back + churn.read_back)
         });
         self.report.marks.insert("topic-made-again", again);
-        self.report.marks.insert("keeper-read", back);
+        self.report.marks.insert("admin-read", back);
         self.report
             .marks
-            .insert("loose-lost", self.node.monitor.losses);
+            .insert("unsynced-lost", self.node.monitor.losses);
         let marks = std::mem::take(&mut self.history.marks);
         self.report.marks.extend(marks);
     }
@@ -189,10 +189,10 @@ impl View<'_> {
         if let Some(reason) = fork.fatal.take() {
             return self.history.violate("power-cut", reason);
         }
-        let loose = self.node.monitor.loose(None);
+        let opted_out = self.node.monitor.opted_out(None);
         let parts = &self.history.partitions;
         for reading in fork.read_all(parts, &mut self.history.read_before) {
-            if let Some(text) = self.judge_reading(&reading, &loose) {
+            if let Some(text) = self.judge_reading(&reading, &opted_out) {
                 return self.history.violate("power-cut", text);
             }
             if let Some(text) = fork.tables_differ(&reading) {
@@ -203,11 +203,15 @@ impl View<'_> {
 
     /// What is wrong with a partition as it was read after a power cut; those that opted out of syncing
     /// are owed up to where they are durable.
-    fn judge_reading(&mut self, reading: &Reading, loose: &BTreeMap<Part, i64>) -> Option<String> {
+    fn judge_reading(
+        &mut self,
+        reading: &Reading,
+        opted_out: &BTreeMap<Part, i64>,
+    ) -> Option<String> {
         let Reading {
             part, start, end, ..
         } = *reading;
-        let durable = loose.get(&part).copied().unwrap_or(i64::MAX);
+        let durable = opted_out.get(&part).copied().unwrap_or(i64::MAX);
         let damaged = |at: &i64| self.node.troubles.is_damaged(part, *at);
         let known = self.history.part(part);
         let value = |offset: &i64| reading.value_at(*offset);

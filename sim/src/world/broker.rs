@@ -95,7 +95,7 @@ impl View<'_> {
             self.lose_connection(client);
         }
         for shard in std::mem::take(&mut self.node.sync_lost) {
-            self.lose_loose(Some(shard));
+            self.lose_unsynced(Some(shard));
         }
         let after = self.draws.of("restart", 0).between(10_000, 200_000);
         self.at(self.now_us + after, Event::Restart);

@@ -122,18 +122,18 @@ fn epochs_from(epochs: &[(i32, i64)], start: i64) -> Vec<(i32, i64)> {
 mod tests {
     use super::*;
     use crate::world::fold::Fold;
-    use seedlog_core::batch::BatchHead;
-    use seedlog_core::batch::{build_batch, parse_head, BatchSpec};
+    use seedlog_core::batch::BatchHeader;
+    use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
 
-    fn head(epoch: i16, sequence: i32, offset: i64) -> BatchHead {
+    fn head(epoch: i16, sequence: i32, offset: i64) -> BatchHeader {
         let spec = BatchSpec {
             timestamp: 0,
             producer_id: 7,
             producer_epoch: epoch,
             base_sequence: sequence,
         };
-        let head = parse_head(&build_batch(spec, &[(None, b"a"), (None, b"b")]));
-        BatchHead {
+        let head = parse_header(&build_batch(spec, &[(None, b"a"), (None, b"b")]));
+        BatchHeader {
             base_offset: offset,
             leader_epoch: 1,
             ..head.expect("a head")
@@ -144,7 +144,7 @@ mod tests {
     fn a_doctored_table_is_seen() {
         let mut good = Derived::default();
         good.epochs.push((1, 0));
-        let heads: Vec<BatchHead> = (0..7).map(|n| head(0, n * 2, i64::from(n) * 2)).collect();
+        let heads: Vec<BatchHeader> = (0..7).map(|n| head(0, n * 2, i64::from(n) * 2)).collect();
         let mut fold = Fold::default();
         for head in &heads {
             fold.take(head);

@@ -1,6 +1,6 @@
 //! Faults as they strike.
 
-use seedlog_core::batch::parse_head;
+use seedlog_core::batch::parse_header;
 use seedlog_core::contract::Input;
 use seedlog_core::disk::{DiskError, DiskOp, DiskRequest, DiskResult};
 use seedlog_core::ids::ShardId;
@@ -68,10 +68,10 @@ impl View<'_> {
 
     /// Power is cut, or a sync of one shard's journal failed: of topics that opted out of syncing, nobody
     /// is owed what was not durable there. A start must say so before the loss shows.
-    pub(super) fn lose_loose(&mut self, of: Option<ShardId>) {
-        for (part, durable) in self.node.monitor.loose(of) {
+    pub(super) fn lose_unsynced(&mut self, of: Option<ShardId>) {
+        for (part, durable) in self.node.monitor.opted_out(of) {
             if self.history.part(part).max_acked >= durable {
-                self.mark("loose-at-stake");
+                self.mark("unsynced-at-stake");
             }
             self.history.rewind(part, durable);
             for client in self.clients.iter_mut() {
@@ -108,7 +108,7 @@ impl View<'_> {
             // Until the broker hears of it, it goes on acknowledging what is written, and that is lost
             // with the rest when it stops.
             self.node.sync_lost.insert(shard);
-            self.lose_loose(Some(shard));
+            self.lose_unsynced(Some(shard));
         }
         result
     }
@@ -141,7 +141,7 @@ impl View<'_> {
                 self.count_cut();
                 let mut draws = self.draws_of("power-loss", fault.value);
                 self.kill_broker(&mut draws);
-                self.lose_loose(None);
+                self.lose_unsynced(None);
                 self.node.disk.power_loss(&mut draws);
                 self.mark_fired();
             }
@@ -307,7 +307,7 @@ fn batches_of(path: &str, decayed: &Decayed) -> Option<(Part, Vec<(i64, i64)>)> 
     let (mut next, mut at): (i64, usize) = (name.parse().ok()?, 0);
     let mut reached = Vec::new();
     while at < decayed.before.len() {
-        let head = parse_head(&decayed.before[at..]).ok()?;
+        let head = parse_header(&decayed.before[at..]).ok()?;
         if head.base_offset != next {
             return None;
         }

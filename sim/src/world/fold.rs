@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use seedlog_core::batch::BatchHead;
+use seedlog_core::batch::BatchHeader;
 use seedlog_core::log::Producers;
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
@@ -55,7 +55,7 @@ pub struct Fold {
 
 impl Fold {
     /// The next batch of the log.
-    pub fn take(&mut self, head: &BatchHead) {
+    pub fn take(&mut self, head: &BatchHeader) {
         match self.epochs.last_mut() {
             Some((epoch, _, last)) if *epoch == head.leader_epoch => *last = head.base_offset,
             _ => {

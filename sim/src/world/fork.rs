@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use seedlog_core::api::{PartitionFetched, Request, Response};
-use seedlog_core::batch::BatchHead;
+use seedlog_core::batch::BatchHeader;
 use seedlog_core::contract::{Effects, Halt, Input};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, ShardId};
@@ -67,7 +67,7 @@ impl Reading {
         match fetched.error {
             ErrorCode::None => {
                 (self.start, self.end) = (fetched.log_start_offset, fetched.high_watermark);
-                let fold = &mut |head: &BatchHead| self.fold.take(head);
+                let fold = &mut |head: &BatchHeader| self.fold.take(head);
                 let from = (&fetched.records[..], self.next);
                 let known = self.found.len();
                 // A malformed batch ends the reading: what is owed of it and after it counts as gone.

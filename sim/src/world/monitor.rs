@@ -26,7 +26,7 @@ struct Marks {
     /// What clients know it as.
     part: Option<Part>,
     /// It opted out of syncing.
-    loose: bool,
+    opted_out: bool,
     /// `flush.ms`, microseconds.
     flush_us: u64,
     /// Since when something that is visible has not been durable.
@@ -40,14 +40,14 @@ struct Marks {
 }
 
 impl Marks {
-    fn new(part: Option<Part>, shard: ShardId, loose: bool, flush_us: u64) -> Marks {
+    fn new(part: Option<Part>, shard: ShardId, opted_out: bool, flush_us: u64) -> Marks {
         Marks {
             start: 0,
             watermark: 0,
             durable: 0,
             before: 0,
             part,
-            loose,
+            opted_out,
             flush_us,
             unsynced: None,
             gone: false,
@@ -219,8 +219,8 @@ impl Monitor {
             self.marks.entry(replica.log().id()).or_insert_with(|| {
                 let flush_us = u64::try_from(replica.log().config().flush_ms);
                 let flush_us = flush_us.map_or(u64::MAX, |ms| ms.saturating_mul(1000));
-                let loose = replica.log().config().opts_out_of_syncing();
-                Marks::new(part_of(replica.log().dir()), at, loose, flush_us)
+                let opted_out = replica.log().config().opts_out_of_syncing();
+                Marks::new(part_of(replica.log().dir()), at, opted_out, flush_us)
             });
             if let Some(text) = self.moved(now_us, at, replica.log().id(), now.1) {
                 return Some(("P2", text));
@@ -245,7 +245,7 @@ impl Monitor {
         let (old_start, old_mark) = (marks.start, marks.watermark);
         (marks.start, marks.watermark) = (start, watermark);
         marks.note_durable(now_us, durable, self.alive_us);
-        match marks.loose && marks.unsynced.is_some() {
+        match marks.opted_out && marks.unsynced.is_some() {
             true => self.behind.insert(id),
             false => self.behind.remove(&id),
         };
@@ -306,10 +306,10 @@ impl Monitor {
     }
 
     /// Partitions of this shard, or of all, that opted out of syncing, and up to where each is durable.
-    pub fn loose(&self, of: Option<ShardId>) -> BTreeMap<Part, i64> {
+    pub fn opted_out(&self, of: Option<ShardId>) -> BTreeMap<Part, i64> {
         let marks = self.marks.values().filter(|marks| marks.is_of(of));
         marks
-            .filter_map(|marks| Some((marks.part.filter(|_| marks.loose)?, marks.durable)))
+            .filter_map(|marks| Some((marks.part.filter(|_| marks.opted_out)?, marks.durable)))
             .collect()
     }
 
@@ -322,7 +322,7 @@ impl Monitor {
     pub fn rewind(&mut self, of: Option<ShardId>) {
         self.looked.clear();
         let marks = self.marks.values_mut();
-        for marks in marks.filter(|marks| marks.loose && marks.is_of(of)) {
+        for marks in marks.filter(|marks| marks.opted_out && marks.is_of(of)) {
             marks.before = marks.before.max(marks.watermark);
             marks.watermark = marks.watermark.min(marks.durable);
             // Nor is it there for a Fetch that comes before the partition is seen again.
@@ -362,7 +362,7 @@ mod tests {
         marks.note_watermark(40 + REMEMBERED_US + 1, 10);
         assert_eq!(marks.moves.front(), Some(&(40, 9)));
         // What was never synced is gone with the power; a Fetch after that waits for what comes again.
-        (marks.loose, marks.durable, marks.watermark) = (true, 7, 10);
+        (marks.opted_out, marks.durable, marks.watermark) = (true, 7, 10);
         let mut monitor = Monitor::default();
         monitor.marks.insert(ID, marks);
         assert_eq!(monitor.visible(ID, 7, 9_000_000), Some(9_000_000));

@@ -6,7 +6,7 @@
 use seedlog_core::api::{
     FetchRequest, FetchResponse, PartitionFetch, PartitionFetched, PerTopic, Response, TopicFetched,
 };
-use seedlog_core::batch::parse_head;
+use seedlog_core::batch::parse_header;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, PartitionId};
 
@@ -77,7 +77,7 @@ fn batches(response: &FetchResponse) -> impl Iterator<Item = (PartitionId, i64, 
         let bytes = part.records.concat();
         let mut at = 0;
         std::iter::from_fn(move || {
-            let head = parse_head(bytes.get(at..)?).ok()?;
+            let head = parse_header(bytes.get(at..)?).ok()?;
             at += head.size;
             Some((id, head.base_offset, head.size as u64))
         })
@@ -98,7 +98,8 @@ fn too_much(request: &FetchRequest, response: &FetchResponse) -> Option<String> 
         let over = bytes > of(asked.max_bytes) || total + bytes > of(request.max_bytes);
         let (before, first) = (total, total == 0);
         total += bytes;
-        let one = || parse_head(&told.records.concat()).is_ok_and(|head| head.size as u64 == bytes);
+        let one =
+            || parse_header(&told.records.concat()).is_ok_and(|head| head.size as u64 == bytes);
         (over && !(first && one())).then(|| {
             let (index, limit) = (asked.index, asked.max_bytes);
             format!(

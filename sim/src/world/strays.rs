@@ -2,7 +2,7 @@
 //! stand for what was acknowledged and is in no journal any more, as an older one was put back or a disk
 //! gave up an older one: whatever the broker does, their bytes must stay.
 
-use seedlog_core::batch::parse_head;
+use seedlog_core::batch::parse_header;
 use seedlog_core::log::SET_ASIDE;
 use seedlog_core::partition::Replica;
 
@@ -62,7 +62,7 @@ impl View<'_> {
         let taken = self.node.disk.paths().any(|it| it == path || it == rows);
         let bytes = self.node.disk.bytes(source).unwrap_or_default();
         // What stands at another offset is no copy of what the journal holds at this one.
-        let elsewhere = parse_head(&bytes).is_ok_and(|head| head.base_offset != base);
+        let elsewhere = parse_header(&bytes).is_ok_and(|head| head.base_offset != base);
         if taken || !elsewhere {
             return;
         }

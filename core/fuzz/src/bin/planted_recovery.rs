@@ -3,10 +3,10 @@
 
 use seedlog_core::decoders::recovery_of;
 use seedlog_core::log::frame::Frame;
-use seedlog_core::log::recovery::Found;
+use seedlog_core::log::recovery::Recovery;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| recovery_of(input, |found| {
-    let Found::Journal(journal) = found else {
+    let Recovery::Journal(journal) = found else {
         return;
     };
     for (seq, frame) in &journal.frames {

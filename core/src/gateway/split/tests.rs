@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::config::Config;
-use crate::contract::Part;
+use crate::contract::PartitionResult;
 use crate::gateway::metadata::{Cluster, AUTO_CREATED_PARTITIONS};
 use crate::ids::Uuid;
 use crate::metadata::{Record, TopicRecord};
@@ -137,17 +137,17 @@ fn listed(topics: &[(&str, &[(i32, i64)])]) -> Vec<(String, Vec<(i32, i16)>)> {
         timeout_ms: -1,
         isolation: 0,
     };
-    let (mut layout, asks) = lay_out(&image(), Request::ListOffsets(request));
+    let (mut partial, asks) = split(&image(), Request::ListOffsets(request));
     let asked: Vec<u32> = asks.iter().map(|(slot, _, _)| *slot).collect();
     for slot in asked {
-        let index = layout.slots[slot as usize].0;
+        let index = partial.slots[slot as usize].0;
         let found = PartitionOffset {
             offset: 5,
             ..PartitionOffset::none(index, ErrorCode::None)
         };
-        layout.put(slot, Part::Offset(found));
+        partial.put(slot, PartitionResult::Offset(found));
     }
-    let Response::ListOffsets(response) = layout.take() else {
+    let Response::ListOffsets(response) = partial.take() else {
         panic!("another answer");
     };
     let topics = response.topics.into_iter();
@@ -184,12 +184,12 @@ fn a_partition_that_list_offsets_names_twice_is_refused_once_and_not_looked_up()
 }
 
 /// The topics and partitions that are answered, and what is asked of each.
-type Shown = (Vec<(String, Vec<i32>)>, Vec<PartAsk>);
+type Shown = (Vec<(String, Vec<i32>)>, Vec<PartitionRequest>);
 
 fn shown(request: Request) -> Shown {
-    let (layout, asks) = lay_out(&image(), request);
-    let mut slots = layout.slots.iter().map(|(index, _)| *index);
-    let topics = layout.topics.iter();
+    let (partial, asks) = split(&image(), request);
+    let mut slots = partial.slots.iter().map(|(index, _)| *index);
+    let topics = partial.topics.iter();
     let topics = topics.map(|(topic, count)| {
         let parts = slots.by_ref().take(*count).collect();
         (topic.name.clone(), parts)
@@ -219,7 +219,10 @@ fn row(name: &str, parts: &[i32]) -> (String, Vec<i32>) {
 fn of_a_partition_that_is_named_twice_the_last_question_counts() {
     let (topics, asks) = deletes(&[("a", &[(1, 5), (0, 7), (1, 6)]), ("b", &[])]);
     assert_eq!(topics, [row("a", &[1, 0])]);
-    assert_eq!(asks, [PartAsk::Delete(6), PartAsk::Delete(7)]);
+    assert_eq!(
+        asks,
+        [PartitionRequest::Delete(6), PartitionRequest::Delete(7)]
+    );
     let (topics, asks) = deletes(&[
         ("b", &[]),
         ("a", &[(1, 5)]),
@@ -227,11 +230,11 @@ fn of_a_partition_that_is_named_twice_the_last_question_counts() {
         ("a", &[(0, 2), (1, 6)]),
     ]);
     assert_eq!(topics, [row("a", &[1, 0]), row("b", &[0])]);
-    assert_eq!(asks, [6, 2, 1].map(PartAsk::Delete));
+    assert_eq!(asks, [6, 2, 1].map(PartitionRequest::Delete));
     // In another order than that of their numbers they are still once each.
     let (topics, asks) = deletes(&[("b", &[(1, 5), (0, 6)]), ("a", &[(0, 1)])]);
     assert_eq!(topics, [row("b", &[1, 0]), row("a", &[0])]);
-    assert_eq!(asks, [5, 6, 1].map(PartAsk::Delete));
+    assert_eq!(asks, [5, 6, 1].map(PartitionRequest::Delete));
 }
 
 #[test]
@@ -263,7 +266,7 @@ fn a_fetch_keeps_the_order_in_which_it_reads() {
         let last = row("a", &[7]);
         assert_eq!(topics, [row("a", &[0, 1]), row("b", &[0, 1]), last]);
         let asked = [part(0, 1), part(1, 6), part(0, 4), part(1, 5)];
-        assert_eq!(asks, asked.map(PartAsk::Fetch));
+        assert_eq!(asks, asked.map(PartitionRequest::Fetch));
     }
 }
 

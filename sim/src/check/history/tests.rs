@@ -11,11 +11,11 @@ fn seen(rows: &[(i64, u64, i64)]) -> Vec<Seen> {
     rows.iter().map(row).collect()
 }
 
-fn head(base: i64, epoch: i32, attributes: i16) -> BatchHead {
+fn head(base: i64, epoch: i32, attributes: i16) -> BatchHeader {
     let record = crate::load::records::record(1, 5, 30);
     let batch = seedlog_net::records::build(&[record], None);
-    let head = seedlog_core::batch::parse_head(&batch).expect("a head");
-    BatchHead {
+    let head = seedlog_core::batch::parse_header(&batch).expect("a head");
+    BatchHeader {
         base_offset: base,
         leader_epoch: epoch,
         attributes,

@@ -25,13 +25,13 @@ impl Client {
         for _ in 0..count {
             let part = self.some_part(choice, topics);
             let other = usize::from(part.0 == 0);
-            parts.insert(match self.loose {
-                Some(loose) if self.is_idempotent() && loose == part.0 => {
+            parts.insert(match self.opted_out {
+                Some(opted_out) if self.is_idempotent() && opted_out == part.0 => {
                     (other, part.1 % topics[other] as i32)
                 }
                 // Few write to it.
-                Some(loose) if !self.is_idempotent() && choice.chance(1, 2) => {
-                    (loose, part.1 % topics[loose] as i32)
+                Some(opted_out) if !self.is_idempotent() && choice.chance(1, 2) => {
+                    (opted_out, part.1 % topics[opted_out] as i32)
                 }
                 _ => part,
             });
@@ -93,7 +93,7 @@ impl Client {
         }
         let mut choice = self.draw("burst");
         let part = self.some_part(&mut choice, topics);
-        if Some(part.0) == self.loose || !choice.chance(1, 4) {
+        if Some(part.0) == self.opted_out || !choice.chance(1, 4) {
             return None;
         }
         history.mark("burst");

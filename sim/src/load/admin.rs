@@ -76,6 +76,7 @@ impl Churn {
         if std::mem::replace(&mut self.pending, false) {
             self.go_on_elsewhere();
         }
+        // Its former name: under another key every kept plan would draw other steps.
         let mut choices = self.draws.of("keeper", 0);
         let count = self.topic.as_ref().map_or(1, Vec::len);
         // Now and then one beyond the last.
@@ -301,7 +302,7 @@ impl Churn {
                 values.push(*value);
                 if base != end {
                     let text = format!("churn {number}: {step:?} is at {base}, not at {end}");
-                    history.violate("keeper", text);
+                    history.violate("admin", text);
                 }
                 history.acked((number, *index as i32), base, &[*value], end - 1);
             }
@@ -310,7 +311,7 @@ impl Churn {
                 let wanted = topic.as_ref().map(Vec::len);
                 if Some(count) != wanted {
                     let text = format!("churn {number}: {count} partitions, not {wanted:?}");
-                    history.violate("keeper", text);
+                    history.violate("admin", text);
                 }
             }
             _ => {}
@@ -379,7 +380,7 @@ impl Churn {
         });
         if !same {
             let text = format!("{part:?}: {found:?} up to {end}, not {wanted:?}");
-            history.violate("keeper", text);
+            history.violate("admin", text);
         }
     }
 }

@@ -1,15 +1,16 @@
 //! The shape of an answer over partitions: parts come in from shards, and become one response.
 
 use crate::api::*;
-use crate::contract::{Part, PartAsk};
+use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
 
 /// What is asked of partitions: slot, partition, what.
-pub type Asks = Vec<(u32, PartitionId, PartAsk)>;
+pub type Asks = Vec<(u32, PartitionId, PartitionRequest)>;
 
+/// The APIs that are split over partitions.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Shape {
+pub enum PartitionApi {
     Produce,
     Fetch,
     Offsets,
@@ -19,48 +20,48 @@ pub enum Shape {
 
 /// The shape of an answer: topics and slots in request order, and what has come in.
 #[derive(Clone, Debug)]
-pub struct Layout {
-    pub shape: Shape,
+pub struct PartialResponse {
+    pub api: PartitionApi,
     pub topics: Vec<(TopicRef, usize)>,
     /// Partition index and outcome of each.
-    pub slots: Vec<(i32, Option<Part>)>,
+    pub slots: Vec<(i32, Option<PartitionResult>)>,
     /// Of a Fetch as a whole.
     pub error: ErrorCode,
     /// A Fetch asks for what is committed.
     pub committed: bool,
 }
 
-impl Layout {
-    pub fn put(&mut self, slot: u32, part: Part) {
+impl PartialResponse {
+    pub fn put(&mut self, slot: u32, part: PartitionResult) {
         if let Some(place) = self.slots.get_mut(slot as usize) {
             place.1 = Some(part);
         }
     }
 
-    pub fn parts(&self) -> impl Iterator<Item = &Part> {
+    pub fn parts(&self) -> impl Iterator<Item = &PartitionResult> {
         self.slots.iter().filter_map(|(_, part)| part.as_ref())
     }
 
-    pub fn slot(&self, slot: u32) -> Option<&Part> {
+    pub fn slot(&self, slot: u32) -> Option<&PartitionResult> {
         self.slots.get(slot as usize)?.1.as_ref()
     }
 
-    pub fn part_mut(&mut self, slot: u32) -> Option<&mut Part> {
+    pub fn part_mut(&mut self, slot: u32) -> Option<&mut PartitionResult> {
         self.slots.get_mut(slot as usize)?.1.as_mut()
     }
 
-    pub fn parts_mut(&mut self) -> impl Iterator<Item = &mut Part> {
+    pub fn parts_mut(&mut self) -> impl Iterator<Item = &mut PartitionResult> {
         self.slots.iter_mut().filter_map(|(_, part)| part.as_mut())
     }
 
     /// What has not come in is answered with this error.
     pub fn fill(&mut self, error: ErrorCode) {
-        let ask = match self.shape {
-            Shape::Produce => PartAsk::Produce(bytes::Bytes::new()),
-            Shape::Fetch => PartAsk::Fetch(PartitionFetch::default()),
-            Shape::Offsets => PartAsk::Offset(PartitionOffsetQuery::default()),
-            Shape::Epochs => PartAsk::Epoch(-1, -1),
-            Shape::Deletes => PartAsk::Delete(0),
+        let ask = match self.api {
+            PartitionApi::Produce => PartitionRequest::Produce(bytes::Bytes::new()),
+            PartitionApi::Fetch => PartitionRequest::Fetch(PartitionFetch::default()),
+            PartitionApi::Offsets => PartitionRequest::Offset(PartitionOffsetQuery::default()),
+            PartitionApi::Epochs => PartitionRequest::Epoch(-1, -1),
+            PartitionApi::Deletes => PartitionRequest::Delete(0),
         };
         for (index, part) in &mut self.slots {
             part.get_or_insert_with(|| ask.failed(*index, error, None));
@@ -74,7 +75,10 @@ impl Layout {
         self.slots.clear();
     }
 
-    fn gather<T: PerTopic>(&mut self, pick: impl Fn(Part) -> Option<T::Partition>) -> Vec<T> {
+    fn gather<T: PerTopic>(
+        &mut self,
+        pick: impl Fn(PartitionResult) -> Option<T::Partition>,
+    ) -> Vec<T> {
         let mut slots = std::mem::take(&mut self.slots).into_iter();
         let topics = std::mem::take(&mut self.topics);
         topics
@@ -88,18 +92,18 @@ impl Layout {
 
     /// The response; the layout is empty afterwards.
     pub fn take(&mut self) -> Response {
-        match self.shape {
-            Shape::Produce => {
+        match self.api {
+            PartitionApi::Produce => {
                 let topics = self.gather(|part| match part {
-                    Part::Produced(part) => Some(part),
+                    PartitionResult::Produced(part) => Some(part),
                     _ => None,
                 });
                 Response::Produce(ProduceResponse { topics })
             }
-            Shape::Fetch => {
+            PartitionApi::Fetch => {
                 let committed = self.committed;
                 let topics = self.gather(|part| match part {
-                    Part::Fetched(part) => Some(PartitionFetched {
+                    PartitionResult::Fetched(part) => Some(PartitionFetched {
                         aborted: lists_aborted(part.error, committed).then(Vec::new),
                         ..part
                     }),
@@ -112,23 +116,23 @@ impl Layout {
                     endpoints: Vec::new(),
                 })
             }
-            Shape::Offsets => {
+            PartitionApi::Offsets => {
                 let topics = self.gather(|part| match part {
-                    Part::Offset(part) => Some(part),
+                    PartitionResult::Offset(part) => Some(part),
                     _ => None,
                 });
                 Response::ListOffsets(ListOffsetsResponse { topics })
             }
-            Shape::Epochs => {
+            PartitionApi::Epochs => {
                 let topics = self.gather(|part| match part {
-                    Part::Epoch(part) => Some(part),
+                    PartitionResult::Epoch(part) => Some(part),
                     _ => None,
                 });
                 Response::OffsetForLeaderEpoch(OffsetForLeaderEpochResponse { topics })
             }
-            Shape::Deletes => {
+            PartitionApi::Deletes => {
                 let topics = self.gather(|part| match part {
-                    Part::Deleted(index, low_watermark, error) => Some(RecordsDeleted {
+                    PartitionResult::Deleted(index, low_watermark, error) => Some(RecordsDeleted {
                         index,
                         low_watermark,
                         error,
