@@ -9,6 +9,7 @@
 //! | | |
 //! |---|---|
 //! | `shard/` | the rooms of one thread: who hears what (`dispatch.rs`), the end of a turn (`settle.rs`) |
+//! | `broker/` | the broker as a whole: how its shards start, and stop, together |
 //! | `gateway/` | clients: connections, their calls in order, what they may make a shard hold |
 //! | `asks/` | what is asked of partitions hosted here, until it is answered |
 //! | `storage/` | the logs of a shard, its journal, and what is durable |
@@ -46,14 +47,15 @@
 //!
 //! 1. `storage/journal_file.rs` looks for the journal, `log/recovery.rs` finds its whole blocks, and
 //!    `storage/recovery.rs` makes partitions of their frames. No segment is scanned.
-//! 2. `metadata/ledger.rs` folds its records, and begins a new life once every shard's journal is open. With
-//!    another number of shards `storage/rehoming.rs` moves partitions first.
+//! 2. `metadata/ledger.rs` folds its records, and `broker/startup.rs` begins a new incarnation once every shard's
+//!    journal is open. With another number of shards `storage/rehoming.rs` moves partitions first.
 //! 3. The metadata is published: `storage/hosting.rs` makes what is new and drops what was deleted, and clients
 //!    are served (`shard/dispatch.rs`).
 
 pub mod api;
 mod asks;
 pub mod batch;
+mod broker;
 pub mod codec;
 pub mod config;
 pub mod contract;

@@ -12,7 +12,7 @@ mod record;
 
 pub use configs::TopicConfig;
 pub use decide::{check_name as decide_name, decide, partitions_max, Decision, Space, ADDED_MAX};
-pub(crate) use ledger::{Ledger, StorageRequest};
+pub(crate) use ledger::Ledger;
 pub use record::{
     decode_records, encode_records, ConfigEntry, IncarnationRecord, PartitionsRecord,
     ProducerIdsRecord, Record, RemoveTopicRecord, ShardsRecord, TopicRecord,

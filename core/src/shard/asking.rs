@@ -221,11 +221,11 @@ impl Shard {
         let turn = turn!(self, now, out);
         match what {
             Stalled::Admin(call, request) => {
-                if let Some(ledger) = &mut self.ledger {
-                    let room = self.storage.admin_room(false).unwrap_or(0);
-                    ledger.ask(turn, call, &request, room);
+                let room = self.storage.admin_room(false).unwrap_or(0);
+                let ledger = self.ledger.as_mut();
+                if let Some(appended) = ledger.and_then(|it| it.ask(turn, call, &request, room)) {
+                    self.storage.stage_ledger(appended.frame, appended.end);
                 }
-                self.heed_ledger(now, out);
             }
             Stalled::Batch(batch) => {
                 let Batch { id, records, .. } = &batch;

@@ -2,14 +2,16 @@
 
 use super::{turn, Shard};
 use crate::asks::Lookup;
+use crate::broker::{Startup, Step};
 use crate::contract::{Effects, Input, NeighbourMessage, Note, PartitionResult};
 use crate::disk::DiskResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, ShardId};
 use crate::log::frame::Frame;
-use crate::metadata::{Record, StorageRequest};
+use crate::metadata::{Image, Record};
 use crate::storage::Released;
 use crate::time::Now;
+use crate::turn::Turn;
 
 /// Calls that one input, or the end of a turn, begins at most; the rest begin in the next turn.
 const CALLS_AT_ONCE: usize = 1_024;
@@ -34,7 +36,7 @@ impl Shard {
                 self.gateway.receiving(turn, conn, bytes, whole)
             }
             // Its connection ends without an answer, and the client asks again elsewhere or later.
-            Input::Client { .. } if self.stopping.asked => {}
+            Input::Client { .. } if self.stopping.is_asked() => {}
             Input::Client {
                 conn,
                 call,
@@ -48,7 +50,7 @@ impl Shard {
             Input::Disk { op, result } => self.disk_done(now, op, result, out),
             Input::Work { id, result } => self.work_done(now, id, result, out),
             Input::Shutdown => {
-                self.stopping.asked = true;
+                self.stopping.ask();
                 self.storage.stop();
             }
         }
@@ -94,7 +96,7 @@ impl Shard {
     }
 
     pub(super) fn begins_calls(&self) -> bool {
-        self.is_ready() && !self.stopping.drained
+        self.is_ready() && !self.stopping.is_drained()
     }
 
     fn disk_done(&mut self, now: Now, op: OpId, result: DiskResult, out: &mut Effects) {
@@ -142,46 +144,42 @@ impl Shard {
             }
             NeighbourMessage::Moved { partition } => self.storage.moved(turn, partition),
             NeighbourMessage::Reboot => self.storage.leave_next(),
-            NeighbourMessage::Drained => drop(self.stopping.heard.insert(from)),
-            NeighbourMessage::Opened { .. }
-            | NeighbourMessage::Rehomed
-            | NeighbourMessage::Applied { .. } => self.tell_ledger(now, from, message, out),
+            NeighbourMessage::Drained => self.stopping.shard_drained(from),
+            NeighbourMessage::Opened { fresh, holds } => {
+                self.start_on(now, out, |startup, turn, metadata| {
+                    startup.shard_opened(turn, metadata, from, (fresh, holds))
+                })
+            }
+            NeighbourMessage::Rehomed => self.start_on(now, out, |startup, turn, _| {
+                startup.shard_rehomed(turn, from)
+            }),
+            NeighbourMessage::Applied { offset, removing } => {
+                if let Some(ledger) = &mut self.ledger {
+                    ledger.shard_applied(turn, from, (offset, removing));
+                }
+            }
         }
     }
 
-    /// What shards tell the ledger of themselves.
-    fn tell_ledger(
+    /// `tell` the start what has happened, and do what it needs next.
+    fn start_on(
         &mut self,
         now: Now,
-        from: ShardId,
-        message: NeighbourMessage,
         out: &mut Effects,
+        tell: impl FnOnce(&mut Startup, &mut Turn, &Image) -> Option<Step>,
     ) {
         let Some(ledger) = &mut self.ledger else {
             return;
         };
         let turn = turn!(self, now, out);
-        match message {
-            NeighbourMessage::Opened { fresh, holds } => {
-                ledger.shard_opened(turn, from, (fresh, holds));
+        match tell(&mut self.startup, turn, ledger.image()) {
+            Some(Step::Record(records)) => {
+                let appended = ledger.append(records);
+                self.storage.stage_ledger(appended.frame, appended.end);
             }
-            NeighbourMessage::Rehomed => ledger.shard_rehomed(turn, from),
-            NeighbourMessage::Applied { offset, removing } => {
-                ledger.shard_applied(turn, from, (offset, removing));
-            }
-            _ => {}
-        }
-        self.heed_ledger(now, out);
-    }
-
-    /// The ledger wants something of the journal.
-    pub(super) fn heed_ledger(&mut self, now: Now, out: &mut Effects) {
-        while let Some(want) = self.ledger.as_mut().and_then(|ledger| ledger.next_want()) {
-            match want {
-                StorageRequest::Record(frame, offset) => self.storage.stage_ledger(frame, offset),
-                StorageRequest::WriteFounded => self.storage.write_founded(turn!(self, now, out)),
-                StorageRequest::Halt(reason) => self.storage.halt(turn!(self, now, out), reason),
-            }
+            Some(Step::WriteFounded) => self.storage.write_founded(turn),
+            Some(Step::Halt(reason)) => self.storage.halt(turn, reason),
+            None => {}
         }
     }
 
@@ -206,16 +204,16 @@ impl Shard {
                 ledger,
                 stale_headers,
             } => self.recovered(now, ledger, stale_headers, out),
-            Released::Ledger(_) | Released::FoundedBefore(_) | Released::Founded => {
+            Released::Ledger(offset) => {
+                self.startup.recorded(turn);
                 if let Some(ledger) = &mut self.ledger {
-                    match released {
-                        Released::Ledger(offset) => ledger.durable(turn, offset),
-                        Released::FoundedBefore(founded) => ledger.founded_before(founded),
-                        _ => ledger.founded(turn),
-                    }
+                    ledger.durable(turn, offset, self.startup.has_started());
                 }
-                self.heed_ledger(now, out);
             }
+            Released::FoundedBefore(founded) => self.startup.founded_before(founded),
+            Released::Founded => self.start_on(now, out, |startup, turn, metadata| {
+                Some(startup.founded(turn, metadata))
+            }),
         }
     }
 
@@ -239,7 +237,7 @@ impl Shard {
         }
         match self.ledger.as_ref().map(|ledger| ledger.check_replayed()) {
             Some(Err(reason)) => self.storage.refuse_recovered(turn, None, reason),
-            _ => self.storage.open_recovered(turn, stale_headers),
+            Some(Ok(())) | None => self.storage.open_recovered(turn, stale_headers),
         }
     }
 

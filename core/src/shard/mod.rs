@@ -5,8 +5,8 @@
 //!
 //! The rooms know nothing of each other. Clients are at the `gateway`, which asks partitions in messages, also
 //! those of its own shard; `asks` keeps what is asked until it is answered; `storage` has the logs and knows
-//! what is durable; the metadata ledger is hosted on shard 0. Each takes what it needs and a
-//! [`crate::turn::Turn`], and says what came of it.
+//! what is durable; the metadata ledger is hosted on shard 0; `broker` leads starts and stops. Each takes what it
+//! needs and a [`crate::turn::Turn`], and says what came of it.
 
 mod asking;
 mod check;
@@ -15,9 +15,10 @@ mod settle;
 
 pub use crate::storage::shards_to_run;
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use crate::asks::Asks;
+use crate::broker::{Startup, Stopping};
 use crate::config::Config;
 use crate::contract::{Effects, NeighbourMessage};
 use crate::gateway::Gateway;
@@ -41,23 +42,9 @@ pub struct Shard {
     storage: Storage,
     /// On shard 0 alone.
     ledger: Option<Ledger>,
+    /// Shard 0 alone is told of it.
+    startup: Startup,
     stopping: Stopping,
-}
-
-/// How far a clean stop is. What clients were heard to ask is answered, all of it is durable, and the
-/// journal's last block attests it.
-///
-/// A shard that owes no client an answer any more says so to all; one that has heard it of all can be
-/// asked nothing more, and ends once it is idle. Were each to end for itself, an answer to a client of
-/// another would be lost.
-#[derive(Clone, Debug, Default)]
-struct Stopping {
-    /// A stop is asked for: no request is heard any more.
-    asked: bool,
-    /// This shard has told that it owes no answer.
-    drained: bool,
-    /// Shards that have told so, this one among them.
-    heard: BTreeSet<ShardId>,
 }
 
 /// What a room of this shard works with.
@@ -87,10 +74,8 @@ impl Shard {
             gateway: Gateway::new(&config.limits),
             asks: Asks::default(),
             storage: Storage::new(&config, now, seed.stream(Key::Storage)),
-            ledger: hosts_ledger.then(|| {
-                let draws = seed.stream(Key::Ledger);
-                Ledger::new(config.shards, config.running, draws)
-            }),
+            ledger: hosts_ledger.then(|| Ledger::new(seed.stream(Key::Ledger))),
+            startup: Startup::default(),
             stopping: Stopping::default(),
             config,
         };

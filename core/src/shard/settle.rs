@@ -2,7 +2,7 @@
 
 use super::dispatch::PARTS_IN_TURN;
 use super::{turn, Shard};
-use crate::contract::{Effects, Halt, NeighbourMessage};
+use crate::contract::{Effects, Halt};
 use crate::time::{Instant, Now};
 
 impl Shard {
@@ -39,12 +39,12 @@ impl Shard {
         let snapshot = || ledger.map_or_else(Default::default, |it| it.snapshot(behind, partial));
         let turn = turn!(self, now, out);
         self.storage.settle(turn, waited_for, snapshot);
-        if self.stopping.asked {
+        if self.stopping.is_asked() {
             self.tell_drained(now, out);
             self.run_pending(now, 0, out);
             self.shut_down(out);
         }
-        let stopping = self.stopping.asked;
+        let stopping = self.stopping.is_asked();
         self.gateway.hurry_calls(turn!(self, now, out), stopping);
         self.run_pending(now, 0, out);
     }
@@ -58,7 +58,7 @@ impl Shard {
         if runs || self.asks.has_parts() || self.asks.may_look(&self.config.limits) {
             return Some(Instant(0));
         }
-        let drains = self.stopping.asked && !self.stopping.drained;
+        let drains = self.stopping.is_asked() && !self.stopping.is_drained();
         let clients = self.gateway.next_deadline(&self.config.limits, drains);
         let storage = self.storage.next_deadline(self.image.is_some());
         clients.into_iter().chain(storage).min()
@@ -69,16 +69,14 @@ impl Shard {
         let ready = self.is_ready();
         let turn = turn!(self, now, out);
         let owes = self.gateway.drain(turn) || (ready && self.gateway.has_waiting_calls(turn));
-        if !owes && !self.stopping.drained {
-            self.stopping.drained = true;
-            turn.tell_all(self.config.running, &NeighbourMessage::Drained);
+        if !owes {
+            self.stopping.drained(turn);
         }
     }
 
     /// End, once nothing can be asked any more and all is done.
     fn shut_down(&mut self, out: &mut Effects) {
-        let unasked = self.stopping.heard.len() == usize::from(self.config.running);
-        let unasked = unasked || self.config.knobs.has(125);
+        let unasked = self.stopping.may_end(&self.config);
         let idle = unasked && self.storage.is_at_rest() && self.asks.is_idle();
         if idle && self.storage.end() {
             out.halt = Some(Halt::Clean);

@@ -10,6 +10,8 @@ const FILE_LINES_MAX: usize = 800;
 /// A judge is believed only as far as it can be read.
 const SIM_FILE_LINES_MAX: usize = 600;
 const FUNCTION_LINES_MAX: usize = 70;
+/// Beside `self`.
+const PARAMETERS_MAX: usize = 5;
 /// The shard only moves values between rooms.
 const SHARD_LINES_MAX: usize = 1_200;
 
@@ -78,6 +80,47 @@ fn too_long(path: &str, text: &str) -> Vec<String> {
                 "{path}:{}: a function of {length} lines",
                 start + 1
             ));
+        }
+    }
+    faults
+}
+
+/// Functions with too many parameters. Relies on rustfmt: each has one ": " outside any further bracket.
+fn too_wide(path: &str, text: &str) -> Vec<String> {
+    let each = text.split("fn ").skip(1).filter_map(|rest| {
+        let (name, rest) = rest.split_once('(')?;
+        let (mut depth, mut count) = (0, 0);
+        for pair in rest.as_bytes().windows(2) {
+            match pair {
+                [b'(' | b'[' | b'{', _] => depth += 1,
+                [b')', _] if depth == 0 => break,
+                [b')' | b']' | b'}', _] => depth -= 1,
+                b": " if depth == 0 => count += 1,
+                _ => {}
+            }
+        }
+        (count > PARAMETERS_MAX).then(|| format!("{path}: {name} has {count} parameters"))
+    });
+    each.collect()
+}
+
+/// Wildcard arms in core beside arms for inputs or messages: a new one would be dropped there unseen.
+fn open_matches(path: &str, text: &str) -> Vec<String> {
+    let (mut closed_at, mut faults) = (Vec::new(), Vec::new());
+    for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.is_empty()) {
+        let code = line.trim_start();
+        let indent = line.len() - code.len();
+        closed_at.retain(|at| *at <= indent);
+        if ["Input::", "NeighbourMessage::", "Released::"]
+            .iter()
+            .any(|of| code.starts_with(of))
+        {
+            closed_at.push(indent);
+        } else if code.starts_with("_ =>")
+            && closed_at.contains(&indent)
+            && path.contains("/core/src/")
+        {
+            faults.push(format!("{path}:{number}: a wildcard match"));
         }
     }
     faults
@@ -243,6 +286,8 @@ fn the_house_is_tidy() {
     let mut faults = Vec::new();
     for (path, text) in all_sources() {
         faults.extend(too_long(&path, &text));
+        faults.extend(too_wide(&path, &text));
+        faults.extend(open_matches(&path, &text));
         faults.extend(banned(&path, &text));
         faults.extend(manners(&path, &text));
     }
@@ -264,6 +309,19 @@ fn each_rule_sees_a_fault() {
     assert_eq!(too_long("x.rs", &long).len(), 1);
     assert_eq!(too_long("/sim/src/x.rs", &"\n".repeat(601)).len(), 1);
     assert_eq!(too_long("x.rs", &"\n".repeat(801)).len(), 1);
+    let wide = |count| {
+        format!(
+            "fn f(&self, {}) {{}}",
+            "A { a: b }: (c::D, E), ".repeat(count)
+        )
+    };
+    assert_eq!(
+        [5, 6].map(|count| too_wide("x.rs", &wide(count)).len()),
+        [0, 1]
+    );
+    let open =
+        |arm| open_matches("/core/src/x.rs", &format!(" Input::A => {{\n{arm} => {{}}")).len();
+    assert_eq!(["  _", " _"].map(open), [0, 1]);
     assert_eq!(banned("/core/src/x.rs", "use std::fs;\n").len(), 1);
     assert_eq!(banned("/node/src/x.rs", "use std::fs;\n").len(), 0);
     assert_eq!(manners("x.rs", concat!("#[", "allow(dead_code)]")).len(), 1);

@@ -1,0 +1,11 @@
+//! The life of a broker as a whole: how its shards agree that it has started, and that it may stop.
+//!
+//! It never reads or writes a file and appends no record: it says what is to be done next, and is told when that is
+//! durable. The rules are those of design.md section 3: unreadable is never absent, and a start with another number
+//! of shards drains the journals first.
+
+mod startup;
+mod stopping;
+
+pub(crate) use startup::{Startup, Step};
+pub(crate) use stopping::Stopping;
