@@ -31,7 +31,7 @@ fn too_much(replica: &Replica) -> Option<&str> {
     let (first, others) = replica.log().segments().split_first()?;
     let left = others.iter().map(|it| it.size).sum::<u64>() + replica.log().tail_bytes();
     let due = limit >= 0 && left >= limit as u64 && first.end <= replica.high_watermark();
-    (due && !others.is_empty() && !replica.is_quarantined()).then_some(&*replica.log().dir())
+    (due && !others.is_empty() && !replica.is_quarantined()).then_some(replica.log().dir())
 }
 
 /// How long retention by time keeps the records of this partition, if it takes them in a run.
