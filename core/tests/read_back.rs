@@ -323,6 +323,25 @@ fn metadata_whose_first_records_are_missing_is_refused_at_the_start() {
     refused_for(journal(&blocks, 1), "block 5: metadata offset 4 follows 3");
 }
 
+#[test]
+fn a_batch_with_the_seal_of_another_place_is_refused_at_the_start() {
+    let mut blocks = whole(&[]);
+    if let Frame::Batch { seal, .. } = &mut blocks[2][1] {
+        *seal ^= 1;
+    }
+    let start = Start::from(journal(&blocks, 1).into());
+    let reason = start.refused();
+    assert!(reason.ends_with("another place's seal"), "{reason}");
+}
+
+#[test]
+fn partitions_without_any_metadata_are_refused_at_the_start() {
+    let start = Start::from(journal(&[vec![create(), batch(0)]], 1).into());
+    let lost =
+        format!("{JOURNAL}: holds partitions, but the metadata in {JOURNAL} is missing or blank");
+    assert_eq!(start.halt, Some(Halt::Fatal(lost)));
+}
+
 /// A start with more shards that ran out of room leaves a later shard's journal and lacks an earlier one. Going
 /// back to fewer shards must not need the room that was missing.
 #[test]

@@ -200,4 +200,13 @@ mod tests {
             );
         }
     }
+
+    #[test]
+    fn produce_and_fetch_are_asked_at_the_last_version_that_has_names() {
+        let versions = |client: &Connection| [PRODUCE, FETCH].map(|key| client.version_of(key));
+        let mut client = Connection::new("test");
+        assert_eq!(versions(&client), [12, 12]);
+        let told = client.take_versions(answer(&[(0, 0, 13), (1, 4, 18)]));
+        assert_eq!((told, versions(&client)), (Ok(()), [12, 12]));
+    }
 }

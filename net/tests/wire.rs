@@ -70,6 +70,28 @@ fn the_core_is_told_what_a_version_implies_and_sees_one_shape() {
     }
 }
 
+/// Kafka's default is 0, which the oracle takes too.
+#[test]
+fn a_lookup_that_cannot_name_a_time_has_no_deadline() {
+    for version in 1..=9 {
+        let read = request(&ListOffsetsRequest::API, version);
+        assert!(matches!(read, Request::ListOffsets(it) if it.timeout_ms == -1));
+    }
+}
+
+#[test]
+fn every_byte_but_zero_is_true() {
+    for byte in [0, 1, 2, 0xff] {
+        let mut server = server();
+        let frame = with_body(3, 4, &[0, 0, 0, 0, byte]);
+        server.receive(frame).expect("understood");
+        let Request::Metadata(read) = server.next_call().expect("a call").request else {
+            panic!("another request");
+        };
+        assert_eq!(read.allow_auto_topic_creation, byte != 0, "{byte}");
+    }
+}
+
 #[test]
 fn answers_leave_in_the_order_of_the_calls() {
     let mut client = client::Connection::new("test");

@@ -367,4 +367,28 @@ mod tests {
             assert!(!of(&|log| log.dir = dir.into()), "{dir}");
         }
     }
+
+    /// A round trip does not see what changes in both directions at once.
+    #[test]
+    fn a_manifest_that_is_on_disks_keeps_its_meaning() {
+        let longs = |all: &[i64]| Vec::from_iter(all.iter().flat_map(|it| it.to_be_bytes()));
+        let [none, one, epoch] = [0, 1, 6].map(i32::to_be_bytes);
+        let stored = [
+            [&[2][..], &longs(&[11, 20, 3]), b"\0\x0atopics/b-0"].concat(),
+            [&one[..], &longs(&[10, 20, 500, 2, 77, 55, 66])].concat(),
+            [&one[..], &epoch, &longs(&[12])].concat(),
+            [&one[..], &longs(&[4]), &none].concat(),
+        ]
+        .concat();
+        let mut read = log(0);
+        read.adopt_manifest(stored.clone().into(), 1)
+            .expect("a manifest");
+        assert_eq!((read.log_start, read.log_end, read.seen), (11, 20, 3));
+        let it = &read.segments[0];
+        assert_eq!((it.base, it.end, it.size, it.row_count), (10, 20, 500, 2));
+        assert_eq!((it.max_timestamp, it.begun_ms, it.last_ms), (77, 55, 66));
+        assert_eq!(read.epochs, [(6, 12)]);
+        assert_eq!(read.gone, BTreeSet::from([4]));
+        assert_eq!(read.manifest(20), stored);
+    }
 }

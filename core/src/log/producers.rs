@@ -406,4 +406,22 @@ mod tests {
         assert!(!table(&[4, 5], 6), "a window of six");
         assert!(!table(&[4, 4], 1) && !table(&[5, 4], 1), "ids in disorder");
     }
+
+    /// A round trip does not see what changes in both directions at once.
+    #[test]
+    fn a_table_that_is_on_disks_keeps_its_meaning() {
+        let mut stored = BytesMut::new();
+        stored.put_u32(1);
+        stored.put_i64(4);
+        stored.put_i16(3);
+        stored.put_i64(1_000);
+        stored.put_u8(1);
+        stored.put_i32(6);
+        stored.put_i32(7);
+        stored.put_i64(9);
+        stored.put_i64(11);
+        let mut producers = Producers::default();
+        producers.record(&head(3, 6, 9), 1_000);
+        assert_eq!(decode(stored.freeze()), Some(producers));
+    }
 }

@@ -195,4 +195,37 @@ mod tests {
             assert!(fold(records).is_some_and(|fault| fault.contains("a name has two topics")));
         }
     }
+
+    /// A round trip does not see what changes in both directions at once.
+    #[test]
+    fn records_that_are_on_disks_keep_their_meaning() {
+        let id = Uuid(*b"0123456789abcdef");
+        let (journals, home) = (3, 2);
+        let topic = TopicRecord {
+            id,
+            name: "a".into(),
+            partitions: 7,
+            configs: vec![ConfigEntry {
+                key: "k".into(),
+                value: "v".into(),
+            }],
+        };
+        let stored: [&[u8]; 6] = [
+            b"\x01\x01\0\0\0\x02",
+            b"\x02\x01\0\0\0\0\0\0\0\x09",
+            b"\x03\x010123456789abcdef\0\0\0\x01a\0\0\0\x07\0\0\0\x01\0\0\0\x01k\0\0\0\x01v",
+            b"\x04\x010123456789abcdef\0\0\0\x08",
+            b"\x05\x010123456789abcdef",
+            b"\x06\x01\0\x03\0\x02",
+        ];
+        let records = vec![
+            Record::Incarnation(IncarnationRecord { number: 2 }),
+            Record::ProducerIds(ProducerIdsRecord { next: 9 }),
+            Record::Topic(topic),
+            Record::Partitions(PartitionsRecord { id, total: 8 }),
+            Record::RemoveTopic(RemoveTopicRecord { id }),
+            Record::Shards(ShardsRecord { journals, home }),
+        ];
+        assert_eq!(decode_records(stored.concat().into()), Some(records));
+    }
 }

@@ -167,3 +167,26 @@ fn what_is_not_utf_8_is_replaced() {
     broker.send(conn, &request.frame());
     assert!(broker.closed_without_a_byte(conn));
 }
+
+#[test]
+fn a_null_name_in_metadata_before_version_10_closes_the_connection() {
+    let (mut broker, _) = start();
+    let request = |name| Out::flexible(3, 9).u8(2).compact(name).raw(&[0; 5]);
+    let conn = broker.connect();
+    broker.ask(conn, &request(Some("a")));
+    broker.send(conn, &request(None).frame());
+    assert!(broker.closed_without_a_byte(conn));
+}
+
+#[test]
+fn a_refused_deletion_tells_no_null_name_before_version_6() {
+    let (mut broker, conn) = start();
+    let twice = Out::flexible(20, 5)
+        .u8(3)
+        .compact(Some(""))
+        .compact(Some(""));
+    let mut answer = broker.ask(conn, &twice.i32(1_000).u8(0));
+    answer.tags(true);
+    assert_eq!((answer.i32(), answer.count(true)), (0, 1));
+    assert_eq!((answer.compact().as_deref(), answer.i16()), (Some(""), 42));
+}

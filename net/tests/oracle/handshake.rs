@@ -94,3 +94,29 @@ fn clients_with_names_unfit_for_metrics_are_refused() {
         assert_eq!(told(client), (42, 0), "{client:?}");
     }
 }
+
+/// The other tests take their versions from the table, and shrink with it.
+#[test]
+fn a_version_that_was_served_once_is_still_served() {
+    let told = ask(0, &named("oracle", "1")).api_keys;
+    for (key, min, max) in [
+        (ApiKey::Produce, 0, 13),
+        (ApiKey::Fetch, 4, 18),
+        (ApiKey::ListOffsets, 1, 11),
+        (ApiKey::Metadata, 0, 13),
+        (ApiKey::FindCoordinator, 0, 5),
+        (ApiKey::SaslHandshake, 0, 1),
+        (ApiKey::ApiVersions, 0, 4),
+        (ApiKey::CreateTopics, 2, 7),
+        (ApiKey::DeleteTopics, 1, 6),
+        (ApiKey::DeleteRecords, 0, 2),
+        (ApiKey::InitProducerId, 0, 5),
+        (ApiKey::OffsetForLeaderEpoch, 2, 4),
+        (ApiKey::SaslAuthenticate, 0, 2),
+        (ApiKey::CreatePartitions, 0, 3),
+    ] {
+        let api = told.iter().find(|it| it.api_key == key as i16);
+        let covers = api.is_some_and(|it| it.min_version <= min && max <= it.max_version);
+        assert!(covers, "{key:?}: {api:?}");
+    }
+}
