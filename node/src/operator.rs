@@ -31,7 +31,10 @@ impl Write for Stderr {
 
 /// From now on [`log`] writes.
 pub fn start_log() {
-    let log = tracing_subscriber::fmt().with_target(false);
+    let log = tracing_subscriber::fmt()
+        // Built together with the simulator it would have colours, in files too.
+        .with_ansi(false)
+        .with_target(false);
     // A second start would change nothing.
     let _ = log.with_writer(|| Stderr).try_init();
 }
