@@ -133,10 +133,10 @@ schema! {
         /// Whole record batches, in pieces to be sent one after the other.
         records: Vec<Bytes>;
         /// Where the log goes another way than the client's last epoch, if it does (KIP-595).
-        diverging: Option<DivergingEpoch>, since(12), tag(0), kafka("diverging_epoch");
+        diverging: Option<Box<DivergingEpoch>>, since(12), tag(0), kafka("diverging_epoch");
         /// Who leads, where the client asked another broker or of an older epoch (KIP-951). Kafka's schema has
         /// it from version 12 on, but its brokers send it from 16 (`KafkaApis.handleFetchRequest`).
-        leader: Option<CurrentLeader>, since(16), tag(1), kafka("current_leader");
+        leader: Option<Box<CurrentLeader>>, since(16), tag(1), kafka("current_leader");
         /// Records that can be read follow: in another segment, which this read did not reach, or beyond what
         /// the whole answer may hold. Not sent.
         local ends_early: bool;

@@ -58,7 +58,7 @@ impl Asks {
                 let mut part = fetched(replica, Vec::new(), (false, Limit::OfAll));
                 if let PartitionResult::Fetched(part) = &mut part {
                     let (epoch, end_offset) = diverging;
-                    part.diverging = Some(DivergingEpoch { epoch, end_offset });
+                    part.diverging = Some(Box::new(DivergingEpoch { epoch, end_offset }));
                 }
                 return self.done(turn, at, part);
             }

@@ -240,6 +240,29 @@ impl<T: Nullable> Wire for Option<T> {
     }
 }
 
+/// A struct that is rarely there, so that it takes little room in all that lack it.
+impl<T: Wire> Wire for Box<T> {
+    const TYPE: Type = T::TYPE;
+
+    fn read(reader: &mut Reader) -> Result<Self, Malformed> {
+        T::read(reader).map(Box::new)
+    }
+
+    fn write(&self, writer: &mut Writer) {
+        T::write(self, writer);
+    }
+}
+
+impl<T: Nullable> Nullable for Box<T> {
+    fn read_or_null(reader: &mut Reader) -> Result<Option<Self>, Malformed> {
+        Ok(T::read_or_null(reader)?.map(Box::new))
+    }
+
+    fn write_or_null(value: Option<&Self>, writer: &mut Writer) {
+        T::write_or_null(value.map(Box::as_ref), writer);
+    }
+}
+
 /// An array in rising order.
 impl<T: Element + Ord> Wire for BTreeSet<T> {
     const TYPE: Type = Type::Array(&T::TYPE);

@@ -143,6 +143,9 @@ pub enum PartitionResult {
     Deleted(i32, i64, crate::error_code::ErrorCode),
 }
 
+// One request may have 100,000 of them, in several places at once: 24 bytes more cost 13 MiB.
+const _: () = assert!(size_of::<PartitionResult>() <= 104);
+
 /// The outcome of an [`Ask`].
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum Answer {

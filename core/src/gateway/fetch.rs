@@ -193,10 +193,10 @@ impl Gateway {
             use ErrorCode::{FencedLeaderEpoch, NotLeaderOrFollower};
             if [FencedLeaderEpoch, NotLeaderOrFollower].contains(&part.error) {
                 let late = i32::from(turn.has_bug(232));
-                part.leader = Some(CurrentLeader {
+                part.leader = Some(Box::new(CurrentLeader {
                     node,
                     epoch: turn.image.incarnation + late,
-                });
+                }));
                 fetch.endpoints = vec![Cluster::of(turn).endpoint()];
             }
         }

@@ -346,7 +346,7 @@ impl Client {
         history.judge(Api::Fetch, told.error, &why, text);
         match told.error {
             ErrorCode::None => {
-                if let Some(parted) = told.diverging {
+                if let Some(parted) = &told.diverging {
                     history.violate("diverging", format!("{one:?} is told {parted:?}"));
                 }
                 if told.last_stable_offset != told.high_watermark {
@@ -393,13 +393,18 @@ fn leaders_named(by_id: bool, response: &FetchResponse, history: &mut History) {
     let fenced = parts.filter(|part| part.error == ErrorCode::FencedLeaderEpoch);
     for part in fenced.filter(|_| by_id) {
         let reached = |node| response.endpoints.iter().any(|it| it.node == node);
-        match part.leader.filter(|leader| reached(leader.node)) {
+        match part
+            .leader
+            .as_deref()
+            .copied()
+            .filter(|leader| reached(leader.node))
+        {
             Some(CurrentLeader { epoch, .. }) => {
                 history.mark("leader-named");
                 history.has_epoch(epoch);
             }
             None => {
-                let (leader, known) = (part.leader, &response.endpoints);
+                let (leader, known) = (&part.leader, &response.endpoints);
                 let text = format!("{leader:?} leads, of {known:?}");
                 history.violate("leader-epoch", text);
             }
