@@ -8,7 +8,8 @@
 //!
 //! State its request and response in a file here, and give it a row in [`table`]. It is then decoded, encoded,
 //! advertised, fuzzed and compared with another codec (`net/tests/oracle`). Once its row stands under `core`, the
-//! compiler names the matches that must answer it and weigh the answer.
+//! compiler names the matches that must answer it and weigh the answer, and `net/tests/memory/shapes.rs` wants its
+//! arrays.
 
 mod configs;
 mod connection;
