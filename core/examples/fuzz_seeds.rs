@@ -12,15 +12,15 @@ use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
 use seedlog_core::batch::{build_batch, BatchSpec, HEAD_LEN};
-use seedlog_core::codec::{Form, Wire, Writer};
-use seedlog_core::ids::{PartitionId, Uuid};
-use seedlog_core::log::frame::Frame;
+use seedlog_core::ids::{NodeId, PartitionId, Uuid};
+use seedlog_core::log::checkpoint::{Entry, Tombstone};
+use seedlog_core::log::frame::{Fact, Frame};
 use seedlog_core::log::journal::Ring;
 use seedlog_core::log::rows::{Owner, Row};
 use seedlog_core::log::Log;
 use seedlog_core::metadata::{
-    encode_records, ConfigEntry, IncarnationRecord, PartitionsRecord, ProducerIdsRecord, Record,
-    RemoveTopicRecord, ShardsRecord, TopicRecord,
+    encode_records, ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
+    RemoveTopicRecord, TopicRecord,
 };
 
 const PARTITION: PartitionId = PartitionId {
@@ -44,55 +44,51 @@ fn batch() -> Bytes {
     build_batch(spec, &[(Some(b"key"), b"value"), (None, b"w")])
 }
 
-fn frames() -> Vec<(&'static str, Frame)> {
-    let (partition, dir) = (PARTITION, "topics/a-0".to_string());
-    let (seal, batch, body, offset) = (9, batch(), Bytes::from_static(b"body"), 5);
-    vec![
+fn frames() -> [(&'static str, Frame); 10] {
+    let dir = "topics/a-0";
+    let facts = [
         (
             "create",
-            Frame::Create {
-                partition,
+            Fact::Create {
                 seen: 1,
-                dir: dir.clone(),
+                dir: dir.into(),
             },
         ),
         (
             "batch",
-            Frame::Batch {
-                partition,
-                seal,
-                batch,
+            Fact::Batch {
+                after: 0,
+                committed: 2,
+                seal: 9,
+                batch: batch(),
             },
         ),
-        ("log-start", Frame::LogStart { partition, offset }),
+        ("log-start", Fact::LogStart(5)),
+        ("epoch-start", Fact::EpochStart(2, 5)),
+        ("truncate", Fact::Truncate(5)),
+        ("roll", Fact::Roll(5)),
+        ("faulty", Fact::Faulty(5, 7)),
+        ("readable", Fact::Readable(5, 7)),
+        ("carried", Fact::Carried(5)),
+        ("drop", Fact::Drop(dir.into())),
+    ];
+    let (partition, generation) = (PARTITION, 1);
+    facts.map(|(name, fact)| {
         (
-            "manifest",
-            Frame::Manifest {
+            name,
+            Frame {
                 partition,
-                body: body.clone(),
+                generation,
+                fact,
             },
-        ),
-        (
-            "carried",
-            Frame::Carried {
-                partition,
-                base: offset,
-            },
-        ),
-        ("drop", Frame::Drop { partition, dir }),
-        (
-            "ledger",
-            Frame::Ledger {
-                offset,
-                body: body.clone(),
-            },
-        ),
-        ("snapshot", Frame::LedgerSnapshot { offset, body }),
-    ]
+        )
+    })
 }
 
-fn log() -> Log {
+fn entries() -> Vec<Entry> {
+    let mut entries = Vec::new();
     let mut log = Log::empty(PARTITION, Uuid([1; 16]), "topics/a-0".into());
+    log.begins_in(1);
     // Three segments in two epochs, of which the first one is dropped.
     for (epoch, now_ms) in [(1, 70), (1, 1 << 40), (2, 1 << 41)] {
         let spec = BatchSpec {
@@ -103,30 +99,28 @@ fn log() -> Log {
         };
         let batch = build_batch(spec, &[(None, b"v")]);
         let admitted = log.admit(&batch, 70).expect("a batch");
-        log.append(&batch, &admitted, epoch, now_ms)
+        log.append(&batch, &admitted, (epoch, true), now_ms)
             .expect("appended");
-        log.made_durable(log.end());
-        log.begin_write_behind(&|_| now_ms, u64::MAX, &mut 0);
-        log.manifest_durable(log.end(), 1, &Default::default(), true);
+        log.made_durable(log.position());
+        log.begin_write_behind(&|_| now_ms, (u64::MAX, 2), &mut 0);
+        log.job_done(log.end());
+        log.start_at(i64::from(epoch) - 1);
+        entries.push(Entry::Manifest(Box::new(log.checkpoint(1).0)));
     }
-    log.start_at(1);
-    log
+    entries.extend([
+        Entry::Tombstone(Tombstone {
+            since: 2,
+            dir: log.dir().into(),
+        }),
+        Entry::Removed,
+    ]);
+    entries
 }
 
 fn records() -> Vec<(&'static str, Record)> {
     let id = Uuid([3; 16]);
     vec![
-        (
-            "incarnation",
-            Record::Incarnation(IncarnationRecord { number: 2 }),
-        ),
-        (
-            "shards",
-            Record::Shards(ShardsRecord {
-                journals: 3,
-                home: 2,
-            }),
-        ),
+        ("broker", Record::RegisterBroker(Default::default())),
         (
             "producer-ids",
             Record::ProducerIds(ProducerIdsRecord { next: 1000 }),
@@ -136,7 +130,7 @@ fn records() -> Vec<(&'static str, Record)> {
             Record::Topic(TopicRecord {
                 id,
                 name: "abc".into(),
-                partitions: 1,
+
                 configs: vec![ConfigEntry {
                     key: "retention.ms".into(),
                     value: "5".into(),
@@ -145,7 +139,12 @@ fn records() -> Vec<(&'static str, Record)> {
         ),
         (
             "partitions",
-            Record::Partitions(PartitionsRecord { id, total: 3 }),
+            Record::Partitions(PartitionsRecord {
+                topic: id,
+                first: 0,
+                count: 3,
+                state: PartitionState::alone(NodeId(0), 1),
+            }),
         ),
         ("remove", Record::RemoveTopic(RemoveTopicRecord { id })),
     ]
@@ -172,7 +171,7 @@ fn journals(folder: &Path) {
         write(folder, "journal", name, &[&[0], &frame.encode()]);
     }
     let mut ring = Ring::fresh(9, 64);
-    let (_, pieces) = ring.next_block(2, vec![frames()[0].1.encode()], 1, 7);
+    let (_, pieces) = ring.next_block(2, vec![frames()[0].1.encode()], Default::default());
     write(folder, "journal", "block", &[&[1], &pieces[0]]);
     let mut rows = BytesMut::new();
     let row = Row {
@@ -182,6 +181,7 @@ fn journals(folder: &Path) {
         size: 77,
         max_timestamp: 3,
         seal: 8,
+        generation: 0,
     };
     let partition = PartitionId {
         topic: Uuid([7; 16]),
@@ -191,7 +191,7 @@ fn journals(folder: &Path) {
     (0..3).for_each(|_| row.encode(owner, &mut rows));
     write(folder, "journal", "rows", &[&[2, 3, 0], &rows]);
     // Scripts: the size, whole headers, then blocks of frames by kind.
-    for kind in 0..10 {
+    for kind in 0..12 {
         let block = [0, 2, kind, 0, 5, 6, 7, 8, 9, 1, kind, 0, 5, 6, 7, 8, 9, 1];
         let bent = [1, 1, 2, 0, 3, 0xff, 4, 3, 2, 1, 0, 0, 0];
         let script = [&[0, 20, 0][..], &block, &block, &bent].concat();
@@ -202,15 +202,11 @@ fn journals(folder: &Path) {
 fn main() {
     let folder = &PathBuf::from(std::env::args().nth(1).expect("a folder"));
     journals(folder);
-    let log = log();
-    write(
-        folder,
-        "manifest",
-        "manifest",
-        &[&[0], &log.manifest(log.end())],
-    );
-    let table = Writer::new(0, Form::Stored).apart(|writer| log.producers().write(writer));
-    write(folder, "manifest", "producers", &[&[1, 4, 0, 2], &table]);
+    let mut input = vec![70, 0, 1];
+    for (nth, entry) in entries().iter().enumerate() {
+        input.extend(entry.encode(PARTITION));
+        write(folder, "manifest", &format!("entries-{nth}"), &[&input]);
+    }
     let all: Vec<Record> = records().into_iter().map(|(_, record)| record).collect();
     write(folder, "metadata", "all", &[&encode_records(&all)]);
     for (name, record) in records() {

@@ -27,9 +27,13 @@ const PRODUCES: u64 = 20_000;
 const RUNS: usize = 5;
 
 struct Broker {
-    shard: Shard,
+    /// The one that is measured, and the quorum's.
+    shards: [(Shard, Effects); 2],
     now: Now,
-    out: Effects,
+    /// Time spent on blocks that are done: their produces are released and answered.
+    releasing: Duration,
+    /// Length of the longer checkpoint file.
+    checkpoint_bytes: u64,
     calls: u64,
     acks: u64,
     longest_turn: Duration,
@@ -37,24 +41,25 @@ struct Broker {
 
 impl Broker {
     /// One shard with topics of 100 partitions, and these many connections.
-    fn with(partitions: u64, connections: u64) -> Broker {
-        let config = Config {
-            journal_initial_bytes: 512 << 20,
-            journal_max_bytes: 512 << 20,
-            ..turns::config(0, 1)
+    fn with(partitions: u64, connections: u64, journal_bytes: u64) -> Broker {
+        let now = Now {
+            mono: Instant(1),
+            wall_ms: 1,
         };
-        let (mut out, now) = (
-            Effects::default(),
-            Now {
-                mono: Instant(1),
-                wall_ms: 1,
-            },
-        );
-        let shard = Shard::boot(config, [1; 32], now, &mut out);
+        let shards = [0, 1].map(|shard| {
+            let config = Config {
+                journal_initial_bytes: journal_bytes,
+                journal_max_bytes: journal_bytes,
+                ..turns::config(shard, 1)
+            };
+            let mut out = Effects::default();
+            (Shard::boot(config, [1; 32], now, &mut out), out)
+        });
         let mut broker = Broker {
-            shard,
+            shards,
             now,
-            out,
+            releasing: Duration::ZERO,
+            checkpoint_bytes: 0,
             calls: 0,
             acks: 0,
             longest_turn: Duration::ZERO,
@@ -73,117 +78,199 @@ impl Broker {
             };
             broker.ask(
                 1,
-                &Request::CreateTopics(CreateTopicsRequest {
+                &[Request::CreateTopics(CreateTopicsRequest {
                     topics: vec![topic],
                     ..Default::default()
-                }),
+                })],
             );
         }
-        assert_eq!(broker.shard.replicas().count() as u64, partitions);
-        broker.longest_turn = Duration::ZERO;
+        assert_eq!(broker.shards[0].0.replicas().count() as u64, partitions);
+        // Each has a record that will expire one day, and has been looked at since.
+        for topic in 0..partitions / 100 {
+            broker.ask(1, &[produce(topic, 100, BatchSpec::plain(1))]);
+        }
+        broker.pass(5_000);
+        broker.run(Vec::new());
+        (broker.longest_turn, broker.releasing, broker.acks) = Default::default();
         broker
     }
 
-    /// A millisecond later so many connections send this request at once.
-    fn ask(&mut self, connections: u64, request: &Request) {
+    fn pass(&mut self, millis: u64) {
+        self.now.mono = self.now.mono.plus_millis(millis);
+        self.now.wall_ms += millis as i64;
+    }
+
+    /// A millisecond later so many connections send these requests at once, in turn.
+    fn ask(&mut self, connections: u64, requests: &[Request]) {
         self.calls += 1;
-        self.now = Now {
-            mono: self.now.mono.plus_millis(1),
-            wall_ms: self.now.wall_ms + 1,
-        };
+        self.pass(1);
         let call = CallId(self.calls);
         let input = |conn| Input::Client {
             conn: ConnId(conn),
             call,
-            request: request.clone(),
+            request: requests[conn as usize % requests.len()].clone(),
             held: 1_000,
         };
         self.run((0..connections).map(input).collect());
     }
 
     /// Turns until nothing is left to do at this time.
-    fn run(&mut self, mut inputs: Vec<Input>) {
-        while !inputs.is_empty()
-            || self
-                .shard
-                .next_deadline()
-                .is_some_and(|at| at <= self.now.mono)
-        {
-            let begun = Clock::now();
-            for input in inputs.drain(..) {
-                self.shard.handle(self.now, input, &mut self.out);
-            }
-            self.shard.settle(self.now, &mut self.out);
-            self.longest_turn = self.longest_turn.max(begun.elapsed());
-            for asked in self.out.disk.drain(..) {
-                let result = match asked.request {
-                    DiskRequest::List { .. } => Ok(DiskDone::Listing(Vec::new())),
-                    DiskRequest::Read { .. } => Err(DiskError::NotFound),
-                    _ => Ok(DiskDone::Done),
-                };
-                inputs.push(Input::Disk {
-                    op: asked.op,
-                    result,
-                });
-            }
-            for (conn, _, response) in self.out.replies.drain(..) {
-                let bytes = response.held_bytes();
-                inputs.push(Input::Sent { conn, bytes });
-                if let Response::Produce(told) = response {
-                    self.acks += u64::from(told.topics[0].partitions[0].error == ErrorCode::None);
-                }
-            }
-            self.out.clear();
+    fn run(&mut self, inputs: Vec<Input>) {
+        let mut inboxes = [inputs, Vec::new()];
+        loop {
+            let has_work = |at: &usize| {
+                let (shard, out) = &self.shards[*at];
+                !inboxes[*at].is_empty()
+                    || !out.disk.is_empty()
+                    || shard
+                        .next_deadline()
+                        .is_some_and(|due| due <= self.now.mono)
+            };
+            let Some(at) = (0..2).find(has_work) else {
+                return;
+            };
+            self.turn(at, &mut inboxes);
         }
+    }
+
+    fn turn(&mut self, at: usize, inboxes: &mut [Vec<Input>; 2]) {
+        let ((shard, out), inputs) = (&mut self.shards[at], &mut inboxes[at]);
+        let (begun, releases) = (Clock::now(), matches!(inputs[..], [Input::Disk { .. }]));
+        inputs
+            .drain(..)
+            .for_each(|input| shard.handle(self.now, input, out));
+        shard.settle(self.now, out);
+        self.longest_turn = self.longest_turn.max(begun.elapsed());
+        self.releasing += begun.elapsed() * u32::from(releases);
+        for asked in out.disk.drain(..) {
+            let result = match asked.request {
+                DiskRequest::List { .. } => Ok(DiskDone::Listing(Vec::new())),
+                DiskRequest::Read { .. } => Err(DiskError::NotFound),
+                DiskRequest::Write {
+                    file,
+                    offset,
+                    pieces,
+                    ..
+                } if file.contains("checkpoints") => {
+                    self.checkpoint_bytes =
+                        self.checkpoint_bytes.max(offset + pieces[0].len() as u64);
+                    Ok(DiskDone::Done)
+                }
+                _ => Ok(DiskDone::Done),
+            };
+            inputs.push(Input::Disk {
+                op: asked.op,
+                result,
+            });
+        }
+        for (conn, _, response) in out.replies.drain(..) {
+            inputs.push(Input::Sent {
+                conn,
+                bytes: response.held_bytes(),
+            });
+            if let Response::Produce(told) = response {
+                self.acks += u64::from(told.topics[0].partitions[0].error == ErrorCode::None);
+            }
+        }
+        for (to, input) in turns::told(at, std::mem::take(&mut out.neighbours)) {
+            inboxes[to].push(input);
+        }
+        out.clear();
     }
 }
 
-/// Nanoseconds per acknowledged produce to one partition, and microseconds of the longest turn.
-fn measure(partitions: u64, producers: u64) -> (u128, u128) {
-    let mut broker = Broker::with(partitions, producers);
-    let records = Some(build_batch(BatchSpec::plain(1), &[(None, &[7; 100])]));
+/// One record for each of the first partitions of a topic.
+fn produce(topic: u64, partitions: i32, spec: BatchSpec) -> Request {
+    let records = Some(build_batch(spec, &[(None, &[7; 100])]));
     let topic = TopicRef {
-        name: "0".into(),
+        name: topic.to_string(),
         ..TopicRef::default()
     };
-    let topics = vec![TopicProduce::new(
-        topic,
-        vec![PartitionProduce { index: 0, records }],
-    )];
-    let request = Request::Produce(ProduceRequest {
-        acks: -1,
-        topics,
-        ..Default::default()
+    let parts = (0..partitions).map(|index| PartitionProduce {
+        index,
+        records: records.clone(),
     });
+    Request::Produce(ProduceRequest {
+        acks: -1,
+        topics: vec![TopicProduce::new(topic, parts.collect())],
+        ..Default::default()
+    })
+}
+
+/// Nanoseconds per acknowledged produce, those of its release, and microseconds of the longest turn.
+fn measure(partitions: u64, producers: u64, on_one: u64) -> [u128; 3] {
+    let mut broker = Broker::with(partitions, producers, 512 << 20);
+    let requests =
+        Vec::from_iter((0..producers / on_one).map(|topic| produce(topic, 1, BatchSpec::plain(1))));
     let begun = Clock::now();
-    (0..PRODUCES / producers).for_each(|_| broker.ask(producers, &request));
+    (0..PRODUCES / producers).for_each(|_| broker.ask(producers, &requests));
     assert_eq!(broker.acks, PRODUCES);
-    (
-        begun.elapsed().as_nanos() / u128::from(PRODUCES),
+    let each = |time: Duration| time.as_nanos() / u128::from(PRODUCES);
+    [
+        each(begun.elapsed()),
+        each(broker.releasing),
         broker.longest_turn.as_micros(),
-    )
+    ]
+}
+
+/// 350,000 producers a day write one record each to one partition.
+fn ten_days() {
+    const A_DAY: i64 = 350_000;
+    let mut broker = Broker::with(100, 1, 128 << 20);
+    println!(
+        "\n| day | producers remembered, most | longer checkpoint file, bytes |\n|---|---|---|"
+    );
+    for day in 0..10 {
+        let mut most = 0;
+        for producer_id in day * A_DAY..(day + 1) * A_DAY {
+            broker.pass(246);
+            let spec = BatchSpec {
+                timestamp: broker.now.wall_ms,
+                producer_id,
+                producer_epoch: 0,
+                base_sequence: 0,
+            };
+            broker.ask(1, &[produce(0, 1, spec)]);
+            if producer_id % 1_000 == 0 {
+                most = most.max(
+                    broker.shards[0]
+                        .0
+                        .replicas()
+                        .map(|it| it.log().producers().remembered().count())
+                        .sum(),
+                );
+            }
+        }
+        println!("| {} | {most} | {} |", day + 1, broker.checkpoint_bytes);
+    }
+    assert_eq!(broker.acks as i64, 10 * A_DAY);
 }
 
 fn main() {
-    println!(
-        "| partitions | producers at once | ns a produce | ratio | longest turn, us | runs, ns |"
-    );
-    println!("|---|---|---|---|---|---|");
+    println!("| partitions | producers at once | on one partition | ns a produce | ratio | ns its release | ratio | longest turn, us | runs |");
+    println!("|---|---|---|---|---|---|---|---|---|");
     for cases in [
-        &[(100, 1), (10_000, 1), (100_000, 1)][..],
-        &[(100, 500), (100, 5_000)],
+        &[(100, 1, 1), (10_000, 1, 1), (100_000, 1, 1)][..],
+        // More connections cost more wherever they send: the second case tells that from waiting on one partition.
+        &[
+            (1_000, 500, 500),
+            (1_000, 5_000, 500),
+            (1_000, 5_000, 5_000),
+        ],
     ] {
         let mut baseline = None;
-        for (partitions, producers) in cases {
-            let (mut each, mut longest): (Vec<_>, Vec<_>) =
-                (0..RUNS).map(|_| measure(*partitions, *producers)).unzip();
-            each.sort();
-            longest.sort();
-            let (median, longest) = (each[RUNS / 2], longest[RUNS / 2]);
-            let ratio = median as f64 / *baseline.get_or_insert(median) as f64;
-            println!(
-                "| {partitions} | {producers} | {median} | {ratio:.2} | {longest} | {each:?} |"
-            );
+        for (partitions, producers, on_one) in cases {
+            let runs = [(); RUNS].map(|()| measure(*partitions, *producers, *on_one));
+            let medians @ [each, release, longest] = [0, 1, 2].map(|at| {
+                let mut all = runs.map(|run| run[at]);
+                all.sort();
+                all[RUNS / 2]
+            });
+            let baseline = *baseline.get_or_insert(medians);
+            let [ratio, of_release] = [0, 1].map(|at| medians[at] as f64 / baseline[at] as f64);
+            let runs = runs.map(|run| run[0]);
+            println!("| {partitions} | {producers} | {on_one} | {each} | {ratio:.2} | {release} | {of_release:.2} | {longest} | {runs:?} |");
         }
     }
+    ten_days();
 }

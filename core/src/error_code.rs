@@ -45,6 +45,8 @@ error_codes! {
     CoordinatorLoadInProgress = 14, "COORDINATOR_LOAD_IN_PROGRESS";
     /// No coordinator is available.
     CoordinatorNotAvailable = 15, "COORDINATOR_NOT_AVAILABLE";
+    /// Another broker is the coordinator.
+    NotCoordinator = 16, "NOT_COORDINATOR";
     /// The topic name or operation is invalid.
     InvalidTopic = 17, "INVALID_TOPIC_EXCEPTION";
     /// The batch is larger than a segment of its topic may be.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// A shard of one broker: 0 hosts the metadata ledger.
+/// A shard of one broker: the last one hosts the metadata quorum, and all before it partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardId(pub u16);
 
@@ -65,7 +65,7 @@ impl fmt::Debug for Uuid {
 }
 
 /// A partition by identity: names become this once, at the gateway.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionId {
     /// The topic's id.
     pub topic: Uuid,

@@ -9,13 +9,14 @@
 //! | | |
 //! |---|---|
 //! | `shard/` | the rooms of one thread: who hears what (`dispatch.rs`), the end of a turn (`settle.rs`) |
-//! | `broker/` | the broker as a whole: how its shards start, and stop, together |
+//! | `broker/` | the broker as a whole: how its shards start and stop together, and its local store |
 //! | `gateway/` | clients: connections, their calls in order, what they may make a shard hold |
 //! | `asks/` | what is asked of partitions hosted here, until it is answered |
-//! | `storage/` | the logs of a shard, its journal, and what is durable |
+//! | `storage/` | the logs of a shard, its journal and checkpoint log, and what is durable |
 //! | `partition/` | a replica: a log, its role, and the rule that moves the high watermark (`partition/role.rs`) |
-//! | `metadata/` | topics: records, the image they make, the ledger that decides |
-//! | `log/` | one partition's log (append, read, segments, epochs, producers), and the formats on disk |
+//! | `ledger/` | state that is the fold of a log: loading by leader epoch, answers that wait for their commit |
+//! | `metadata/` | the first ledger: records, the image they make, the controller's decisions |
+//! | `log/` | one partition's log (append, read, truncate, segments, epochs, producers), and the formats on disk |
 //! | `contract/`, `config/`, `turn.rs` | what a shard is told and tells, how it is set, what a room works with |
 //! | `api/`, `batch/`, `codec/`, `error_code.rs`, `ids.rs`, `time.rs`, `timers.rs`, `seed.rs` | requests, record batches, encoding, Kafka's codes, small types, randomness |
 //! | `disk.rs`, `work/` | what the disk is asked for, and jobs for other threads |
@@ -31,26 +32,30 @@
 //! 3. `storage/producing.rs` appends it (`log/append.rs`: bytes, times, the producer's sequence) and
 //!    stages its frame (`storage/journal.rs`).
 //! 4. The turn's frames go out as one block with one sync (`storage/blocks.rs`). When that is done the high
-//!    watermark moves, `asks/mod.rs` answers, and `gateway/calls.rs` joins the answers of all shards.
-//! 5. Later `storage/checkpoints.rs` writes it behind into a segment (`log/write_behind.rs`), and the
-//!    journal's block is free.
+//!    watermark moves (`partition/role.rs`), which ends its wait (`partition/waiters.rs`), and
+//!    `gateway/calls.rs` joins the answers of all shards.
+//! 5. Later `storage/checkpoints.rs` has it written behind into a segment (`log/write_behind.rs`), a manifest says
+//!    so (`storage/checkpoint_log.rs`), and the journal's block is free.
 //!
 //! # A fetched record
 //!
 //! 1. `gateway/fetch.rs` asks the shards of the partitions for as many bytes as there is room for.
 //! 2. `asks/fetches.rs` reads from memory (`log/read.rs`), or from the disk (`asks/reads.rs`), where
-//!    every batch is held against its seal.
+//!    a page of rows (`log/segment.rs`) says what to read and every batch is held against its seal.
 //! 3. If there is too little, the call waits (`gateway/parking.rs`) until `asks/interests.rs` wakes it.
 //! 4. What shards found together is cut to what the client takes (`gateway/fetching.rs`).
 //!
 //! # A restart
 //!
 //! 1. `storage/journal_file.rs` looks for the journal, `log/recovery.rs` finds its whole blocks, and
-//!    `storage/recovery.rs` makes partitions of their frames. No segment is scanned.
-//! 2. `metadata/ledger.rs` folds its records, and `broker/startup.rs` begins a new incarnation once every shard's
-//!    journal is open. With another number of shards `storage/rehoming.rs` moves partitions first.
-//! 3. The metadata is published: `storage/hosting.rs` makes what is new and drops what was deleted, and clients
-//!    are served (`shard/dispatch.rs`).
+//!    `storage/recovery.rs` makes logs of their manifests (`log/manifest.rs`) and frames (`log/replay.rs`). No
+//!    segment is scanned.
+//! 2. Once every journal is open, the quorum's shard (`shard/quorum.rs`) loads the metadata log
+//!    (`ledger/loading.rs`). With another number of shards `storage/rehoming.rs` moves partitions first.
+//! 3. `broker/startup.rs` counts an incarnation (`broker/local_store.rs`) and registers it, which raises the leader
+//!    epochs (`metadata/image.rs`).
+//! 4. `metadata/publisher.rs` tells all shards: `storage/hosting.rs` makes what is new and drops what was deleted, and
+//!    clients are served (`shard/dispatch.rs`).
 
 pub mod api;
 mod asks;
@@ -65,15 +70,16 @@ pub mod disk;
 pub mod error_code;
 mod gateway;
 pub mod ids;
+pub mod ledger;
 pub mod limits;
 pub mod log;
 pub mod metadata;
 pub mod partition;
 pub mod pools;
-mod seed;
+pub mod seed;
 pub mod shard;
-mod storage;
+pub mod storage;
 pub mod time;
 mod timers;
-mod turn;
+pub mod turn;
 pub mod work;

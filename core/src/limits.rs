@@ -7,8 +7,8 @@
 use crate::work::PLAIN_BATCH_MAX;
 
 /// Producers remembered per partition, or fewer while all partitions' together are too many
-/// (`Producers::keep`). Each costs its client one batch and us some 200 bytes in memory
-/// and in every manifest; Kafka has no bound but time. One that is forgotten is taken back at any
+/// ([`Limits::producers`]). Each costs its client one batch and us some 200 bytes in memory
+/// and up to 99 in the checkpoint log; Kafka has no bound but time. One that is forgotten is taken back at any
 /// sequence, so only a batch sent again after so many other producers could be written twice.
 pub const PRODUCERS_MAX: usize = 5_000;
 
@@ -62,9 +62,20 @@ pub struct Limits {
     pub produce_bytes_per_connection: u64,
     /// Bytes of answers that one connection has not taken; its next call is not begun before.
     pub unsent_per_connection: u64,
-    /// Rows of segments that are kept in memory, and as many again while they are read: 40 bytes for each batch of a
-    /// segment that is being filled or read. Without them a reader has to read them first. 64 MiB for the broker.
+    /// Rows of segments that are kept in memory, and as many again while they are read: 48 bytes for each batch of a
+    /// page that is being filled or read. Without them a reader has to read them first. 64 MiB for the broker.
     pub row_bytes: u64,
+    /// Rows that are read together, and have one entry in the index that is always in memory. With 4,096, 100 GB in
+    /// batches of 70 bytes, the smallest there are, have an index of 11 MB.
+    pub rows_per_page: u64,
+    /// Segments beside the last of each partition; beyond that they grow instead of rolling. 300,000 for the broker.
+    pub segments: u64,
+    /// Producers remembered over all partitions, beside those with a batch in the journal. Beyond that the partitions
+    /// with most forget their oldest. 750,000 for the broker: 160 MB at most.
+    pub producers: u64,
+    /// Batches that are not in segments yet; beyond that the oldest are written behind though the ring has room, and its
+    /// growth is put off. Each takes some 300 bytes beside its own, and a microsecond of a start. 200,000 for the broker.
+    pub tail_batches: u64,
     /// Compressed batches that a shard has looked into at once, and lookups by time; heavy ones one at a
     /// time. Each holds a batch in memory, and others wait.
     pub jobs_per_shard: usize,
@@ -120,6 +131,10 @@ impl Limits {
         produce_bytes_per_connection: 12 << 20,
         unsent_per_connection: 1 << 20,
         row_bytes: 64 << 20,
+        rows_per_page: 4_096,
+        segments: 300_000,
+        producers: 750_000,
+        tail_batches: 200_000,
         jobs_per_shard: 8,
         light_growth: 32,
         items_per_request: 100_000,
@@ -133,7 +148,7 @@ impl Limits {
     };
 
     /// Every bound by name, as an operator reads it: Kafka's name where Kafka has it, and the value.
-    pub fn list(&self) -> [(&'static str, u64); 26] {
+    pub fn list(&self) -> [(&'static str, u64); 29] {
         [
             ("socket.request.max.bytes", self.request_max_bytes as u64),
             ("queued.max.request.bytes", self.produce_bytes),
@@ -159,6 +174,9 @@ impl Limits {
                 self.unsent_per_connection,
             ),
             ("segment.rows.bytes", self.row_bytes),
+            ("max.segments", self.segments),
+            ("max.producers", self.producers),
+            ("journal.batches", self.tail_batches),
             ("max.jobs.per.shard", self.jobs_per_shard as u64),
             ("max.light.batch.growth", self.light_growth),
             ("max.request.elements", u64::from(self.items_per_request)),
@@ -185,6 +203,9 @@ impl Limits {
             fetch_bytes: self.fetch_bytes / shards,
             reply_bytes: self.reply_bytes / shards,
             row_bytes: self.row_bytes / shards,
+            segments: self.segments / shards,
+            producers: self.producers / shards,
+            tail_batches: self.tail_batches / shards,
             ..self
         }
     }

@@ -8,18 +8,20 @@ use crate::ids::Uuid;
 
 /// Fresh for every incarnation.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seed(pub [u8; 32]);
+pub struct Seed(pub [u8; 32]);
 
 /// Whose draws they are.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Key {
+pub enum Key {
+    /// Names of rings and their lives.
     Storage = 1,
+    /// Soft state of ledgers.
     Ledger = 2,
 }
 
 /// The draws of one machine.
 #[derive(Clone, Debug)]
-pub(crate) struct Stream(ChaCha8Rng);
+pub struct Stream(ChaCha8Rng);
 
 impl Seed {
     /// The draws of this machine.
@@ -34,6 +36,13 @@ impl Stream {
     /// Some number.
     pub fn number(&mut self) -> u64 {
         self.0.next_u64()
+    }
+
+    /// Draws of their own, for a part of this machine.
+    pub fn split(&mut self) -> Stream {
+        let mut seed = [0; 32];
+        self.0.fill_bytes(&mut seed);
+        Stream(ChaCha8Rng::from_seed(seed))
     }
 
     /// A new id.

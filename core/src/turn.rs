@@ -13,14 +13,18 @@ use crate::time::Now;
 pub(crate) static NO_IMAGE: Image = Image::NONE;
 
 /// One call into a room. What it changes besides itself is what it says here.
-pub(crate) struct Turn<'a> {
+pub struct Turn<'a> {
+    /// The time of this turn.
     pub now: Now,
+    /// The shard's.
     pub config: &'a Config,
-    /// Committed metadata in force on this shard; [`Image::NONE`] until shard 0 has told.
+    /// Committed metadata in force on this shard; [`Image::NONE`] until the quorum has told.
     pub image: &'a Image,
+    /// What the driver is asked for.
     pub out: &'a mut Effects,
     /// What this shard says to itself.
     pub mailbox: &'a mut VecDeque<NeighbourMessage>,
+    /// Number of the shard's next disk operation.
     pub next_op: &'a mut u64,
 }
 
@@ -29,14 +33,16 @@ impl Turn<'_> {
     /// what it is doing.
     pub fn tell(&mut self, to: ShardId, message: NeighbourMessage) {
         match to == self.config.shard {
+            true if self.has_bug(414) => self.mailbox.push_front(message),
             true => self.mailbox.push_back(message),
+            false if self.has_bug(432) => self.out.neighbours.insert(0, (to, message)),
             false => self.out.neighbours.push((to, message)),
         }
     }
 
-    /// Tell so many shards the same, in order.
-    pub fn tell_all(&mut self, shards: u16, message: &NeighbourMessage) {
-        for shard in 0..shards {
+    /// Tell all shards the same, in order.
+    pub fn tell_all(&mut self, message: &NeighbourMessage) {
+        for shard in 0..=self.config.running {
             self.tell(ShardId(shard), message.clone());
         }
     }
@@ -51,7 +57,7 @@ impl Turn<'_> {
 
     /// There is metadata in force here.
     pub fn has_metadata(&self) -> bool {
-        self.image.offset >= 0
+        self.image.offset() >= 0
     }
 
     /// The bug of this number is planted.

@@ -1,5 +1,4 @@
-//! What clients may bring about in any number, and what stands in the journal for it in every checkpoint:
-//! it must not fill the journal, or nothing is freed any more and nothing answered.
+//! What clients may bring about in any number, and what stays in memory and in checkpoints for it: all is bounded.
 
 mod memory_broker;
 
@@ -25,10 +24,10 @@ fn segments_of(broker: &Broker) -> usize {
 }
 
 #[test]
-fn more_segments_than_the_journal_can_list_are_not_begun() {
+fn more_segments_than_the_limit_are_not_begun() {
     let mut broker = Broker::start(2);
     broker.verb("topic small partitions=2 internal.segment.bytes=14");
-    // Each batch fills a segment; a journal of 256 KiB lists fewer than these.
+    // Each batch fills a segment; a shard of these tests may have 292.
     for _ in 0..60 {
         for index in 0..2 {
             let told = broker.verb(&format!("produce small/{index} x times=100"));
@@ -54,7 +53,7 @@ fn more_segments_than_the_journal_can_list_are_not_begun() {
 }
 
 #[test]
-fn more_producers_than_the_journal_can_list_are_not_remembered() {
+fn more_producers_than_the_limit_are_not_remembered() {
     let mut broker = Broker::start(1);
     broker.verb("topic small partitions=3");
     let ids = 10_000;

@@ -8,17 +8,17 @@ mod turns;
 
 use std::collections::VecDeque;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use disk::Disk;
 use seedlog_core::batch::{build_batch, place, BatchSpec};
 use seedlog_core::contract::{Effects, Halt, Input};
 use seedlog_core::disk::{DiskDone, DiskRequest};
-use seedlog_core::ids::{PartitionId, Uuid};
-use seedlog_core::log::frame::{seal, Frame};
-use seedlog_core::log::journal::{file_header, Owner, Ring, FIRST_PAGE, PAGE};
+use seedlog_core::ids::{NodeId, PartitionId, Uuid};
+use seedlog_core::log::frame::{seal, Fact, Frame, METADATA_DIR};
+use seedlog_core::log::journal::{file_header, BlockSpec, Owner, Ring, FIRST_PAGE, PAGE};
 use seedlog_core::metadata::{
-    encode_records, ConfigEntry, IncarnationRecord, ProducerIdsRecord, Record, RemoveTopicRecord,
-    ShardsRecord, TopicRecord,
+    encode_records, ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
+    RemoveTopicRecord, TopicRecord, METADATA,
 };
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
@@ -26,13 +26,14 @@ use seedlog_core::time::{Instant, Now};
 use turns::{Host, Inputs};
 
 const JOURNAL: &str = "journal/shard-0.ring";
+const QUORUM: &str = "journal/metadata.ring";
 const PAGES: u64 = 64;
 const PARTITION: PartitionId = PartitionId {
     topic: Uuid([7; 16]),
     index: 0,
 };
 
-/// A broker of one shard that starts from this journal. The first read of it is of the very memory that the
+/// A broker of one shard that starts from given journals. The first read of its own is of the very memory that the
 /// test has, so that the test sees who keeps it.
 struct Start {
     shards: Vec<Shard>,
@@ -63,13 +64,24 @@ impl Host for Start {
     fn carry_out(&mut self, shard: usize, out: Effects) {
         for op in out.disk {
             let result = match (&op.request, self.image.take()) {
-                (DiskRequest::Read { file, .. }, Some(image)) if &**file == JOURNAL => {
-                    Ok(DiskDone::Data(image))
+                (
+                    DiskRequest::Read {
+                        file, offset, len, ..
+                    },
+                    Some(image),
+                ) if &**file == JOURNAL => {
+                    let end = image.len().min((offset + len) as usize);
+                    self.image = (end < image.len()).then(|| image.clone());
+                    Ok(DiskDone::Data(image.slice(*offset as usize..end)))
                 }
                 (request, image) => {
                     self.image = image;
-                    let reads =
-                        matches!(request, DiskRequest::Read { .. } | DiskRequest::List { .. });
+                    let reads = matches!(
+                        request,
+                        DiskRequest::Read { .. }
+                            | DiskRequest::List { .. }
+                            | DiskRequest::SyncMany { .. }
+                    );
                     self.changes.extend((!reads).then(|| request.clone()));
                     self.disk.run(op.request)
                 }
@@ -88,24 +100,40 @@ impl Host for Start {
 }
 
 impl Start {
-    fn from(image: Bytes) -> Start {
+    fn on(disk: Disk, image: Option<Bytes>) -> Start {
         let mut start = Start {
             shards: Vec::new(),
             inputs: VecDeque::new(),
-            disk: Disk::default(),
-            image: None,
+            disk,
+            image,
             changes: Vec::new(),
             halt: None,
         };
-        start.disk.files.insert(JOURNAL.into(), image.to_vec());
-        start.image = Some(image);
-        let mut out = Effects::default();
-        let config = turns::config(0, 1);
-        let shard = Shard::boot(config, [3; 32], start.now(), &mut out);
-        start.shards.push(shard);
-        start.carry_out(0, out);
+        for shard in 0..=1 {
+            let mut out = Effects::default();
+            start.shards.push(Shard::boot(
+                turns::config(shard, 1),
+                [3; 32],
+                start.now(),
+                &mut out,
+            ));
+            start.carry_out(shard.into(), out);
+        }
         turns::run(&mut start);
         start
+    }
+
+    /// The second start in a folder, with these journals of the quorum and of the shard.
+    fn from(metadata: Vec<u8>, image: Bytes) -> Start {
+        let mut disk = Start::on(Disk::default(), None).disk;
+        disk.files
+            .extend([(QUORUM.into(), metadata), (JOURNAL.into(), image.to_vec())]);
+        Start::on(disk, Some(image))
+    }
+
+    /// With these blocks of metadata, and a partition of two batches.
+    fn with_metadata(blocks: &[Vec<Frame>], tail: u64) -> Start {
+        Start::from(journal(u16::MAX, blocks, tail), records(&[0, 1]))
     }
 
     fn replica(&self) -> &Replica {
@@ -132,107 +160,128 @@ impl Start {
 }
 
 /// A journal of these blocks, the last of which says that those before `tail` are not needed.
-fn journal(blocks: &[Vec<Frame>], tail: u64) -> Vec<u8> {
+fn journal(shard: u16, blocks: &[Vec<Frame>], tail: u64) -> Vec<u8> {
     let config = turns::config(0, 1);
     let mut file = vec![0; (PAGES * PAGE) as usize];
     let owner = Owner {
         cluster: config.cluster_id,
         directory: config.directory_id,
-        shard: 0,
+        shard,
     };
     let header = file_header(9, PAGES, &owner);
     for at in [0, header.len()] {
         file[at..at + header.len()].copy_from_slice(&header);
     }
     let mut ring = Ring::fresh(9, PAGES);
-    ring.incarnation = 5;
+
     for (at, frames) in blocks.iter().enumerate() {
         let page = ring.room_for(1).expect("room");
         let frames = frames.iter().map(Frame::encode).collect();
         let tail = if at + 1 < blocks.len() { 1 } else { tail };
-        let (seq, pieces) = ring.next_block(page, frames, tail, 7);
-        ring.durable_seq = seq;
+        let (seq, pieces) = ring.next_block(
+            page,
+            frames,
+            BlockSpec {
+                tail,
+                ..BlockSpec::default()
+            },
+        );
+        ring.synced(seq);
         let (bytes, at) = (pieces.concat(), (page * PAGE) as usize);
         file[at..at + bytes.len()].copy_from_slice(&bytes);
     }
     file
 }
 
-fn ledger(offset: i64, records: &[Record]) -> Frame {
-    let body = encode_records(records);
-    Frame::Ledger { offset, body }
-}
-
-fn shards() -> Record {
-    let (journals, home) = (1, 1);
-    Record::Shards(ShardsRecord { journals, home })
-}
-
-fn topic(configs: &[(&str, &str)]) -> Record {
-    let configs = configs.iter();
-    Record::Topic(TopicRecord {
-        id: PARTITION.topic,
-        name: "a".into(),
-        partitions: 1,
-        configs: configs
-            .map(|(k, v)| ConfigEntry {
-                key: k.to_string(),
-                value: v.to_string(),
-            })
-            .collect(),
-    })
-}
-
-fn create() -> Frame {
-    Frame::Create {
-        partition: PARTITION,
-        seen: 3,
-        dir: "topics/a-0".into(),
+fn frame(partition: PartitionId, fact: Fact) -> Frame {
+    Frame {
+        partition,
+        generation: 0,
+        fact,
     }
 }
 
-fn batch(base: i64) -> Frame {
-    let spec = BatchSpec {
-        timestamp: 1_700_000_000_000,
-        producer_id: -1,
-        producer_epoch: -1,
-        base_sequence: -1,
-    };
-    let built = build_batch(spec, &[(None, b"some value")]);
-    let (head, front, rest) = place(&built, base, 1, None);
-    let mut batch = BytesMut::from(&front[..]);
-    batch.extend_from_slice(&rest);
-    Frame::Batch {
-        partition: PARTITION,
-        seal: seal(turns::config(0, 1).cluster_id, PARTITION, base, 1, head.crc),
-        batch: batch.freeze(),
-    }
+fn create(partition: PartitionId, dir: &str) -> Frame {
+    frame(
+        partition,
+        Fact::Create {
+            seen: 3,
+            dir: dir.into(),
+        },
+    )
 }
 
-/// Blocks of metadata with a topic of these configs, and then of its partition.
+fn batch(partition: PartitionId, after: i64, value: &[u8]) -> Frame {
+    let built = build_batch(BatchSpec::plain(1_700_000_000_000), &[(None, value)]);
+    let (head, front, rest) = place(&built, after, 1, None);
+    let seal = seal(turns::config(0, 1).cluster_id, partition, 0, &head);
+    frame(
+        partition,
+        Fact::Batch {
+            after,
+            committed: after + 1,
+            seal,
+            batch: [front, rest].concat().into(),
+        },
+    )
+}
+
+/// The shard's journal, with batches at these offsets.
+fn records(offsets: &[i64]) -> Bytes {
+    let batches = offsets
+        .iter()
+        .map(|at| batch(PARTITION, *at, b"some value"));
+    journal(
+        0,
+        &[vec![create(PARTITION, "topics/a-0")], batches.collect()],
+        1,
+    )
+    .into()
+}
+
+fn ledger(offset: i64, records: &[Record]) -> Vec<Frame> {
+    let each = (offset..).zip(records.chunks(1));
+    each.map(|(at, record)| batch(METADATA, at, &encode_records(record)))
+        .collect()
+}
+
+/// A broker, and its topic with these configs.
+fn topic(configs: &[(&str, &str)]) -> [Record; 3] {
+    let configs = configs.iter().map(|(k, v)| ConfigEntry {
+        key: k.to_string(),
+        value: v.to_string(),
+    });
+    [
+        Record::RegisterBroker(Default::default()),
+        Record::Topic(TopicRecord {
+            id: PARTITION.topic,
+            name: "a".into(),
+            configs: configs.collect(),
+        }),
+        Record::Partitions(PartitionsRecord {
+            topic: PARTITION.topic,
+            first: 0,
+            count: 1,
+            state: PartitionState::alone(NodeId(0), 1),
+        }),
+    ]
+}
+
+/// Blocks of metadata with that, up to offset 4.
 fn whole(configs: &[(&str, &str)]) -> Vec<Vec<Frame>> {
+    let ids = Record::ProducerIds(ProducerIdsRecord { next: 1_000 });
     vec![
-        vec![ledger(
-            0,
-            &[
-                shards(),
-                Record::Incarnation(IncarnationRecord { number: 1 }),
-            ],
-        )],
-        vec![ledger(1, &[topic(configs)]), create()],
-        vec![batch(0), batch(1)],
-        vec![ledger(
-            2,
-            &[Record::ProducerIds(ProducerIdsRecord { next: 1_000 })],
-        )],
+        vec![create(METADATA, METADATA_DIR)],
+        ledger(0, &topic(configs)),
+        ledger(3, &[ids]),
     ]
 }
 
 #[test]
 fn records_read_back_do_not_keep_the_journal_in_memory() {
-    let image = Bytes::from(journal(&whole(&[]), 1));
+    let image = records(&[0, 1]);
     let within = image.as_ptr_range();
-    let start = Start::from(image.clone());
+    let start = Start::from(journal(u16::MAX, &whole(&[]), 1), image.clone());
     let tail = &start.serves().log().tail();
     assert_eq!(tail.len(), 2);
     for piece in tail.iter().flat_map(|batch| &batch.pieces) {
@@ -244,102 +293,119 @@ fn records_read_back_do_not_keep_the_journal_in_memory() {
 /// What a later build wrote. Its default in place of it would be another promise: `compact` as `delete`
 /// removes what was to be kept.
 #[test]
-fn a_config_that_this_build_does_not_know_is_refused_at_the_start() {
+fn a_config_or_record_that_this_build_does_not_know_is_refused_at_the_start() {
     for (key, value) in [
         ("seedlog.from.tomorrow", "on"),
         ("cleanup.policy", "tomorrow"),
         ("retention.ms", "a while"),
     ] {
-        let configs = [("retention.ms", "5"), (key, value)];
-        let start = Start::from(journal(&whole(&configs), 1).into());
-        let reason = start.refused();
+        let start = Start::with_metadata(&whole(&[("retention.ms", "5"), (key, value)]), 1);
         let named =
-            format!("{JOURNAL}: topic 'a': config {key}={value} is unknown to this build: ");
-        assert!(reason.starts_with(&named), "{reason}");
-        assert_eq!(
-            start.replica().log().tail().len(),
-            2,
-            "the records are there"
-        );
+            format!("{METADATA_DIR}: topic 'a': config {key}={value} is unknown to this build: ");
+        assert!(start.refused().starts_with(&named), "{}", start.refused());
+        assert_eq!(start.replica().log().tail().len(), 2);
     }
     // The same journal with what it knows.
-    let known = [("retention.ms", "5"), ("cleanup.policy", "delete")];
-    let start = Start::from(journal(&whole(&known), 1).into());
-    assert_eq!(start.serves().log().config().retention_ms, 5);
+    let mut known = whole(&[("retention.ms", "5"), ("cleanup.policy", "delete")]);
+    assert_eq!(
+        Start::with_metadata(&known, 1)
+            .serves()
+            .log()
+            .config()
+            .retention_ms,
+        5
+    );
+    known.push(vec![batch(METADATA, 4, b"\x63\x01")]);
+    let unknown = "journal/metadata: the records at offset 4 are unknown to this build";
+    assert_eq!(Start::with_metadata(&known, 1).refused(), unknown);
     // A topic that is gone needs no config any more.
-    let mut gone = whole(&[("seedlog.from.tomorrow", "on")]);
-    let id = PARTITION.topic;
-    gone.push(vec![ledger(
-        3,
-        &[Record::RemoveTopic(RemoveTopicRecord { id })],
-    )]);
-    let start = Start::from(journal(&gone, 1).into());
-    assert_eq!(start.halt, None);
-    assert!(start.shards[0].is_ready());
+    let (mut gone, id) = (whole(&[("seedlog.from.tomorrow", "on")]), PARTITION.topic);
+    gone.push(ledger(4, &[Record::RemoveTopic(RemoveTopicRecord { id })]));
+    let start = Start::with_metadata(&gone, 1);
+    assert!(start.halt.is_none() && start.shards[0].is_ready());
 }
 
-/// A start from this journal is refused for this reason.
-fn refused_for(image: Vec<u8>, reason: &str) {
-    let start = Start::from(image.into());
+/// The start is refused for this file, and this reason.
+fn refused_for(start: Start, file: &str, reason: &str) {
     let found = start.refused();
-    assert_eq!(found, format!("{JOURNAL}: {reason}"));
+    assert!(
+        found.starts_with(&format!("{file}: ")) && found.ends_with(reason),
+        "{found}"
+    );
 }
 
 /// A start with less would take the topics that are not there for deleted ones, and remove their records.
 #[test]
-fn metadata_whose_first_records_are_missing_is_refused_at_the_start() {
-    let lost = "the metadata's first records are missing, and no snapshot holds them";
-    let begun = Record::Incarnation(IncarnationRecord { number: 2 });
-    // The last block says that the first one is not needed any more.
-    let mut blocks = whole(&[]);
-    blocks.push(vec![ledger(3, std::slice::from_ref(&begun))]);
-    refused_for(journal(&blocks, 2), lost);
-    // All that is left are records after those of the topic.
-    let late = |offset| vec![ledger(offset, std::slice::from_ref(&begun))];
-    refused_for(journal(&[late(8), late(9)], 1), lost);
-    refused_for(journal(&[late(8), vec![create(), batch(0)]], 1), lost);
+fn metadata_of_which_records_are_missing_is_refused_at_the_start() {
+    // The last block says that the first ones are not needed any more.
+    for tail in [2, 3] {
+        refused_for(
+            Start::with_metadata(&whole(&[]), tail),
+            QUORUM,
+            "no manifest covers what comes before its records",
+        );
+    }
+    let and = |more: &[Vec<Frame>]| Start::with_metadata(&[&whole(&[]), more].concat(), 1);
+    let starts = |offset| vec![frame(METADATA, Fact::LogStart(offset))];
+    refused_for(
+        and(&[starts(3)]),
+        METADATA_DIR,
+        "first records are missing, and no snapshot holds them",
+    );
     // A snapshot holds all that came before it.
-    let snapshot = Frame::LedgerSnapshot {
-        offset: 3,
-        body: encode_records(&[shards(), begun.clone(), topic(&[])]),
-    };
-    blocks.insert(4, vec![snapshot]);
-    let start = Start::from(journal(&blocks, 2).into());
-    assert_eq!(start.serves().log().tail().len(), 2);
+    assert_eq!(
+        and(&[ledger(4, &topic(&[])), starts(4)])
+            .serves()
+            .leader_epoch(),
+        2
+    );
     // The first block is needed, and damaged or gone.
     for byte in 0..2 {
-        let mut image = journal(&whole(&[]), 1);
-        let page = (FIRST_PAGE * PAGE) as usize;
+        let (mut image, page) = (
+            journal(u16::MAX, &whole(&[]), 1),
+            (FIRST_PAGE * PAGE) as usize,
+        );
         match byte {
             0 => image[page..page + PAGE as usize].fill(0),
-            _ => image[page + 100] ^= 1,
+            _ => image[page + 120] ^= 1,
         }
-        let gone = "block 1 is damaged or missing, though it was durable (attested up to 3)";
-        refused_for(image, gone);
+        let gone = "block 1 is damaged or missing, though it was durable (attested up to 2)";
+        refused_for(Start::from(image, records(&[0])), QUORUM, gone);
     }
-    // Records are missing in the middle.
-    let mut blocks = whole(&[]);
-    blocks.push(vec![ledger(4, &[begun])]);
-    refused_for(journal(&blocks, 1), "block 5: metadata offset 4 follows 3");
+    refused_for(
+        and(&[ledger(5, &topic(&[]))]),
+        QUORUM,
+        "offsets 4 to 5 are missing",
+    );
 }
 
 #[test]
-fn a_batch_with_the_seal_of_another_place_is_refused_at_the_start() {
-    let mut blocks = whole(&[]);
-    if let Frame::Batch { seal, .. } = &mut blocks[2][1] {
-        *seal ^= 1;
+fn a_batch_that_is_not_in_its_place_is_refused_at_the_start() {
+    let mut foreign = batch(PARTITION, 0, b"v");
+    foreign.generation = 1;
+    let foreign = journal(0, &[vec![create(PARTITION, "topics/a-0"), foreign]], 1).into();
+    for (image, reason) in [
+        (foreign, "another place's seal"),
+        (records(&[0, 2]), "offsets 1 to 2 are missing"),
+        (records(&[0, 1, 1]), "offset 1 follows 2"),
+    ] {
+        refused_for(
+            Start::from(journal(u16::MAX, &whole(&[]), 1), image),
+            JOURNAL,
+            reason,
+        );
     }
-    let start = Start::from(journal(&blocks, 1).into());
-    let reason = start.refused();
-    assert!(reason.ends_with("another place's seal"), "{reason}");
 }
 
 #[test]
 fn partitions_without_any_metadata_are_refused_at_the_start() {
-    let start = Start::from(journal(&[vec![create(), batch(0)]], 1).into());
-    let lost =
-        format!("{JOURNAL}: holds partitions, but the metadata in {JOURNAL} is missing or blank");
-    assert_eq!(start.halt, Some(Halt::Fatal(lost)));
+    for blocks in [&[][..], &[Vec::new()], &whole(&[])[..1]] {
+        refused_for(
+            Start::with_metadata(blocks, 1),
+            QUORUM,
+            "it is missing or blank",
+        );
+    }
 }
 
 /// A start with more shards that ran out of room leaves a later shard's journal and lacks an earlier one. Going
@@ -365,4 +431,21 @@ fn a_shard_that_is_not_wanted_makes_the_smallest_journal() {
         }
     };
     assert_eq!((allocated(3), allocated(1)), (256, 16));
+}
+
+/// A write that is torn must not take the only whole copy.
+#[test]
+fn a_damaged_copy_of_the_local_store_is_overwritten_first() {
+    for damaged in [0, PAGE] {
+        let mut disk = Start::on(Disk::default(), None).disk;
+        disk.files.get_mut("local-store").expect("written")[damaged as usize + 40] ^= 1;
+        let written = Start::on(disk, None)
+            .changes
+            .into_iter()
+            .filter_map(|it| match it {
+                DiskRequest::Write { file, offset, .. } if &*file == "local-store" => Some(offset),
+                _ => None,
+            });
+        assert_eq!(Vec::from_iter(written), [damaged, PAGE - damaged]);
+    }
 }

@@ -16,8 +16,8 @@ use tokio::time::Instant;
 use tracing::Level;
 
 use crate::acceptor::{Acceptor, Place};
-use crate::disk::Executor;
 use crate::event::Event;
+use crate::executor::Executor;
 use crate::folder::{Folder, Seen};
 use crate::limits::{raise_open_files, Descriptors};
 use crate::operator::log;
@@ -122,8 +122,9 @@ impl Shards {
         let running = folder.shards_to_run(wanted)?;
         let (halted, halts) = unbounded_channel();
         let (ready, readies) = unbounded_channel();
-        let (sends, receives): (Vec<_>, Vec<_>) = (0..running).map(|_| unbounded_channel()).unzip();
-        let files = Descriptors::divide(raise_open_files(), running);
+        let (sends, receives): (Vec<_>, Vec<_>) =
+            (0..=running).map(|_| unbounded_channel()).unzip();
+        let files = Descriptors::divide(raise_open_files(), running + 1);
         if files.sockets == 0 {
             let limit = files.limit;
             return Err(format!(
@@ -134,9 +135,10 @@ impl Shards {
         let work = crate::work::start(&sends).map_err(|e| format!("no thread: {e}"))?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
+            let config = config(folder, shard, (wanted, running), options.journal_bytes);
             let disk = Executor::start(
                 &folder.path,
-                shard,
+                (shard, config.is_quorum()),
                 files.per_thread,
                 &sends[usize::from(shard)],
                 &throttle,
@@ -150,8 +152,7 @@ impl Shards {
                 halted: halted.clone(),
                 ready: ready.clone(),
             };
-            let counts = (wanted, running);
-            start_shard(config(folder, shard, counts, options.journal_bytes), lanes)?;
+            start_shard(config, lanes)?;
         }
         Ok(Shards {
             wanted,
@@ -182,6 +183,9 @@ impl Shards {
             tokio::select! {
                 biased;
                 halt = self.halts.recv() => match halt {
+                    Some((shard, Halt::Fatal(reason))) if usize::from(shard.0) + 1 == self.lanes.len() => {
+                        return Err(format!("the metadata shard stopped: {reason}"));
+                    }
                     Some((shard, Halt::Fatal(reason))) => {
                         return Err(format!("shard {} stopped: {reason}", shard.0));
                     }
@@ -249,7 +253,7 @@ fn stop(again: bool, shards: &[UnboundedSender<Event>]) {
 }
 
 fn start_shard(config: Config, lanes: Lanes) -> Result<(), String> {
-    let name = format!("shard-{}", config.shard.0);
+    let name = config.shard_name();
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(|e| format!("no randomness: {e}"))?;
     let run = move || {

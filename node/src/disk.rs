@@ -1,15 +1,10 @@
-//! The disk executor: threads that carry out a shard's disk operations.
-//!
-//! One thread owns the journal, where a write and its sync are one job; one syncs what write-behind
-//! wrote; others share the rest by file, so that one file's operations complete in issue order. An
-//! error is the answer, never retried.
+//! One thread that carries out disk operations (`executor.rs`). An error is the answer, never retried.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{channel, Receiver, Sender};
-use std::thread;
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,10 +21,6 @@ use crate::operator::Rarely;
 use crate::syncs::Syncs;
 use crate::throttle::Throttle;
 
-/// Threads beside the journal's that open segments and keep them open.
-pub const BACKGROUND: usize = 2;
-/// The journal's thread keeps its file open, and one that is being made; the one that syncs keeps none.
-const JOURNAL_FILES: usize = 2;
 /// Slices in one system call (IOV_MAX).
 const SLICES_MAX: usize = 1024;
 /// What direct I/O wants file offsets, lengths and memory to be a multiple of.
@@ -42,63 +33,6 @@ const LARGE_READ: usize = 1 << 30;
 const DIRECT_BYTES: usize = 2 << 20;
 /// Zeroes of one write where a file system takes no room otherwise.
 const ZEROES_AT_ONCE: usize = 1 << 20;
-
-/// Where a shard sends its operations.
-#[derive(Debug)]
-pub struct Executor {
-    journal: Sender<DiskOp>,
-    syncs: Sender<DiskOp>,
-    background: Vec<Sender<DiskOp>>,
-}
-
-impl Executor {
-    /// Start the threads; completions go to `done`. Each background thread keeps `files` open at most
-    /// (`limits.rs`).
-    pub fn start(
-        root: &Path,
-        shard: u16,
-        files: usize,
-        done: &UnboundedSender<Event>,
-        throttle: &Throttle,
-    ) -> io::Result<Executor> {
-        let spawn = |name: String, files: usize| -> io::Result<Sender<DiskOp>> {
-            let (send, receive) = channel();
-            let done = done.clone();
-            let mut worker = Worker::new(root, files)?;
-            worker.throttle = throttle.clone();
-            let run = move || worker.run(&receive, &done);
-            thread::Builder::new().name(name).spawn(run)?;
-            Ok(send)
-        };
-        let journal = spawn(format!("journal-{shard}"), JOURNAL_FILES)?;
-        let background = (0..BACKGROUND).map(|n| spawn(format!("disk-{shard}-{n}"), files));
-        Ok(Executor {
-            journal,
-            syncs: spawn(format!("syncs-{shard}"), 1)?,
-            background: background.collect::<io::Result<_>>()?,
-        })
-    }
-
-    /// Hand out one operation.
-    pub fn submit(&self, op: DiskOp) {
-        let path = path_of(&op.request);
-        let many = matches!(op.request, DiskRequest::SyncMany { .. });
-        let lane = match path.starts_with("journal") {
-            true => &self.journal,
-            false if many => &self.syncs,
-            false => {
-                // The name without its ending, so that a segment and its rows share a thread.
-                let stem = path.rsplit_once('.').map_or(path, |(stem, _)| stem);
-                let sum = stem
-                    .bytes()
-                    .fold(0usize, |sum, byte| sum.wrapping_mul(31) + usize::from(byte));
-                &self.background[sum % self.background.len()]
-            }
-        };
-        // A worker ends only with the process.
-        let _ = lane.send(op);
-    }
-}
 
 /// What an operation is about.
 pub fn path_of(request: &DiskRequest) -> &str {
@@ -159,7 +93,13 @@ pub enum Failure {
 type Outcome = Result<DiskDone, Failure>;
 
 /// A file may say that it has any size, and to ask for more memory than there is ends the process.
-pub fn check_memory(bytes: usize) -> io::Result<()> {
+/// Of a ring of this `size` all is kept, though it is read in pieces.
+pub fn check_memory(name: &str, size: u64, wanted: usize) -> io::Result<()> {
+    let bytes = if name.ends_with(".ring") {
+        size as usize
+    } else {
+        wanted
+    };
     if bytes < LARGE_READ {
         return Ok(());
     }
@@ -282,7 +222,14 @@ impl Worker {
         })
     }
 
-    fn run(mut self, receive: &Receiver<DiskOp>, done: &UnboundedSender<Event>) {
+    /// Carry out operations in the order in which they come, until the shard is gone.
+    pub fn run(
+        mut self,
+        throttle: Throttle,
+        receive: &Receiver<DiskOp>,
+        done: &UnboundedSender<Event>,
+    ) {
+        self.throttle = throttle;
         while let Ok(DiskOp { op, request }) = receive.recv() {
             let result = self.answer(&request);
             if done.send(Event::Input(Input::Disk { op, result })).is_err() {
@@ -414,7 +361,7 @@ impl Worker {
             rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?;
         }
         let wanted = len.min(size.saturating_sub(offset)) as usize;
-        check_memory(wanted)?;
+        check_memory(name, size, wanted)?;
         let mut bytes = vec![0; wanted];
         file.read_exact_at(&mut bytes, offset)?;
         Ok(DiskDone::Data(Bytes::from(bytes)))
@@ -426,7 +373,7 @@ impl Worker {
         let file = open_to_read(&self.root.join(name), OFlags::DIRECT | OFlags::NONBLOCK).ok()?;
         let size = file.metadata().ok()?.len();
         let wanted = usize::try_from(len.min(size.saturating_sub(offset))).ok()?;
-        check_memory(wanted).ok()?;
+        check_memory(name, size, wanted).ok()?;
         let mut buffer = vec![0; wanted.next_multiple_of(ALIGNED) + ALIGNED];
         let start = buffer.as_ptr().align_offset(ALIGNED);
         let mut taken = 0;
@@ -725,7 +672,9 @@ mod tests {
         let _ = fs::remove_dir_all(&root);
         fs::create_dir_all(&root).expect("made");
         let (send, mut receive) = tokio::sync::mpsc::unbounded_channel();
-        let executor = Executor::start(&root, 0, 1, &send, &Throttle::default()).expect("started");
+        let executor =
+            crate::executor::Executor::start(&root, (0, false), 1, &send, &Throttle::default())
+                .expect("started");
         let file: seedlog_core::disk::Path = "topics/a-0/x.log".into();
         let pieces = vec![Bytes::from_static(b"hello "), Bytes::from_static(b"world")];
         let requests = [

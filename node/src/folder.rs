@@ -12,14 +12,17 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{flock, FlockOperation};
 use rustix::io::Errno;
 use seedlog_core::ids::{NodeId, Uuid};
-use seedlog_core::shard::shards_to_run;
+use seedlog_core::log::frame::METADATA_DIR;
+use seedlog_core::shard::{shards_to_run, LOCAL_STORE};
 use tracing::Level;
 
 use crate::operator::log;
 
 const MAGIC: &[u8; 8] = b"SEEDLOG\x01";
-/// 2: the number of shards is not stamped any more, but noted in the metadata.
-const VERSION: u32 = 2;
+/// Version of the folder as a whole: `docs/formats.md`.
+const VERSION: u32 = 3;
+/// The last build that reads version 2, from which there is no migration.
+const LAST_OF_2: &str = "10135f9";
 const LEN: usize = 8 + 4 + 16 + 16 + 4 + 4;
 const COPIES: [&str; 2] = ["stamp.a", "stamp.b"];
 const LOCK: &str = "lock";
@@ -73,10 +76,17 @@ impl Folder {
     /// Says what is gone, or another one.
     pub fn is_still_there(&self, seen: &mut Seen, shards: u16) -> Result<(), String> {
         self.is_still_locked()?;
-        let journals = (0..shards).map(|shard| format!("journal/shard-{shard}.ring"));
-        for name in ["journal".to_string(), "topics".to_string()]
+        let quorum = (shards > 0).then(|| "metadata".to_string());
+        let owners = (0..shards)
+            .map(|shard| format!("shard-{shard}"))
+            .chain(quorum);
+        let files = owners.flat_map(|owner| {
+            ["ring", "checkpoints0", "checkpoints1"].map(|kind| format!("journal/{owner}.{kind}"))
+        });
+        for name in ["journal", "topics", METADATA_DIR, LOCAL_STORE]
+            .map(String::from)
             .into_iter()
-            .chain(journals)
+            .chain(files)
         {
             let path = self.path.join(&name);
             match seen.0.get(&name) {
@@ -107,10 +117,10 @@ impl Folder {
         }
     }
 
-    /// Without a journal: there never was one. The shards look for `founded` as well, which they write, but
+    /// Without a journal: there never was one. The shards look for the local store as well, which they write, but
     /// only once their new journals stand where the old ones may yet come back (a disk that was not mounted).
     fn has_had_none(&self) -> Result<(), String> {
-        for name in ["founded", "topics"] {
+        for name in [LOCAL_STORE, "topics"] {
             let path = self.path.join(name);
             match fs::symlink_metadata(&path) {
                 Err(e) if e.kind() == ErrorKind::NotFound => {}
@@ -297,6 +307,11 @@ fn read_copy(path: &Path) -> Result<Option<Stamp>, String> {
     }
     let word =
         |at: usize| u32::from_be_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
+    if word(8) == 2 {
+        return Err(format!(
+            "format version 2 is too old: the last build that reads it is commit {LAST_OF_2}"
+        ));
+    }
     if word(8) != VERSION {
         return Err(format!(
             "format version {} is unknown to this build",
@@ -482,7 +497,7 @@ mod tests {
         let path = folder("gone");
         let opened = Folder::open(&path, false).expect("formatted");
         assert_eq!(opened.shards_to_run(2), Ok(2), "a first start");
-        for witness in ["founded", "topics"] {
+        for witness in [LOCAL_STORE, "topics"] {
             fs::write(path.join(witness), b"").expect("written");
             let refusal = opened.shards_to_run(2).expect_err("lost");
             assert!(

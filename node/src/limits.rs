@@ -12,12 +12,12 @@
 
 use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
 
-use crate::disk::BACKGROUND;
+use crate::executor::BACKGROUND;
 
 /// Descriptors of the process itself.
 const PROCESS: u64 = 32;
 /// Descriptors of a shard: 3 of its runtime, 5 of its disk threads and the job that syncs, 2 of the
-/// journal, and some to spare.
+/// journal, 2 of its checkpoints, 3 by which those files are watched, and one to spare.
 const PER_SHARD: u64 = 16;
 /// More segments kept open than this save no time that was ever measured.
 const SEGMENTS_MAX: u64 = 8_192;

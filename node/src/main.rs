@@ -9,6 +9,7 @@ mod commands;
 mod consume;
 mod disk;
 mod event;
+mod executor;
 mod folder;
 mod limits;
 mod notes;

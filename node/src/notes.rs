@@ -1,7 +1,7 @@
 //! What an operator is told of what a shard notes.
 
+use seedlog_core::config::Config;
 use seedlog_core::contract::Note;
-use seedlog_core::ids::ShardId;
 use tracing::Level;
 
 /// How much an operator should mind.
@@ -25,8 +25,8 @@ pub fn level(note: &Note) -> Level {
 }
 
 /// A line, or nothing where all goes its usual way.
-pub fn text(shard: ShardId, note: &Note) -> Option<String> {
-    let me = shard.0;
+pub fn text(config: &Config, note: &Note) -> Option<String> {
+    let me = config.shard_name();
     let text = match note {
         Note::Ready
         | Note::DuplicateSequence
@@ -34,7 +34,7 @@ pub fn text(shard: ShardId, note: &Note) -> Option<String> {
         | Note::Carried
         | Note::Retained { .. } => return None,
         Note::LossyRestart => format!(
-            "shard {me}: not stopped cleanly, and a topic had opted out of syncing \
+            "{me}: not stopped cleanly, and a topic had opted out of syncing \
              (flush.messages): its last acknowledged records may be lost"
         ),
         Note::CannotWrite { dir } => format!(
@@ -58,21 +58,21 @@ pub fn text(shard: ShardId, note: &Note) -> Option<String> {
             }
         ),
         Note::SegmentsGrow => format!(
-            "shard {me}: there are more segments than the journal can list: they grow beyond \
-             segment.bytes and segment.ms (--journal-max-bytes holds more)"
+            "{me}: there are more segments than max.segments: they grow beyond \
+             segment.bytes and segment.ms"
         ),
         Note::Resharding => {
             "another number of shards is wanted than before: partitions move first".into()
         }
         Note::TornTail { blocks } => format!(
-            "shard {me}: the journal's last {blocks} blocks were being written when the process or the \
+            "{me}: the journal's last {blocks} blocks were being written when the process or the \
              machine stopped; nothing in them was acknowledged, and they are cut"
         ),
         Note::FaultyRange { file } => {
             format!("{file}: a part cannot be read or is damaged; reads of it are answered KAFKA_STORAGE_ERROR")
         }
-        Note::DiskFull => format!("shard {me}: the disk is full: writes are refused"),
-        Note::DiskFullOver => format!("shard {me}: there is space again: writes are accepted"),
+        Note::DiskFull => format!("{me}: the disk is full: writes are refused"),
+        Note::DiskFullOver => format!("{me}: there is space again: writes are accepted"),
     };
     Some(text)
 }

@@ -16,8 +16,8 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tracing::Level;
 
 use crate::acceptor::Place;
-use crate::disk::Executor;
 use crate::event::Event;
+use crate::executor::Executor;
 use crate::notes;
 use crate::operator::{log, Rarely};
 use crate::sockets::{self, Intake, Link, Tasks};
@@ -394,7 +394,7 @@ impl Loop {
                 // A broker that is over hears nothing any more.
                 let _ = self.lanes.ready.send(self.me);
             }
-            if let Some(text) = notes::text(self.me, &note) {
+            if let Some(text) = notes::text(&self.config, &note) {
                 log(notes::level(&note), &text);
             }
         }

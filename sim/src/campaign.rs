@@ -85,6 +85,17 @@ const RING_AND_TIME_FLOORS: [(&str, u64); 11] = [
     ("older-journal-served", 350),
 ];
 
+/// The same for the runs with changing leaders: a third of what 800 seeds showed on 2026-12-25.
+const REPLICA_FLOORS: [(&str, u64); 7] = [
+    ("ledger-cold-read", 65_000),
+    ("ledger-maybe", 2_000),
+    ("ledger-read-parked", 420),
+    ("ledger-snapshot", 190),
+    ("ledger-timer", 1_400),
+    ("replica-carried", 22_000),
+    ("truncated", 9_300),
+];
+
 /// Run seeds on `jobs` threads; `done` is told of each. Reports come back by seed.
 pub fn run_all(
     seeds: &[u64],
@@ -237,7 +248,7 @@ impl Summary {
         let kinds = kinds.chain(Ending::ALL.iter().map(|kind| kind.name()));
         let floors = kinds.map(|name| (name, 50)).chain(states);
         let floors = floors.chain(DISK_FLOORS).chain(LOAD);
-        let floors = floors.chain(RING_AND_TIME_FLOORS);
+        let floors = floors.chain(RING_AND_TIME_FLOORS).chain(REPLICA_FLOORS);
         let mut wanted: Vec<(String, u64, u64)> = floors
             .map(|(name, floor)| {
                 let met = self.marks.get(name).copied().unwrap_or(0);

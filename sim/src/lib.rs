@@ -15,6 +15,7 @@ pub mod load;
 mod net;
 pub mod plan;
 pub mod planted;
+pub mod replicas;
 pub mod report;
 pub mod run;
 pub mod scenario;

@@ -1,7 +1,5 @@
 //! An ask while it is worked on, and what of it waits.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 
 use crate::api::Request;
@@ -33,9 +31,6 @@ pub struct AskRow {
     /// Nobody waits for it: nothing is looked up for it any more.
     pub left: bool,
 }
-
-/// What waits for a partition's high watermark: by the offset that it waits for, then by ask and slot.
-pub type Waits = BTreeMap<(i64, u64, u32), PartitionResult>;
 
 /// Something that waits for room in the journal.
 #[derive(Clone, Debug)]

@@ -85,7 +85,7 @@ impl Asks {
                 self.done(turn, at, fetched(replica, records, (more, by)));
             }
             Ok(ReadPlan::Cold(read)) => {
-                let expected = replica.log().expected_bytes(&read, limit);
+                let expected = read.expected_bytes(limit);
                 row.budget = row.budget.saturating_sub(expected);
                 row.served = true;
                 let purpose = ReadFor::Fetch {

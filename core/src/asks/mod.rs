@@ -28,10 +28,9 @@ pub(crate) use ask::{AwaitsMetadata, Batch, CallOf, Stalled};
 pub(crate) use intake::given_up;
 pub(crate) use lookup::Lookup;
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use ask::{AskRow, Waits};
+use ask::AskRow;
 use intake::Intake;
 use interests::Interests;
 use lookup::{Looking, Lookups};
@@ -43,6 +42,7 @@ use crate::batch::NAMED_MAX;
 use crate::contract::{Answer, Ask, NeighbourMessage, PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
+use crate::partition::{Outcome, Waiters, Watermark};
 use crate::turn::Turn;
 
 /// What is asked of the partitions of one shard.
@@ -53,11 +53,11 @@ pub(crate) struct Asks {
     of_call: BTreeMap<CallOf, u64>,
     next: u64,
     /// In order of arrival: a sender's metadata never goes back, so its own order is kept. They are few:
-    /// clients' pools bound what a shard may ask, and shard 0 publishes to all at once.
+    /// clients' pools bound what a shard may ask, and the quorum publishes to all at once.
     awaiting: Vec<AwaitsMetadata>,
     /// What is asked of partitions and has not begun.
     turns: Turns<turns::Queued>,
-    waits: BTreeMap<PartitionId, Waits>,
+    waits: Waiters<((u64, u32), PartitionResult)>,
     stalled: Stalls,
     /// What takes little and may use the reserve, in order: it does not wait behind batches. What deletes
     /// something comes first, and waits for nothing else.
@@ -266,39 +266,37 @@ impl Asks {
 
     /// So much of a partition can be seen: who waited for that is answered, and readers are woken if it is
     /// more than before.
-    pub fn visible(&mut self, turn: &mut Turn, id: PartitionId, high_watermark: i64, moved: bool) {
-        while let Entry::Occupied(mut waits) = self.waits.entry(id) {
-            let first = waits.get_mut().first_entry();
-            let ready = first.filter(|wait| wait.key().0 <= high_watermark);
-            let ready = ready.map(|wait| wait.remove_entry());
-            if waits.get().is_empty() {
-                waits.remove();
-            }
-            match ready {
-                Some(((_, ask, slot), part)) => self.done(turn, (ask, slot), part),
-                None => break,
-            }
-        }
+    pub fn visible(&mut self, turn: &mut Turn, id: PartitionId, now: Watermark, moved: bool) {
+        self.release(turn, id, now, ErrorCode::NotLeaderOrFollower);
         if moved && !turn.has_bug(82) {
             let due = self.interests.moved(id);
             self.look_again(turn, due);
         }
     }
 
-    /// The partition is gone: whoever waits for it is told.
-    pub fn gone(&mut self, turn: &mut Turn, id: PartitionId) {
-        for ((_, ask, slot), part) in self.waits.remove(&id).unwrap_or_default() {
-            let code = ErrorCode::UnknownTopicOrPartition;
-            let part = match part {
-                PartitionResult::Deleted(index, ..) => PartitionResult::Deleted(index, -1, code),
-                _ => PartitionRequest::Produce(bytes::Bytes::new()).failed(
+    /// Produces whose wait is over are answered; with this code where they may be committed or not.
+    fn release(&mut self, turn: &mut Turn, id: PartitionId, now: Watermark, maybe: ErrorCode) {
+        while let Some(((at, part), outcome)) = self.waits.release(id, now) {
+            let part = match outcome {
+                Outcome::Definite => part,
+                Outcome::Maybe => PartitionRequest::Produce(bytes::Bytes::new()).failed(
                     id.index as i32,
-                    code,
+                    maybe,
                     None,
                 ),
             };
-            self.done(turn, (ask, slot), part);
+            self.done(turn, at, part);
         }
+    }
+
+    /// The partition is gone: whoever waits for it is told.
+    pub fn gone(&mut self, turn: &mut Turn, id: PartitionId) {
+        self.release(
+            turn,
+            id,
+            Watermark::NONE,
+            ErrorCode::UnknownTopicOrPartition,
+        );
         if !turn.has_bug(91) {
             let waiting = self.interests.of(id);
             self.look_again(turn, waiting);
@@ -348,11 +346,8 @@ impl Asks {
 
     /// Panics if an invariant is broken.
     pub fn check(&self, is_hosted: impl Fn(PartitionId) -> bool) {
-        for (id, waits) in &self.waits {
-            assert!(
-                waits.is_empty() || is_hosted(*id),
-                "{id:?}: waits without a log"
-            );
+        for id in self.waits.partitions() {
+            assert!(is_hosted(id), "{id:?}: waits without a log");
         }
         let looking = self.looking.len() + self.reads.lookups();
         assert_eq!(looking, self.lookups.running(), "lookups are miscounted");
@@ -385,7 +380,7 @@ impl Asks {
             ("lookups", lookups.len()),
             ("asks", awaiting.len() + rows.len() + turns.len()),
             ("numbers of asks", of_call.len()),
-            ("waits", waits.values().map(|waits| waits.len()).sum()),
+            ("waits", waits.count()),
             (
                 "stalled calls",
                 stalled_admin.iter().map(VecDeque::len).sum::<usize>() + stalled_calls.len(),

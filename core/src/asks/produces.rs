@@ -12,7 +12,7 @@ use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
 use crate::log::{admit_checked, is_compressed, AppendError};
-use crate::partition::Replica;
+use crate::partition::{Replica, Watermark};
 use crate::storage::Appending;
 use crate::turn::Turn;
 use crate::work::{WorkJob, WorkRequest, WorkResult};
@@ -137,12 +137,12 @@ impl Asks {
             return self.done(turn, at, part);
         }
         // A duplicate of a batch that is not durable yet waits with the original.
-        let waits = self.waits.entry(id).or_default();
-        let until = match turn.has_bug(303) {
+        let offset = match turn.has_bug(303) {
             true => appended.base_offset,
             false => appended.next_offset,
         };
-        waits.insert((until, batch.ask, batch.slot), part);
+        let epoch = appended.leader_epoch;
+        self.waits.park(id, Watermark { epoch, offset }, (at, part));
     }
 
     /// A batch is not taken. What the log refuses is answered with its start, as Kafka does.

@@ -6,10 +6,10 @@ use super::reading::{Limit, ReadFor, ReadRow};
 use super::Asks;
 use crate::api::PartitionFetched;
 use crate::contract::{Note, PartitionResult};
-use crate::disk::{DiskDone, DiskResult, Path};
+use crate::disk::{DiskDone, DiskResult};
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, PartitionId};
-use crate::log::rows::Row;
+use crate::log::checkpoint::OffsetRange;
 use crate::log::{ColdRead, Log, Place, ReadPlan};
 use crate::partition::Replica;
 use crate::turn::Turn;
@@ -35,98 +35,94 @@ impl Asks {
         }
     }
 
-    fn faulty(&mut self, turn: &mut Turn, row: ReadRow, file: &Path, replica: &Replica) {
+    fn faulty(
+        &mut self,
+        turn: &mut Turn,
+        row: ReadRow,
+        replica: &Replica,
+    ) -> Option<(OffsetRange, bool)> {
+        let (file, range) = (row.read.file().clone(), row.read.range(1));
         match row.purpose {
             // Retention may have removed the file since; then the offset is out of range, not faulty.
             ReadFor::Fetch { offset, .. } if offset < replica.log().start() => {
-                return self.read_failed(turn, row, ErrorCode::OffsetOutOfRange);
+                self.read_failed(turn, row, ErrorCode::OffsetOutOfRange)
             }
-            ReadFor::Time(lookup) if !replica.log().lists(file) => {
-                return self.look(turn, lookup, Some(replica));
+            ReadFor::Time(lookup) if !replica.log().lists(&file) => {
+                self.look(turn, lookup, Some(replica))
             }
-            ReadFor::Fetch { .. } | ReadFor::Time(_) => {}
-        }
-        turn.out.notes.push(Note::FaultyRange {
-            file: file.to_string(),
-        });
-        match &row.purpose {
             ReadFor::Fetch { ask, slot, by, .. } if turn.has_bug(208) => {
-                let part = fetched(replica, Vec::new(), (false, *by));
-                self.done(turn, (*ask, *slot), part)
+                self.done(turn, (ask, slot), fetched(replica, Vec::new(), (false, by)))
             }
-            _ => self.read_failed(turn, row, ErrorCode::KafkaStorageError),
+            ReadFor::Fetch { .. } | ReadFor::Time(_) => {
+                let file = file.to_string();
+                turn.out.notes.push(Note::FaultyRange { file });
+                self.read_failed(turn, row, ErrorCode::KafkaStorageError);
+                return Some((range, true));
+            }
         }
+        None
     }
 
-    /// A read of this partition ended, if it is still hosted here.
+    /// A read of this partition ended, if it is still hosted here. Returns the offsets that it has tried, and whether they
+    /// are faulty.
     pub fn read_done(
         &mut self,
         turn: &mut Turn,
         op: OpId,
         result: DiskResult,
         replica: Option<&mut Replica>,
-    ) {
-        let Some(row) = self.reads.end(turn, op) else {
-            return;
-        };
+    ) -> Option<(OffsetRange, bool)> {
+        let row = self.reads.end(turn, op)?;
         let Some(replica) = replica else {
-            return self.read_failed(turn, row, ErrorCode::UnknownTopicOrPartition);
-        };
-        let file = match &row.read {
-            ColdRead::Rows { file, .. } | ColdRead::Data { file, .. } => file.clone(),
+            self.read_failed(turn, row, ErrorCode::UnknownTopicOrPartition);
+            return None;
         };
         let Ok(DiskDone::Data(bytes)) = result else {
-            let alone = row.read.first_alone();
-            if let Some(read) = alone.filter(|_| !turn.has_bug(86)) {
-                return self.start_read(turn, ReadRow { read, ..row });
-            }
-            return self.faulty(turn, row, &file, replica);
+            let Some(read) = row.read.first_alone().filter(|_| !turn.has_bug(86)) else {
+                return self.faulty(turn, row, replica);
+            };
+            self.start_read(turn, ReadRow { read, ..row });
+            return None;
         };
-        match &row.read {
-            ColdRead::Rows { base, count, .. } => {
-                let Some(older) = replica.log_mut().rows_loaded(*base, *count, &bytes) else {
-                    return self.faulty(turn, row, &file, replica);
-                };
-                replica.log_mut().rows_read(turn.now.mono);
-                self.read_again(turn, row, replica, &older);
+        let rows = match &row.read {
+            ColdRead::Rows { page, .. }
+                if replica.log_mut().rows_loaded(page, &bytes, turn.now.mono) =>
+            {
+                self.read_again(turn, row, replica);
+                return None;
             }
-            ColdRead::Data { rows, .. } => {
-                let good =
-                    replica
-                        .log()
-                        .verified_batches(rows, &bytes, !turn.config.knobs.ignore_seal);
-                if good.is_empty() && !rows.is_empty() {
-                    return self.faulty(turn, row, &file, replica);
-                }
-                match row.purpose {
-                    ReadFor::Fetch { offset, .. }
-                        if offset < replica.log().start() && !turn.has_bug(99) =>
-                    {
-                        self.read_failed(turn, row, ErrorCode::OffsetOutOfRange)
-                    }
-                    ReadFor::Fetch { ask, slot, by, .. } => {
-                        // Damage, or a segment's end, is where one read ends.
-                        let by = match good.len() < rows.len() || replica.log().end_a_segment(rows)
-                        {
-                            true => Limit::OfAll,
-                            false => by,
-                        };
-                        let more =
-                            good.len() < rows.len() || replica.committed().follows_rows(rows);
-                        let part = fetched(replica, good, (more, by));
-                        self.done(turn, (ask, slot), part);
-                    }
-                    ReadFor::Time(lookup) => {
-                        let place = good.first().map(Log::inside_whole);
-                        self.look_inside(turn, lookup, place.unwrap_or(Place::Nowhere));
-                    }
-                }
+            ColdRead::Rows { .. } => return self.faulty(turn, row, replica),
+            ColdRead::Data { rows, .. } => rows,
+        };
+        let log = replica.log();
+        let good = log.verified_batches(rows, &bytes, !turn.config.knobs.ignore_seal);
+        let range = row.read.range(good.len());
+        match row.purpose {
+            _ if good.is_empty() => return self.faulty(turn, row, replica),
+            ReadFor::Fetch { offset, .. } if offset < log.start() && !turn.has_bug(99) => {
+                self.read_failed(turn, row, ErrorCode::OffsetOutOfRange)
+            }
+            ReadFor::Fetch { ask, slot, by, .. } => {
+                // Damage, or a page's end, is where one read ends.
+                let damaged = good.len() < rows.len();
+                let by = if damaged || log.end_a_page(rows) {
+                    Limit::OfAll
+                } else {
+                    by
+                };
+                let more = damaged || replica.committed().follows_rows(rows);
+                self.done(turn, (ask, slot), fetched(replica, good, (more, by)));
+            }
+            ReadFor::Time(lookup) => {
+                let place = good.first().map(Log::inside_whole);
+                self.look_inside(turn, lookup, place.unwrap_or(Place::Nowhere));
             }
         }
+        Some((range, false))
     }
 
-    /// The rows are there, or these `older` ones: look again, now for the data.
-    fn read_again(&mut self, turn: &mut Turn, row: ReadRow, replica: &Replica, older: &[Row]) {
+    /// The rows are there: look again, now for the data.
+    fn read_again(&mut self, turn: &mut Turn, row: ReadRow, replica: &Replica) {
         let (at, offset, by, found) = match row.purpose {
             ReadFor::Time(lookup) => return self.look(turn, lookup, Some(replica)),
             ReadFor::Fetch {
@@ -137,7 +133,7 @@ impl Asks {
                 whole,
                 by,
             } => {
-                let found = replica.committed().read_with(older, offset, limit, whole);
+                let found = replica.committed().read(offset, limit, whole);
                 ((ask, slot), offset, by, found)
             }
         };

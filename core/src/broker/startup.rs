@@ -1,20 +1,23 @@
-//! A start, as shard 0 leads it: all journals are open, a new data folder is marked as used, partitions move if the
-//! number of shards has changed, and a new incarnation begins.
+//! A start, as the quorum's shard leads it: all journals are open, the metadata is loaded, partitions move if the
+//! number of shards has changed, the local store counts a new incarnation, and the broker registers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::local_store::{Facts, LocalStore, LOCAL_STORE};
 use crate::contract::{NeighbourMessage, Note};
-use crate::ids::ShardId;
-use crate::metadata::{partitions_max, Image, IncarnationRecord, Record, ShardsRecord};
+use crate::disk::DiskResult;
+use crate::ids::{OpId, ShardId};
+use crate::log::Log;
+use crate::metadata::{partitions_max, Image, RegisterBrokerRecord};
 use crate::turn::Turn;
 
 /// What a start needs next.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
-    /// These go into the metadata log; [`Startup::recorded`] follows.
-    Record(Vec<Record>),
-    /// The data folder is to say that the broker has started; [`Startup::founded`] follows.
-    WriteFounded,
+    /// The metadata log is led in this epoch, and loaded. Nothing is appended before the vote is durable.
+    Load(i32),
+    /// It is: the epoch begins with this record.
+    Register(RegisterBrokerRecord),
     /// The broker cannot go on.
     Halt(String),
 }
@@ -24,16 +27,18 @@ enum Phase {
     /// Waiting for every shard's journal.
     #[default]
     Opening,
-    /// Noting in the data folder that the broker has started.
-    Founding,
+    /// Waiting for the metadata, if there is any: a start that is refused has written nothing.
+    Checking,
     /// Noting that partitions move.
     BeforeRehoming,
     /// They move; these shards are done.
     Rehoming(BTreeSet<ShardId>),
     /// Noting that they have moved. The broker is booted again then.
     AfterRehoming,
-    /// An incarnation of the broker has begun.
-    Started,
+    /// Noting the incarnation and the vote.
+    Voting,
+    /// Nothing is left to do.
+    Over,
 }
 
 /// A shard's journal as it was found.
@@ -45,48 +50,104 @@ struct Opened {
     holds: bool,
 }
 
-/// How far a start is. `metadata` in its methods is what was read back.
+/// How far a start is.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Startup {
     phase: Phase,
     opened: BTreeMap<ShardId, Opened>,
-    /// A file in the data folder says that the broker has started before.
-    founded: bool,
-}
-
-fn shards_record(journals: u16, home: u16) -> Record {
-    Record::Shards(ShardsRecord { journals, home })
+    store: LocalStore,
 }
 
 impl Startup {
-    /// The data folder says whether the broker has started before.
-    pub fn founded_before(&mut self, founded: bool) {
-        self.founded = founded;
+    /// Ask the disk for the local store.
+    pub fn begin(&mut self, turn: &mut Turn) {
+        self.store.open(turn);
     }
 
-    /// It says so now.
-    pub fn founded(&mut self, turn: &mut Turn, metadata: &Image) -> Step {
-        self.founded = true;
-        self.begin(turn, metadata)
+    /// The disk operation that it waits for.
+    pub fn running(&self) -> Option<OpId> {
+        self.store.running()
     }
 
-    /// A shard's journal is open. Once all are, the start goes on.
-    pub fn shard_opened(
+    /// That has ended. Returns why the broker cannot go on, if so.
+    pub fn disk_done(&mut self, turn: &mut Turn, result: DiskResult) -> Option<String> {
+        self.store
+            .done(turn, result)
+            .err()
+            .map(|reason| format!("{LOCAL_STORE}: {reason}"))
+    }
+
+    /// A shard's journal is open.
+    pub fn shard_opened(&mut self, from: ShardId, fresh: bool, holds: bool) {
+        self.opened.insert(from, Opened { fresh, holds });
+    }
+
+    /// A shard holds nothing any more that is not at home there.
+    pub fn shard_rehomed(&mut self, from: ShardId) {
+        if let Phase::Rehoming(done) = &mut self.phase {
+            done.insert(from);
+        }
+    }
+
+    /// Go on as far as it can. `log` is the metadata's, if there is one, and `image` what is loaded of it.
+    pub fn advance(
         &mut self,
         turn: &mut Turn,
-        metadata: &Image,
-        from: ShardId,
-        (fresh, holds): (bool, bool),
+        log: Option<&Log>,
+        image: Option<&Image>,
     ) -> Option<Step> {
-        self.opened.insert(from, Opened { fresh, holds });
-        if self.opened.len() < usize::from(turn.config.running) || self.phase != Phase::Opening {
+        if self.store.running().is_some() {
             return None;
         }
-        let lost = self.what_is_lost(metadata);
-        if let Some(reason) = lost.filter(|_| !turn.config.knobs.lost_is_new) {
+        let (facts, config) = (self.store.facts().unwrap_or_default(), turn.config);
+        match &self.phase {
+            Phase::Opening if self.opened.len() > usize::from(config.running) => {
+                return self.all_opened(turn, log)
+            }
+            Phase::Checking => return self.choose_way(turn, image?),
+            Phase::BeforeRehoming => {
+                self.phase = Phase::Rehoming(BTreeSet::new());
+                (0..config.running)
+                    .for_each(|shard| turn.tell(ShardId(shard), NeighbourMessage::Rehome));
+            }
+            Phase::Rehoming(done) if done.len() == usize::from(config.running) => {
+                self.phase = Phase::AfterRehoming;
+                let (journals, home) = (config.shards, config.shards);
+                self.store.write(
+                    turn,
+                    Facts {
+                        journals,
+                        home,
+                        ..facts
+                    },
+                );
+            }
+            Phase::AfterRehoming => {
+                self.phase = Phase::Over;
+                turn.tell_all(&NeighbourMessage::Reboot);
+            }
+            Phase::Voting if log.is_none() => return Some(Step::Load(facts.vote_epoch)),
+            Phase::Voting if image.is_some() => {
+                self.phase = Phase::Over;
+                return Some(Step::Register(RegisterBrokerRecord {
+                    node: config.node,
+                    directory: config.directory_id,
+                    incarnation: facts.incarnation,
+                }));
+            }
+            Phase::Opening | Phase::Rehoming(_) | Phase::Voting | Phase::Over => {}
+        }
+        None
+    }
+
+    fn all_opened(&mut self, turn: &mut Turn, log: Option<&Log>) -> Option<Step> {
+        if let Some(reason) = self
+            .what_is_lost(turn, log)
+            .filter(|_| !turn.config.knobs.lost_is_new)
+        {
             return Some(Step::Halt(reason));
         }
-        // A journal begins with a block of its own, before the metadata knows of it: from then on one without a block
+        // A journal begins with a block of its own, before the local store counts it: from then on one without a block
         // is a lost one.
         if self.opened.values().any(|journal| journal.fresh) {
             for (shard, _) in self.opened.iter().filter(|(_, journal)| journal.fresh) {
@@ -95,84 +156,74 @@ impl Startup {
             self.opened.retain(|_, journal| !journal.fresh);
             return None;
         }
-        if !self.founded {
-            self.phase = Phase::Founding;
-            return Some(Step::WriteFounded);
+        self.phase = Phase::Checking;
+        match log {
+            Some(_) => Some(Step::Load(
+                self.store.facts().unwrap_or_default().vote_epoch + 1,
+            )),
+            None => self.choose_way(turn, &Image::NONE),
         }
-        Some(self.begin(turn, metadata))
     }
 
     /// Unreadable is never absent (NATS #7556): a journal that is blank although it may hold something is lost data,
     /// and so is data that no metadata knows. The file's name and the reason.
-    fn what_is_lost(&self, metadata: &Image) -> Option<String> {
-        let journals = metadata.journals.max(u16::from(self.founded));
-        let blank = |shard: &u16| self.opened.get(&ShardId(*shard)).is_none_or(|it| it.fresh);
-        if let Some(shard) = (0..journals).find(blank) {
+    fn what_is_lost(&self, turn: &Turn, log: Option<&Log>) -> Option<String> {
+        let Some(facts) = self.store.facts() else {
+            let used = self.opened.values().any(|it| it.holds);
+            return used.then(|| {
+                format!("{LOCAL_STORE}: it is missing, and journal/ says that there was one")
+            });
+        };
+        let quorum = turn.config.quorum();
+        let is_blank = |shard| self.opened.get(&shard).is_none_or(|it| it.fresh);
+        if let Some(shard) =
+            (0..facts.journals).find(|it| *it >= quorum.0 || is_blank(ShardId(*it)))
+        {
             return Some(format!(
                 "journal/shard-{shard}.ring: it is missing or blank"
             ));
         }
-        let (shard, _) = self
-            .opened
-            .iter()
-            .find(|(_, it)| metadata.journals == 0 && it.holds)?;
-        let text = "holds partitions, but the metadata in journal/shard-0.ring is missing or blank";
-        Some(format!("journal/shard-{}.ring: {text}", shard.0))
+        let holds = self.opened.range(..quorum).any(|(_, it)| it.holds);
+        if is_blank(quorum) || (holds && log.is_none_or(|log| log.end() == 0)) {
+            return Some("journal/metadata.ring: it is missing or blank".into());
+        }
+        let (led, _) = log?
+            .epochs()
+            .last()
+            .filter(|(led, _)| *led > facts.vote_epoch)?;
+        Some(format!("{LOCAL_STORE}: it is older than journal/metadata.ring (epochs {} and {led}): restore both from one backup", facts.vote_epoch))
     }
 
-    /// All journals are open: a new incarnation begins, unless partitions must move first.
-    fn begin(&mut self, turn: &mut Turn, metadata: &Image) -> Step {
-        let (shards, running) = (turn.config.shards, turn.config.running);
-        let at_home = (metadata.journals, metadata.home) == (shards, shards);
-        let new = metadata.journals == 0;
-        if running == shards && (at_home || new) {
-            self.phase = Phase::Started;
-            let number = metadata.incarnation + 1;
-            let begun = Record::Incarnation(IncarnationRecord { number });
-            let count = new.then(|| shards_record(shards, shards));
-            return Step::Record(count.into_iter().chain([begun]).collect());
+    /// A new incarnation begins, unless partitions must move first.
+    fn choose_way(&mut self, turn: &mut Turn, image: &Image) -> Option<Step> {
+        if let Some(fault) = image.fault() {
+            return Some(Step::Halt(format!("journal/metadata: {fault}")));
         }
-        self.phase = Phase::BeforeRehoming;
-        let (all, most) = (metadata.partitions, partitions_max(turn.config));
-        if all > most {
-            return Step::Halt(format!(
+        let (shards, running) = (turn.config.shards, turn.config.running);
+        let new = Facts {
+            journals: shards,
+            home: shards,
+            ..Facts::default()
+        };
+        let mut facts = self.store.facts().unwrap_or(new);
+        let (all, most) = (image.partitions(), partitions_max(turn.config));
+        if [running, facts.journals, facts.home] == [shards; 3] {
+            self.phase = Phase::Voting;
+            facts.incarnation += 1;
+            (facts.vote_epoch, facts.voted_for) = (facts.vote_epoch + 1, turn.config.node);
+        } else if all > most {
+            return Some(Step::Halt(format!(
                 "{all} partitions cannot move to {shards} journals, which have room for {most}: start with more \
                  shards, or with a larger --journal-max-bytes"
-            ));
-        }
-        turn.out.notes.push(Note::Resharding);
-        Step::Record(vec![shards_record(running, 0)])
-    }
-
-    /// A shard holds nothing any more that is not at home there.
-    pub fn shard_rehomed(&mut self, turn: &Turn, from: ShardId) -> Option<Step> {
-        let Phase::Rehoming(done) = &mut self.phase else {
-            return None;
-        };
-        done.insert(from);
-        if done.len() < usize::from(turn.config.running) {
-            return None;
-        }
-        self.phase = Phase::AfterRehoming;
-        let shards = turn.config.shards;
-        Some(Step::Record(vec![shards_record(shards, shards)]))
-    }
-
-    /// Metadata records are durable.
-    pub fn recorded(&mut self, turn: &mut Turn) {
-        let message = match self.phase {
-            Phase::BeforeRehoming => {
-                self.phase = Phase::Rehoming(BTreeSet::new());
-                NeighbourMessage::Rehome
+            )));
+        } else {
+            self.phase = Phase::BeforeRehoming;
+            turn.out.notes.push(Note::Resharding);
+            if !turn.has_bug(413) {
+                (facts.journals, facts.home) = (running, 0);
             }
-            Phase::AfterRehoming => NeighbourMessage::Reboot,
-            Phase::Opening | Phase::Founding | Phase::Rehoming(_) | Phase::Started => return,
-        };
-        turn.tell_all(turn.config.running, &message);
-    }
-
-    /// Metadata that is durable may be published, and clients served.
-    pub fn has_started(&self) -> bool {
-        self.phase == Phase::Started
+        }
+        self.store.write(turn, facts);
+        None
     }
 }

@@ -34,7 +34,7 @@ impl Stopping {
     /// This shard owes no answer: all are told, once.
     pub fn drained(&mut self, turn: &mut Turn) {
         if !std::mem::replace(&mut self.drained, true) {
-            turn.tell_all(turn.config.running, &NeighbourMessage::Drained);
+            turn.tell_all(&NeighbourMessage::Drained);
         }
     }
 
@@ -50,6 +50,6 @@ impl Stopping {
 
     /// No shard can ask this one for anything any more.
     pub fn may_end(&self, config: &Config) -> bool {
-        self.heard.len() == usize::from(config.running) || config.knobs.has(125)
+        self.heard.len() > usize::from(config.running) || config.knobs.has(125)
     }
 }

@@ -17,7 +17,8 @@ pub struct Config {
     pub shard: ShardId,
     /// Shards that are wanted. May be another number at each start.
     pub shards: u16,
-    /// Shards that run: see [`crate::shard::shards_to_run`].
+    /// Shards that run for partitions: see [`crate::shard::shards_to_run`]. A driver boots `0..=running`: the last one
+    /// is the metadata quorum's, and gets no client.
     pub running: u16,
     /// The address to tell clients, if not the one they connected to.
     pub advertised: Option<(String, u16)>,
@@ -42,10 +43,27 @@ impl Config {
         self.journal_max_bytes / 8
     }
 
-    /// Bytes of the journal that a partition's producers, and the segments of all partitions, take at
-    /// most: with both of them a manifest still fits where a batch does.
-    pub fn listed_bytes_max(&self) -> u64 {
-        self.batch_bytes_max() / 2
+    /// The shard of the metadata quorum.
+    pub fn quorum(&self) -> ShardId {
+        ShardId(self.running)
+    }
+
+    /// This is that shard.
+    pub fn is_quorum(&self) -> bool {
+        self.shard == self.quorum()
+    }
+
+    /// This shard does not run only to hand its partitions over.
+    pub fn is_wanted(&self) -> bool {
+        self.shard.0 < self.shards || self.is_quorum()
+    }
+
+    /// What this shard's files in `journal/`, and its thread, are called.
+    pub fn shard_name(&self) -> String {
+        match self.is_quorum() {
+            true => "metadata".into(),
+            false => format!("shard-{}", self.shard.0),
+        }
     }
 
     /// Bytes of metadata that topics take at most.

@@ -23,7 +23,7 @@ pub struct Knobs {
     pub bad_block_is_torn_tail: bool,
     /// M46: a journal that cannot be read is taken for a new one.
     pub unreadable_is_absent: bool,
-    /// M46b: the ledger takes a shard's lost journal for a new one.
+    /// M46b: a start takes a shard's lost journal for a new one.
     pub lost_is_new: bool,
     /// M47: seals of stored batches are not checked: one of another place passes.
     pub ignore_seal: bool,

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::api::*;
 use crate::disk::Path;
 use crate::ids::{ConnId, PartitionId};
+use crate::log::checkpoint::Manifest;
 use crate::metadata::Record;
 
 /// One shard to another: lossless, in order per pair.
@@ -43,16 +44,16 @@ pub enum NeighbourMessage {
         /// The call.
         token: u64,
     },
-    /// From shard 0: the broker is new, so that a journal without a block may begin.
+    /// From the quorum: the broker is new, so that a journal without a block may begin.
     BeginJournal,
-    /// To shard 0: this shard's journal is open.
+    /// To the quorum: this shard's journal is open.
     Opened {
         /// It has no block yet: it was just made, or its first start did not get further.
         fresh: bool,
         /// It holds partitions.
         holds: bool,
     },
-    /// From shard 0: committed metadata records; `first` resets the image.
+    /// From the quorum: committed metadata records; `first` resets the image.
     Published {
         /// Start from nothing.
         first: bool,
@@ -61,16 +62,16 @@ pub enum NeighbourMessage {
         /// The records.
         records: Vec<Record>,
     },
-    /// From shard 0: partitions that are not at home move there.
+    /// From the quorum: partitions that are not at home move there.
     Rehome,
-    /// To shard 0: none is left here that is not at home.
+    /// To the quorum: none is left here that is not at home.
     Rehomed,
     /// A partition moves to the receiver.
     Move {
         /// Which.
         partition: PartitionId,
         /// All there is to know of it.
-        manifest: Bytes,
+        manifest: Box<Manifest>,
     },
     /// The folder of a partition that is gone is the receiver's to remove.
     MoveRemoval {
@@ -84,11 +85,11 @@ pub enum NeighbourMessage {
         /// Which.
         partition: PartitionId,
     },
-    /// From shard 0: all are rehomed; the broker is booted again.
+    /// From the quorum: all are rehomed; the broker is booted again.
     Reboot,
     /// The broker stops, and this shard owes its clients no answer any more.
     Drained,
-    /// To shard 0: metadata up to this offset is in force here.
+    /// To the quorum: metadata up to this offset is in force here.
     Applied {
         /// The offset.
         offset: i64,
@@ -109,7 +110,7 @@ pub enum Ask {
         /// For a fetch that will wait: wake the asker once there are so many bytes for it, or nearly.
         interest: Option<u64>,
     },
-    /// For the ledger on shard 0.
+    /// For the metadata ledger.
     Admin(Request),
 }
 

@@ -57,7 +57,7 @@ pub enum Note {
         file: String,
     },
     /// There are so many segments that none are begun any more until some are removed: they grow beyond
-    /// `segment.bytes` and `segment.ms`, so that the journal can hold the list of them.
+    /// `segment.bytes` and `segment.ms`, so that the list of them stays within `max.segments`.
     SegmentsGrow,
     /// The disk is full: writes are refused.
     DiskFull,

@@ -3,10 +3,11 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::Script;
+use crate::codec::{Form, Reader};
 use crate::ids::{PartitionId, Uuid};
 use crate::log::frame::Frame;
 use crate::log::journal::{BlockHeader, BLOCK_HEADER, BLOCK_MAGIC};
-use crate::log::rows::{decode_rows, Owner, ROW_LEN};
+use crate::log::rows::{decode_rows, Owner, ROW_LEN, ROW_VERSION};
 
 /// One of the three, by the first byte.
 pub fn journal(input: &[u8]) {
@@ -20,19 +21,14 @@ pub fn journal(input: &[u8]) {
     }
 }
 
-/// [`Frame::decode`], frame after frame.
+/// [`Frame::read`], frame after frame.
 pub fn frames(input: &[u8]) {
-    let mut bytes = Bytes::copy_from_slice(input);
-    while !bytes.is_empty() {
-        let before = bytes.len();
-        let Ok(frame) = Frame::decode(&mut bytes) else {
-            return;
-        };
-        let mut again = frame.encode();
-        let taken = before - bytes.len();
-        assert_eq!(again.len(), taken, "{frame:?} took another's bytes");
-        assert_eq!(Frame::decode(&mut again), Ok(frame));
-        assert!(again.is_empty());
+    let mut reader = Reader::new(Bytes::copy_from_slice(input), 0, Form::Stored);
+    let mut from = 0;
+    while let Ok(frame) = Frame::read(&mut reader) {
+        let to = input.len() - reader.remaining();
+        assert_eq!(frame.encode(), input[from..to], "a frame has one form");
+        from = to;
     }
 }
 
@@ -69,6 +65,7 @@ pub fn rows(input: &[u8]) {
     let owner = Owner::of(Uuid([1; 16]), partition);
     if complete {
         for row in bytes.chunks_exact_mut(ROW_LEN) {
+            row[0] = ROW_VERSION;
             let crc = owner.crc(&row[..ROW_LEN - 4]);
             row[ROW_LEN - 4..].copy_from_slice(&crc.to_be_bytes());
         }

@@ -1,75 +1,56 @@
-//! Manifests, and the producer tables in them.
+//! Entries of the checkpoint log, and the producer tables in them.
 
 use bytes::Bytes;
 
 use super::Script;
 use crate::batch::{build_batch, parse_header, BatchHeader, BatchSpec};
-use crate::codec::{Form, Reader, Wire, Writer};
+use crate::codec::{Form, Reader};
 use crate::ids::{PartitionId, Uuid};
-use crate::log::{Log, Producers, Verdict};
+use crate::log::checkpoint::Entry;
+use crate::log::{Log, Verdict};
 use crate::partition::Replica;
 
-/// Manifests or producer tables, by the first byte.
-pub fn manifest(input: &[u8]) {
-    let Some((which, rest)) = input.split_first() else {
-        return;
-    };
-    match which % 2 {
-        0 => manifests(rest),
-        _ => producers(rest),
-    }
-}
-
 fn log() -> Log {
-    let id = PartitionId {
-        topic: Uuid([7; 16]),
-        index: 0,
-    };
-    Log::empty(id, Uuid([1; 16]), "topics/a-0".into())
+    Log::empty(PartitionId::default(), Uuid([1; 16]), "topics/a-0".into())
 }
 
-/// `Log::adopt_manifest`: what it takes stands up to the invariants of a log, and comes back.
-pub fn manifests(input: &[u8]) {
-    let mut first = log();
-    let bytes = Bytes::copy_from_slice(input);
-    if first.adopt_manifest(bytes, 1).is_none() {
-        return;
-    }
-    let end = first.end();
-    // The log may start among batches that are yet to follow; recovery looks once all are there.
-    if first.fault().is_none() {
-        let mut replica = Replica::new(first.clone());
-        replica.made_durable(end);
-        replica.check();
-    }
-    let mut again = log();
-    let written = first.manifest(end);
-    assert!(again.adopt_manifest(written.clone(), 1).is_some());
-    assert_eq!(again.manifest(end), written);
-    assert_eq!(
-        (again.segments(), again.epochs()),
-        (first.segments(), first.epochs())
-    );
-    assert_eq!(again.producers(), first.producers());
-}
-
-/// `Producers::read`: what it takes comes back, and judges and records batches.
-pub fn producers(input: &[u8]) {
+/// Entries one after the other: each comes back, and the log that they make stands up to its invariants, is read,
+/// and judges and records batches.
+pub fn manifest(input: &[u8]) {
     let mut script = Script::new(input);
     let asked = head(&mut script);
-    let before = Bytes::copy_from_slice(script.all());
-    let mut reader = Reader::new(before.clone(), 0, Form::Stored);
-    let Ok(mut producers) = Producers::read(&mut reader) else {
-        return;
-    };
-    let again = Writer::new(0, Form::Stored).apart(|writer| producers.write(writer));
-    let taken = before.len() - reader.remaining();
-    assert_eq!(again, before[..taken], "a table is written in one form");
+    let reader = |bytes| Reader::new(bytes, 0, Form::Stored);
+    let (mut entries, mut first) = (reader(Bytes::copy_from_slice(script.all())), log());
+    while let Ok(Some((id, entry))) = Entry::read(&mut entries) {
+        assert_eq!(
+            Entry::read(&mut reader(entry.encode(id))),
+            Ok(Some((id, entry.clone())))
+        );
+        if let Entry::Manifest(manifest) = entry {
+            first.adopt_manifest(*manifest, 1);
+        }
+    }
+    let mut producers = first.producers().clone();
     if producers.judge(&asked) == Verdict::Next {
         producers.record(&asked, 1);
         assert_ne!(producers.judge(&asked), Verdict::Next);
     }
     producers.expire(0);
+    if first.fault().is_some() {
+        return;
+    }
+    first.open(1);
+    let mut again = log();
+    again.adopt_manifest(first.manifest(true), 1);
+    assert_eq!(
+        (again.segments(), again.producers()),
+        (first.segments(), first.producers())
+    );
+    let mut replica = Replica::new(first);
+    replica.made_durable(again.position());
+    replica.check();
+    let _ = replica.committed().read(again.start(), 100, true);
+    replica.committed().locate_youngest(&mut 0);
 }
 
 /// The head of a batch with a producer.

@@ -11,18 +11,18 @@ pub fn metadata(input: &[u8]) {
     };
     assert_eq!(encode_records(&records), input, "records have one form");
     let mut image = Image::default();
-    records.iter().for_each(|record| image.apply(record));
+    image.apply(&records, 0);
     let mut again = Image::default();
     let folded = image.records();
-    folded.iter().for_each(|record| again.apply(record));
+    again.apply(&folded, 0);
     assert_eq!(decode_records(encode_records(&folded)), Some(folded));
     if image.fault().is_none() {
         assert_eq!(again.fault(), None);
         assert_eq!(
-            (&again.names, again.partitions),
-            (&image.names, image.partitions)
+            (&again.names(), again.partitions()),
+            (&image.names(), image.partitions())
         );
     }
-    let totals = |image: &Image| (image.topics.clone(), image.next_producer_id);
+    let totals = |image: &Image| (image.topics().clone(), image.next_producer_id());
     assert_eq!(totals(&image), totals(&again));
 }

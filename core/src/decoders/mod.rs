@@ -18,7 +18,7 @@ mod compression;
 #[cfg(feature = "work")]
 pub use compression::decompression;
 pub use log::{block_headers, frames, journal, rows};
-pub use manifest::{manifest, manifests, producers};
+pub use manifest::manifest;
 pub use metadata::metadata;
 pub use records::records;
 pub use ring::{recovery, recovery_of};

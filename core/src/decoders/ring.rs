@@ -6,13 +6,12 @@ use bytes::{Bytes, BytesMut};
 use super::Script;
 use crate::batch::{build_batch, place, BatchSpec};
 use crate::ids::{PartitionId, Uuid};
-use crate::log::frame::{seal, Frame};
-use crate::log::journal::{file_header, BlockHeader, Owner, BLOCK_HEADER, FIRST_PAGE, PAGE};
-use crate::log::recovery::{recover, Recovery, RecoveryKnobs};
-use crate::metadata::{
-    encode_records, IncarnationRecord, PartitionsRecord, ProducerIdsRecord, Record,
-    RemoveTopicRecord, ShardsRecord, TopicRecord,
+use crate::log::frame::{seal, Fact, Frame};
+use crate::log::journal::{
+    file_header, BlockHeader, BlockSpec, Owner, BLOCK_HEADER, FIRST_PAGE, PAGE,
 };
+use crate::log::recovery::{recover, Recovery, RecoveryKnobs};
+use crate::log::Log;
 
 const OWNER: Owner = Owner {
     cluster: Uuid([1; 16]),
@@ -37,19 +36,34 @@ pub fn recovery_of(input: &[u8], seen: impl FnOnce(&Recovery)) {
         0xff => Bytes::copy_from_slice(script.all()),
         _ => image(&mut script),
     };
-    let found = recover(&file, OWNER, RecoveryKnobs::default());
+    let found = recover(&file.clone().into(), OWNER, RecoveryKnobs::default());
     seen(&found);
     let Recovery::Journal(recovered) = found else {
         return;
     };
-    let ring = &recovered.ring;
-    assert!(recovered.frames.is_sorted_by_key(|(seq, _)| *seq));
+    let (ring, frames) = (&recovered.ring, recovered.frames());
+    assert!(frames.is_sorted_by_key(|(seq, _)| *seq));
     assert!(ring
-        .live
+        .live()
         .iter()
-        .all(|block| block.page + block.pages <= ring.capacity));
-    assert!(ring.durable_seq < ring.next_seq && ring.next_page <= ring.capacity);
-    goes_on(&file, recovered.ring.clone(), recovered.frames);
+        .all(|block| block.page + block.pages <= ring.capacity()));
+    assert!(ring.durable_seq() < ring.next_seq() && ring.next_page() <= ring.capacity());
+    replay(&frames);
+    goes_on(&file, recovered.ring.clone(), frames);
+}
+
+/// Frames that a start takes make a log that stands up to its invariants.
+fn replay(frames: &[(u64, Frame)]) {
+    let mut log = Log::empty(partition(0), OWNER.cluster, String::new());
+    let mut own = frames
+        .iter()
+        .filter(|(_, frame)| frame.partition == partition(0));
+    if own.all(|(seq, it)| log.replay(*seq, it.generation, it.fact.clone()).is_ok())
+        && log.fault().is_none()
+    {
+        log.open(1);
+        log.check();
+    }
 }
 
 /// A block is written where the ring says that there is room: all frames are there once more, and its own.
@@ -57,20 +71,28 @@ fn goes_on(file: &Bytes, mut ring: crate::log::journal::Ring, mut frames: Vec<(u
     let Some(page) = ring.room_for(1) else {
         return;
     };
-    let frame = Frame::LogStart {
+    let frame = Frame {
         partition: partition(0),
-        offset: 17,
+        generation: 0,
+        fact: Fact::LogStart(17),
     };
-    let tail = ring.live.front().map_or(ring.next_seq, |block| block.seq);
-    ring.incarnation = 77;
-    let (seq, pieces) = ring.next_block(page, vec![frame.encode()], tail, 5);
+    let tail = ring
+        .live()
+        .front()
+        .map_or(ring.next_seq(), |block| block.seq);
+    let spec = BlockSpec {
+        tail,
+        incarnation: 77,
+        ..BlockSpec::default()
+    };
+    let (seq, pieces) = ring.next_block(page, vec![frame.encode()], spec);
     let mut bytes = BytesMut::from(&file[..]);
     let at = (page * PAGE) as usize;
     let block = pieces.concat();
     bytes[at..at + block.len()].copy_from_slice(&block);
     frames.push((seq, frame));
-    match recover(&bytes.freeze(), OWNER, RecoveryKnobs::default()) {
-        Recovery::Journal(again) => assert_eq!(again.frames, frames),
+    match recover(&bytes.freeze().into(), OWNER, RecoveryKnobs::default()) {
+        Recovery::Journal(again) => assert_eq!(again.frames(), frames),
         other => panic!("a ring that was gone on from: {other:?}"),
     }
 }
@@ -156,6 +178,7 @@ fn blank() -> BlockHeader {
         incarnation: 5,
         attested: 0,
         tail: 1,
+        proof: Default::default(),
         unsynced_acks: false,
         written_ms: 7,
     }
@@ -186,48 +209,36 @@ fn bend(script: &mut Script, header: &mut BlockHeader, page: &mut u64) {
 /// The bytes of a frame.
 fn frame(script: &mut Script) -> Bytes {
     let (kind, partition) = (script.byte(), partition(script.byte()));
-    let frame = match kind % 10 {
-        0 => Frame::Create {
-            partition,
+    let generation = u32::from(kind / 64);
+    let fact = match kind % 12 {
+        0 => Fact::Create {
             seen: script.signed(),
             dir: "topics/a-0".into(),
         },
-        1 => batch(script, partition),
-        2 => Frame::LogStart {
-            partition,
-            offset: script.signed(),
-        },
-        3 => {
-            let len = script.byte();
-            let body = Bytes::copy_from_slice(script.take(usize::from(len)));
-            Frame::Manifest { partition, body }
-        }
-        4 => Frame::Carried {
-            partition,
-            base: script.signed(),
-        },
-        5 => Frame::Drop {
-            partition,
-            dir: "topics/a-0".into(),
-        },
-        6 => Frame::Ledger {
-            offset: script.signed(),
-            body: encode_records(&records(script)),
-        },
-        7 => Frame::LedgerSnapshot {
-            offset: script.signed(),
-            body: encode_records(&records(script)),
-        },
+        1 => batch(script, partition, generation),
+        2 => Fact::LogStart(script.signed()),
+        3 => Fact::EpochStart(script.number() as i32, script.signed()),
+        4 => Fact::Carried(script.signed()),
+        5 => Fact::Drop("topics/a-0".into()),
+        6 => Fact::Truncate(script.signed()),
+        7 => Fact::Roll(script.signed()),
+        8 => Fact::Faulty(script.signed(), script.signed()),
+        9 => Fact::Readable(script.signed(), script.signed()),
         _ => {
             let len = script.byte();
             return Bytes::copy_from_slice(script.take(usize::from(len)));
         }
     };
-    frame.encode()
+    Frame {
+        partition,
+        generation,
+        fact,
+    }
+    .encode()
 }
 
 /// A batch that verifies, at any offset, mostly with its own seal.
-fn batch(script: &mut Script, partition: PartitionId) -> Frame {
+fn batch(script: &mut Script, partition: PartitionId, generation: u32) -> Fact {
     let spec = BatchSpec {
         timestamp: script.signed(),
         producer_id: script.signed(),
@@ -240,39 +251,11 @@ fn batch(script: &mut Script, partition: PartitionId) -> Frame {
     let base = base & i64::MAX;
     let base = base.min(i64::MAX - 2);
     let (head, front, rest) = place(&built, base, epoch, None);
-    let seal =
-        seal(OWNER.cluster, partition, base, epoch, head.crc) ^ u32::from(script.byte() == 9);
-    Frame::Batch {
-        partition,
+    let seal = seal(OWNER.cluster, partition, generation, &head) ^ u32::from(script.byte() == 9);
+    Fact::Batch {
+        after: base - i64::from(script.byte() % 4),
+        committed: script.signed(),
         seal,
         batch: [front, rest].concat().into(),
     }
-}
-
-fn records(script: &mut Script) -> Vec<Record> {
-    let id = |script: &mut Script| Uuid([7 + script.byte() % 3; 16]);
-    let one = |script: &mut Script| match script.byte() % 6 {
-        0 => Record::Incarnation(IncarnationRecord {
-            number: script.number() as i32,
-        }),
-        1 => Record::Shards(ShardsRecord {
-            journals: script.number() as u16,
-            home: script.number() as u16,
-        }),
-        2 => Record::ProducerIds(ProducerIdsRecord {
-            next: script.signed(),
-        }),
-        3 => Record::Topic(TopicRecord {
-            id: id(script),
-            name: "abc".chars().skip(usize::from(script.byte() % 3)).collect(),
-            partitions: script.number() as u32,
-            configs: Vec::new(),
-        }),
-        4 => Record::Partitions(PartitionsRecord {
-            id: id(script),
-            total: script.number() as u32,
-        }),
-        _ => Record::RemoveTopic(RemoveTopicRecord { id: id(script) }),
-    };
-    (0..script.byte() % 5).map(|_| one(script)).collect()
 }

@@ -212,7 +212,7 @@ impl Gateway {
         let Some((_, request, _)) = row.waiting().front() else {
             return Answer::Small;
         };
-        let metadata = turn.image.offset;
+        let metadata = turn.image.offset();
         let known = row.next_answer.filter(|(of, _)| *of == metadata);
         let cluster = Cluster::of(turn);
         let small = turn.config.limits.small_answer_bytes;

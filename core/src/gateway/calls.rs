@@ -206,7 +206,7 @@ impl Gateway {
             promised,
             ..call
         });
-        self.send_ask(turn, ShardId(0), token, Ask::Admin(request));
+        self.send_ask(turn, turn.config.quorum(), token, Ask::Admin(request));
     }
 
     fn metadata(&mut self, turn: &mut Turn, call: Call) {
@@ -302,7 +302,7 @@ impl Gateway {
         let message = NeighbourMessage::Ask {
             token,
             conn,
-            metadata: turn.image.offset,
+            metadata: turn.image.offset(),
             ask,
         };
         turn.tell(to, message);

@@ -17,7 +17,7 @@ const PROVEN_ROUNDS: u32 = 8;
 /// Since when less than [`Limits::pressed_pace_bytes`] have moved.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    pub since: Instant,
+    pub(super) since: Instant,
     moved: u64,
 }
 
@@ -48,38 +48,38 @@ pub struct Conn {
     waiting_held: u64,
     /// What the answer to the first of them needs, and the metadata that says so: a request may name 100,000
     /// topics, and it is looked at again whenever the connection moves.
-    pub next_answer: Option<(i64, Answer)>,
-    pub running: usize,
-    pub running_produce: bool,
+    pub(super) next_answer: Option<(i64, Answer)>,
+    pub(super) running: usize,
+    pub(super) running_produce: bool,
     /// It stands on the work list, or among those that wait for a pool.
-    pub listed: bool,
+    pub(super) listed: bool,
     /// Its parked fetch waits for room to read again; it is listed meanwhile.
-    pub woken_fetch: Option<u64>,
+    pub(super) woken_fetch: Option<u64>,
     /// How often it has asked once it had read all that was answered before.
-    pub rounds: u32,
+    pub(super) rounds: u32,
     /// It has closed its side: no fetch of it parks.
-    pub leaving: bool,
+    pub(super) leaving: bool,
     /// It hung up: only what it produced before is still done.
-    pub gone: bool,
+    pub(super) gone: bool,
     /// Its calls that wait for something, by token.
-    pub open: BTreeSet<u64>,
+    pub(super) open: BTreeSet<u64>,
     /// Bytes that have arrived and are not decoded.
-    pub receiving: u64,
+    pub(super) receiving: u64,
     /// A whole request is among them: nobody waits for the client.
-    pub received: bool,
+    pub(super) received: bool,
     /// Bytes of answers that its socket has not taken: of fetched records, of small ones, of large ones.
-    pub unsent: [u64; LANES],
+    pub(super) unsent: [u64; LANES],
     /// When a byte was last heard or sent.
-    pub heard_at: Instant,
+    pub(super) heard_at: Instant,
     /// When a byte of the request that is arriving last came.
-    pub received_at: Instant,
+    pub(super) received_at: Instant,
     /// When the socket last took something, or something began to wait for it.
-    pub sent_at: Instant,
+    pub(super) sent_at: Instant,
     /// The same two where a pool is used up: a little does not count.
-    pub pace_in: Pace,
-    pub pace_out: Pace,
+    pub(super) pace_in: Pace,
+    pub(super) pace_out: Pace,
     /// When it is looked at next, to see whether it is stalled or idle.
-    pub looked_at: Instant,
+    pub(super) looked_at: Instant,
 }
 
 impl Conn {

@@ -74,8 +74,10 @@ impl Gateway {
         let mut largest = BTreeMap::new();
         let most = turn.config.batch_bytes_max();
         for (_, id, _) in asks {
-            let topic = turn.image.topics.get(&id.topic);
-            let bytes = topic.map_or(0, |topic| topic.effective.max_message_bytes.unsigned_abs());
+            let topic = turn.image.topics().get(&id.topic);
+            let bytes = topic.map_or(0, |topic| {
+                topic.effective().max_message_bytes.unsigned_abs()
+            });
             let bytes = bytes.min(most);
             let shard = largest.entry(shard_of(*id, turn.config.shards));
             let before: &mut u64 = shard.or_default();
@@ -184,19 +186,26 @@ impl Gateway {
         let Response::Fetch(fetch) = response else {
             return;
         };
-        let node = turn.config.node;
-        let parts = fetch
-            .topics
-            .iter_mut()
-            .flat_map(|topic| &mut topic.partitions);
-        for part in parts {
-            use ErrorCode::{FencedLeaderEpoch, NotLeaderOrFollower};
-            if [FencedLeaderEpoch, NotLeaderOrFollower].contains(&part.error) {
-                let late = i32::from(turn.has_bug(232));
-                part.leader = Some(Box::new(CurrentLeader {
-                    node,
-                    epoch: turn.image.incarnation + late,
-                }));
+        for topic in &mut fetch.topics {
+            let named = &topic.topic;
+            let stale = [ErrorCode::FencedLeaderEpoch, ErrorCode::NotLeaderOrFollower];
+            for part in topic
+                .partitions
+                .iter_mut()
+                .filter(|it| stale.contains(&it.error))
+            {
+                let topic = *turn.image.names().get(&named.name).unwrap_or(&named.id);
+                let Some(state) = turn.image.partition(crate::ids::PartitionId {
+                    topic,
+                    index: part.index as u32,
+                }) else {
+                    continue;
+                };
+                let (node, epoch) = (
+                    state.leader,
+                    state.leader_epoch + i32::from(turn.has_bug(232)),
+                );
+                part.leader = Some(Box::new(CurrentLeader { node, epoch }));
                 fetch.endpoints = vec![Cluster::of(turn).endpoint()];
             }
         }

@@ -14,7 +14,7 @@ use crate::turn::Turn;
 impl Gateway {
     /// What no job has begun with for this call is left, on all shards.
     pub fn leave_unbegun(&mut self, turn: &mut Turn, token: u64) {
-        turn.tell_all(turn.config.shards, &NeighbourMessage::Cancel { token });
+        turn.tell_all(&NeighbourMessage::Cancel { token });
     }
 
     /// Where a pool of requests is nearly used up, or the shard is to stop, calls that have waited long do not
@@ -42,7 +42,7 @@ impl Gateway {
                 }
             }
             for token in late {
-                turn.tell_all(turn.config.shards, &NeighbourMessage::Hurry { token });
+                turn.tell_all(&NeighbourMessage::Hurry { token });
             }
             self.hurry_blocking(turn, nth == 1);
         }
@@ -65,7 +65,7 @@ impl Gateway {
             let blocking = blocked.flat_map(|row| &row.open).filter(late);
             let blocking: Vec<u64> = blocking.copied().collect();
             for token in blocking {
-                turn.tell_all(turn.config.shards, &NeighbourMessage::Hurry { token });
+                turn.tell_all(&NeighbourMessage::Hurry { token });
             }
             self.hurried.blocking_at = turn.now.mono.plus_millis(most_ms);
         }

@@ -59,7 +59,7 @@ impl<'a> Cluster<'a> {
         let mut names: Vec<String> = topics
             .iter()
             .map(WantedTopic::name)
-            .filter(|name| !self.image.names.contains_key(*name) && decide_name(name).is_ok())
+            .filter(|name| !self.image.names().contains_key(*name) && decide_name(name).is_ok())
             .map(str::to_string)
             .collect();
         names.sort();
@@ -89,7 +89,7 @@ impl<'a> Cluster<'a> {
         let wanted: Vec<TopicRef> = match &request.topics {
             Some(topics) => topics.iter().map(as_asked).collect(),
             None => {
-                let refs = self.image.names.iter();
+                let refs = self.image.names().iter();
                 refs.map(|(name, id)| TopicRef {
                     name: name.clone(),
                     id: *id,
@@ -142,9 +142,9 @@ impl<'a> Cluster<'a> {
         let id = if by_id {
             Some(topic.id)
         } else {
-            image.names.get(&topic.name).copied()
+            image.names().get(&topic.name).copied()
         };
-        let Some((id, known)) = id.and_then(|id| Some((id, image.topics.get(&id)?))) else {
+        let Some((id, known)) = id.and_then(|id| Some((id, image.topics().get(&id)?))) else {
             let error = match decide_name(&topic.name) {
                 _ if by_id => ErrorCode::UnknownTopicId,
                 Ok(()) => ErrorCode::UnknownTopicOrPartition,
@@ -160,20 +160,18 @@ impl<'a> Cluster<'a> {
                 ..TopicMetadata::default()
             };
         };
-        let node = self.config.node;
-        let partitions = (0..known.partitions)
-            .map(|index| PartitionMetadata {
-                error: ErrorCode::None,
-                index: index as i32,
-                leader: node,
-                leader_epoch: image.incarnation,
-                replicas: vec![node],
-                isr: vec![node],
-            })
-            .collect();
+        let mut partitions = Vec::with_capacity(known.partitions() as usize);
+        partitions.extend(known.states().map(|(index, state)| PartitionMetadata {
+            error: ErrorCode::None,
+            index: index as i32,
+            leader: state.leader,
+            leader_epoch: state.leader_epoch,
+            replicas: state.replicas.clone(),
+            isr: state.isr.clone(),
+        }));
         TopicMetadata {
-            is_internal: is_internal(&known.name),
-            name: Some(known.name.clone()),
+            is_internal: is_internal(known.name()),
+            name: Some(known.name().to_string()),
             id,
             partitions,
             ..TopicMetadata::default()
@@ -230,16 +228,16 @@ impl<'a> Cluster<'a> {
     pub fn metadata_bytes(&self, request: &MetadataRequest) -> u64 {
         let image = self.image;
         let Some(topics) = &request.topics else {
-            let elements = image.topics.len() as u64 + image.partitions;
-            return image.topic_bytes + ELEMENT_BYTES * elements;
+            let elements = image.topics().len() as u64 + image.partitions();
+            return image.topic_bytes() + ELEMENT_BYTES * elements;
         };
         let bytes = topics.iter().map(|topic| {
-            let id = image.names.get(topic.name()).unwrap_or(&topic.id);
-            let known = image.topics.get(id);
-            let name = known.map_or(topic.name().len(), |known| known.name.len());
+            let id = image.names().get(topic.name()).unwrap_or(&topic.id);
+            let known = image.topics().get(id);
+            let name = known.map_or(topic.name().len(), |known| known.name().len());
             // One that is not there may be created.
             let created = self.config.default_partitions.max(1);
-            let partitions = known.map_or(created, |known| known.partitions);
+            let partitions = known.map_or(created, |known| known.partitions());
             name as u64 + ELEMENT_BYTES * (1 + u64::from(partitions))
         });
         bytes.sum()

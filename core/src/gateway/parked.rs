@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 /// Fetches that wait, by the tokens of their calls: the one that came first is the first.
 #[derive(Clone, Debug, Default)]
 pub struct Parked {
-    pub waiting: BTreeSet<u64>,
+    pub(super) waiting: BTreeSet<u64>,
     /// Those of them with other calls behind them on their connections.
-    pub blocking: BTreeSet<u64>,
+    pub(super) blocking: BTreeSet<u64>,
 }
 
 impl Parked {

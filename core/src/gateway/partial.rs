@@ -21,14 +21,14 @@ pub enum PartitionApi {
 /// The shape of an answer: topics and slots in request order, and what has come in.
 #[derive(Clone, Debug)]
 pub struct PartialResponse {
-    pub api: PartitionApi,
-    pub topics: Vec<(TopicRef, usize)>,
+    pub(super) api: PartitionApi,
+    pub(super) topics: Vec<(TopicRef, usize)>,
     /// Partition index and outcome of each.
-    pub slots: Vec<(i32, Option<PartitionResult>)>,
+    pub(super) slots: Vec<(i32, Option<PartitionResult>)>,
     /// Of a Fetch as a whole.
-    pub error: ErrorCode,
+    pub(super) error: ErrorCode,
     /// A Fetch asks for what is committed.
-    pub committed: bool,
+    pub(super) committed: bool,
 }
 
 impl PartialResponse {

@@ -18,9 +18,9 @@ pub type Topics = Vec<OfTopic>;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RequestOptions {
     /// Topics are named by their ids.
-    pub by_id: bool,
+    pub(super) by_id: bool,
     /// Every partition is answered with this, known or not.
-    pub whole: Option<ErrorCode>,
+    pub(super) whole: Option<ErrorCode>,
     bad_acks: bool,
     no_zstd: bool,
     from_replica: bool,

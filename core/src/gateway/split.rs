@@ -20,21 +20,21 @@ fn resolve(
         topic.id
     } else {
         *image
-            .names
+            .names()
             .get(&topic.name)
             .ok_or(ErrorCode::UnknownTopicOrPartition)?
     };
-    let known = image.topics.get(&id).ok_or(ErrorCode::UnknownTopicId)?;
+    let known = image.topics().get(&id).ok_or(ErrorCode::UnknownTopicId)?;
     match u32::try_from(index) {
-        Ok(index) if index < known.partitions => Ok(PartitionId { topic: id, index }),
+        Ok(index) if index < known.partitions() => Ok(PartitionId { topic: id, index }),
         _ => Err(ErrorCode::UnknownTopicOrPartition),
     }
 }
 
 /// The name of a topic by its name or its id.
 fn name_of<'a>(image: &'a Image, topic: &'a TopicRef) -> &'a str {
-    match image.topics.get(&topic.id) {
-        Some(known) => &known.name,
+    match image.topics().get(&topic.id) {
+        Some(known) => known.name(),
         None => &topic.name,
     }
 }
@@ -124,9 +124,9 @@ pub fn split(image: &Image, request: Request) -> (PartialResponse, Asks) {
             }
         }
         if topic.id.is_zero() {
-            topic.id = image.names.get(&topic.name).copied().unwrap_or_default();
-        } else if let Some(known) = image.topics.get(&topic.id) {
-            topic.name = known.name.clone();
+            topic.id = image.names().get(&topic.name).copied().unwrap_or_default();
+        } else if let Some(known) = image.topics().get(&topic.id) {
+            topic.name = known.name().to_string();
         }
         partial.topics.push((topic, count));
     }

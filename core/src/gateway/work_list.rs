@@ -8,17 +8,17 @@ use crate::ids::ConnId;
 #[derive(Clone, Debug, Default)]
 pub struct WorkList {
     /// These may begin a call now.
-    pub ready: VecDeque<ConnId>,
+    pub(super) ready: VecDeque<ConnId>,
     /// The next call of these waits for room: for fetched records, for other answers.
-    pub fetches: Waiting,
-    pub replies: Waiting,
+    pub(super) fetches: Waiting,
+    pub(super) replies: Waiting,
     /// The next call of these has a large answer.
-    pub large: Waiting,
+    pub(super) large: Waiting,
     /// One with a large answer has begun in this turn.
-    pub began_large: bool,
+    pub(super) began_large: bool,
     /// Bytes that the answers of calls which the ledger works on may hold: many can begin before one is
     /// answered, and what they answer is no matter of what they hold.
-    pub promised: u64,
+    pub(super) promised: u64,
 }
 
 /// What a call's answer needs.

@@ -6,12 +6,12 @@ use bytes::Bytes;
 
 use super::{Log, TailBatch, Verdict};
 use crate::batch::{
-    check_records, crc_holds, parse_header, place, BatchError, BatchHeader, Checked, Stamp,
+    check_records, crc_holds, parse_header, place, verify, BatchError, BatchHeader, Checked, Stamp,
     TimeBounds, ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL, ATTRIBUTE_LOG_APPEND_TIME,
     ATTRIBUTE_TRANSACTIONAL, HEAD_LEN,
 };
 use crate::error_code::ErrorCode;
-use crate::log::frame::{batch_pieces, seal};
+use crate::log::frame::{seal, OFFSET_MAX};
 use crate::log::rows::Row;
 
 /// The last of Kafka's codecs: zstd.
@@ -47,10 +47,25 @@ pub struct AppendError {
 /// A batch that may enter the log as far as its bytes go: its producer's sequence is yet to be judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Admitted {
-    /// Its head as it was sent.
-    pub head: BatchHeader,
+    head: BatchHeader,
     /// Timestamp of its youngest record, ms.
     youngest: i64,
+}
+
+impl Admitted {
+    /// Its head as it was sent.
+    pub fn head(&self) -> &BatchHeader {
+        &self.head
+    }
+
+    /// A batch that this broker has built.
+    pub fn own(batch: &[u8]) -> Result<Admitted, AppendError> {
+        let head = parse_header(batch).map_err(|error| unfit(error, batch))?;
+        Ok(Admitted {
+            head,
+            youngest: head.max_timestamp,
+        })
+    }
 }
 
 impl AppendError {
@@ -135,12 +150,12 @@ impl Log {
     }
 
     /// Append an admitted batch if its producer's sequence fits. The caller stages the frames in the
-    /// journal.
+    /// journal. A leader that is the `only` replica commits whatever it holds, and the frame says so.
     pub fn append(
         &mut self,
         records: &Bytes,
         admitted: &Admitted,
-        leader_epoch: i32,
+        (leader_epoch, only): (i32, bool),
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         match self.judge(admitted) {
@@ -159,6 +174,9 @@ impl Log {
         }
         let stamp = self.stamp(admitted, now_ms);
         let (head, front, rest) = place(records, self.log_end, leader_epoch, stamp);
+        if only {
+            self.note_committed(head.next_offset());
+        }
         let frames = self.take(&head, front, rest, now_ms);
         Ok(Appended {
             base_offset: head.base_offset,
@@ -169,6 +187,38 @@ impl Log {
             },
             frames: Some(frames),
         })
+    }
+
+    /// Append a batch as the leader has it, whose log ended at `after` before it. Returns its frame.
+    ///
+    /// # Errors
+    /// If it is damaged, does not follow this log's end, or is of an older epoch than the last batch here.
+    pub fn append_replicated(
+        &mut self,
+        after: i64,
+        batch: &Bytes,
+        now_ms: i64,
+    ) -> Result<[Bytes; 2], AppendError> {
+        let head = verify(batch).map_err(|error| unfit(error, batch))?;
+        if head.size != batch.len() {
+            return refuse(ErrorCode::CorruptMessage, "bytes follow the batch");
+        }
+        if after != self.log_end || head.base_offset < after || head.next_offset() > OFFSET_MAX {
+            return decline(
+                ErrorCode::OffsetOutOfRange,
+                "it does not follow the log's end",
+            );
+        }
+        let last = self.epochs.iter().rfind(|(_, start)| *start < after);
+        if last.is_some_and(|(epoch, _)| *epoch > head.leader_epoch) {
+            return decline(ErrorCode::FencedLeaderEpoch, "its epoch has ended");
+        }
+        Ok(self.take(
+            &head,
+            batch.slice(..HEAD_LEN),
+            batch.slice(HEAD_LEN..),
+            now_ms,
+        ))
     }
 
     fn judge(&self, admitted: &Admitted) -> Verdict {
@@ -254,11 +304,7 @@ impl Log {
     /// The row of the batch at this offset, of a topic that has the broker's time: a row does not say whose
     /// time it is.
     fn row_of(&self, base_offset: i64) -> Option<&Row> {
-        let later = self
-            .segments
-            .partition_point(|segment| segment.base <= base_offset);
-        let segment = self.segments.get(later.checked_sub(1)?)?;
-        let rows = segment.rows.as_ref()?;
+        let rows = self.rows.of(&self.page_at(base_offset)?, base_offset)?;
         let at = rows.binary_search_by_key(&base_offset, |row| row.base);
         let row = at.ok().and_then(|at| rows.get(at));
         row.filter(|_| self.config.log_append_time)
@@ -266,47 +312,36 @@ impl Log {
 
     /// The placed batch becomes the log's end.
     fn take(&mut self, head: &BatchHeader, front: Bytes, rest: Bytes, now_ms: i64) -> [Bytes; 2] {
-        let seal = seal(
-            self.cluster,
-            self.id,
-            head.base_offset,
-            head.leader_epoch,
-            head.crc,
-        );
-        let frames = batch_pieces(self.id, seal, &front, rest.clone());
-        self.push_tail(head, seal, [front, rest], 0);
+        let seal = seal(self.cluster, self.id, self.generation, head);
+        self.push_tail(head, (self.generation, seal), [front, rest], 0);
         if head.has_producer() {
             self.producers.record(head, now_ms);
             self.refused.forget(head.producer_id);
         }
-        frames
-    }
-
-    /// The journal frame of a batch that is in the tail.
-    pub fn frame_of(&self, batch: &TailBatch) -> [Bytes; 2] {
-        let [front, rest] = &batch.pieces;
-        batch_pieces(self.id, batch.row.seal, front, rest.clone())
+        self.frame_of(&self.tail[self.tail.len() - 1])
     }
 
     /// Put a batch at the end of the tail: a new one, or one read back from the journal.
-    pub fn push_tail(&mut self, head: &BatchHeader, seal: u32, pieces: [Bytes; 2], seq: u64) {
-        self.note_epoch(head.leader_epoch, head.base_offset);
-        self.log_end = head.next_offset();
+    pub(super) fn push_tail(
+        &mut self,
+        head: &BatchHeader,
+        (generation, seal): (u32, u32),
+        pieces: [Bytes; 2],
+        seq: u64,
+    ) {
+        let base = std::mem::replace(&mut self.log_end, head.next_offset());
+        self.note_epoch(head.leader_epoch, base);
         self.tail_bytes += head.size as u64;
         let row = Row {
-            base: head.base_offset,
+            base,
             next: head.next_offset(),
             position: 0,
             size: head.size as u32,
             max_timestamp: head.max_timestamp,
             seal,
+            generation,
         };
-        self.tail.push_back(TailBatch {
-            row,
-            epoch: head.leader_epoch,
-            seq,
-            pieces,
-        });
+        self.tail.push_back(TailBatch { row, seq, pieces });
     }
 
     /// Everything in a batch's head that can refuse it, and its CRC. Returns its head as it was sent.
@@ -461,7 +496,7 @@ mod tests {
 
     fn append(log: &mut Log, bytes: &Bytes) -> Result<Appended, AppendError> {
         let admitted = log.admit(bytes, NOW_MS)?;
-        log.append(bytes, &admitted, 4, NOW_MS)
+        log.append(bytes, &admitted, (4, true), NOW_MS)
     }
 
     /// What no topic takes, and the code that says so.

@@ -56,11 +56,15 @@ impl Log {
         Ok((epoch < last || beyond).then_some((epoch, end)))
     }
 
-    /// Note that `epoch` begins at `offset`, if it is new. One that holds no record, as the log start
-    /// has passed all of them, is forgotten (`LeaderEpochFileCache.java`).
-    pub fn note_epoch(&mut self, epoch: i32, offset: i64) {
-        if self.epochs.last().is_none_or(|(last, _)| *last < epoch) {
-            self.epochs.retain(|(_, start)| *start < offset);
+    /// The log is in `epoch` from `offset` on. What says otherwise is forgotten: an epoch without a record, or one that
+    /// a replay has yet to come to (`LeaderEpochFileCache.assign`).
+    pub(super) fn note_epoch(&mut self, epoch: i32, offset: i64) {
+        let is_in = |epochs: &[(i32, i64)]| epochs.last().is_some_and(|(last, _)| *last == epoch);
+        if !is_in(&self.epochs) {
+            self.epochs
+                .retain(|(kept, start)| *kept == epoch || (*kept < epoch && *start < offset));
+        }
+        if !is_in(&self.epochs) {
             self.epochs.push((epoch, offset));
         }
     }

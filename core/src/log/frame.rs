@@ -1,377 +1,329 @@
-//! Frames: what a journal block holds. Every structural change of a partition is one.
+//! Frames: what a journal block holds. Every change of a log since its last checkpoint is one.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 
+use super::rows::Row;
+use crate::batch::BatchHeader;
+use crate::codec::{Form, Malformed, Reader, Wire};
 use crate::ids::{PartitionId, Uuid};
 
-const HEADER_LEN: usize = 26;
+/// Kind, version, topic id, partition index, generation, length of the body.
+const HEADER_LEN: usize = 30;
+/// A frame of another version, or of an unknown kind, refuses the start.
+const VERSION: u8 = 1;
 /// Folder of all partitions' folders, below the data folder.
 pub const TOPICS: &str = "topics";
+/// Folder of the metadata log's segments.
+pub const METADATA_DIR: &str = "journal/metadata";
 /// No log comes near this offset: one that does was not written by a broker, and sums with it would
 /// overflow.
 pub const OFFSET_MAX: i64 = i64::MAX / 2;
 
-/// One fact in the journal.
+/// One change of one log.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Frame {
-    /// The partition exists on this shard from here on; its segments lie in the named folder.
+pub struct Frame {
+    /// The partition.
+    pub partition: PartitionId,
+    /// How often its log had been truncated. Within one generation an offset names one record.
+    pub generation: u32,
+    /// What happened.
+    pub fact: Fact,
+}
+
+/// What a frame says.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Fact {
+    /// The partition exists on this shard from here on.
     Create {
-        /// The partition.
-        partition: PartitionId,
         /// Metadata offset at which its topic was seen: see [`super::Log::seen`].
         seen: i64,
-        /// Folder below the data folder.
+        /// Folder of its segments, below the data folder.
         dir: String,
     },
-    /// A record batch was appended. `seal` binds it to its place.
+    /// A record batch was appended.
     Batch {
-        /// The partition.
-        partition: PartitionId,
+        /// The log's end before it. The batch may begin later: that is the only legal gap in a log.
+        after: i64,
+        /// Everything below is committed once this frame is durable.
+        committed: i64,
         /// See [`seal`].
         seal: u32,
         /// The whole batch.
         batch: Bytes,
     },
-    /// The log now starts at this offset.
-    LogStart {
-        /// The partition.
-        partition: PartitionId,
-        /// First offset kept.
-        offset: i64,
-    },
-    /// What the partition's segments durably hold; opaque here, see `manifest.rs`.
-    Manifest {
-        /// The partition.
-        partition: PartitionId,
-        /// Encoded manifest.
-        body: Bytes,
-    },
-    /// All batches after the segments follow once more, from this offset on, and then a manifest: what
-    /// earlier blocks hold of them does not count.
-    Carried {
-        /// The partition.
-        partition: PartitionId,
-        /// First offset of the first batch.
-        base: i64,
-    },
-    /// The partition is gone from this journal.
-    Drop {
-        /// The partition.
-        partition: PartitionId,
-        /// Folder to be removed with all that is in it; empty if the partition moved to another
-        /// journal and its files are in use there.
-        dir: String,
-    },
-    /// Records of the metadata ledger, one atomic batch.
-    Ledger {
-        /// Offset of the batch in the ledger's log.
-        offset: i64,
-        /// Encoded records.
-        body: Bytes,
-    },
-    /// The ledger's whole hard state up to `offset`, excluded.
-    LedgerSnapshot {
-        /// Next offset of the ledger's log.
-        offset: i64,
-        /// Encoded records that fold to the state.
-        body: Bytes,
-    },
+    /// The log starts at this offset.
+    LogStart(i64),
+    /// This leader epoch begins at this offset, though it has no record yet.
+    EpochStart(i32, i64),
+    /// The log ends at this offset, and the frame's generation begins.
+    Truncate(i64),
+    /// A new segment begins at this offset.
+    Roll(i64),
+    /// The offsets from the first up to the second cannot be read from their segment.
+    Faulty(i64, i64),
+    /// They were read after all.
+    Readable(i64, i64),
+    /// All batches from this offset on follow once more, so that their earlier blocks can be freed.
+    Carried(i64),
+    /// The partition is gone from this journal, and this folder is to be removed. It is empty if the partition moved
+    /// to another journal.
+    Drop(String),
 }
 
-/// Bytes that cannot be a frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BadFrame;
-
 /// A check over a batch's identity: who it belongs to and where it stands. Kafka's CRC covers
-/// neither base offset nor epoch nor the topic, so a misdirected write passes it.
-pub fn seal(cluster: Uuid, partition: PartitionId, base_offset: i64, epoch: i32, crc: u32) -> u32 {
-    let mut identity = [0u8; 52];
-    identity[0..16].copy_from_slice(&cluster.0);
-    identity[16..32].copy_from_slice(&partition.topic.0);
-    identity[32..36].copy_from_slice(&partition.index.to_be_bytes());
-    identity[36..44].copy_from_slice(&base_offset.to_be_bytes());
-    identity[44..48].copy_from_slice(&epoch.to_be_bytes());
-    identity[48..52].copy_from_slice(&crc.to_be_bytes());
+/// neither base offset, length and epoch nor the topic, so a misdirected write passes it.
+pub fn seal(cluster: Uuid, partition: PartitionId, generation: u32, head: &BatchHeader) -> u32 {
+    let mut identity = [0u8; 60];
+    let mut out = &mut identity[..];
+    out.put_slice(&cluster.0);
+    out.put_slice(&partition.topic.0);
+    out.put_u32(partition.index);
+    out.put_u32(generation);
+    out.put_i64(head.base_offset);
+    out.put_i32(head.leader_epoch);
+    out.put_u32(head.size as u32);
+    out.put_u32(head.crc);
     crc32c::crc32c(&identity)
 }
 
-fn header(kind: u8, partition: PartitionId, body_len: usize) -> BytesMut {
-    let mut out = BytesMut::with_capacity(HEADER_LEN + 16);
-    out.put_u8(kind);
-    out.put_u8(0);
+/// A frame's header and these parts of its body, which has `more` bytes behind them.
+fn framed(
+    kind: u8,
+    (partition, generation): (PartitionId, u32),
+    body: &[&[u8]],
+    more: usize,
+) -> Bytes {
+    let len: usize = body.iter().map(|part| part.len()).sum();
+    let mut out = BytesMut::with_capacity(HEADER_LEN + len);
+    out.put_slice(&[kind, VERSION]);
     out.put_slice(&partition.topic.0);
     out.put_u32(partition.index);
-    out.put_u32(body_len as u32);
-    out
+    out.put_u32(generation);
+    out.put_u32((len + more) as u32);
+    body.iter().for_each(|part| out.put_slice(part));
+    out.freeze()
 }
 
-/// A batch frame in pieces: a small head with the patched batch head, then the untouched records.
-pub fn batch_pieces(partition: PartitionId, seal: u32, head: &[u8], rest: Bytes) -> [Bytes; 2] {
-    let mut out = header(2, partition, 4 + head.len() + rest.len());
-    out.put_u32(seal);
-    out.put_slice(head);
-    [out.freeze(), rest]
+/// The frame of a batch, in pieces: a small one with the batch's head, then the records, which are not copied.
+pub fn batch_pieces(
+    partition: PartitionId,
+    row: &Row,
+    committed: i64,
+    [head, records]: &[Bytes; 2],
+) -> [Bytes; 2] {
+    let body: [&[u8]; 4] = [
+        &row.base.to_be_bytes(),
+        &committed.to_be_bytes(),
+        &row.seal.to_be_bytes(),
+        head,
+    ];
+    [
+        framed(2, (partition, row.generation), &body, records.len()),
+        records.clone(),
+    ]
 }
 
-/// A partition's folder: one level below [`TOPICS`]. What is in it is written and removed, so that a
-/// forged one must not lead elsewhere.
-pub fn folder(bytes: &[u8]) -> Option<String> {
-    let name = bytes.strip_prefix(TOPICS.as_bytes())?.strip_prefix(b"/")?;
-    let leads_elsewhere = matches!(name, b"" | b"." | b"..") || name.contains(&b'/');
-    if leads_elsewhere || name.contains(&0) {
-        return None;
+/// This can be a log's folder. What is in it is written and removed, so a forged one must not lead elsewhere.
+pub fn is_folder(dir: &str) -> bool {
+    let name = dir.strip_prefix(TOPICS).and_then(|it| it.strip_prefix('/'));
+    let stays = |name: &str| !matches!(name, "" | "." | "..") && !name.contains(['/', '\0']);
+    name.is_some_and(stays) || dir == METADATA_DIR
+}
+
+fn offset(body: &mut Reader) -> Result<i64, Malformed> {
+    match i64::read(body)? {
+        offset @ 0..=OFFSET_MAX => Ok(offset),
+        _ => Err(Malformed("no log has this offset")),
     }
-    String::from_utf8(bytes.to_vec()).ok()
 }
 
-fn offset(bytes: &mut Bytes) -> Result<i64, BadFrame> {
-    let offset = bytes.try_get_i64().map_err(|_| BadFrame)?;
-    match bytes.is_empty() && (0..=OFFSET_MAX).contains(&offset) {
-        true => Ok(offset),
-        false => Err(BadFrame),
-    }
-}
-
-/// A ledger's frame has its offset where others have their partition.
-fn ledger_offset(partition: PartitionId) -> Result<i64, BadFrame> {
-    let offset = i64::try_from(u128::from_be_bytes(partition.topic.0)).map_err(|_| BadFrame)?;
-    match partition.index == 0 && offset <= OFFSET_MAX {
-        true => Ok(offset),
-        false => Err(BadFrame),
-    }
+fn folder(body: &mut Reader) -> Result<String, Malformed> {
+    let name = String::from_utf8(body.raw(body.remaining())?.to_vec()).ok();
+    name.filter(|it| is_folder(it))
+        .ok_or(Malformed("no partition's folder"))
 }
 
 impl Frame {
     /// The frame's bytes.
     pub fn encode(&self) -> Bytes {
-        let ledger = |offset: &i64| PartitionId {
-            topic: Uuid((*offset as u128).to_be_bytes()),
-            index: 0,
-        };
-        let (kind, partition, body): (u8, PartitionId, Bytes) = match self {
-            Frame::Create {
-                partition,
-                seen,
-                dir,
-            } => {
-                let mut body = BytesMut::with_capacity(8 + dir.len());
-                body.put_i64(*seen);
-                body.put_slice(dir.as_bytes());
-                (1, *partition, body.freeze())
-            }
-            Frame::Batch {
-                partition,
+        let of = |kind, body: &[&[u8]]| framed(kind, (self.partition, self.generation), body, 0);
+        let long = |number: &i64| number.to_be_bytes();
+        match &self.fact {
+            Fact::Create { seen, dir } => of(1, &[&long(seen), dir.as_bytes()]),
+            Fact::Batch {
+                after,
+                committed,
                 seal,
                 batch,
-            } => {
-                let mut body = BytesMut::with_capacity(4 + batch.len());
-                body.put_u32(*seal);
-                body.put_slice(batch);
-                (2, *partition, body.freeze())
-            }
-            Frame::LogStart { partition, offset } => {
-                (3, *partition, Bytes::copy_from_slice(&offset.to_be_bytes()))
-            }
-            Frame::Carried { partition, base } => {
-                (8, *partition, Bytes::copy_from_slice(&base.to_be_bytes()))
-            }
-            Frame::Manifest { partition, body } => (4, *partition, body.clone()),
-            Frame::Drop { partition, dir } => {
-                (5, *partition, Bytes::copy_from_slice(dir.as_bytes()))
-            }
-            Frame::Ledger { offset, body } => (6, ledger(offset), body.clone()),
-            Frame::LedgerSnapshot { offset, body } => (7, ledger(offset), body.clone()),
-        };
-        let mut out = header(kind, partition, body.len());
-        out.put_slice(&body);
-        out.freeze()
+            } => of(
+                2,
+                &[&long(after), &long(committed), &seal.to_be_bytes(), batch],
+            ),
+            Fact::LogStart(offset) => of(3, &[&long(offset)]),
+            Fact::EpochStart(epoch, offset) => of(4, &[&epoch.to_be_bytes(), &long(offset)]),
+            Fact::Truncate(offset) => of(5, &[&long(offset)]),
+            Fact::Roll(offset) => of(6, &[&long(offset)]),
+            Fact::Faulty(from, to) => of(7, &[&long(from), &long(to)]),
+            Fact::Readable(from, to) => of(8, &[&long(from), &long(to)]),
+            Fact::Carried(offset) => of(9, &[&long(offset)]),
+            Fact::Drop(dir) => of(10, &[dir.as_bytes()]),
+        }
     }
 
-    /// The frame at the start of `bytes`, which move on past it.
-    pub fn decode(bytes: &mut Bytes) -> Result<Frame, BadFrame> {
-        if bytes.len() < HEADER_LEN {
-            return Err(BadFrame);
+    /// The next frame.
+    ///
+    /// # Errors
+    /// If neither this build nor an older one can have written it.
+    pub fn read(reader: &mut Reader) -> Result<Frame, Malformed> {
+        let kind = u8::read(reader)?;
+        if u8::read(reader)? != VERSION {
+            return Err(Malformed("its version is unknown"));
         }
-        let kind = bytes.get_u8();
-        if bytes.get_u8() != 0 {
-            return Err(BadFrame);
-        }
-        let mut topic = [0; 16];
-        bytes.copy_to_slice(&mut topic);
-        let partition = PartitionId {
-            topic: Uuid(topic),
-            index: bytes.get_u32(),
+        let (topic, index) = (Uuid::read(reader)?, u32::read(reader)?);
+        let (generation, len) = (u32::read(reader)?, u32::read(reader)?);
+        let body = &mut Reader::new(reader.raw(len as usize)?, 0, Form::Stored);
+        let fact = match kind {
+            1 => Fact::Create {
+                seen: i64::read(body)?,
+                dir: folder(body)?,
+            },
+            2 => Fact::Batch {
+                after: offset(body)?,
+                committed: offset(body)?,
+                seal: u32::read(body)?,
+                batch: body.raw(body.remaining())?,
+            },
+            3 => Fact::LogStart(offset(body)?),
+            4 => Fact::EpochStart(i32::read(body)?, offset(body)?),
+            5 => Fact::Truncate(offset(body)?),
+            6 => Fact::Roll(offset(body)?),
+            7 => Fact::Faulty(offset(body)?, offset(body)?),
+            8 => Fact::Readable(offset(body)?, offset(body)?),
+            9 => Fact::Carried(offset(body)?),
+            10 if len == 0 => Fact::Drop(String::new()),
+            10 => Fact::Drop(folder(body)?),
+            _ => return Err(Malformed("its kind is unknown")),
         };
-        let len = bytes.get_u32() as usize;
-        if len > bytes.len() {
-            return Err(BadFrame);
+        let partition = PartitionId { topic, index };
+        match body.remaining() {
+            0 => Ok(Frame {
+                partition,
+                generation,
+                fact,
+            }),
+            _ => Err(Malformed("bytes follow its fields")),
         }
-        let mut body = bytes.split_to(len);
-        Ok(match kind {
-            1 if body.len() >= 8 => Frame::Create {
-                partition,
-                seen: body.get_i64(),
-                dir: folder(&body).ok_or(BadFrame)?,
-            },
-            2 if body.len() >= 4 => Frame::Batch {
-                partition,
-                seal: body.get_u32(),
-                batch: body,
-            },
-            3 => Frame::LogStart {
-                partition,
-                offset: offset(&mut body)?,
-            },
-            4 => Frame::Manifest { partition, body },
-            5 => Frame::Drop {
-                partition,
-                dir: match body.is_empty() {
-                    true => String::new(),
-                    false => folder(&body).ok_or(BadFrame)?,
-                },
-            },
-            6 => Frame::Ledger {
-                offset: ledger_offset(partition)?,
-                body,
-            },
-            7 => Frame::LedgerSnapshot {
-                offset: ledger_offset(partition)?,
-                body,
-            },
-            8 => Frame::Carried {
-                partition,
-                base: offset(&mut body)?,
-            },
-            _ => return Err(BadFrame),
-        })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::batch::{build_batch, parse_header, BatchSpec};
 
+    const ID: PartitionId = PartitionId {
+        topic: Uuid(*b"0123456789abcdef"),
+        index: 3,
+    };
+
+    fn frame(fact: Fact) -> Frame {
+        Frame {
+            partition: ID,
+            generation: 6,
+            fact,
+        }
+    }
+
+    fn read(bytes: Bytes) -> Option<Frame> {
+        Frame::read(&mut Reader::new(bytes, 0, Form::Stored)).ok()
+    }
+
+    /// A round trip does not see what changes in both directions at once.
     #[test]
-    fn frames_come_back_as_they_went_in() {
-        let partition = PartitionId {
-            topic: Uuid([7; 16]),
-            index: 3,
-        };
-        let frames = [
-            Frame::Create {
-                partition,
-                seen: 17,
-                dir: "topics/a-3".into(),
-            },
-            Frame::Batch {
-                partition,
-                seal: 9,
-                batch: Bytes::from_static(b"batch"),
-            },
-            Frame::LogStart {
-                partition,
-                offset: 12,
-            },
-            Frame::Manifest {
-                partition,
-                body: Bytes::from_static(b"m"),
-            },
-            Frame::Drop {
-                partition,
-                dir: "topics/a-3".into(),
-            },
-            Frame::Drop {
-                partition,
-                dir: String::new(),
-            },
-            Frame::Carried { partition, base: 7 },
-            Frame::Ledger {
-                offset: 5,
-                body: Bytes::from_static(b"r"),
-            },
-            Frame::LedgerSnapshot {
-                offset: 6,
-                body: Bytes::from_static(b"s"),
-            },
+    fn frames_that_are_on_disks_keep_their_meaning() {
+        let ([one, two], nine) = ([1, 2].map(i64::to_be_bytes), 9u32.to_be_bytes());
+        let (dir, batch) = ("topics/a-3", Bytes::from_static(b"batch"));
+        let stored: [(u8, Fact, &[&[u8]]); 11] = [
+            (
+                1,
+                Fact::Create {
+                    seen: 1,
+                    dir: dir.into(),
+                },
+                &[&one, dir.as_bytes()],
+            ),
+            (
+                2,
+                Fact::Batch {
+                    after: 1,
+                    committed: 2,
+                    seal: 9,
+                    batch,
+                },
+                &[&one, &two, &nine, b"batch"],
+            ),
+            (3, Fact::LogStart(1), &[&one]),
+            (4, Fact::EpochStart(9, 1), &[&nine, &one]),
+            (5, Fact::Truncate(1), &[&one]),
+            (6, Fact::Roll(1), &[&one]),
+            (7, Fact::Faulty(1, 2), &[&one, &two]),
+            (8, Fact::Readable(1, 2), &[&one, &two]),
+            (9, Fact::Carried(1), &[&one]),
+            (10, Fact::Drop(dir.into()), &[dir.as_bytes()]),
+            (10, Fact::Drop(String::new()), &[]),
         ];
-        for frame in frames {
-            let mut bytes = frame.encode();
-            assert_eq!(Frame::decode(&mut bytes.clone()), Ok(frame));
-            for cut in 0..bytes.len() {
-                assert_eq!(Frame::decode(&mut bytes.slice(..cut)), Err(BadFrame));
-            }
-            bytes.clear();
+        for (kind, fact, body) in stored {
+            let (frame, body) = (frame(fact), body.concat());
+            let of = b"0123456789abcdef\0\0\0\x03\0\0\0\x06\0\0\0";
+            let with = |version| [&[kind, version][..], of, &[body.len() as u8], &body].concat();
+            let bytes = frame.encode();
+            assert_eq!(bytes, with(1));
+            assert_eq!(
+                (read(bytes.clone()), read(with(2).into())),
+                (Some(frame), None)
+            );
+            assert!((0..bytes.len()).all(|cut| read(bytes.slice(..cut)).is_none()));
         }
     }
 
     #[test]
     fn forged_offsets_and_folders_are_bad_frames() {
-        let partition = PartitionId {
-            topic: Uuid([7; 16]),
-            index: 3,
-        };
-        let bad = |frame: Frame| Frame::decode(&mut frame.encode()) == Err(BadFrame);
+        let bad = |fact: Fact| read(frame(fact).encode()).is_none();
         for offset in [-1, i64::MIN, OFFSET_MAX + 1, i64::MAX] {
-            let body = Bytes::new();
-            let base = offset;
-            assert!(bad(Frame::LogStart { partition, offset }), "{offset}");
-            assert!(bad(Frame::Carried { partition, base }), "{offset}");
-            assert!(bad(Frame::Ledger {
-                offset,
-                body: body.clone()
-            }));
-            assert!(bad(Frame::LedgerSnapshot { offset, body }));
+            for fact in [Fact::LogStart, Fact::Carried, Fact::Truncate, Fact::Roll] {
+                assert!(bad(fact(offset)), "{offset}");
+            }
         }
-        for dir in [
-            "",
-            "topics",
-            "topics/",
-            "topics/..",
-            "topics/.",
-            "topics/a/b",
-            "topics/../x",
-            "/etc",
-            "journal/a",
-            "topics/a\0",
-        ] {
-            let (seen, dir) = (1, dir.to_string());
-            let drop = dir.clone();
-            assert!(
-                bad(Frame::Create {
-                    partition,
-                    seen,
-                    dir
-                }),
-                "{drop}"
-            );
-            let dir = drop;
-            let moved = dir.is_empty();
-            assert_ne!(bad(Frame::Drop { partition, dir }), moved);
+        let dirs =
+            "|topics|topics/|topics/..|topics/.|topics/a/b|topics/../x|/etc|journal/a|topics/a\0";
+        for dir in dirs.split('|').map(str::to_string) {
+            assert_ne!(bad(Fact::Drop(dir.clone())), dir.is_empty(), "{dir}");
+            assert!(bad(Fact::Create { seen: 1, dir }));
         }
     }
 
     #[test]
     fn a_seal_names_its_place() {
-        let partition = PartitionId {
-            topic: Uuid([7; 16]),
-            index: 3,
-        };
-        let good = seal(Uuid([1; 16]), partition, 10, 2, 77);
-        assert_ne!(good, seal(Uuid([1; 16]), partition, 11, 2, 77));
-        assert_ne!(good, seal(Uuid([1; 16]), partition, 10, 3, 77));
-        assert_ne!(good, seal(Uuid([2; 16]), partition, 10, 2, 77));
+        let head =
+            parse_header(&build_batch(BatchSpec::plain(1), &[(None, b"a")])).expect("a head");
+        let cluster = Uuid([1; 16]);
+        let good = seal(cluster, ID, 0, &head);
+        let changes: [fn(&mut BatchHeader); 4] = [
+            |it| it.base_offset += 1,
+            |it| it.leader_epoch += 1,
+            |it| it.size += 1,
+            |it| it.crc ^= 1,
+        ];
+        for change in changes {
+            let mut other = head;
+            change(&mut other);
+            assert_ne!(good, seal(cluster, ID, 0, &other));
+        }
+        assert_ne!(good, seal(cluster, ID, 1, &head));
+        assert_ne!(good, seal(Uuid([2; 16]), ID, 0, &head));
         assert_ne!(
             good,
-            seal(
-                Uuid([1; 16]),
-                PartitionId {
-                    index: 4,
-                    ..partition
-                },
-                10,
-                2,
-                77
-            )
+            seal(cluster, PartitionId { index: 4, ..ID }, 0, &head)
         );
     }
 }

@@ -33,8 +33,8 @@ pub enum Job {
         /// As before.
         end: i64,
     },
-    /// The manifest is staged or in flight.
-    Manifest {
+    /// All is synced.
+    Synced {
         /// As before.
         end: i64,
     },

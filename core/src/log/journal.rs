@@ -1,6 +1,6 @@
 //! The journal ring: where blocks go, and which room is free.
 //!
-//! The file is two header pages and then a ring of 4 KiB pages. A block is a 72-byte header and
+//! The file is two header pages and then a ring of 4 KiB pages. A block is a 104-byte header and
 //! frames, padded to whole pages, and never wraps. A block that holds a frame still needed is never
 //! overwritten. The ring starts small and grows at its end while it is not wrapped.
 //!
@@ -18,19 +18,51 @@ pub const PAGE: u64 = 4096;
 /// First page of the ring: pages 0 and 1 are two copies of the file's header.
 pub const FIRST_PAGE: u64 = 2;
 /// Bytes of a block's header.
-pub const BLOCK_HEADER: usize = 72;
+pub const BLOCK_HEADER: usize = 104;
 /// Marks a block.
 pub const BLOCK_MAGIC: u32 = 0x5ed1_0b10;
 /// Marks the file's header page.
 pub const FILE_MAGIC: u64 = 0x5345_4544_4c4f_474a;
-/// Version of the journal's format. 2: a manifest says when each segment was last written to. 3: a
-/// block says whether later ones may be acknowledged without a sync. 4: the ledger counts journals,
-/// and a partition's tail may be carried forward. 5: a block says when it was written, a partition's first
-/// frame and its manifest at which metadata offset its topic was seen, a manifest which dropped segments
-/// may still have files, and the frame that drops a partition which folder is to be removed. 6: a block
-/// names the one before it by its header's checksum. 7: the rows beside a segment say whose they are. 8: the file's
-/// header says how many pages there are.
-pub const FORMAT_VERSION: u32 = 8;
+/// Version of the journal's format: `docs/formats.md`.
+pub const FORMAT_VERSION: u32 = 9;
+
+/// The first bytes of a file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Extent {
+    /// How many.
+    pub len: u64,
+    /// Their checksum.
+    pub crc: u32,
+}
+
+/// How much of the checkpoint log counts. It was synced before a block says so.
+///
+/// design.md has a frame for it. In the header, the block that frees others proves what replaces them, so a full
+/// ring is freed with one page.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Proof {
+    /// Number of the newer file, one up per compaction; 0 before there is any.
+    pub file: u32,
+    /// Of the file before it: nothing, once a compaction is over.
+    pub older: Extent,
+    /// Of the newer file.
+    pub newer: Extent,
+}
+
+/// What a block says beside its frames.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct BlockSpec {
+    /// See [`BlockHeader::tail`].
+    pub tail: u64,
+    /// See [`BlockHeader::proof`].
+    pub proof: Proof,
+    /// See [`BlockHeader::unsynced_acks`].
+    pub unsynced_acks: bool,
+    /// See [`BlockHeader::incarnation`].
+    pub incarnation: u64,
+    /// See [`BlockPlace::written_ms`].
+    pub written_ms: i64,
+}
 
 /// Where a live block stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +97,8 @@ pub struct BlockHeader {
     pub attested: u64,
     /// Blocks before this sequence are no longer needed.
     pub tail: u64,
+    /// What stands in for them.
+    pub proof: Proof,
     /// Blocks after this one may hold what was acknowledged without a sync, for a topic that opted
     /// out. A clean stop ends with a block that says no.
     pub unsynced_acks: bool,
@@ -87,6 +121,11 @@ impl BlockHeader {
         out.put_u64(self.tail);
         out.put_u8(u8::from(self.unsynced_acks));
         out.put_i64(self.written_ms);
+        out.put_u32(self.proof.file);
+        for extent in [self.proof.older, self.proof.newer] {
+            out.put_u64(extent.len);
+            out.put_u32(extent.crc);
+        }
         out.put_bytes(0, BLOCK_HEADER - 4 - out.len());
         let crc = crc32c::crc32c(&out);
         out.put_u32(crc);
@@ -104,6 +143,10 @@ impl BlockHeader {
         if bytes.get_u32() != BLOCK_MAGIC || crc != crc32c::crc32c(fields).to_be_bytes() {
             return None;
         }
+        let extent = |bytes: &mut &[u8]| Extent {
+            len: bytes.get_u64(),
+            crc: bytes.get_u32(),
+        };
         Some(BlockHeader {
             ring: bytes.get_u64(),
             seq: bytes.get_u64(),
@@ -115,6 +158,11 @@ impl BlockHeader {
             tail: bytes.get_u64(),
             unsynced_acks: bytes.get_u8() == 1,
             written_ms: bytes.get_i64(),
+            proof: Proof {
+                file: bytes.get_u32(),
+                older: extent(&mut bytes),
+                newer: extent(&mut bytes),
+            },
         })
     }
 
@@ -173,53 +221,87 @@ pub fn file_header(ring: u64, pages: u64, owner: &Owner) -> Bytes {
     out.freeze()
 }
 
-/// The write side of the ring.
+/// The write side of the ring. No live block is overwritten.
 #[derive(Clone, Debug)]
 pub struct Ring {
-    /// Which ring.
-    pub ring: u64,
-    /// Pages of the file, headers included.
-    pub capacity: u64,
-    /// Next page to write.
-    pub next_page: u64,
-    /// Sequence of the next block.
-    pub next_seq: u64,
+    id: u64,
+    capacity: u64,
+    next_page: u64,
+    next_seq: u64,
     /// The last block's link.
-    pub previous: u32,
-    /// See [`BlockHeader::incarnation`].
-    pub incarnation: u64,
-    /// Highest sequence known to be durable.
-    pub durable_seq: u64,
-    /// See [`BlockHeader::unsynced_acks`]: what the next block says.
-    pub unsynced_acks: bool,
-    /// Live blocks, oldest first; they come by [`Ring::hold`] and go by [`Ring::release`].
-    pub live: VecDeque<BlockPlace>,
-    /// Pages of the live blocks. Asked for several times a turn, where live blocks may be many
-    /// thousand.
+    previous: u32,
+    durable_seq: u64,
+    live: VecDeque<BlockPlace>,
+    /// Pages of the live blocks.
     used: u64,
 }
 
 impl Ring {
     /// A ring just made, `capacity` pages long.
-    pub fn fresh(ring: u64, capacity: u64) -> Ring {
+    pub fn fresh(id: u64, capacity: u64) -> Ring {
         Ring {
-            ring,
+            id,
             capacity,
             next_page: FIRST_PAGE,
             next_seq: 1,
             previous: 0,
-            incarnation: 0,
             durable_seq: 0,
-            unsynced_acks: false,
             live: VecDeque::new(),
             used: 0,
         }
     }
 
-    /// A block is live from now on: the newest.
-    pub fn hold(&mut self, block: BlockPlace) {
-        self.used += block.pages;
-        self.live.push_back(block);
+    /// See [`BlockHeader::ring`].
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Pages of the file, headers included.
+    pub fn capacity(&self) -> u64 {
+        self.capacity
+    }
+
+    /// Next page to write.
+    pub fn next_page(&self) -> u64 {
+        self.next_page
+    }
+
+    /// Sequence of the next block.
+    pub fn next_seq(&self) -> u64 {
+        self.next_seq
+    }
+
+    /// Highest sequence known to be durable.
+    pub fn durable_seq(&self) -> u64 {
+        self.durable_seq
+    }
+
+    /// Live blocks, oldest first.
+    pub fn live(&self) -> &VecDeque<BlockPlace> {
+        &self.live
+    }
+
+    /// The file durably has so many pages.
+    pub fn grown(&mut self, capacity: u64) {
+        self.capacity = self.capacity.max(capacity);
+    }
+
+    /// The blocks up to this one are durable, as far as there are any.
+    pub fn synced(&mut self, seq: u64) {
+        self.durable_seq = seq.clamp(self.durable_seq, self.next_seq - 1);
+    }
+
+    /// This block at this page is the newest.
+    pub(super) fn hold(&mut self, header: &BlockHeader, page: u64, written_ms: i64) {
+        let (seq, pages) = (header.seq, header.pages());
+        self.used += pages;
+        self.live.push_back(BlockPlace {
+            seq,
+            page,
+            pages,
+            written_ms,
+        });
+        (self.next_page, self.next_seq, self.previous) = (page + pages, seq + 1, header.link());
     }
 
     /// Pages that hold nothing needed; a block may still not fit, as it never wraps.
@@ -238,12 +320,6 @@ impl Ring {
             return (self.capacity.saturating_sub(self.next_page), wrapped);
         }
         ((oldest.page - self.next_page).saturating_sub(1), 0)
-    }
-
-    /// Pages of the largest block that can be written now.
-    pub fn largest_block(&self) -> u64 {
-        let (at_head, at_start) = self.runs();
-        at_head.max(at_start)
     }
 
     /// True if blocks of `pages` in all, cut anywhere between frames, leave `reserve` pages free.
@@ -301,13 +377,12 @@ impl Ring {
         block.map(|block| block.written_ms)
     }
 
-    /// Build the next block at `page` from frames, at the wall time `now_ms`; the ring moves past it.
+    /// Build the next block at `page` from frames; the ring moves past it.
     pub fn next_block(
         &mut self,
         page: u64,
         frames: Vec<Bytes>,
-        tail: u64,
-        now_ms: i64,
+        spec: BlockSpec,
     ) -> (u64, Vec<Bytes>) {
         let mut crc = 0;
         let mut payload = 0;
@@ -316,16 +391,17 @@ impl Ring {
             payload += piece.len();
         }
         let header = BlockHeader {
-            ring: self.ring,
+            ring: self.id,
             seq: self.next_seq,
             payload: payload as u32,
             payload_crc: crc,
             previous: self.previous,
-            incarnation: self.incarnation,
+            incarnation: spec.incarnation,
             attested: self.durable_seq,
-            tail,
-            unsynced_acks: self.unsynced_acks,
-            written_ms: now_ms,
+            tail: spec.tail,
+            proof: spec.proof,
+            unsynced_acks: spec.unsynced_acks,
+            written_ms: spec.written_ms,
         };
         let pages = header.pages();
         let padding = pages * PAGE - (BLOCK_HEADER + payload) as u64;
@@ -333,15 +409,7 @@ impl Ring {
         pieces.push(Bytes::copy_from_slice(&header.encode()));
         pieces.extend(frames);
         pieces.push(Bytes::from(vec![0; padding as usize]));
-        self.hold(BlockPlace {
-            seq: header.seq,
-            page,
-            pages,
-            written_ms: now_ms,
-        });
-        self.next_page = page + pages;
-        self.next_seq += 1;
-        self.previous = header.link();
+        self.hold(&header, page, spec.written_ms);
         (header.seq, pieces)
     }
 

@@ -6,20 +6,20 @@ use std::collections::BTreeSet;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Look {
     /// The tail is to be written behind once it is over.
-    pub to_write: bool,
-    pub step: Step,
+    pub(super) to_write: bool,
+    pub(super) step: Step,
     /// The names in the folder.
-    pub names: BTreeSet<String>,
+    pub(super) names: BTreeSet<String>,
     /// Segments whose files were being unlinked when it began: the listing may have them still.
-    pub leaving: BTreeSet<i64>,
+    pub(super) leaving: BTreeSet<i64>,
     /// Segments that nobody lists, the next one last.
-    pub left: Vec<Stray>,
+    pub(super) left: Vec<Stray>,
     /// Names that were set aside now.
-    pub set_aside: Vec<String>,
+    pub(super) set_aside: Vec<String>,
     /// Files that stand aside, and their bytes.
-    pub aside: (u64, u64),
+    pub(super) aside: (u64, u64),
     /// Base offsets of segments that are of no use.
-    pub useless: BTreeSet<i64>,
+    pub(super) useless: BTreeSet<i64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -34,16 +34,16 @@ pub enum Step {
 /// The files of a segment that nobody lists.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stray {
-    pub base: i64,
+    pub(super) base: i64,
     /// Names and sizes.
-    pub files: Vec<(String, u64)>,
+    pub(super) files: Vec<(String, u64)>,
     /// The file under comparison, how far that is, and where in the tail.
-    pub file: usize,
-    pub at: u64,
-    pub place: Place,
+    pub(super) file: usize,
+    pub(super) at: u64,
+    pub(super) place: Place,
     /// The tail's batch that it begins with.
-    pub first: usize,
-    pub verdict: Verdict,
+    pub(super) first: usize,
+    pub(super) verdict: Verdict,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]

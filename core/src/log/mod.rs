@@ -1,7 +1,7 @@
 //! The log of one partition, and the formats on disk that hold it.
 //!
 //! A [`Log`] is Kafka segments and, behind them, a tail that is in memory and in the shard's journal. The journal is
-//! the authority. Segments are written behind from memory and synced at checkpoints; a manifest frame in the journal
+//! the authority. Segments are written behind from memory and synced at checkpoints; a manifest in the checkpoint log
 //! then says what they hold, and journal space before the oldest frame still needed is recycled (design.md section
 //! 3). What may be appended, and what retention removes, follows Kafka's `UnifiedLog` and `LogValidator`.
 //!
@@ -10,11 +10,13 @@
 //!
 //! - `append.rs`, `producers.rs`, `refused.rs`, `epochs.rs` what enters it, and what follows from its batches
 //! - `read.rs`, `youngest.rs` reads by offset and by time; `state.rs` what others may look at
-//! - `journaled.rs`, `manifest.rs` what stands of it in the journal, and what is owed there
-//! - `write_behind.rs`, `job.rs`, `retain.rs` segments come and go; `strays.rs`, `look.rs` files that nobody lists
-//! - `journal.rs`, `frame.rs`, `rows.rs` the formats; `recovery.rs` what a start makes of a journal's bytes
+//! - `journaled.rs`, `manifest.rs` what it tells the journal and the checkpoint log; `replay.rs` the way back
+//! - `truncate.rs` what is cut off its end; `retain.rs` what goes at its start
+//! - `segment.rs`, `write_behind.rs`, `job.rs` segments; `strays.rs`, `look.rs` files that nobody lists
+//! - `journal.rs`, `frame.rs`, `checkpoint.rs`, `rows.rs` the formats; `recovery.rs`, `pieces.rs` a journal's whole blocks
 
 mod append;
+pub mod checkpoint;
 mod epochs;
 pub mod frame;
 mod job;
@@ -22,14 +24,19 @@ pub mod journal;
 mod journaled;
 mod look;
 mod manifest;
+pub mod pieces;
 mod producers;
 mod read;
 pub mod recovery;
 mod refused;
+mod replay;
 mod retain;
 pub mod rows;
+mod segment;
 mod state;
 mod strays;
+
+mod truncate;
 mod write_behind;
 mod youngest;
 
@@ -38,60 +45,54 @@ pub use append::{
     Appended,
 };
 pub use job::Job;
-pub use manifest::SEGMENT_BYTES;
-pub use producers::{Producers, Verdict, PRODUCER_WINDOW};
+pub use journaled::Position;
+pub use producers::{Producer, Producers, Verdict, PRODUCER_WINDOW};
 pub use read::{ColdRead, Place, Prefix, ReadPlan};
 pub use refused::Refused;
 pub use retain::{Ages, Retention};
+pub use segment::{IndexEntry, Page, Segment};
 pub use strays::{Looked, SET_ASIDE};
+pub use truncate::Committed;
 
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
 
+use crate::batch::{header_alone, BatchHeader};
 use crate::config::Knobs;
 use crate::disk::Path;
 use crate::ids::{PartitionId, Uuid};
 use crate::log::rows::Row;
 use crate::metadata::TopicConfig;
 use crate::time::Instant;
+use checkpoint::OffsetRange;
+use segment::LoadedRows;
 
 /// A batch that is in memory and in the journal, and not yet known to be in a segment.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TailBatch {
     /// Where it will stand and its seal; `position` is set when it is written behind.
     pub row: Row,
-    /// Leader epoch.
-    pub epoch: i32,
+
     /// Journal block that holds it; 0 while it is only staged.
     pub seq: u64,
     /// Whole batch in two pieces: patched head, untouched records.
     pub pieces: [Bytes; 2],
 }
 
-/// A segment file and what is known of it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Segment {
-    /// Base offset: the file's name.
-    pub base: i64,
-    /// Offset after the last batch written to it.
-    pub end: i64,
-    /// Bytes written to it.
-    pub size: u64,
-    /// Rows in its side file.
-    pub row_count: u64,
-    /// Largest timestamp, ms.
-    pub max_timestamp: i64,
-    /// Wall time when its first batch was appended, ms.
-    pub begun_ms: i64,
-    /// Wall time when its last batch was appended, ms. With `begun_ms` it bounds what a producer's
-    /// clock can do to retention (KIP-937).
-    pub last_ms: i64,
-    /// Rows, when loaded: of its batches that are in no tail any more.
-    pub rows: Option<Vec<Row>>,
+impl TailBatch {
+    /// Its head, if it is of an idempotent producer.
+    fn producer_head(&self) -> Option<BatchHeader> {
+        header_alone(&self.pieces[0])
+            .ok()
+            .filter(BatchHeader::has_producer)
+    }
 }
 
+/// No disk holds as many bytes.
+const BYTES_MAX: u64 = u64::MAX / 4;
+
 /// One log. Segments follow each other, the tail follows them, and durable end <= end ([`Log::check`]).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Log {
     /// Which partition.
     id: PartitionId,
@@ -121,31 +122,46 @@ pub struct Log {
     producers: Producers,
     /// What producers that are not among them are to send again first.
     refused: Refused,
-    /// Journal block that holds the newest manifest (or the Create frame).
-    manifest_seq: u64,
+    /// What it holds below is committed, or will be as soon as it counts as held.
+    committed: i64,
+    /// How often it was truncated.
+    generation: u32,
+    /// Generation of the last batch that has left the tail.
+    end_generation: u32,
+    /// Its first block in this journal; 0 until that is durable.
+    since: u64,
+    /// The oldest block that says something of it which is neither in its tail nor in a manifest.
+    unlisted_seq: Option<u64>,
+    /// The oldest block that it needed before a truncation that is not durable yet.
+    cut_seq: Option<u64>,
+    /// Number of the checkpoint file with its last manifest; 0 if there is none.
+    checkpoint_file: u32,
+    /// Segments that begin below are as that manifest has them.
+    unchanged_below: i64,
+    /// A segment is to begin at this offset.
+    roll_at: i64,
+    /// What could not be read when it was last tried, in order.
+    faulty: Vec<OffsetRange>,
     /// A write-behind in progress.
     job: Option<Job>,
-    /// The last segment as it was when that began, without its rows.
+    /// The last segment as it was when that began.
     before_job: Option<Segment>,
-    /// How many rows of all segments are loaded.
-    loaded_rows: usize,
-    /// The segment whose rows were read last.
-    read_segment: Option<i64>,
-    /// When some were last read for that.
+    /// Rows of segments that are in memory.
+    rows: LoadedRows,
+    /// When some were last read.
     rows_read_at: Instant,
     /// When a write-behind last began.
     written_behind_at: Instant,
     /// The next write-behind begins a new segment: after boot, and after a failed write, a file is
     /// never appended to again.
     roll_next: bool,
-    /// Segments roll by size and age; not while they are too many for the journal to list.
+    /// Segments roll by size and age; not while the shard has too many.
     rolls: bool,
     /// In this life its folder was looked through for files that no manifest lists ([`Looked`]): before
     /// anything is written there, and before a tail that was read back leaves otherwise, as files are
     /// compared with it.
     listed: bool,
-    /// Base offsets of dropped segments, and of files that no manifest knew, until a manifest that says
-    /// so is durable.
+    /// Base offsets of dropped segments, and of files that no manifest knew, until they are given to be unlinked.
     to_drop: BTreeSet<i64>,
     /// Base offsets of dropped segments whose files may still be there: manifests name them until the
     /// files are durably gone.
@@ -154,14 +170,12 @@ pub struct Log {
     /// says, by not having the topic, that it was deleted (design.md section 4). `i64::MAX` once the
     /// topic was missed in metadata that was not further: no later metadata can say so any more.
     seen: i64,
-    /// A manifest is owed though no data was written (segments dropped).
-    manifest_owed: bool,
-    /// A manifest is staged or in flight.
-    manifest_pending: bool,
-    /// A log start on its way to the journal: manifests staged after it must not undo it.
+    /// Frames that repeat its tail are staged.
+    carrying: bool,
+    /// The highest log start that was staged.
     pending_start: i64,
-    /// While the journal is read back: records below this offset are in a manifest yet to come.
-    awaits_manifest: Option<i64>,
+    /// While the journal is read back: it goes on at this offset, beyond the log's end.
+    hole: Option<i64>,
     /// Number of the newest write-behind; completions of an older one are ignored.
     job_number: u64,
     /// Planted bugs, as the shard's config has them.
@@ -175,36 +189,10 @@ impl Log {
             id,
             cluster,
             dir,
-            config: TopicConfig::default(),
-            log_start: 0,
-            log_end: 0,
-            durable_end: 0,
-            written_end: 0,
-            tail: VecDeque::new(),
-            tail_bytes: 0,
-            segments: Vec::new(),
-            epochs: Vec::new(),
-            producers: Producers::default(),
-            refused: Refused::default(),
-            manifest_seq: 0,
-            job: None,
-            before_job: None,
-            loaded_rows: 0,
-            read_segment: None,
-            rows_read_at: Instant(0),
-            written_behind_at: Instant(0),
             roll_next: true,
             rolls: true,
-            listed: false,
-            to_drop: BTreeSet::new(),
-            gone: BTreeSet::new(),
             seen: -1,
-            manifest_owed: false,
-            manifest_pending: false,
-            pending_start: 0,
-            awaits_manifest: None,
-            job_number: 0,
-            knobs: Knobs::default(),
+            ..Log::default()
         }
     }
 
@@ -214,10 +202,16 @@ impl Log {
         self.tail.partition_point(|batch| batch.row.next <= start)
     }
 
-    /// Offset from which on the tail alone holds the log, when no write-behind is in progress.
-    pub fn covered_end(&self) -> i64 {
-        let first = self.tail.get(self.passed());
-        first.map_or(self.log_end, |batch| batch.row.base)
+    /// Offset at which the tail begins: the end of its last checkpoint.
+    pub fn tail_start(&self) -> i64 {
+        self.tail
+            .front()
+            .map_or(self.log_end, |batch| batch.row.base)
+    }
+
+    /// Everything below is durable here and committed: it may be written behind.
+    pub fn stable_end(&self) -> i64 {
+        self.durable_end.min(self.committed)
     }
 
     /// The segment file with this base offset, in Kafka's naming.
@@ -235,68 +229,44 @@ impl Log {
         !self.config.opts_out_of_syncing() || end - self.durable_end >= self.config.flush_messages
     }
 
-    /// Rows can be read again. Those of the segment that is being filled stay at hand.
-    fn forget_sealed_rows(&mut self) {
-        let sealed = self.segments.len().saturating_sub(1);
-        let sealed = self.segments[..sealed].iter_mut();
-        sealed.for_each(|segment| segment.rows = None);
-        self.count_rows();
+    /// The room of its rows is wanted; they can be read again.
+    pub(crate) fn forget_rows(&mut self) {
+        self.rows = LoadedRows::default();
     }
 
-    /// Their room is wanted.
-    pub fn forget_rows(&mut self) {
-        self.segments.iter_mut().for_each(|it| it.rows = None);
-        self.loaded_rows = 0;
+    /// The segments that end after this offset, as far as their files are synced: what is being written stands in the
+    /// tail as well.
+    fn stored_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = &Segment> {
+        let stored = &self.segments[..self
+            .segments
+            .partition_point(|it| it.base < self.tail_start())];
+        let later = stored[stored.partition_point(|it| it.end <= offset)..].iter();
+        let before = self.before_job.as_ref().filter(|_| !self.knobs.has(409));
+        let synced =
+            later.map(move |it| before.filter(|before| before.base == it.base).unwrap_or(it));
+        synced.filter(move |it| it.end > offset)
     }
 
-    fn count_rows(&mut self) {
-        self.loaded_rows = self.rows_at_hand();
-    }
-
-    fn rows_at_hand(&self) -> usize {
-        let loaded = self.segments.iter().filter_map(|it| it.rows.as_ref());
-        loaded.map(Vec::len).sum()
-    }
-
-    /// The segment as far as its files are there: what is being written stands in the tail as well.
-    fn on_disk<'a>(&'a self, segment: &'a Segment) -> &'a Segment {
-        let before = self.before_job.as_ref().filter(|_| self.job.is_some());
-        let before = before.filter(|before| before.base == segment.base);
-        before.unwrap_or(segment)
-    }
-
-    /// Nothing of it is on its way to its files or the journal's manifest.
+    /// Its tail is neither being written behind nor carried forward.
     pub fn is_idle(&self) -> bool {
-        self.job.is_none() && !self.manifest_pending
+        self.job.is_none() && !self.carrying
     }
 
-    /// A write-behind has not come to its manifest yet.
-    pub fn is_writing(&self) -> bool {
-        matches!(
-            self.job,
-            Some(Job::Looking(_) | Job::Writing { .. } | Job::Written { .. } | Job::Syncing { .. })
-        )
-    }
-
-    /// A manifest that is owed would let a block go: one that only drops segments leaves the batches
-    /// of the tail where they are.
-    pub fn would_free(&self) -> bool {
-        self.tail.is_empty() || self.passed() > 0
-    }
-
-    /// The manifest that is owed would only drop files that a failed write-behind has begun.
-    pub fn owes_only_begun(&self) -> bool {
-        let end = self.covered_end();
-        let begun = !self.to_drop.is_empty() && self.to_drop.iter().all(|base| *base >= end);
-        begun && !self.would_free()
+    /// The block with the first batch of its tail, unless that is only staged.
+    pub fn tail_seq(&self) -> Option<u64> {
+        self.tail
+            .front()
+            .map(|batch| batch.seq)
+            .filter(|seq| *seq > 0)
     }
 
     /// Oldest journal block this log still needs.
-    pub fn oldest_seq(&self) -> u64 {
-        match self.tail.front() {
-            Some(batch) if batch.seq > 0 => batch.seq.min(self.manifest_seq),
-            _ => self.manifest_seq,
-        }
+    pub fn oldest_seq(&self) -> Option<u64> {
+        let unlisted = self.unlisted_seq.filter(|_| !self.knobs.has(216));
+        [self.tail_seq(), unlisted, self.cut_seq]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Panics if an invariant is broken (P1, P2 of `failures.md`).
@@ -306,7 +276,7 @@ impl Log {
             "{:?}: durable beyond the end",
             self.id
         );
-        assert_eq!(self.rows_at_hand(), self.loaded_rows);
+
         if let Some(fault) = self.fault() {
             panic!("{:?}: {fault}", self.id);
         }
@@ -320,6 +290,21 @@ impl Log {
     /// What in this log does not fit together, if anything: segments, tail, epochs and the ends of
     /// the log. What a journal holds is held against it before it serves.
     pub fn fault(&self) -> Option<String> {
+        if let Some(to) = self
+            .hole
+            .or((self.committed > self.log_end).then_some(self.committed))
+        {
+            return Some(format!("offsets {} to {to} are missing", self.log_end));
+        }
+        if self
+            .segments
+            .iter()
+            .map(|it| it.size)
+            .fold(0, u64::saturating_add)
+            > BYTES_MAX
+        {
+            return Some("no disk holds its segments".into());
+        }
         if self.log_start > self.log_end {
             let (start, end) = (self.log_start, self.log_end);
             return Some(format!("the log starts at {start} and ends at {end}"));
@@ -356,3 +341,6 @@ impl Log {
         (!ascend).then(|| format!("epochs {:?}", self.epochs))
     }
 }
+
+#[cfg(test)]
+mod tests;

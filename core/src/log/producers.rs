@@ -2,7 +2,7 @@
 //! (KIP-98, `ProducerStateManager.java`).
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::batch::{sequence_after, BatchHeader};
 use crate::codec::{Malformed, Reader, Type, Wire, Writer};
@@ -18,34 +18,79 @@ schema! {
     #[derive(Copy)]
     struct Appended {
         first_sequence: i32;
-        last_sequence: i32;
+        last_offset_delta: i32;
         base_offset: i64;
-        next_offset: i64;
-    }
-
-    /// One producer, behind its id.
-    struct Producer {
-        epoch: i16;
-        last_seen_ms: i64;
-        window: VecDeque<Appended>;
     }
 }
 
+impl Appended {
+    fn last_sequence(&self) -> i32 {
+        sequence_after(self.first_sequence, self.last_offset_delta)
+    }
+
+    fn next_offset(&self) -> i64 {
+        self.base_offset
+            .saturating_add(i64::from(self.last_offset_delta) + 1)
+    }
+}
+
+/// What is remembered of one producer: between one and [`PRODUCER_WINDOW`] batches of its newest epoch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Producer {
+    epoch: i16,
+    last_seen_ms: i64,
+    window: Vec<Appended>,
+}
+
 /// A window is counted with one byte.
-impl Wire for VecDeque<Appended> {
-    const TYPE: Type = Type::Other(1);
+impl Wire for Producer {
+    const TYPE: Type = Type::Other(27);
 
     fn read(reader: &mut Reader) -> Result<Self, Malformed> {
-        match usize::from(u8::read(reader)?) {
-            count @ ..=PRODUCER_WINDOW => (0..count).map(|_| Appended::read(reader)).collect(),
-            // It would never be cut to its size again.
-            _ => Err(Malformed("a producer has too many batches")),
+        let (epoch, last_seen_ms) = (i16::read(reader)?, i64::read(reader)?);
+        let count @ 1..=PRODUCER_WINDOW = usize::from(u8::read(reader)?) else {
+            return Err(Malformed("a producer has no batch, or too many"));
+        };
+        let mut window = Vec::with_capacity(count);
+        for _ in 0..count {
+            window.push(Appended::read(reader)?);
         }
+        Ok(Producer {
+            epoch,
+            last_seen_ms,
+            window,
+        })
     }
 
     fn write(&self, writer: &mut Writer) {
-        (self.len() as u8).write(writer);
-        self.iter().for_each(|batch| batch.write(writer));
+        self.epoch.write(writer);
+        self.last_seen_ms.write(writer);
+        (self.window.len() as u8).write(writer);
+        self.window.iter().for_each(|batch| batch.write(writer));
+    }
+}
+
+impl Producer {
+    fn record(&mut self, head: &BatchHeader, now_ms: i64) {
+        if self.epoch != head.producer_epoch {
+            self.window.clear();
+        }
+        (self.epoch, self.last_seen_ms) = (head.producer_epoch, now_ms);
+        if self.window.len() == PRODUCER_WINDOW {
+            self.window.remove(0);
+        }
+        // There may be a million of them: room for eight would be 48 MB more.
+        self.window.reserve_exact(1);
+        self.window.push(Appended {
+            first_sequence: head.base_sequence,
+            last_offset_delta: head.last_offset_delta,
+            base_offset: head.base_offset,
+        });
+    }
+
+    /// Offset after its last batch.
+    fn end(&self) -> i64 {
+        self.window.last().map_or(0, |batch| batch.next_offset())
     }
 }
 
@@ -60,23 +105,18 @@ pub enum Verdict {
     Refused(ErrorCode),
 }
 
-/// Bytes of a producer in a manifest, at most.
-const PRODUCER_BYTES: u64 = 19 + 24 * PRODUCER_WINDOW as u64;
-
-/// The producer table of one partition: a fold of its batches.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The producer table of one partition: a fold of its batches, kept apart at the beginning of the tail. A checkpoint
+/// holds the first part, and a truncation folds the second anew.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Producers {
+    /// As of the beginning of the tail.
     table: BTreeMap<i64, Producer>,
-    max: usize,
-}
-
-impl Default for Producers {
-    fn default() -> Producers {
-        Producers {
-            table: BTreeMap::new(),
-            max: PRODUCERS_MAX,
-        }
-    }
+    /// Those with a batch in the tail, as of the log's end.
+    recent: BTreeMap<i64, Producer>,
+    /// Who has changed in `table`, or left it, since the last manifest.
+    changed: BTreeSet<i64>,
+    /// Nobody was last seen before this time, ms, if that is known: until then `expire` looks at none.
+    oldest_ms: Option<i64>,
 }
 
 impl Producers {
@@ -85,7 +125,7 @@ impl Producers {
     pub fn judge(&self, head: &BatchHeader) -> Verdict {
         // Of a producer that idled past its expiry, or whose topic is a new one of its old name, any
         // sequence is the next: it has no way to know, and refused it would never come back.
-        let Some(producer) = self.table.get(&head.producer_id) else {
+        let Some(producer) = self.get(head.producer_id) else {
             return Verdict::Next;
         };
         let first = head.base_sequence;
@@ -94,13 +134,13 @@ impl Producers {
             Ordering::Greater => first == 0,
             Ordering::Equal => {
                 let same = |batch: &&Appended| {
-                    batch.first_sequence == first && batch.last_sequence == head.last_sequence()
+                    batch.first_sequence == first && batch.last_sequence() == head.last_sequence()
                 };
                 if let Some(batch) = producer.window.iter().find(same) {
-                    return Verdict::Duplicate(batch.base_offset, batch.next_offset);
+                    return Verdict::Duplicate(batch.base_offset, batch.next_offset());
                 }
-                let last = producer.window.back();
-                last.is_none_or(|batch| sequence_after(batch.last_sequence, 1) == first)
+                let last = producer.window.last();
+                last.is_none_or(|batch| sequence_after(batch.last_sequence(), 1) == first)
             }
         };
         // A gap; a repeat that is no longer remembered; or a part of it is old and a part is new, and
@@ -113,11 +153,11 @@ impl Producers {
 
     /// The sequences of its producer went on from 0 with this batch, or with the one before it: for M231.
     pub fn has_wrapped(&self, head: &BatchHeader) -> bool {
-        let producer = self.table.get(&head.producer_id);
+        let producer = self.get(head.producer_id);
         let producer = producer.filter(|producer| producer.epoch == head.producer_epoch);
-        let last = producer.and_then(|producer| producer.window.back());
+        let last = producer.and_then(|producer| producer.window.last());
         last.is_some_and(|batch| {
-            let (first, last) = (batch.first_sequence, batch.last_sequence);
+            let (first, last) = (batch.first_sequence, batch.last_sequence());
             first > last || last > head.base_sequence
         })
     }
@@ -125,73 +165,141 @@ impl Producers {
     /// This batch begins with the last sequence that its producer has used: for M235.
     pub fn overlaps(&self, head: &BatchHeader) -> bool {
         let producer = self
-            .table
-            .get(&head.producer_id)
+            .get(head.producer_id)
             .filter(|it| it.epoch == head.producer_epoch);
-        let last = producer.and_then(|producer| producer.window.back());
-        last.is_some_and(|batch| batch.last_sequence == head.base_sequence)
+        let last = producer.and_then(|producer| producer.window.last());
+        last.is_some_and(|batch| batch.last_sequence() == head.base_sequence)
     }
 
     /// This producer has appended, and that is remembered.
     pub fn knows(&self, producer_id: i64) -> bool {
-        self.table.contains_key(&producer_id)
+        self.get(producer_id).is_some()
+    }
+
+    fn get(&self, id: i64) -> Option<&Producer> {
+        self.recent.get(&id).or_else(|| self.table.get(&id))
     }
 
     /// A batch was appended.
     pub fn record(&mut self, head: &BatchHeader, now_ms: i64) {
-        let producer = self.table.entry(head.producer_id).or_default();
-        if producer.epoch != head.producer_epoch {
-            producer.window.clear();
-            producer.epoch = head.producer_epoch;
+        self.oldest_ms = self.oldest_ms.map(|oldest| oldest.min(now_ms));
+        let before = || {
+            self.table
+                .get(&head.producer_id)
+                .cloned()
+                .unwrap_or_default()
+        };
+        self.recent
+            .entry(head.producer_id)
+            .or_insert_with(before)
+            .record(head, now_ms);
+    }
+
+    /// Forget what the tail has added.
+    pub(super) fn rewind(&mut self) {
+        self.recent.clear();
+    }
+
+    /// These batches leave the tail, which begins at `end` from now on.
+    pub(super) fn advance(&mut self, heads: impl Iterator<Item = BatchHeader>, end: i64) {
+        let stored = self.table.len();
+        // Who has no batch left in the tail is taken over as a whole.
+        for (id, producer) in std::mem::take(&mut self.recent) {
+            if producer.end() > end {
+                self.recent.insert(id, producer);
+            } else {
+                self.changed.insert(id);
+                self.table.insert(id, producer);
+            }
         }
-        producer.last_seen_ms = now_ms;
-        if producer.window.len() == PRODUCER_WINDOW {
-            producer.window.pop_front();
+        for head in heads.take_while(|_| !self.recent.is_empty()) {
+            if let Some(recent) = self.recent.get(&head.producer_id) {
+                self.changed.insert(head.producer_id);
+                self.table
+                    .entry(head.producer_id)
+                    .or_default()
+                    .record(&head, recent.last_seen_ms);
+            }
         }
-        producer.window.push_back(Appended {
-            first_sequence: head.base_sequence,
-            last_sequence: head.last_sequence(),
-            base_offset: head.base_offset,
-            next_offset: head.next_offset(),
-        });
-        self.forget_beyond(self.max);
+        // Ids come in order, which leaves the nodes of a tree half empty. One that is built at once has them full.
+        if self.table.len() > stored + stored / 8 {
+            self.table = std::mem::take(&mut self.table).into_iter().collect();
+        }
+        self.forget_beyond(PRODUCERS_MAX);
     }
 
-    /// Remember so many from now on.
-    pub fn keep(&mut self, max: usize) {
-        self.max = max;
-        self.forget_beyond(max);
+    /// How many are remembered as of the beginning of the tail.
+    pub fn stored(&self) -> usize {
+        self.table.len()
     }
 
-    /// Forget the oldest until the table fits into so many bytes.
-    pub fn fit(&mut self, bytes: u64) {
-        self.forget_beyond(usize::try_from(bytes / PRODUCER_BYTES).unwrap_or(usize::MAX));
-    }
-
-    /// Bytes of a table in a manifest, at most, where so many are remembered.
-    pub fn bytes(&self, max: usize) -> u64 {
-        self.table.len().min(max) as u64 * PRODUCER_BYTES
-    }
-
-    /// Where there are more than `max`, keep the nine tenths of it that appended last. By offset and not
-    /// by time, so that a replay from any manifest forgets the same ones.
-    fn forget_beyond(&mut self, max: usize) {
+    /// Where there are more than `max` of those, keep the nine tenths of it that appended last.
+    pub(super) fn forget_beyond(&mut self, max: usize) {
         if self.table.len() <= max {
             return;
         }
-        let last = |producer: &Producer| producer.window.back().map(|batch| batch.base_offset);
-        let mut offsets: Vec<Option<i64>> = self.table.values().map(last).collect();
-        let surplus = offsets.len().saturating_sub((max - max / 10).max(1));
-        let (_, oldest_kept, _) = offsets.select_nth_unstable(surplus);
-        let oldest_kept = *oldest_kept;
-        self.table
-            .retain(|_, producer| last(producer) >= oldest_kept);
+        let mut ends: Vec<i64> = self.table.values().map(Producer::end).collect();
+        let surplus = ends.len() - (max - max / 10);
+        let newest_to_go = *ends.select_nth_unstable(surplus - 1).1;
+        self.keep(|producer| producer.end() > newest_to_go);
     }
 
-    /// Forget producers not seen since `before_ms` (`producer.id.expiration.ms`).
-    pub fn expire(&mut self, before_ms: i64) {
-        self.table
-            .retain(|_, producer| producer.last_seen_ms >= before_ms);
+    fn keep(&mut self, stays: impl Fn(&Producer) -> bool) {
+        self.table.retain(|id, producer| {
+            self.changed.extend((!stays(producer)).then_some(*id));
+            stays(producer)
+        });
+    }
+
+    /// Forget producers not seen since `before_ms` (`producer.id.expiration.ms`). The next one to go was not
+    /// seen before the time that is returned.
+    pub fn expire(&mut self, before_ms: i64) -> Option<i64> {
+        if self.oldest_ms.is_some_and(|oldest| oldest >= before_ms) {
+            return self.oldest_ms;
+        }
+        let stays = |producer: &Producer| producer.last_seen_ms >= before_ms;
+        // The older part of a producer stays and goes with the newer one.
+        for (id, recent) in &self.recent {
+            if let Some(older) = self.table.get_mut(id) {
+                older.last_seen_ms = recent.last_seen_ms;
+            }
+        }
+        self.recent.retain(|_, producer| stays(producer));
+        self.keep(stays);
+        let all = self.table.values().chain(self.recent.values());
+        self.oldest_ms = all.map(|it| it.last_seen_ms).min();
+        self.oldest_ms
+    }
+
+    /// For a manifest: who was forgotten since the last one and who has changed; or the `whole` table.
+    pub(super) fn changes(&self, whole: bool) -> (BTreeSet<i64>, BTreeMap<i64, Producer>) {
+        if whole {
+            return (BTreeSet::new(), self.table.clone());
+        }
+        let ids = self.changed.iter().copied();
+        let forgotten = ids.clone().filter(|id| !self.table.contains_key(id));
+        let changed = ids.filter_map(|id| Some((id, self.table.get(&id)?.clone())));
+        (forgotten.collect(), changed.collect())
+    }
+
+    /// A manifest has those changes.
+    pub(super) fn listed(&mut self) {
+        self.changed.clear();
+    }
+
+    /// Take over the changes of a manifest.
+    pub(super) fn adopt(
+        &mut self,
+        forgotten: &BTreeSet<i64>,
+        mut changed: BTreeMap<i64, Producer>,
+    ) {
+        for id in forgotten {
+            self.table.remove(id);
+        }
+        match changed.len() > self.table.len() / 8 {
+            true => self.table.append(&mut changed),
+            false => self.table.extend(changed),
+        }
     }
 
     /// Each producer's id, epoch and batches remembered, oldest first, as (first sequence, last
@@ -200,28 +308,17 @@ impl Producers {
         &self,
     ) -> impl Iterator<Item = (i64, i16, impl Iterator<Item = (i32, i32, i64, i64)> + '_)> + '_
     {
-        self.table.iter().map(|(id, producer)| {
+        let older = self
+            .table
+            .iter()
+            .filter(|(id, _)| !self.recent.contains_key(id));
+        older.chain(&self.recent).map(|(id, producer)| {
             let batches = producer.window.iter().map(|batch| {
-                let (first, last) = (batch.first_sequence, batch.last_sequence);
-                (first, last, batch.base_offset, batch.next_offset)
+                let (first, last) = (batch.first_sequence, batch.last_sequence());
+                (first, last, batch.base_offset, batch.next_offset())
             });
             (*id, producer.epoch, batches)
         })
-    }
-}
-
-impl Wire for Producers {
-    const TYPE: Type = BTreeMap::<i64, Producer>::TYPE;
-
-    fn read(reader: &mut Reader) -> Result<Producers, Malformed> {
-        Ok(Producers {
-            table: Wire::read(reader)?,
-            ..Producers::default()
-        })
-    }
-
-    fn write(&self, writer: &mut Writer) {
-        self.table.write(writer);
     }
 }
 
@@ -232,12 +329,8 @@ mod tests {
     use crate::codec::Form;
     use bytes::{BufMut, Bytes, BytesMut};
 
-    fn decode(bytes: Bytes) -> Option<Producers> {
-        Producers::read(&mut Reader::new(bytes, 0, Form::Stored)).ok()
-    }
-
-    fn encode(producers: &Producers) -> Bytes {
-        Writer::new(0, Form::Stored).apart(|writer| producers.write(writer))
+    fn decode(bytes: Bytes) -> Option<BTreeMap<i64, Producer>> {
+        Wire::read(&mut Reader::new(bytes, 0, Form::Stored)).ok()
     }
 
     fn head(epoch: i16, sequence: i32, offset: i64) -> BatchHeader {
@@ -329,37 +422,26 @@ mod tests {
 
     #[test]
     fn too_many_producers_are_forgotten_oldest_first_and_a_replay_forgets_the_same() {
-        let (max, mut offset) = (20, 0);
-        let mut batches = Vec::new();
-        for round in 0..300_i64 {
+        let (mut live, mut replayed, mut offset) = (Producers::default(), Producers::default(), 0);
+        for round in 0..300 {
             // Producer 1 goes on all the time; each other appends twice, and a while later once more.
-            for id in [1, 1_000 + round, 1_000 + round, 1_000 - 3 + round] {
-                let spec = head(0, offset as i32, offset);
-                batches.push(BatchHeader {
-                    producer_id: id,
-                    ..spec
-                });
+            let heads = [1, 1_000 + round, 1_000 + round, 997 + round].map(|producer_id| {
                 offset += 2;
-            }
+                BatchHeader {
+                    producer_id,
+                    ..head(0, offset as i32, offset - 2)
+                }
+            });
+            heads.iter().for_each(|head| live.record(head, 7));
+            live.advance(heads.into_iter(), offset);
+            live.forget_beyond(20);
+            let (forgotten, changed) = live.changes(false);
+            assert!(changed.len() == 3 && live.stored() <= 20);
+            live.listed();
+            replayed.adopt(&forgotten, changed);
+            assert_eq!(live, replayed);
         }
-        let fold = |mut producers: Producers, batches: &[BatchHeader]| {
-            for batch in batches {
-                producers.keep(max);
-                producers.record(batch, 7);
-                assert!(producers.table.len() <= max);
-            }
-            producers
-        };
-        let whole = fold(Producers::default(), &batches);
-        assert!(whole.table.len() >= max - max / 10);
-        assert!(whole.table.contains_key(&1) && whole.table.contains_key(&1_299));
-        assert!(!whole.table.contains_key(&1_000));
-        for cut in 0..batches.len() {
-            // The table as a manifest holds it, and the batches that follow it in the journal.
-            let bytes = encode(&fold(Producers::default(), &batches[..cut]));
-            let manifest = decode(bytes).expect("a table");
-            assert_eq!(fold(manifest, &batches[cut..]), whole, "cut at {cut}");
-        }
+        assert!(live.stored() >= 18 && live.knows(1) && live.knows(1_299) && !live.knows(1_000));
     }
 
     #[test]
@@ -378,14 +460,16 @@ mod tests {
     }
 
     #[test]
-    fn the_table_comes_back_and_expires() {
+    fn a_producer_expires_as_a_whole() {
         let mut producers = Producers::default();
-        producers.record(&head(3, 0, 9), 1_000);
-        let mut bytes = encode(&producers);
-        assert_eq!(decode(bytes.clone()).as_ref(), Some(&producers));
-        assert_eq!(decode(bytes.split_to(20)), None);
-        producers.expire(1_001);
-        assert_eq!(producers, Producers::default());
+        producers.record(&head(3, 0, 0), 1_000);
+        producers.advance([head(3, 0, 0)].into_iter(), 2);
+        producers.record(&head(3, 2, 2), 2_000);
+        assert_eq!(
+            (producers.expire(2_000), producers.stored()),
+            (Some(2_000), 1)
+        );
+        assert_eq!((producers.expire(2_001), producers.knows(4)), (None, false));
     }
 
     #[test]
@@ -398,7 +482,7 @@ mod tests {
                 out.put_i16(0);
                 out.put_i64(7);
                 out.put_u8(window);
-                out.put_bytes(0, usize::from(window) * 24);
+                out.put_bytes(0, usize::from(window) * 16);
             }
             decode(out.freeze()).is_some()
         };
@@ -417,11 +501,10 @@ mod tests {
         stored.put_i64(1_000);
         stored.put_u8(1);
         stored.put_i32(6);
-        stored.put_i32(7);
+        stored.put_i32(1);
         stored.put_i64(9);
-        stored.put_i64(11);
         let mut producers = Producers::default();
         producers.record(&head(3, 6, 9), 1_000);
-        assert_eq!(decode(stored.freeze()), Some(producers));
+        assert_eq!(decode(stored.freeze()), Some(producers.recent));
     }
 }

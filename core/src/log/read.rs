@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-use super::{Log, Segment};
+use super::checkpoint::OffsetRange;
+use super::{Log, Page};
 use crate::batch::{header_alone, verify, BatchHeader, HEAD_LEN};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;
@@ -13,12 +14,10 @@ use crate::time::Instant;
 /// A read that needs the disk.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ColdRead {
-    /// The segment's rows first; then ask again.
+    /// A page of rows first; then ask again.
     Rows {
-        /// The segment.
-        base: i64,
-        /// Rows it must have.
-        count: u64,
+        /// The page.
+        page: Page,
         /// The side file.
         file: Path,
     },
@@ -35,10 +34,10 @@ impl ColdRead {
     /// The disk operation.
     pub fn request(&self) -> DiskRequest {
         match self {
-            ColdRead::Rows { count, file, .. } => DiskRequest::Read {
+            ColdRead::Rows { page, file } => DiskRequest::Read {
                 file: file.clone(),
-                offset: 0,
-                len: count * ROW_LEN as u64,
+                offset: page.from.row * ROW_LEN as u64,
+                len: self.row_bytes(),
                 past_cache: false,
             },
             ColdRead::Data { file, rows } => DiskRequest::Read {
@@ -62,10 +61,45 @@ impl ColdRead {
         }
     }
 
+    /// The file.
+    pub fn file(&self) -> &Path {
+        match self {
+            ColdRead::Rows { file, .. } | ColdRead::Data { file, .. } => file,
+        }
+    }
+
+    /// The offsets of so many of its first batches, or of its page.
+    pub fn range(&self, batches: usize) -> OffsetRange {
+        let (from, to) = match self {
+            ColdRead::Rows { page, .. } => (page.from.base, page.to.base),
+            ColdRead::Data { rows, .. } => {
+                let from = rows.first().map_or(0, |row| row.base);
+                (
+                    from,
+                    rows.iter()
+                        .take(batches)
+                        .next_back()
+                        .map_or(from, |row| row.next),
+                )
+            }
+        };
+        OffsetRange { from, to }
+    }
+
+    /// Bytes of batches that it leads to at most, if no more than `limit` are wanted.
+    pub fn expected_bytes(&self, limit: usize) -> usize {
+        match self {
+            ColdRead::Data { rows, .. } => rows.iter().map(|row| row.size as usize).sum(),
+            ColdRead::Rows { page, .. } => {
+                (page.to.position - page.from.position).min(limit as u64) as usize
+            }
+        }
+    }
+
     /// Bytes of rows that are read.
     pub fn row_bytes(&self) -> u64 {
         match self {
-            ColdRead::Rows { count, .. } => count * ROW_LEN as u64,
+            ColdRead::Rows { page, .. } => page.count() * ROW_LEN as u64,
             ColdRead::Data { .. } => 0,
         }
     }
@@ -106,74 +140,43 @@ impl Log {
         Prefix { log: self, end }
     }
 
-    /// Rows were read now: those that nobody has read for longest leave the memory first.
-    pub(crate) fn rows_read(&mut self, now: Instant) {
-        self.rows_read_at = now;
+    /// The page of a segment that holds this offset.
+    pub(super) fn page_at(&self, offset: i64) -> Option<Page> {
+        let page = self.stored_from(offset).next()?.pages_from(offset).next();
+        page.filter(|page| page.from.base <= offset)
     }
 
-    /// Bytes of batches that this read gives at most, if no more than `limit` are wanted.
-    pub fn expected_bytes(&self, read: &ColdRead, limit: usize) -> usize {
-        match read {
-            ColdRead::Data { rows, .. } => rows.iter().map(|row| row.size as usize).sum(),
-            ColdRead::Rows { base, .. } => {
-                let segment = self.segment_at(*base).map(|at| &self.segments[at]);
-                let size = segment.map_or(u64::MAX, |segment| segment.size);
-                limit.min(usize::try_from(size).unwrap_or(usize::MAX))
-            }
-        }
-    }
-
-    pub(super) fn rows_first(&self, segment: &Segment) -> ColdRead {
-        let file = self.rows_path(segment.base);
+    pub(super) fn rows_first(&self, page: Page) -> ColdRead {
         ColdRead::Rows {
-            base: segment.base,
-            count: self.on_disk(segment).row_count,
-            file,
+            page,
+            file: self.rows_path(page.segment),
         }
     }
 
-    /// These rows are the last of their segment, or of what is in no tail.
-    pub fn end_a_segment(&self, rows: &[Row]) -> bool {
+    pub(super) fn batches_of(&self, page: &Page, rows: Vec<Row>) -> ColdRead {
+        ColdRead::Data {
+            file: self.segment_path(page.segment),
+            rows,
+        }
+    }
+
+    /// One read goes no further than these rows: they are the last of their page, or of those that are loaded.
+    pub fn end_a_page(&self, rows: &[Row]) -> bool {
         let end = rows.last().map_or(0, |row| row.next);
-        let in_tail = self.tail.front().is_some_and(|batch| batch.row.base == end);
-        let at = self.segments.partition_point(|segment| segment.end < end);
-        in_tail || self.segments.get(at).is_some_and(|it| it.end == end)
+        self.page_at(end - 1)
+            .is_none_or(|page| page.to.base == end || self.rows.of(&page, end + 1).is_none())
     }
 
-    /// Rows came from the disk. `None` if they are damaged. Only one old segment's rows are kept. Where there are
-    /// more by now, they are given back instead.
-    pub fn rows_loaded(&mut self, base: i64, count: u64, bytes: &Bytes) -> Option<Vec<Row>> {
+    /// The rows of a page came from the disk now. False if they are damaged.
+    pub fn rows_loaded(&mut self, page: &Page, bytes: &Bytes, now: Instant) -> bool {
         let owner = Owner::of(self.cluster, self.id);
-        let rows = decode_rows(owner, bytes, count, self.knobs.has(85))?;
-        if let Some(at) = self
-            .read_segment
-            .take()
-            .and_then(|base| self.segment_at(base))
-        {
-            if at + 1 < self.segments.len() {
-                self.loaded_rows -= self.segments[at].rows.take().map_or(0, |rows| rows.len());
-            }
-        }
-        let Some(at) = self.segment_at(base) else {
-            return Some(Vec::new());
+        let rows = decode_rows(owner, bytes, page.count(), self.knobs.has(85));
+        let Some(rows) = rows.filter(|rows| page.is_covered_by(rows)) else {
+            return false;
         };
-        let there = self.on_disk(&self.segments[at]);
-        if !lead_through(there, &rows) {
-            return None;
-        }
-        if there.row_count != count {
-            return Some(rows);
-        }
-        self.loaded_rows += rows.len();
-        let before = self.segments[at].rows.replace(rows);
-        self.loaded_rows -= before.map_or(0, |rows| rows.len());
-        self.read_segment = Some(base);
-        Some(Vec::new())
-    }
-
-    fn segment_at(&self, base: i64) -> Option<usize> {
-        let segments = &self.segments;
-        segments.binary_search_by_key(&base, |it| it.base).ok()
+        self.rows.keep(rows);
+        self.rows_read_at = now;
+        true
     }
 
     /// The whole, right batches at the front of what the disk gave for `rows`. Fewer than asked
@@ -188,15 +191,9 @@ impl Log {
             }
             let batch = bytes.slice(at..end);
             let Ok(head) = verify(&batch) else { break };
-            let found = seal(
-                self.cluster,
-                self.id,
-                head.base_offset,
-                head.leader_epoch,
-                head.crc,
-            );
+            let found = seal(self.cluster, self.id, row.generation, &head);
             let right =
-                head.size == batch.len() && head.base_offset == row.base && found == row.seal;
+                head.size == batch.len() && head.next_offset() == row.next && found == row.seal;
             if check_seal && !right {
                 break;
             }
@@ -208,8 +205,7 @@ impl Log {
 
     /// Batches that a lookup by time may have to go through here, nearly.
     pub fn listed_batches(&self) -> usize {
-        let rows = self.segments.last().and_then(|last| last.rows.as_ref());
-        self.tail.len() + rows.map_or(0, Vec::len)
+        self.tail.len() + self.rows.pages().map(<[Row]>::len).sum::<usize>()
     }
 
     /// A batch that was read whole.
@@ -224,7 +220,7 @@ impl Log {
 
     /// True if this is the name of a file of a segment that is listed.
     pub fn lists(&self, file: &Path) -> bool {
-        let names = |segment: &Segment| {
+        let names = |segment: &super::Segment| {
             *file == self.segment_path(segment.base) || *file == self.rows_path(segment.base)
         };
         self.segments.iter().any(names)
@@ -250,16 +246,11 @@ impl Prefix<'_> {
             let records = self.read_tail(offset, max_bytes, whole);
             return Ok(ReadPlan::Records(records));
         }
-        let index = self
+        let page = self
             .log
-            .segments
-            .partition_point(|segment| segment.end <= offset);
-        match self.log.segments.get(index) {
-            Some(segment) if segment.base <= offset => {
-                Ok(self.plan(segment, offset, max_bytes, whole))
-            }
-            _ => Err(ErrorCode::KafkaStorageError),
-        }
+            .page_at(offset)
+            .ok_or(ErrorCode::KafkaStorageError)?;
+        Ok(self.plan(page, offset, max_bytes, whole))
     }
 
     fn read_tail(&self, offset: i64, max_bytes: usize, whole: bool) -> Vec<Bytes> {
@@ -281,24 +272,13 @@ impl Prefix<'_> {
         records
     }
 
-    fn plan(&self, segment: &Segment, offset: i64, max_bytes: usize, whole: bool) -> ReadPlan {
+    fn plan(&self, page: Page, offset: i64, max_bytes: usize, whole: bool) -> ReadPlan {
         if max_bytes == 0 && !whole {
             return ReadPlan::Empty;
         }
-        match &segment.rows {
-            None => ReadPlan::Cold(self.log.rows_first(segment)),
-            Some(all) => self.plan_rows(segment.base, all, offset, max_bytes, whole),
-        }
-    }
-
-    fn plan_rows(
-        &self,
-        base: i64,
-        all: &[Row],
-        offset: i64,
-        max_bytes: usize,
-        whole: bool,
-    ) -> ReadPlan {
+        let Some(all) = self.log.rows.of(&page, offset + 1) else {
+            return ReadPlan::Cold(self.log.rows_first(page));
+        };
         let from = all.partition_point(|row| row.next <= offset);
         let mut size = 0;
         let mut rows = Vec::new();
@@ -313,10 +293,7 @@ impl Prefix<'_> {
         if rows.is_empty() {
             return ReadPlan::Empty;
         }
-        ReadPlan::Cold(ColdRead::Data {
-            file: self.log.segment_path(base),
-            rows,
-        })
+        ReadPlan::Cold(self.log.batches_of(&page, rows))
     }
 
     /// What can be read goes on behind these rows of a segment.
@@ -340,58 +317,29 @@ impl Prefix<'_> {
         false
     }
 
-    /// As [`Prefix::read`], with these rows of a segment whose own are not loaded.
-    pub fn read_with(
-        &self,
-        rows: &[Row],
-        offset: i64,
-        max_bytes: usize,
-        whole: bool,
-    ) -> Result<ReadPlan, ErrorCode> {
-        let holds = rows.first().is_some_and(|first| first.base <= offset)
-            && rows.last().is_some_and(|last| last.next > offset);
-        match self.read(offset, max_bytes, whole)? {
-            ReadPlan::Cold(ColdRead::Rows { base, .. }) if holds => {
-                Ok(self.plan_rows(base, rows, offset, max_bytes, whole))
-            }
-            found => Ok(found),
-        }
-    }
-
     /// Where the first record may stand, from offset `from` on, whose timestamp is at least
-    /// `timestamp`. `from` moves past the segments that do not hold it: only one old segment's rows
-    /// are kept, so each must be looked at once.
+    /// `timestamp`. `from` moves past the pages that do not hold it, so that each is loaded once.
     pub fn locate_time(&self, timestamp: i64, from: &mut i64) -> Place {
         *from = self.log.log_start.max(*from);
-        let front = self
-            .log
-            .tail
-            .front()
-            .map_or(i64::MAX, |batch| batch.row.base);
         let youngest = timestamp.saturating_add(i64::from(self.log.knobs.has(203)));
-        for segment in &self.log.segments {
-            // What is being written behind is listed already, and in the tail as well: the log may start there.
-            let searched = segment.end.min(front);
-            let is_over = match self.log.knobs.has(162) {
-                true => segment.end <= *from,
-                false => searched <= *from || segment.base >= front,
-            };
-            if segment.max_timestamp < youngest || is_over {
-                continue;
-            }
-            let Some(all) = &segment.rows else {
-                return Place::Cold(self.log.rows_first(segment));
+        if self.log.knobs.has(162) && self.log.job.is_some() && *from == self.log.log_start {
+            *from = self.log.tail_start().min(*from);
+        }
+        let start = *from;
+        let segments = self
+            .log
+            .stored_from(start)
+            .filter(|it| it.max_timestamp >= youngest);
+        let pages = segments.flat_map(|segment| segment.pages_from(start));
+        for page in pages.filter(|page| page.from.max_timestamp >= youngest) {
+            let Some(all) = self.log.rows.of(&page, page.to.base) else {
+                return Place::Cold(self.log.rows_first(page));
             };
             let young = |row: &&Row| row.max_timestamp >= timestamp && row.next > *from;
-            let row = all.iter().find(young);
-            if let Some(row) = row.filter(|row| row.next <= self.end) {
-                let file = self.log.segment_path(segment.base);
-                return Place::Cold(ColdRead::Data {
-                    file,
-                    rows: vec![*row],
-                });
+            if let Some(row) = all.iter().find(young).filter(|row| row.next <= self.end) {
+                return Place::Cold(self.log.batches_of(&page, vec![*row]));
             }
-            *from = searched;
+            *from = page.to.base;
         }
         let batch = self.log.tail.iter().find(|batch| {
             let row = &batch.row;
@@ -408,151 +356,5 @@ impl Prefix<'_> {
         let hidden = self.log.tail.iter().rev();
         let hidden = hidden.take_while(|batch| batch.row.next > self.end);
         hidden.map(|batch| u64::from(batch.row.size)).sum()
-    }
-}
-
-/// Rows lead through this segment from its beginning on. Those of another segment of the partition do
-/// not: a reader would find nothing where something stands.
-fn lead_through(segment: &Segment, rows: &[Row]) -> bool {
-    let (mut next, mut position) = (segment.base, 0);
-    for row in rows {
-        let begins = row.position == position && row.base >= next && row.next > row.base;
-        if !begins || (position == 0 && row.base != next) {
-            return false;
-        }
-        (next, position) = (row.next, position + u64::from(row.size));
-    }
-    let whole = rows.len() as u64 == segment.row_count;
-    let reaches = next <= segment.end && position <= segment.size;
-    reaches && (!whole || (next, position) == (segment.end, segment.size))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::batch::{build_batch, BatchSpec};
-    use crate::ids::{PartitionId, Uuid};
-    use bytes::BytesMut;
-
-    const CLUSTER: Uuid = Uuid([1; 16]);
-    const ID: PartitionId = PartitionId {
-        topic: Uuid([7; 16]),
-        index: 0,
-    };
-
-    fn row(base: i64, next: i64, max_timestamp: i64) -> Row {
-        Row {
-            base,
-            next,
-            position: 0,
-            size: 100,
-            max_timestamp,
-            seal: 0,
-        }
-    }
-
-    fn segment(rows: &[Row]) -> (Segment, Bytes) {
-        let mut side = BytesMut::new();
-        for (row, nth) in rows.iter().zip(0..) {
-            let row = Row {
-                position: 100 * nth,
-                ..*row
-            };
-            row.encode(Owner::of(CLUSTER, ID), &mut side);
-        }
-        let segment = Segment {
-            base: rows[0].base,
-            end: rows[rows.len() - 1].next,
-            size: 100 * rows.len() as u64,
-            row_count: rows.len() as u64,
-            max_timestamp: rows.iter().map(|row| row.max_timestamp).max().unwrap_or(0),
-            begun_ms: 0,
-            last_ms: 0,
-            rows: None,
-        };
-        (segment, side.freeze())
-    }
-
-    /// A misdirected write, or read, brings another segment's rows.
-    #[test]
-    fn rows_of_another_segment_are_damage() {
-        let mut log = Log::empty(ID, CLUSTER, "topics/a-0".into());
-        let (first, first_side) = segment(&[row(0, 5, 100), row(5, 10, 50)]);
-        let (second, second_side) = segment(&[row(10, 20, 100), row(20, 30, 100)]);
-        log.segments = vec![first, second];
-        for (base, own, other) in [
-            (0, &first_side, &second_side),
-            (10, &second_side, &first_side),
-        ] {
-            assert!(log.rows_loaded(base, 2, other).is_none(), "{base}");
-            assert!(log.segments.iter().all(|segment| segment.rows.is_none()));
-            assert!(log.rows_loaded(base, 2, own).is_some(), "{base}");
-            log.segments.iter_mut().for_each(|it| it.rows = None);
-        }
-        let broken: [fn(&mut Row); 4] = [
-            |row| row.base += 1,
-            |row| row.next = row.base,
-            |row| row.position += 1,
-            |row| row.size += 1,
-        ];
-        for change in broken {
-            let mut rows = [row(10, 20, 100), row(20, 30, 100)];
-            change(&mut rows[0]);
-            let mut side = BytesMut::new();
-            rows[1].position = 100;
-            let owner = Owner::of(CLUSTER, ID);
-            rows.iter().for_each(|row| row.encode(owner, &mut side));
-            assert!(log.rows_loaded(10, 2, &side.freeze()).is_none(), "{rows:?}");
-        }
-    }
-
-    #[test]
-    fn a_lookup_goes_through_each_segment_once() {
-        let mut log = Log::empty(ID, CLUSTER, "topics/a-0".into());
-        // The record that makes the first segment look young enough is before the log start.
-        let (first, first_side) = segment(&[row(0, 5, 100), row(5, 10, 50)]);
-        let (second, second_side) = segment(&[row(10, 20, 100)]);
-        let (last, _) = segment(&[row(20, 30, 20)]);
-        log.segments = vec![first, second, last];
-        (log.log_start, log.log_end) = (5, 30);
-        let mut from = 0;
-        for side in [(0, 2, first_side), (10, 1, second_side)] {
-            let found = log.below(30).locate_time(80, &mut from);
-            assert!(
-                matches!(found, Place::Cold(ColdRead::Rows { base, .. }) if base == side.0),
-                "{found:?}"
-            );
-            assert!(log.rows_loaded(side.0, side.1, &side.2).is_some());
-        }
-        let found = log.below(30).locate_time(80, &mut from);
-        assert!(
-            matches!(&found, Place::Cold(ColdRead::Data { rows, .. }) if rows[0].base == 10),
-            "{found:?}"
-        );
-        assert_eq!(log.below(30).locate_time(101, &mut from), Place::Nowhere);
-    }
-
-    #[test]
-    fn a_lookup_does_not_go_back_to_before_the_log_start() {
-        let mut log = Log::empty(ID, CLUSTER, "topics/a-0".into());
-        // The last two batches are being written behind, and the log starts between them.
-        let (written, side) = segment(&[row(0, 1, 100), row(1, 2, 100), row(2, 3, 100)]);
-        log.segments = vec![written];
-        assert!(log.rows_loaded(0, 3, &side).is_some());
-        for base in [1, 2] {
-            let mut batch = build_batch(BatchSpec::plain(100), &[(None, b"v")]).to_vec();
-            batch[..8].copy_from_slice(&i64::to_be_bytes(base));
-            let head = verify(&batch).expect("whole");
-            let batch = Bytes::from(batch);
-            let pieces = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
-            log.push_tail(&head, 0, pieces, 1);
-        }
-        log.log_start = 2;
-        let found = log.below(3).locate_time(100, &mut 0);
-        let base = match found {
-            Place::Inside(head, _) => head.base_offset,
-            found => panic!("{found:?}"),
-        };
-        assert_eq!(base, 2);
     }
 }

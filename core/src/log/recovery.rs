@@ -8,15 +8,17 @@ use std::collections::BTreeMap;
 
 use super::frame::Frame;
 use super::journal::{
-    BlockHeader, BlockPlace, Owner, Ring, BLOCK_HEADER, FILE_HEADER, FILE_MAGIC, FILE_PRELUDE,
+    BlockHeader, Owner, Proof, Ring, BLOCK_HEADER, FILE_HEADER, FILE_MAGIC, FILE_PRELUDE,
     FIRST_PAGE, FORMAT_VERSION, PAGE,
 };
+use super::pieces::Pieces;
+use crate::codec::{Form, Malformed, Reader};
 use crate::ids::Uuid;
 
 /// What a journal file turned out to be.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Recovery {
-    /// A journal: its ring and the frames in order, each with its block's sequence.
+    /// A journal: its ring and its blocks.
     Journal(Box<Recovered>),
     /// It cannot be used; the text says why.
     Unusable(String),
@@ -27,8 +29,10 @@ pub enum Recovery {
 pub struct Recovered {
     /// The ring, ready to go on.
     pub ring: Ring,
-    /// Frames in order.
-    pub frames: Vec<(u64, Frame)>,
+    /// Its live blocks in order.
+    pub blocks: Vec<Payload>,
+    /// What of the checkpoint log they follow.
+    pub proof: Proof,
     /// Blocks cut off as torn.
     pub torn: u64,
     /// A topic that opted out of syncing may have lost its last acknowledged records.
@@ -37,9 +41,49 @@ pub struct Recovered {
     pub stale_headers: Vec<u64>,
 }
 
+/// What a live block holds. Its frames are read when they are replayed: all at once they would take as much memory again.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Payload {
+    seq: u64,
+    slices: Vec<Bytes>,
+}
+
+impl Payload {
+    /// Its frames, each with the block's sequence.
+    ///
+    /// # Errors
+    /// Why one of them cannot be read.
+    pub fn frames(self) -> Result<Vec<(u64, Frame)>, String> {
+        let (seq, mut frames) = (self.seq, Vec::new());
+        let bytes = match &self.slices[..] {
+            [whole] => whole.clone(),
+            slices => slices.concat().into(),
+        };
+        let mut reader = Reader::new(bytes, 0, Form::Stored);
+        while reader.remaining() > 0 {
+            let frame = Frame::read(&mut reader)
+                .map_err(|Malformed(why)| format!("block {seq} holds a bad frame: {why}"))?;
+            frames.push((seq, frame));
+        }
+        Ok(frames)
+    }
+}
+
+impl Recovered {
+    /// The frames of all blocks that have no bad one: for tests and fuzzers.
+    pub fn frames(&self) -> Vec<(u64, Frame)> {
+        self.blocks
+            .iter()
+            .cloned()
+            .flat_map(Payload::frames)
+            .flatten()
+            .collect()
+    }
+}
+
 impl PartialEq for Recovered {
     fn eq(&self, other: &Recovered) -> bool {
-        self.frames == other.frames && self.torn == other.torn
+        self.blocks == other.blocks && self.torn == other.torn
     }
 }
 
@@ -99,24 +143,19 @@ fn read_header(page: &[u8], owner: Owner, knobs: RecoveryKnobs) -> Result<(u64, 
 }
 
 /// Read a whole journal file.
-pub fn recover(file: &Bytes, owner: Owner, knobs: RecoveryKnobs) -> Recovery {
-    let header = |index: u64| {
-        let from = ((index * PAGE) as usize).min(file.len());
-        let to = (((index + 1) * PAGE) as usize).min(file.len());
-        read_header(&file[from..to], owner, knobs)
-    };
-    let copies = [header(0), header(1)];
+pub fn recover(file: &Pieces, owner: Owner, knobs: RecoveryKnobs) -> Recovery {
+    let copies = [0, 1].map(|page| read_header(&file.page(page), owner, knobs));
     let ring = match &copies {
         [Ok((ring, _)), _] | [_, Ok((ring, _))] => *ring,
         [Err(reason), _] => return Recovery::Unusable(reason.clone()),
     };
     let named = |copy: &Result<(u64, u64), String>| copy.as_ref().map_or(0, |(_, pages)| *pages);
-    let capacity = file.len() as u64 / PAGE;
+    let capacity = file.size() / PAGE;
     let pages = copies.iter().map(named).max().unwrap_or(0);
     if capacity < pages.max(FIRST_PAGE + 1) && !knobs.short_file_is_whole {
         return Recovery::Unusable(format!(
             "it has {} bytes, and had {pages} pages of {PAGE}: its end is missing",
-            file.len()
+            file.size()
         ));
     }
     let blocks = scan(file, ring, capacity);
@@ -143,11 +182,10 @@ pub fn recover(file: &Bytes, owner: Owner, knobs: RecoveryKnobs) -> Recovery {
 type Blocks = BTreeMap<u64, Vec<(BlockHeader, u64)>>;
 
 /// Every block header of this ring, wherever it stands.
-fn scan(file: &Bytes, ring: u64, capacity: u64) -> Blocks {
+fn scan(file: &Pieces, ring: u64, capacity: u64) -> Blocks {
     let mut blocks = Blocks::new();
     for page in FIRST_PAGE..capacity {
-        let at = (page * PAGE) as usize;
-        if let Some(header) = BlockHeader::decode(&file[at..]) {
+        if let Some(header) = BlockHeader::decode(&file.page(page)) {
             if header.ring == ring && page + header.pages() <= capacity {
                 blocks.entry(header.seq).or_default().push((header, page));
             }
@@ -156,13 +194,18 @@ fn scan(file: &Bytes, ring: u64, capacity: u64) -> Blocks {
     blocks
 }
 
-fn payload<'a>(file: &'a Bytes, header: &BlockHeader, page: u64) -> &'a [u8] {
-    let at = (page * PAGE) as usize + BLOCK_HEADER;
-    &file[at..at + header.payload as usize]
+fn payload<'a>(
+    file: &'a Pieces,
+    header: &BlockHeader,
+    page: u64,
+) -> impl Iterator<Item = Bytes> + 'a {
+    let at = page * PAGE + BLOCK_HEADER as u64;
+    file.slices(at..at + u64::from(header.payload))
 }
 
-fn is_whole(file: &Bytes, header: &BlockHeader, page: u64) -> bool {
-    crc32c::crc32c(payload(file, header, page)) == header.payload_crc
+fn is_whole(file: &Pieces, header: &BlockHeader, page: u64) -> bool {
+    payload(file, header, page).fold(0, |crc, slice| crc32c::crc32c_append(crc, &slice))
+        == header.payload_crc
 }
 
 struct Chain {
@@ -181,7 +224,7 @@ const OVERLAP_MAX: u64 = 16;
 ///
 /// A block above the highest attested sequence without such a run was never promised: it is torn, or
 /// was cut off by an earlier recovery. One at or below it is damage.
-fn chain(file: &Bytes, blocks: &Blocks, knobs: RecoveryKnobs) -> Result<Chain, String> {
+fn chain(file: &Pieces, blocks: &Blocks, knobs: RecoveryKnobs) -> Result<Chain, String> {
     let headers = || blocks.values().flatten().map(|(header, _)| header);
     let attested = headers().map(|header| header.attested).max().unwrap_or(0);
     let last = blocks.keys().next_back().copied().unwrap_or(0);
@@ -192,7 +235,7 @@ fn chain(file: &Bytes, blocks: &Blocks, knobs: RecoveryKnobs) -> Result<Chain, S
         ));
     }
     let payload: u64 = headers().map(|header| u64::from(header.payload)).sum();
-    if payload > file.len() as u64 * OVERLAP_MAX {
+    if payload > file.size() * OVERLAP_MAX {
         return Err("its blocks lie over each other".into());
     }
     let runs = Runs::new(file, blocks);
@@ -248,7 +291,7 @@ struct Runs<'a> {
 }
 
 impl<'a> Runs<'a> {
-    fn new(file: &Bytes, blocks: &'a Blocks) -> Runs<'a> {
+    fn new(file: &Pieces, blocks: &'a Blocks) -> Runs<'a> {
         let mut runs = Runs {
             blocks,
             links: BTreeMap::new(),
@@ -340,49 +383,32 @@ fn are_in_a_ring(live: &[(BlockHeader, u64)]) -> bool {
 }
 
 fn assemble(
-    file: &Bytes,
+    file: &Pieces,
     mut out: Ring,
     chain: Chain,
     stale_headers: Vec<u64>,
     knobs: RecoveryKnobs,
 ) -> Recovery {
-    let mut frames = Vec::new();
+    let mut blocks = Vec::new();
     if !are_in_a_ring(&chain.live) {
         return Recovery::Unusable("its blocks lie over each other".into());
     }
     for (header, page) in &chain.live {
-        let at = (page * PAGE) as usize + BLOCK_HEADER;
-        let mut bytes = file.slice(at..at + header.payload as usize);
-        while !bytes.is_empty() {
-            match Frame::decode(&mut bytes) {
-                Ok(frame) => frames.push((header.seq, frame)),
-                Err(_) => {
-                    return Recovery::Unusable(format!("block {} holds a bad frame", header.seq))
-                }
-            }
-        }
-        out.hold(BlockPlace {
+        blocks.push(Payload {
             seq: header.seq,
-            page: *page,
-            pages: header.pages(),
-            written_ms: match knobs.blocks_without_time {
-                true => 0,
-                false => header.written_ms,
-            },
+            slices: payload(file, header, *page).collect(),
         });
-        out.next_page = page + header.pages();
-        out.next_seq = header.seq + 1;
-        out.previous = header.link();
+        let written_ms = header.written_ms * i64::from(!knobs.blocks_without_time);
+        out.hold(header, *page, written_ms);
     }
-    out.durable_seq = chain.attested.min(out.next_seq - 1);
+    out.synced(chain.attested);
+    let last = chain.live.last().map(|(block, _)| block);
     Recovery::Journal(Box::new(Recovered {
         ring: out,
-        frames,
+        blocks,
         torn: chain.torn,
-        unsynced_acks: chain
-            .live
-            .last()
-            .is_some_and(|(block, _)| block.unsynced_acks),
+        proof: last.map(|block| block.proof).unwrap_or_default(),
+        unsynced_acks: last.is_some_and(|block| block.unsynced_acks),
         stale_headers,
     }))
 }
@@ -391,7 +417,8 @@ fn assemble(
 mod tests {
     use super::*;
     use crate::ids::PartitionId;
-    use crate::log::journal::file_header;
+    use crate::log::frame::Fact;
+    use crate::log::journal::{file_header, BlockSpec};
 
     const OWNER: Owner = Owner {
         cluster: Uuid([1; 16]),
@@ -400,12 +427,21 @@ mod tests {
     };
 
     fn frame(offset: i64) -> Frame {
-        Frame::LogStart {
+        Frame {
             partition: PartitionId {
                 topic: Uuid([7; 16]),
                 index: 3,
             },
-            offset,
+            generation: 0,
+            fact: Fact::LogStart(offset),
+        }
+    }
+
+    fn spec(incarnation: u64) -> BlockSpec {
+        BlockSpec {
+            tail: 1,
+            incarnation,
+            ..BlockSpec::default()
         }
     }
 
@@ -418,9 +454,8 @@ mod tests {
         let mut ring = Ring::fresh(9, 64);
         for offset in 0..blocks {
             let page = ring.room_for(1).expect("room");
-            let (seq, pieces) = ring.next_block(page, vec![frame(offset).encode()], 1, 7);
-            ring.durable_seq = seq;
-            ring.incarnation = 5;
+            let (seq, pieces) = ring.next_block(page, vec![frame(offset).encode()], spec(5));
+            ring.synced(seq);
             let at = (page * PAGE) as usize;
             let bytes = pieces.concat();
             file[at..at + bytes.len()].copy_from_slice(&bytes);
@@ -429,11 +464,10 @@ mod tests {
     }
 
     fn read(file: &[u8]) -> Recovery {
-        recover(
-            &Bytes::copy_from_slice(file),
-            OWNER,
-            RecoveryKnobs::default(),
-        )
+        let mut pieces = Pieces::default();
+        file.chunks(PAGE as usize)
+            .for_each(|page| pieces.push(Bytes::copy_from_slice(page)));
+        recover(&pieces, OWNER, RecoveryKnobs::default())
     }
 
     #[test]
@@ -443,7 +477,7 @@ mod tests {
             panic!("journal")
         };
         let offsets: Vec<_> = found
-            .frames
+            .frames()
             .iter()
             .map(|(seq, f)| (*seq, f.clone()))
             .collect();
@@ -452,8 +486,8 @@ mod tests {
             (0..5).map(|o| (o as u64 + 1, frame(o))).collect::<Vec<_>>()
         );
         assert_eq!(
-            (found.ring.next_page, found.ring.next_seq, found.torn),
-            (ring.next_page, 6, 0)
+            (found.ring.next_page(), found.ring.next_seq(), found.torn),
+            (ring.next_page(), 6, 0)
         );
     }
 
@@ -465,7 +499,7 @@ mod tests {
             bad[((FIRST_PAGE + block) * PAGE) as usize + BLOCK_HEADER + 3] ^= 1;
             match (block, read(&bad)) {
                 (4, Recovery::Journal(found)) => {
-                    assert_eq!((found.frames.len(), found.torn), (4, 1))
+                    assert_eq!((found.frames().len(), found.torn), (4, 1))
                 }
                 (0..=3, Recovery::Unusable(_)) => {}
                 (_, found) => panic!("block {block}: {found:?}"),
@@ -493,8 +527,8 @@ mod tests {
             ..RecoveryKnobs::default()
         };
         let cut = Bytes::copy_from_slice(&file[..4 * PAGE as usize]);
-        match recover(&cut, OWNER, knobs) {
-            Recovery::Journal(found) => assert_eq!(found.frames.len(), 2, "the planted bug"),
+        match recover(&cut.into(), OWNER, knobs) {
+            Recovery::Journal(found) => assert_eq!(found.frames().len(), 2, "the planted bug"),
             found => panic!("{found:?}"),
         }
     }
@@ -512,7 +546,7 @@ mod tests {
             }
             match read(&file) {
                 Recovery::Journal(found) => {
-                    assert_eq!((found.frames.len(), found.ring.capacity), (2, 64));
+                    assert_eq!((found.frames().len(), found.ring.capacity()), (2, 64));
                     found.stale_headers
                 }
                 found => panic!("{found:?}"),
@@ -534,10 +568,10 @@ mod tests {
             bad_block_is_torn_tail: true,
             ..RecoveryKnobs::default()
         };
-        let Recovery::Journal(found) = recover(&Bytes::from(file), OWNER, knobs) else {
+        let Recovery::Journal(found) = recover(&Bytes::from(file).into(), OWNER, knobs) else {
             panic!()
         };
-        assert_eq!(found.frames.len(), 2);
+        assert_eq!(found.frames().len(), 2);
     }
 
     #[test]
@@ -554,16 +588,15 @@ mod tests {
         let Recovery::Journal(mut found) = read(&cut) else {
             panic!("journal")
         };
-        assert_eq!((found.frames.len(), found.torn), (3, 2));
-        found.ring.incarnation = 6;
+        assert_eq!((found.frames().len(), found.torn), (3, 2));
         let (_, pieces) = found
             .ring
-            .next_block(FIRST_PAGE + 3, vec![frame(3).encode()], 1, 8);
+            .next_block(FIRST_PAGE + 3, vec![frame(3).encode()], spec(6));
         cut[at..at + PAGE as usize].copy_from_slice(&pieces.concat());
         let Recovery::Journal(found) = read(&cut) else {
             panic!("journal")
         };
-        assert_eq!((found.frames.len(), found.torn), (4, 1));
+        assert_eq!((found.frames().len(), found.torn), (4, 1));
     }
 
     /// The block at this place with other words in its header.
@@ -583,7 +616,7 @@ mod tests {
         let Recovery::Journal(found) = read(&file) else {
             panic!("journal")
         };
-        assert_eq!((found.frames.len(), found.torn), (4, SEQ_MAX - 4));
+        assert_eq!((found.frames().len(), found.torn), (4, SEQ_MAX - 4));
         for forge in [
             |header: &mut BlockHeader| header.seq = u64::MAX,
             |header: &mut BlockHeader| header.attested = u64::MAX,
@@ -606,7 +639,7 @@ mod tests {
         let Recovery::Journal(found) = read(&only) else {
             panic!("journal")
         };
-        assert_eq!(found.ring.next_seq, SEQ_MAX + 1);
+        assert_eq!(found.ring.next_seq(), SEQ_MAX + 1);
     }
 
     #[test]
@@ -620,7 +653,7 @@ mod tests {
             let mut file = file.clone();
             file[damaged + BLOCK_HEADER + 3] ^= 1;
             match (damaged == twin, read(&file)) {
-                (true, Recovery::Journal(found)) => assert_eq!(found.frames.len(), 5),
+                (true, Recovery::Journal(found)) => assert_eq!(found.frames().len(), 5),
                 // Whole, but not where a ring would have put it.
                 (false, Recovery::Unusable(reason)) => assert!(reason.contains("over each other")),
                 (_, found) => panic!("{found:?}"),
@@ -649,8 +682,8 @@ mod tests {
     fn a_whole_twin_of_a_block_does_not_move_the_ring() {
         let (mut file, mut ring) = journal(0);
         let mut put = |file: &mut [u8], page: u64| {
-            let (seq, pieces) = ring.next_block(page, vec![frame(1).encode()], 1, 7);
-            ring.durable_seq = seq;
+            let (seq, pieces) = ring.next_block(page, vec![frame(1).encode()], spec(5));
+            ring.synced(seq);
             let (bytes, at) = (pieces.concat(), (page * PAGE) as usize);
             file[at..at + bytes.len()].copy_from_slice(&bytes);
         };
@@ -665,8 +698,8 @@ mod tests {
                 let Recovery::Journal(found) = read(&file) else {
                     panic!("{block} at {twin}");
                 };
-                assert_eq!(found.ring.next_page, head, "{block} at {twin}");
-                assert_eq!(found.frames.len() as u64, head - 20, "{block} at {twin}");
+                assert_eq!(found.ring.next_page(), head, "{block} at {twin}");
+                assert_eq!(found.frames().len() as u64, head - 20, "{block} at {twin}");
             }
         }
     }
@@ -677,8 +710,8 @@ mod tests {
         let (mut file, _) = journal(0);
         // The third block stands before the first, and the fourth before that.
         for page in [20, 21, 10, 5] {
-            let (seq, pieces) = ring.next_block(page, vec![frame(1).encode()], 1, 7);
-            ring.durable_seq = seq;
+            let (seq, pieces) = ring.next_block(page, vec![frame(1).encode()], spec(5));
+            ring.synced(seq);
             let bytes = pieces.concat();
             let at = (page * PAGE) as usize;
             file[at..at + bytes.len()].copy_from_slice(&bytes);
@@ -699,7 +732,7 @@ mod tests {
         };
         let bytes = Bytes::from(file.clone());
         assert!(matches!(
-            recover(&bytes, other, RecoveryKnobs::default()),
+            recover(&bytes.into(), other, RecoveryKnobs::default()),
             Recovery::Unusable(_)
         ));
         for version in [FORMAT_VERSION as u8 - 1, FORMAT_VERSION as u8 + 1] {

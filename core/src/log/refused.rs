@@ -75,6 +75,11 @@ impl Refused {
             .retain(|_, row| looks.wrapping_sub(row.look) <= LOOKS_MAX);
     }
 
+    /// Nothing is owed.
+    pub fn is_empty(&self) -> bool {
+        self.rows.is_empty()
+    }
+
     /// A batch of this producer is in the log: from here on its sequences tell what comes next.
     pub fn forget(&mut self, producer_id: i64) {
         self.rows.remove(&producer_id);

@@ -9,6 +9,15 @@ pub struct Retention {
     pub start: Option<i64>,
     /// The tail is to be written behind: what retention drops in pieces must be in segments.
     pub write_behind: bool,
+    /// If it asks for neither, it does not before this wall time, ms, unless the log changes. `None`: never.
+    pub again_ms: Option<i64>,
+}
+
+impl Retention {
+    /// It is to be asked again by then.
+    pub fn again_by(&mut self, at_ms: Option<i64>) {
+        self.again_ms = self.again_ms.into_iter().chain(at_ms).min();
+    }
 }
 
 /// What tells how old records are.
@@ -64,6 +73,7 @@ impl Log {
             let share = Share::of(segment);
             if !self.is_due(&share, bytes, ages) {
                 all = false;
+                due.again_by(self.expires_ms(&share, ages));
                 break;
             }
             bytes -= share.size;
@@ -74,6 +84,12 @@ impl Log {
             self.judge_active(closed, (bytes, may_go), ages, &mut due);
         }
         let moves = |start: &i64| *start > self.log_start && *start <= high_watermark;
+        let newest = self.segments.iter().map(|it| it.last_ms.max(it.begun_ms));
+        let mut newest = newest.chain(self.tail.back().map(|it| (ages.written)(it.seq)));
+        // Times in the future are put right once the clock is believed.
+        if newest.any(|at| at > ages.now_ms) || !self.refused.is_empty() {
+            due.again_by(Some(ages.now_ms));
+        }
         due.start = due.start.filter(moves);
         due
     }
@@ -83,7 +99,7 @@ impl Log {
         let count = self.segments.len();
         match self.tail.front() {
             Some(front) if self.job.is_none() => {
-                let joins = !self.must_roll(front.row.size, written(front.seq));
+                let joins = !self.must_roll(&front.row, written(front.seq));
                 count - usize::from(joins)
             }
             _ => count.saturating_sub(1),
@@ -132,6 +148,12 @@ impl Log {
             due.start = Some(self.log_end);
             return;
         }
+        due.again_by(self.expires_ms(&share, ages).filter(|_| may_go));
+        due.again_by(
+            self.tail
+                .front()
+                .map(|_| share.begun_ms.saturating_add(self.config.segment_ms)),
+        );
         let old = begun_ago >= self.config.segment_ms;
         let full = self.tail_bytes as i64 >= self.config.segment_bytes;
         due.write_behind = (old || full) && !self.tail.is_empty();
@@ -140,11 +162,24 @@ impl Log {
     /// A segment is too old, or the log of `bytes` in all, it and what comes after it, is large enough
     /// without it.
     fn is_due(&self, share: &Share, bytes: u64, ages: &Ages) -> bool {
-        let now_ms = ages.now_ms;
-        let (mut most_ms, mut limit) = self.config.retention();
+        let (_, mut limit) = self.config.retention();
         if self.knobs.has(211) {
             limit = limit.saturating_mul(2);
         }
+        let left = match self.knobs.has(157) {
+            true => bytes,
+            false => bytes.saturating_sub(share.size),
+        };
+        let old = self
+            .expires_ms(share, ages)
+            .is_some_and(|at| ages.now_ms > at);
+        old || (limit >= 0 && left >= limit as u64)
+    }
+
+    /// The last wall time at which retention by time keeps a segment, if it ever takes it.
+    fn expires_ms(&self, share: &Share, ages: &Ages) -> Option<i64> {
+        let now_ms = ages.now_ms;
+        let (mut most_ms, _) = self.config.retention();
         if self.knobs.has(219) {
             most_ms = most_ms.saturating_mul(10);
         }
@@ -164,13 +199,7 @@ impl Log {
                 }
             }
         };
-        let age = now_ms.saturating_sub(time);
-        let old = most_ms >= 0 && age > most_ms;
-        let left = match self.knobs.has(157) {
-            true => bytes,
-            false => bytes.saturating_sub(share.size),
-        };
-        old || (limit >= 0 && left >= limit as u64)
+        (most_ms >= 0).then(|| time.saturating_add(most_ms))
     }
 
     /// What was written later than now was so while the wall clock was ahead: from now on it grows old, and not when
@@ -183,14 +212,16 @@ impl Log {
             segment.last_ms = segment.last_ms.min(now_ms);
         });
         let changed = changed.count() > 0;
-        self.manifest_owed |= changed;
+        if changed {
+            self.unchanged_below = 0;
+        }
         changed
     }
 
-    /// Forget the producers that were last seen before this time, and let refusals grow old.
-    pub(crate) fn expire_producers(&mut self, before_ms: i64) {
-        self.producers.expire(before_ms);
+    /// Let refusals grow old, and [`Producers::expire`](super::Producers::expire).
+    pub(crate) fn expire_producers(&mut self, before_ms: i64) -> Option<i64> {
         self.refused.grow_old();
+        self.producers.expire(before_ms)
     }
 
     fn unwritten_bytes(&self) -> u64 {
@@ -201,16 +232,17 @@ impl Log {
     }
 
     /// The log start is durably at `offset`: segments below it are no longer listed, and their files
-    /// go once a manifest without them is durable; so do batches that are only in the journal. Returns
+    /// may go. Returns
     /// how many segments were dropped.
     pub fn start_at(&mut self, offset: i64) -> u64 {
         self.log_start = self.log_start.max(offset);
         let dropped = self.drop_passed();
         self.trim_epochs();
+        self.faulty.retain(|range| range.to > self.log_start);
         dropped
     }
 
-    /// Drop the segments that the log start has passed, and owe a manifest that says so.
+    /// Drop the segments that the log start has passed.
     pub(super) fn drop_passed(&mut self) -> u64 {
         // The newest segment stays while a write-behind may be using it.
         let most = self
@@ -221,15 +253,14 @@ impl Log {
         let dropped = self.segments[..most].partition_point(passed);
         let gone = self.segments.drain(..dropped);
         self.to_drop.extend(gone.map(|segment| segment.base));
-        self.count_rows();
-        self.manifest_owed |= dropped > 0 || self.passed() > 0;
+        self.rows
+            .forget_below(self.segments.first().map_or(i64::MAX, |it| it.base));
         dropped as u64
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
 
     use super::*;
     use crate::batch::{build_batch, parse_header, BatchSpec, HEAD_LEN};
@@ -255,9 +286,9 @@ mod tests {
             let mut head = parse_header(&batch).expect("a head");
             head.base_offset = seq as i64 - 1;
             let pieces = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
-            log.push_tail(&head, 0, pieces, seq);
+            log.push_tail(&head, (0, 0), pieces, seq);
         }
-        log.durable_end = durable;
+        (log.durable_end, log.committed) = (durable, log.log_end);
         log
     }
 
@@ -271,7 +302,7 @@ mod tests {
             max_timestamp: 3_000,
             begun_ms: 1_000,
             last_ms: 3_000,
-            rows: None,
+            index: Vec::new(),
         }
     }
 
@@ -310,7 +341,7 @@ mod tests {
         let mut log = with_tail(0, 0);
         (log.config.retention_ms, log.config.segment_ms) = (5_000, 1_000);
         log.segments = vec![segment(0, 3)];
-        log.made_durable(3);
+        log.durable_end = 3;
         log.log_end = 3;
         assert_eq!(start(&log, 8_000), None);
         assert_eq!(start(&log, 8_001), Some(3));
@@ -322,7 +353,7 @@ mod tests {
         (log.config.retention_ms, log.config.segment_ms) = (5_000, 800);
         log.segments = vec![segment(0, 3)];
         log.segments[0].max_timestamp = 17;
-        log.made_durable(3);
+        log.durable_end = 3;
         log.log_end = 3;
         assert_eq!(start(&log, 7_200), None);
         assert_eq!(start(&log, 7_201), Some(3));
@@ -336,11 +367,11 @@ mod tests {
     fn a_segment_that_a_failed_write_behind_kept_goes_if_the_log_start_has_passed_it() {
         let mut log = with_tail(6, 3);
         let written_behind = |log: &mut Log| {
-            let asked = log.begin_write_behind(&written, u64::MAX, &mut 0);
+            let asked = log.begin_write_behind(&written, (u64::MAX, 4), &mut 0);
             assert!(!asked.is_empty() && log.job.is_some());
         };
         written_behind(&mut log);
-        log.manifest_durable(3, 9, &BTreeSet::new(), true);
+        log.job_done(3);
         log.durable_end = 6;
         written_behind(&mut log);
         let ends = |log: &Log| -> Vec<(i64, i64)> {
@@ -350,13 +381,13 @@ mod tests {
         assert_eq!(ends(&log), [(0, 6)]);
         log.start_at(5);
         assert_eq!(ends(&log), [(0, 6)], "it is being written to");
-        log.job_failed(false);
+        log.job_failed();
         assert_eq!((ends(&log), &log.to_drop), (vec![], &[0].into()));
-        assert!(log.manifest_owed);
-        // What stands in the journal fits together as well.
-        let mut read_back = with_tail(6, 6);
-        let manifest = log.manifest(log.covered_end());
-        read_back.adopt_manifest(manifest, 10).expect("a manifest");
+        // What a start makes of it fits together as well.
+        log.leave_tail(log.passed());
+        let mut read_back = with_tail(0, 0);
+        log.committed = 5;
+        read_back.adopt_manifest(log.manifest(true), 1);
         assert_eq!((read_back.log_start, read_back.fault()), (5, None));
     }
 
@@ -365,7 +396,7 @@ mod tests {
         let mut log = with_tail(0, 0);
         (log.config.retention_ms, log.config.segment_ms) = (5_000, 10_000);
         log.segments = vec![segment(0, 3), segment(3, 6)];
-        log.made_durable(6);
+        log.durable_end = 6;
         log.log_end = 6;
         const YEAR: i64 = 31_536_000_000;
         (log.segments[1].begun_ms, log.segments[1].last_ms) = (YEAR, YEAR);
@@ -379,18 +410,6 @@ mod tests {
         let mut log = with_tail(9, 9);
         (log.config.retention_ms, log.config.segment_ms) = (5_000, 10_000);
         assert_eq!(due(&log, 100_000, &|_| YEAR).start, None);
-    }
-
-    #[test]
-    fn a_segment_of_many_batches_is_closed_however_small_they_are() {
-        let mut log = with_tail(0, 0);
-        (log.config.segment_ms, log.config.segment_bytes) = (10_000, 1 << 30);
-        (log.rolls, log.roll_next) = (true, false);
-        log.segments = vec![segment(0, 65_535)];
-        for (row_count, closed) in [(65_535, false), (65_536, true)] {
-            log.segments[0].row_count = row_count;
-            assert_eq!(log.must_roll(100, 1_001), closed);
-        }
     }
 
     #[test]

@@ -6,12 +6,14 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::ids::{PartitionId, Uuid};
 
 /// Bytes of a row on disk.
-pub const ROW_LEN: usize = 44;
+pub const ROW_LEN: usize = 49;
+/// Each row begins with it: rows are read a page at a time, so a header of their file would not be seen.
+pub(crate) const ROW_VERSION: u8 = 1;
 
 /// A batch of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// Offset of the batch's first record.
+    /// The log's end before the batch: the offset of its first record, unless compaction has left a gap.
     pub base: i64,
     /// Offset after its last record.
     pub next: i64,
@@ -23,6 +25,8 @@ pub struct Row {
     pub max_timestamp: i64,
     /// See [`super::frame::seal`].
     pub seal: u32,
+    /// The generation in which it was appended.
+    pub generation: u32,
 }
 
 /// Whose rows they are. Each row's checksum begins with it, so that rows of another partition, which a
@@ -48,18 +52,20 @@ impl Row {
     /// The row's bytes, its own checksum last.
     pub fn encode(&self, owner: Owner, out: &mut BytesMut) {
         let start = out.len();
+        out.put_u8(ROW_VERSION);
         out.put_i64(self.base);
         out.put_i64(self.next);
         out.put_u64(self.position);
         out.put_u32(self.size);
         out.put_i64(self.max_timestamp);
         out.put_u32(self.seal);
+        out.put_u32(self.generation);
         let crc = owner.crc(&out[start..]);
         out.put_u32(crc);
     }
 }
 
-/// All rows of a side file that must hold exactly `count` of this owner's, or `None` if it does not.
+/// So many rows of this owner, or `None` if the bytes are not that.
 /// `trust` is on only for M85.
 pub fn decode_rows(owner: Owner, bytes: &Bytes, count: u64, trust: bool) -> Option<Vec<Row>> {
     if (bytes.len() as u64) < count.checked_mul(ROW_LEN as u64)? {
@@ -68,7 +74,8 @@ pub fn decode_rows(owner: Owner, bytes: &Bytes, count: u64, trust: bool) -> Opti
     let mut rows = Vec::with_capacity(count as usize);
     for mut chunk in bytes.chunks_exact(ROW_LEN).take(count as usize) {
         let crc = owner.crc(&chunk[..ROW_LEN - 4]);
-        if chunk[ROW_LEN - 4..] != crc.to_be_bytes() && !trust {
+        let whole = chunk[ROW_LEN - 4..] == crc.to_be_bytes() || trust;
+        if !whole || chunk.get_u8() != ROW_VERSION {
             return None;
         }
         rows.push(Row {
@@ -78,6 +85,7 @@ pub fn decode_rows(owner: Owner, bytes: &Bytes, count: u64, trust: bool) -> Opti
             size: chunk.get_u32(),
             max_timestamp: chunk.get_i64(),
             seal: chunk.get_u32(),
+            generation: chunk.get_u32(),
         });
     }
     Some(rows)
@@ -96,6 +104,7 @@ mod tests {
             size: 77,
             max_timestamp: 3,
             seal: 8,
+            generation: 2,
         };
         let mut out = BytesMut::new();
         let owner = |index| {

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use super::checkpoint::OffsetRange;
+use super::rows::Row;
 use super::{Job, Log, Producers, Segment, TailBatch};
 use crate::config::Knobs;
 use crate::ids::{PartitionId, Uuid};
@@ -89,9 +91,9 @@ impl Log {
         self.written_behind_at
     }
 
-    /// Rows of segments that are in memory.
-    pub fn loaded_rows(&self) -> usize {
-        self.loaded_rows
+    /// Rows of segments that are in memory, by page.
+    pub fn loaded_rows(&self) -> impl Iterator<Item = &[Row]> {
+        self.rows.pages()
     }
 
     /// When some were last read.
@@ -104,7 +106,7 @@ impl Log {
         self.listed
     }
 
-    /// Base offsets of segments that are dropped, though no durable manifest says so yet.
+    /// Base offsets of segments that are dropped, and not given to be unlinked yet.
     pub fn to_drop(&self) -> &BTreeSet<i64> {
         &self.to_drop
     }
@@ -119,14 +121,34 @@ impl Log {
         self.seen
     }
 
-    /// A manifest is owed though no data was written.
-    pub fn manifest_owed(&self) -> bool {
-        self.manifest_owed
+    /// What it holds below is committed as soon as it counts as held.
+    pub fn committed(&self) -> i64 {
+        self.committed
     }
 
-    /// A manifest is staged or in flight.
-    pub fn manifest_pending(&self) -> bool {
-        self.manifest_pending
+    /// Its first block in this journal; 0 until that is durable.
+    pub fn since(&self) -> u64 {
+        self.since
+    }
+
+    /// The oldest block that a manifest would free it of.
+    pub fn unlisted_seq(&self) -> Option<u64> {
+        self.unlisted_seq
+    }
+
+    /// Number of the checkpoint file with its last manifest; 0 if there is none.
+    pub fn checkpoint_file(&self) -> u32 {
+        self.checkpoint_file
+    }
+
+    /// What could not be read when it was last tried, in order.
+    pub fn faulty(&self) -> &[OffsetRange] {
+        &self.faulty
+    }
+
+    /// It has never had a record, and expects none that was refused.
+    pub fn is_unused(&self) -> bool {
+        self.log_end == 0 && self.refused.is_empty()
     }
 
     /// Planted bugs.

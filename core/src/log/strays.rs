@@ -271,7 +271,7 @@ impl Log {
         self.listed = true;
         // Held back while this was under way.
         self.drop_passed();
-        self.manifest_owed |= !look.useless.is_empty();
+
         self.to_drop.extend(&look.useless);
         let (files, bytes) = look.aside;
         Aside {

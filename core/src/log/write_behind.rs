@@ -1,7 +1,7 @@
-//! Writing behind: durable batches go from memory into segment files, the files are synced, and a
-//! manifest frame then frees their journal blocks.
+//! Writing behind: committed batches go from memory into segment files, the files are synced, and a
+//! manifest then frees their journal blocks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 
@@ -12,44 +12,15 @@ use crate::disk::{DiskRequest, Path};
 use crate::log::rows::{Owner, Row, ROW_LEN};
 use crate::time::Instant;
 
-/// A segment of so many batches is closed: who reads from it reads its rows first, 44 bytes each. With batches of
-/// one small record a gigabyte would have six million.
-const ROWS_MAX: u64 = 1 << 16;
-
-impl Segment {
-    /// One more batch, appended at this wall time, is written to its end.
-    fn add(&mut self, row: Row, at_ms: i64, knobs: &Knobs) {
-        self.size += u64::from(row.size);
-        self.row_count += 1;
-        self.end = row.next;
-        self.last_ms = at_ms;
-        self.max_timestamp = match knobs.has(153) {
-            true => row.max_timestamp,
-            false => self.max_timestamp.max(row.max_timestamp),
-        };
-    }
-
-    /// A batch leaves the tail: if its row follows those that are loaded, it joins them.
-    fn keep_row(&mut self, row: Row) {
-        if let Some(rows) = &mut self.rows {
-            let next = rows.last().map_or(self.base, |last| last.next);
-            match next == row.base {
-                true => rows.push(row),
-                false => self.rows = None,
-            }
-        }
-    }
-}
-
 impl Log {
-    /// Begin writing every durable tail batch behind. Returns the operations; none if there is
+    /// Begin writing every durable and committed tail batch behind. Returns the operations; none if there is
     /// nothing to do, or if a manifest must first take out what the log start has passed. Segments roll
     /// by size and age here, as if each batch had been written when it was appended: `written` says
     /// when that was, by the block it is in. No more than `most` are begun beside the first.
     pub fn begin_write_behind(
         &mut self,
         written: &dyn Fn(u64) -> i64,
-        most: u64,
+        (most, rows_per_page): (u64, u64),
         rolled: &mut u64,
     ) -> Vec<DiskRequest> {
         if self.job.is_some()
@@ -57,19 +28,13 @@ impl Log {
             || self
                 .tail
                 .front()
-                .is_none_or(|b| b.row.next > self.durable_end)
+                .is_none_or(|b| b.row.next > self.stable_end())
         {
             return Vec::new();
         }
-        let durable = self.durable_end;
+        let durable = self.stable_end();
         self.job_number += 1;
-        let last = self.segments.last_mut();
-        self.before_job = last.map(|last| {
-            let rows = last.rows.take();
-            let before = last.clone();
-            last.rows = rows;
-            before
-        });
+        self.before_job = self.segments.last().cloned();
         let mut requests = Vec::new();
         let mut files = Vec::new();
         let mut created = false;
@@ -86,8 +51,8 @@ impl Log {
                 known = (batch.seq, written(batch.seq));
             }
             let at_ms = known.1;
-            self.rolls &= *rolled < most;
-            if self.must_roll(batch.row.size, at_ms) {
+            self.rolls = *rolled < most;
+            if self.must_roll(&batch.row, at_ms) {
                 self.finish_pieces(&mut requests, &mut files, &mut pieces);
                 *rolled += u64::from(!self.segments.is_empty());
                 self.start_segment(batch.row.base, at_ms, &mut requests);
@@ -102,7 +67,10 @@ impl Log {
             batch.row.position = segment.size;
             batch.row.encode(owner, &mut pieces.1);
             pieces.0.extend(batch.pieces.iter().cloned());
-            segment.add(batch.row, at_ms, &self.knobs);
+            segment.add(&batch.row, at_ms, rows_per_page);
+            if self.knobs.has(153) {
+                segment.max_timestamp = batch.row.max_timestamp;
+            }
             end = batch.row.next;
         }
         self.tail = batches;
@@ -116,17 +84,17 @@ impl Log {
         requests
     }
 
-    /// A batch of this size, appended at this wall time, begins a new segment.
-    pub(super) fn must_roll(&self, size: u32, at_ms: i64) -> bool {
+    /// This batch, appended at this wall time, begins a new segment.
+    pub(super) fn must_roll(&self, row: &Row, at_ms: i64) -> bool {
         let Some(segment) = self.segments.last() else {
             return true;
         };
-        let full = segment.size + u64::from(size) > self.config.segment_bytes as u64;
+        let full = segment.size + u64::from(row.size) > self.config.segment_bytes as u64;
         // One that was begun while the wall clock was far ahead is as good as old.
         let age = at_ms.saturating_sub(segment.begun_ms).saturating_abs();
         let old = age >= self.config.segment_ms;
-        let many = segment.row_count >= ROWS_MAX;
-        self.roll_next || (self.rolls && segment.size > 0 && (full || old || many))
+        let asked = row.base == self.roll_at;
+        self.roll_next || (self.rolls && segment.size > 0 && (full || old || asked))
     }
 
     fn start_segment(&mut self, base: i64, at_ms: i64, requests: &mut Vec<DiskRequest>) {
@@ -142,16 +110,7 @@ impl Log {
         self.to_drop.remove(&base);
         self.gone.remove(&base);
         self.roll_next = false;
-        self.segments.push(Segment {
-            base,
-            end: base,
-            size: 0,
-            row_count: 0,
-            max_timestamp: -1,
-            begun_ms: at_ms,
-            last_ms: at_ms,
-            rows: Some(Vec::new()),
-        });
+        self.segments.push(Segment::empty(base, at_ms));
     }
 
     fn finish_pieces(
@@ -185,12 +144,12 @@ impl Log {
     }
 
     /// An operation of the job ended well. The caller has files synced when the job stands at
-    /// [`Job::Written`], and stages a manifest at [`Job::Manifest`].
+    /// [`Job::Written`], and ends it at [`Job::Synced`].
     pub fn advance_job(&mut self, knobs: &Knobs) {
         self.job = match self.job.take() {
             Some(Job::Writing {
                 pending: 1, end, ..
-            }) if knobs.manifest_before_sync => Some(Job::Manifest { end }),
+            }) if knobs.manifest_before_sync => Some(Job::Synced { end }),
             Some(Job::Writing {
                 pending: 1,
                 end,
@@ -212,7 +171,7 @@ impl Log {
                 files,
                 created,
             }),
-            Some(Job::Syncing { end }) => Some(Job::Manifest { end }),
+            Some(Job::Syncing { end }) => Some(Job::Synced { end }),
             other => other,
         };
     }
@@ -235,42 +194,92 @@ impl Log {
         }
     }
 
-    /// A manifest is durable in journal block `seq`: the batches below `end` leave the tail, and the
-    /// files of the segments that were `dropped` when it was staged may go. `job` if it completes a
-    /// write-behind.
-    pub fn manifest_durable(&mut self, end: i64, seq: u64, dropped: &BTreeSet<i64>, job: bool) {
-        self.manifest_pending = false;
-        if job {
-            self.job = None;
-        }
-        self.manifest_seq = self.manifest_seq.max(seq);
-        let mut at = 0;
-        while self.tail.front().is_some_and(|batch| batch.row.next <= end) {
-            let Some(TailBatch { row, .. }) = self.tail.pop_front() else {
-                break;
-            };
-            self.tail_bytes -= u64::from(row.size);
-            // What the log start has passed was never written behind.
-            while self.segments.get(at).is_some_and(|it| it.end <= row.base) {
-                at += 1;
+    /// The write-behind has synced the batches below `end`: they leave the tail. A manifest is to follow.
+    pub fn job_done(&mut self, end: i64) {
+        (self.job, self.before_job) = (None, None);
+        let end = end + i64::from(self.knobs.has(105));
+        let count = self.tail.partition_point(|batch| batch.row.next <= end);
+        // Readers are mostly near the end, so the rows of the last page stay.
+        if let Some(base) = self
+            .segments
+            .last()
+            .and_then(|it| it.index.last())
+            .map(|page| page.base)
+        {
+            let before = self
+                .page_at(self.tail_start() - 1)
+                .map(|page| self.rows.take(page.from.base));
+            let mut rows = before
+                .filter(|_| base < self.tail_start())
+                .unwrap_or_default();
+            if rows.last().map_or(base, |row| row.next) >= self.tail_start() {
+                rows.extend(
+                    self.tail
+                        .range(..count)
+                        .map(|it| it.row)
+                        .filter(|row| row.base >= base),
+                );
             }
-            let segment = self.segments.get_mut(at);
-            if let Some(segment) = segment.filter(|it| it.base <= row.base) {
-                segment.keep_row(row);
-            }
+            self.rows.keep(rows);
         }
-        self.forget_sealed_rows();
-        self.gone.extend(self.to_drop.intersection(dropped));
-        self.to_drop.retain(|base| !dropped.contains(base));
-        // A write-behind that was under way when the log start passed its segment held that back.
-        if self.job.is_none() {
-            self.drop_passed();
+        self.leave_tail(count);
+        // The log start may have passed the segment that was being written.
+        self.drop_passed();
+    }
+
+    /// So many batches leave the tail. Their blocks are needed until a manifest says so.
+    pub(crate) fn leave_tail(&mut self, count: usize) {
+        let Some(last) = self.tail.range(..count).next_back().map(|it| it.row) else {
+            return;
+        };
+        if let Some(seq) = self.tail_seq() {
+            self.needs_block(seq);
         }
+        let heads = self
+            .tail
+            .range(..count)
+            .filter_map(TailBatch::producer_head);
+        self.producers.advance(
+            heads,
+            if self.knobs.has(410) {
+                self.log_end
+            } else {
+                last.next
+            },
+        );
+        self.end_generation = last.generation;
+        self.tail_bytes -= self
+            .tail
+            .drain(..count)
+            .map(|it| u64::from(it.row.size))
+            .sum::<u64>();
+        if self.tail.is_empty() {
+            self.tail = VecDeque::new();
+        }
+    }
+
+    /// The segments that were dropped since the last call: their files may go. No start lists them again, as a durable
+    /// log start has passed them or no manifest ever had them.
+    pub(crate) fn release_dropped(&mut self) -> BTreeSet<i64> {
+        self.gone.extend(&self.to_drop);
+        std::mem::take(&mut self.to_drop)
+    }
+
+    /// The files of these dropped segments are durably gone: no manifest names them any more.
+    pub(crate) fn unlinked(&mut self, bases: &[i64]) {
+        for base in bases {
+            self.gone.remove(base);
+        }
+    }
+
+    /// Whether segments roll by size and age.
+    pub(crate) fn allow_rolls(&mut self, rolls: bool) {
+        self.rolls = rolls;
     }
 
     /// A write or sync of the job failed. The files it touched are not trusted beyond what the last
     /// manifest says; the batches are still in the journal and go to a new segment next time.
-    pub fn job_failed(&mut self, disk_full: bool) {
+    pub fn job_failed(&mut self) {
         self.job = None;
         if self.knobs.has(113) {
             return;
@@ -279,8 +288,6 @@ impl Log {
         // The log start may have passed the segment that the job kept: a manifest that lists it would
         // leave a gap before the tail.
         self.drop_passed();
-        // What was begun takes room that is wanted elsewhere, and nothing else may be written here for long.
-        self.manifest_owed |= disk_full && !self.to_drop.is_empty();
     }
 
     /// The requests of a write-behind go out now.
@@ -299,8 +306,7 @@ impl Log {
         self.segments.retain(|segment| segment.base < first);
         if let (Some(last), Some(before)) = (self.segments.last_mut(), self.before_job.take()) {
             if last.end > first && last.base == before.base && !self.knobs.has(308) {
-                let rows = last.rows.take();
-                *last = Segment { rows, ..before };
+                *last = before;
             }
         }
     }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::quote::Quote;
 use super::{
-    fold_name, ConfigEntry, Image, PartitionsRecord, ProducerIdsRecord, Record, RemoveTopicRecord,
-    TopicConfig, TopicRecord,
+    fold_name, ConfigEntry, Image, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
+    RemoveTopicRecord, TopicConfig, TopicRecord,
 };
 use crate::api::*;
 use crate::config::Config;
@@ -18,10 +18,12 @@ pub const ADDED_MAX: u64 = 10_000;
 
 /// Most partitions of the broker. Each is a replica in memory, an entry of every checkpoint, and a
 /// folder; Kafka has no limit and advises some thousands a broker. Where the journal is small there are
-/// fewer: their manifests stand in it, an eighth of it being theirs, and take at least so many bytes.
+/// fewer: the frames that create or drop them, of so many bytes at most, fit into an eighth of it.
 const MAX_PARTITIONS: u64 = 100_000;
-const MANIFEST_BYTES: u64 = 256;
+const FRAME_BYTES: u64 = 256;
 
+/// Bytes of a record of new partitions in its batch, and of the frame of a topic's record.
+const PARTITIONS_BYTES: u64 = 80;
 /// Kafka's own log of metadata: not a topic that a client may have.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
 
@@ -48,7 +50,7 @@ pub struct Space {
 /// Most partitions of a broker with this config.
 pub fn partitions_max(config: &Config) -> u64 {
     let journals = config.journal_max_bytes * u64::from(config.shards);
-    MAX_PARTITIONS.min(journals / 8 / MANIFEST_BYTES)
+    MAX_PARTITIONS.min(journals / 8 / FRAME_BYTES)
 }
 
 /// Decide an admin request; `ids` gives fresh topic ids. `None` if the request is not for the ledger.
@@ -64,7 +66,7 @@ pub fn decide(
         Request::DeleteTopics(request) => delete_topics(image, request),
         Request::CreatePartitions(request) => create_partitions(image, space, config, request),
         Request::InitProducerId(_) => {
-            let first = image.next_producer_id;
+            let first = image.next_producer_id();
             let size = config.limits.producer_id_block;
             let next = first
                 + if config.knobs.has(222) {
@@ -93,6 +95,7 @@ struct Room<'a> {
     space: Space,
     partitions: u64,
     bytes: u64,
+    topics: u64,
 }
 
 impl<'a> Room<'a> {
@@ -103,14 +106,14 @@ impl<'a> Room<'a> {
             space,
             partitions: 0,
             bytes: 0,
+            topics: 0,
         }
     }
 
     /// Take room for partitions and for bytes of metadata. All topics are written into the journal
-    /// as one snapshot, so they may fill a sixteenth of it: as much may have come since the last one, and
-    /// both must go into what is kept back of a full ring.
+    /// as one snapshot, so their names and configs may fill a sixteenth of it.
     fn take(&mut self, partitions: u32, bytes: u64) -> Result<(), Refusal> {
-        let all = self.image.partitions + self.partitions + u64::from(partitions);
+        let all = self.image.partitions() + self.partitions + u64::from(partitions);
         let most = partitions_max(self.config);
         if all > most {
             let text = format!("the broker has room for {most} partitions in all");
@@ -123,17 +126,20 @@ impl<'a> Room<'a> {
             let text = format!("{removing} partitions of deleted topics are still being removed");
             return Err((ErrorCode::ThrottlingQuotaExceeded, text));
         }
-        let all = self.image.topic_bytes + self.bytes + bytes;
+        let all = self.image.topic_bytes() + self.bytes + bytes;
         if all > self.config.topic_bytes_max() {
             let text = "the broker has no room for the metadata of more topics";
             return Err((ErrorCode::PolicyViolation, text.to_string()));
         }
-        if self.bytes + bytes > self.space.journal_bytes {
+        // The records of one request are one batch.
+        let batch = self.bytes + bytes + self.topics * PARTITIONS_BYTES;
+        if batch > self.space.journal_bytes {
             let text = "the journal has no room for so large a topic now";
             return Err((ErrorCode::ThrottlingQuotaExceeded, text.to_string()));
         }
         self.partitions += u64::from(partitions);
         self.bytes += bytes;
+        self.topics += 1;
         Ok(())
     }
 }
@@ -192,14 +198,8 @@ fn create_topics(
                 let id = ids();
                 taken.insert(fold_name(&topic.name));
                 if !request.validate_only {
-                    let mut set = set_configs(topic);
-                    set.retain(|name, _| *name != "retention.bytes" || !config.knobs.has(224));
-                    records.push(Record::Topic(TopicRecord {
-                        id,
-                        name: topic.name.clone(),
-                        partitions,
-                        configs: owned(set),
-                    }));
+                    records.push(topic_record(config, topic, id));
+                    records.push(new_partitions(image, config, id, partitions));
                 }
                 created(topic, id, partitions, &effective)
             }
@@ -216,6 +216,32 @@ fn create_topics(
         records,
         response: Response::CreateTopics(CreateTopicsResponse { topics }),
     }
+}
+
+fn topic_record(config: &Config, topic: &NewTopic, id: Uuid) -> Record {
+    let mut set = set_configs(topic);
+    set.retain(|name, _| *name != "retention.bytes" || !config.knobs.has(224));
+    Record::Topic(TopicRecord {
+        id,
+        name: topic.name.clone(),
+        configs: owned(set),
+    })
+}
+
+/// The partitions that a topic lacks of `total`. Their epoch begins at the leader's incarnation and not at 0: a client
+/// that knew an earlier topic of this name takes a lower epoch for stale metadata.
+fn new_partitions(image: &Image, config: &Config, topic: Uuid, total: u32) -> Record {
+    let first = image.topics().get(&topic).map_or(0, |it| it.partitions());
+    let epoch = image
+        .brokers()
+        .get(&config.node)
+        .map_or(0, |it| it.incarnation);
+    Record::Partitions(PartitionsRecord {
+        topic,
+        first,
+        count: total - first,
+        state: PartitionState::alone(config.node, epoch),
+    })
 }
 
 /// Partitions that a topic asks for, valid or not.
@@ -308,12 +334,12 @@ fn check_new_topic(
         let text = "this is the name of the cluster's own metadata".to_string();
         return Err((ErrorCode::InvalidRequest, text));
     }
-    if image.names.contains_key(&topic.name) {
+    if image.names().contains_key(&topic.name) {
         let text = format!("topic '{}' already exists", topic.name);
         return Err((ErrorCode::TopicAlreadyExists, text));
     }
     let folded = fold_name(&topic.name);
-    let twin = image.folded.get(&folded);
+    let twin = image.folded().get(&folded);
     if twin.is_some() || taken.contains(&folded) {
         let text = format!(
             "topic '{}' collides with '{}' ('.' and '_' look alike)",
@@ -433,7 +459,7 @@ impl<'a> Deletions<'a> {
         let by_id = all.filter(|topic| topic.name.is_none() && !topic.id.is_zero());
         let names_twice = doubled(names.clone());
         let once = names.filter(|name| !names_twice.contains(name));
-        let named = once.filter_map(|name| image.names.get(name).copied());
+        let named = once.filter_map(|name| image.names().get(name).copied());
         Deletions {
             image,
             ids_twice: doubled(by_id.clone().map(|topic| topic.id)),
@@ -460,14 +486,14 @@ impl<'a> Deletions<'a> {
             };
         }
         let Some(name) = &wanted.name else {
-            return match self.image.topics.contains_key(&wanted.id) {
+            return match self.image.topics().contains_key(&wanted.id) {
                 // The entry with the name answers for both.
                 true if self.named.contains(&wanted.id) => Deletion::Told,
                 true => Deletion::Topic(wanted.id),
                 false => refused(ErrorCode::UnknownTopicId, "no such topic"),
             };
         };
-        match self.image.names.get(name).copied() {
+        match self.image.names().get(name).copied() {
             None => refused(ErrorCode::UnknownTopicOrPartition, "no such topic"),
             Some(id) if self.ids.contains(&id) => Deletion::Refused(TopicDeleted {
                 id,
@@ -487,8 +513,8 @@ fn delete_topics(image: &Image, request: &DeleteTopicsRequest) -> Decision {
             Deletion::Told => continue,
             Deletion::Topic(id) => {
                 records.push(Record::RemoveTopic(RemoveTopicRecord { id }));
-                let known = image.topics.get(&id);
-                let name = known.map(|topic| topic.name.clone());
+                let known = image.topics().get(&id);
+                let name = known.map(|topic| topic.name().to_string());
                 TopicDeleted {
                     name,
                     id,
@@ -537,8 +563,7 @@ fn create_partitions(
         let (error, error_message) = match outcome {
             Ok(id) => {
                 if !request.validate_only {
-                    let total = *total as u32;
-                    records.push(Record::Partitions(PartitionsRecord { id, total }));
+                    records.push(new_partitions(image, config, id, *total as u32));
                 }
                 (ErrorCode::None, None)
             }
@@ -565,12 +590,12 @@ fn check_growth(
     total: i32,
     assignment: Option<&[AddedPartition]>,
 ) -> Result<(Uuid, u32), Refusal> {
-    let known = image.names.get(name);
-    let Some((id, topic)) = known.and_then(|id| Some((*id, image.topics.get(id)?))) else {
+    let known = image.names().get(name);
+    let Some((id, topic)) = known.and_then(|id| Some((*id, image.topics().get(id)?))) else {
         let text = "no such topic".to_string();
         return Err((ErrorCode::UnknownTopicOrPartition, text));
     };
-    let now = topic.partitions;
+    let now = topic.partitions();
     let added = u32::try_from(total).unwrap_or(0).saturating_sub(now);
     if added == 0 {
         let text = format!("the topic has {now} partitions already");

@@ -6,22 +6,18 @@
 use bytes::Bytes;
 
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
-use crate::ids::Uuid;
+use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 schema! {
-    /// The broker started once more.
-    pub struct IncarnationRecord {
-        /// Its number, from 1.
-        number: i32;
-    }
-
-    /// Where partitions are.
-    pub struct ShardsRecord {
-        /// Journals that may hold something.
-        journals: u16;
-        /// For so many shards every partition is in its home's journal; 0 while some move.
-        home: u16;
+    /// A broker has started.
+    pub struct RegisterBrokerRecord {
+        /// Which.
+        node: NodeId;
+        /// Its data folder: with another one it is a new replica.
+        directory: Uuid;
+        /// Its starts on that folder, from 1.
+        incarnation: i32;
     }
 
     /// Producer ids were given out.
@@ -30,14 +26,12 @@ schema! {
         next: i64;
     }
 
-    /// A topic was created.
+    /// A topic was created, or has other configs.
     pub struct TopicRecord {
         /// Id.
         id: Uuid;
         /// Name.
         name: String;
-        /// Partitions.
-        partitions: u32;
         /// Configs set.
         configs: Vec<ConfigEntry>;
     }
@@ -50,18 +44,59 @@ schema! {
         value: String;
     }
 
-    /// A topic has more partitions.
+    /// Adjacent partitions are new or have changed. Kafka has a record for each; with one for all that are alike,
+    /// the metadata of one broker does not grow with them.
     pub struct PartitionsRecord {
         /// Topic.
-        id: Uuid;
-        /// New number.
-        total: u32;
+        topic: Uuid;
+        /// Index of the first; all before it exist.
+        first: u32;
+        /// How many.
+        count: u32;
+        /// What each of them is.
+        state: PartitionState;
+    }
+
+    /// Where a partition lives (Kafka's `PartitionRegistration`).
+    pub struct PartitionState {
+        /// Brokers that hold it, the preferred leader first.
+        replicas: Vec<NodeId>;
+        /// Those that are in sync.
+        isr: Vec<NodeId>;
+        /// Those that are not, and hold all that is committed (KIP-966).
+        elr: Vec<NodeId>;
+        /// -1 if there is none.
+        leader: NodeId;
+        /// Rises with every new leadership.
+        leader_epoch: i32;
+        /// Rises with every change.
+        partition_epoch: i32;
     }
 
     /// A topic was deleted.
     pub struct RemoveTopicRecord {
         /// Topic.
         id: Uuid;
+    }
+}
+
+impl PartitionsRecord {
+    /// The index after its last.
+    pub fn end(&self) -> u32 {
+        self.first.saturating_add(self.count)
+    }
+}
+
+impl PartitionState {
+    /// A new partition on one broker.
+    pub fn alone(leader: NodeId, leader_epoch: i32) -> PartitionState {
+        PartitionState {
+            replicas: vec![leader],
+            isr: vec![leader],
+            leader,
+            leader_epoch,
+            ..PartitionState::default()
+        }
     }
 }
 
@@ -97,12 +132,11 @@ macro_rules! records {
 }
 
 records! {
-    Incarnation(IncarnationRecord) = 1, version(1);
+    RegisterBroker(RegisterBrokerRecord) = 1, version(1);
     ProducerIds(ProducerIdsRecord) = 2, version(1);
     Topic(TopicRecord) = 3, version(1);
     Partitions(PartitionsRecord) = 4, version(1);
     RemoveTopic(RemoveTopicRecord) = 5, version(1);
-    Shards(ShardsRecord) = 6, version(1);
 }
 
 /// The bytes of records that take effect together.
@@ -125,107 +159,61 @@ pub fn decode_records(bytes: Bytes) -> Option<Vec<Record>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::Image;
-
-    #[test]
-    fn an_image_is_the_fold_of_its_records() {
-        let id = Uuid([3; 16]);
-        let configs = vec![ConfigEntry {
-            key: "retention.ms".into(),
-            value: "5".into(),
-        }];
-        let records = vec![
-            Record::Incarnation(IncarnationRecord { number: 2 }),
-            Record::Shards(ShardsRecord {
-                journals: 3,
-                home: 2,
-            }),
-            Record::ProducerIds(ProducerIdsRecord { next: 1000 }),
-            Record::Topic(TopicRecord {
-                id,
-                name: "a".into(),
-                partitions: 1,
-                configs: configs.clone(),
-            }),
-            Record::Topic(TopicRecord {
-                id: Uuid([4; 16]),
-                name: "b".into(),
-                partitions: 1,
-                configs,
-            }),
-            Record::Partitions(PartitionsRecord { id, total: 3 }),
-            Record::RemoveTopic(RemoveTopicRecord { id: Uuid([4; 16]) }),
-        ];
-        let bytes = encode_records(&records);
-        assert_eq!(decode_records(bytes.clone()).as_ref(), Some(&records));
-        assert_eq!(decode_records(bytes.slice(..bytes.len() - 1)), None);
-        let mut image = Image::default();
-        records.iter().for_each(|record| image.apply(record));
-        let mut again = Image::default();
-        image
-            .records()
-            .iter()
-            .for_each(|record| again.apply(record));
-        assert_eq!(image, again);
-        assert_eq!(image.topics[&id].effective.retention_ms, 5);
-        assert_eq!((image.partitions, image.folded.len()), (3, 1));
-    }
-
-    /// A topic that was named again, and another of its new name: as many names as topics, and wrong.
-    #[test]
-    fn names_that_do_not_agree_with_topics_are_a_fault() {
-        let topic = |id: u8, name: &str| {
-            Record::Topic(TopicRecord {
-                id: Uuid([id; 16]),
-                name: name.into(),
-                partitions: 1,
-                configs: Vec::new(),
-            })
-        };
-        let fold = |records: &[Record]| {
-            let mut image = Image::default();
-            records.iter().for_each(|record| image.apply(record));
-            image.fault()
-        };
-        assert_eq!(fold(&[topic(1, "a"), topic(2, "b")]), None);
-        for records in [
-            &[topic(1, "a"), topic(2, "a")][..],
-            &[topic(1, "a"), topic(1, "b"), topic(2, "b")],
-        ] {
-            assert!(fold(records).is_some_and(|fault| fault.contains("a name has two topics")));
-        }
-    }
 
     /// A round trip does not see what changes in both directions at once.
     #[test]
     fn records_that_are_on_disks_keep_their_meaning() {
         let id = Uuid(*b"0123456789abcdef");
-        let (journals, home) = (3, 2);
-        let topic = TopicRecord {
-            id,
-            name: "a".into(),
-            partitions: 7,
-            configs: vec![ConfigEntry {
-                key: "k".into(),
-                value: "v".into(),
-            }],
-        };
+        let numbers = [7, 8, 1, 1, 1, 2, 1, 3, 4, 5, 6]
+            .map(i32::to_be_bytes)
+            .concat();
         let stored: [&[u8]; 6] = [
-            b"\x01\x01\0\0\0\x02",
+            b"\x01\x01\0\0\0\x030123456789abcdef\0\0\0\x02",
             b"\x02\x01\0\0\0\0\0\0\0\x09",
-            b"\x03\x010123456789abcdef\0\0\0\x01a\0\0\0\x07\0\0\0\x01\0\0\0\x01k\0\0\0\x01v",
-            b"\x04\x010123456789abcdef\0\0\0\x08",
+            b"\x03\x010123456789abcdef\0\0\0\x01a\0\0\0\x01\0\0\0\x01k\0\0\0\x01v",
+            b"\x04\x010123456789abcdef",
+            &numbers,
             b"\x05\x010123456789abcdef",
-            b"\x06\x01\0\x03\0\x02",
         ];
+        let [replicas, isr, elr] = [1, 2, 3].map(|node| vec![NodeId(node)]);
+        let state = PartitionState {
+            replicas,
+            isr,
+            elr,
+            leader: NodeId(4),
+            leader_epoch: 5,
+            partition_epoch: 6,
+        };
+        let configs = vec![ConfigEntry {
+            key: "k".into(),
+            value: "v".into(),
+        }];
         let records = vec![
-            Record::Incarnation(IncarnationRecord { number: 2 }),
+            Record::RegisterBroker(RegisterBrokerRecord {
+                node: NodeId(3),
+                directory: id,
+                incarnation: 2,
+            }),
             Record::ProducerIds(ProducerIdsRecord { next: 9 }),
-            Record::Topic(topic),
-            Record::Partitions(PartitionsRecord { id, total: 8 }),
+            Record::Topic(TopicRecord {
+                id,
+                name: "a".into(),
+                configs,
+            }),
+            Record::Partitions(PartitionsRecord {
+                topic: id,
+                first: 7,
+                count: 8,
+                state,
+            }),
             Record::RemoveTopic(RemoveTopicRecord { id }),
-            Record::Shards(ShardsRecord { journals, home }),
         ];
-        assert_eq!(decode_records(stored.concat().into()), Some(records));
+        let bytes = Bytes::from(stored.concat());
+        assert_eq!(decode_records(bytes.slice(..bytes.len() - 1)), None);
+        assert_eq!(
+            decode_records(encode_records(&records)).as_ref(),
+            Some(&records)
+        );
+        assert_eq!(decode_records(bytes), Some(records));
     }
 }

@@ -5,11 +5,16 @@
 //! file, and nothing but the commit rule in `role.rs` moves a high watermark (Kafka's `Partition.scala`).
 
 mod role;
+mod waiters;
+
+pub use role::{CommitRule, Leadership};
+pub use waiters::{Outcome, Waiters, Watermark};
 
 use bytes::Bytes;
 
 use crate::error_code::ErrorCode;
-use crate::log::{Admitted, Ages, AppendError, Appended, Log, Prefix, Retention};
+use crate::ids::NodeId;
+use crate::log::{Admitted, Ages, AppendError, Appended, Log, Position, Prefix, Retention};
 use role::Role;
 
 /// One replica. Log start <= high watermark <= log end, once it is open.
@@ -47,7 +52,20 @@ impl Replica {
 
     /// The epoch in which this broker leads; -1 if it does not.
     pub fn leader_epoch(&self) -> i32 {
-        self.role.leader_epoch().unwrap_or(-1)
+        self.role.leads().map_or(-1, |(epoch, _)| epoch)
+    }
+
+    /// Both.
+    pub fn watermark(&self) -> Watermark {
+        Watermark {
+            epoch: self.leader_epoch(),
+            offset: self.high_watermark(),
+        }
+    }
+
+    /// Another broker leads.
+    pub fn is_follower(&self) -> bool {
+        self.role.is_follower()
     }
 
     /// No committed metadata knows it, and none says that it was deleted: it is kept and not served.
@@ -55,9 +73,33 @@ impl Replica {
         self.role.is_quarantined()
     }
 
-    /// Metadata makes this broker the leader in `epoch`.
-    pub(crate) fn lead(&mut self, epoch: i32) {
-        self.role = std::mem::take(&mut self.role).lead(epoch);
+    /// This broker leads from now on. True if the high watermark moved.
+    pub(crate) fn lead(&mut self, leadership: Leadership) -> bool {
+        self.role = std::mem::take(&mut self.role).lead(leadership, self.log.end());
+        self.commit()
+    }
+
+    /// Another broker leads in `epoch`.
+    pub(crate) fn follow(&mut self, epoch: i32) {
+        self.role = std::mem::take(&mut self.role).follow(epoch);
+    }
+
+    /// A follower tells its leader its durable end, or a leader its follower the high watermark; either only as far as
+    /// both logs are known to be the same. What is of another epoch is dropped. True if the high watermark moved.
+    pub(crate) fn heard(&mut self, from: NodeId, Watermark { epoch, offset }: Watermark) -> bool {
+        let epoch = if self.log.knobs().has(418) {
+            epoch.max(self.leader_epoch())
+        } else {
+            epoch
+        };
+        self.role.heard(from, epoch, offset.min(self.log.end()));
+        self.commit()
+    }
+
+    fn commit(&mut self) -> bool {
+        let moved = self.role.commit(&self.log);
+        self.log.note_committed(self.role.high_watermark());
+        moved
     }
 
     /// See [`Replica::is_quarantined`].
@@ -66,16 +108,16 @@ impl Replica {
     }
 
     /// Everything below `end` is durable here. True if the high watermark moved.
-    pub(crate) fn made_durable(&mut self, end: i64) -> bool {
+    pub(crate) fn made_durable(&mut self, end: Position) -> bool {
         self.log.made_durable(end);
-        self.role.commit(&self.log)
+        self.commit()
     }
 
     /// Everything below `end` is written, and its topic opted out of waiting for a sync. True if the high
     /// watermark moved.
-    pub(crate) fn made_written(&mut self, end: i64) -> bool {
+    pub(crate) fn made_written(&mut self, end: Position) -> bool {
         self.log.made_written(end);
-        self.role.commit(&self.log)
+        self.commit()
     }
 
     /// [`Log::append`] in the leader's epoch.
@@ -85,8 +127,13 @@ impl Replica {
         admitted: &Admitted,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
-        self.log
-            .append(records, admitted, self.leader_epoch(), now_ms)
+        let Some(leads) = self.role.leads() else {
+            return Err(AppendError::of_request(
+                ErrorCode::NotLeaderOrFollower,
+                "another broker leads",
+            ));
+        };
+        self.log.append(records, admitted, leads, now_ms)
     }
 
     /// [`Log::epoch_end`] as the leader answers it.
@@ -122,6 +169,8 @@ impl Replica {
         let unsynced = high_watermark - log.durable_end();
         let allowed = match log.config().opts_out_of_syncing() {
             true => log.config().flush_messages - 1,
+            // Other voters may be a majority without this one.
+            false if self.role.rule() == CommitRule::Majority => log.end() - log.durable_end(),
             false => 0,
         };
         assert!(

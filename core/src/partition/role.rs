@@ -3,21 +3,56 @@
 //! | from | when | to |
 //! |---|---|---|
 //! | | a log is read back, created, or comes from another shard | offline |
-//! | any | committed metadata has the partition | leader, in that metadata's epoch |
+//! | any | committed metadata, or an election, names this broker | leader, in that epoch |
+//! | any | it names another | follower |
 //! | offline | the first metadata of a start lacks it, and is too old to say that it was deleted | quarantined |
 //!
-//! The high watermark outlives every transition: what was committed stays so. There is no follower before there is
-//! replication.
+//! The high watermark outlives every transition: what was committed stays so. What was heard of other replicas does
+//! not.
 
+use crate::ids::NodeId;
 use crate::log::Log;
 
+/// Who must hold a record for it to be committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum CommitRule {
+    /// Every in-sync replica: Kafka's partitions.
+    #[default]
+    InSync,
+    /// Most voters, and a record of the leader's own epoch with it (Raft, section 5.4.2).
+    Majority,
+}
+
+/// What a leader is told.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Leadership {
+    /// Its epoch.
+    pub epoch: i32,
+    /// How it commits.
+    pub rule: CommitRule,
+    /// The other in-sync replicas, or voters.
+    pub others: Vec<NodeId>,
+    /// There is no other replica, in sync or not: nobody can have it cut off what it holds.
+    pub only: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 enum State {
     #[default]
     Offline,
     Quarantined,
+    Follower {
+        epoch: i32,
+        /// The leader's high watermark, as far as this log is known to be the leader's.
+        verified: i64,
+    },
     Leader {
         epoch: i32,
+        only: bool,
+        /// The log's end when it began to lead.
+        start: i64,
+        /// Durable ends of the others who count.
+        progress: Vec<(NodeId, i64)>,
     },
 }
 
@@ -25,12 +60,33 @@ enum State {
 #[derive(Clone, Debug, Default)]
 pub struct Role {
     state: State,
+    rule: CommitRule,
     high_watermark: i64,
 }
 
 impl Role {
-    pub fn lead(self, epoch: i32) -> Role {
-        let state = State::Leader { epoch };
+    pub fn lead(self, leadership: Leadership, start: i64) -> Role {
+        let Leadership {
+            epoch,
+            rule,
+            others,
+            only,
+        } = leadership;
+        let progress = others.into_iter().map(|node| (node, 0)).collect();
+        Role {
+            state: State::Leader {
+                epoch,
+                only,
+                start,
+                progress,
+            },
+            rule,
+            ..self
+        }
+    }
+
+    pub fn follow(self, epoch: i32) -> Role {
+        let state = State::Follower { epoch, verified: 0 };
         Role { state, ..self }
     }
 
@@ -39,29 +95,79 @@ impl Role {
         Role { state, ..self }
     }
 
-    pub fn leader_epoch(&self) -> Option<i32> {
+    /// The epoch in which it leads, and whether it is the only replica.
+    pub fn leads(&self) -> Option<(i32, bool)> {
         match self.state {
-            State::Leader { epoch } => Some(epoch),
-            State::Offline | State::Quarantined => None,
+            State::Leader { epoch, only, .. } => Some((epoch, only)),
+            State::Offline | State::Quarantined | State::Follower { .. } => None,
         }
+    }
+
+    pub fn is_follower(&self) -> bool {
+        matches!(self.state, State::Follower { .. })
     }
 
     pub fn is_quarantined(&self) -> bool {
         self.state == State::Quarantined
     }
 
+    pub fn rule(&self) -> CommitRule {
+        self.rule
+    }
+
     pub fn high_watermark(&self) -> i64 {
         self.high_watermark
     }
 
-    /// The commit rule: committed is what every in-sync replica counts as held, and this one is the only one. So it
-    /// holds in every state, and a start commits all that it has read back and synced. True if the high watermark
-    /// moved; it never goes back.
+    /// See [`Replica::heard`](super::Replica::heard).
+    pub fn heard(&mut self, from: NodeId, in_epoch: i32, offset: i64) {
+        match &mut self.state {
+            State::Leader {
+                epoch, progress, ..
+            } if *epoch == in_epoch => {
+                for (_, end) in progress.iter_mut().filter(|(node, _)| *node == from) {
+                    *end = offset.max(*end);
+                }
+            }
+            State::Follower { epoch, verified } if *epoch == in_epoch => {
+                *verified = offset.max(*verified)
+            }
+            State::Leader { .. } | State::Follower { .. } | State::Offline | State::Quarantined => {
+            }
+        }
+    }
+
+    /// The commit rule: nothing else moves a high watermark. In every role it is at least where the log knows that it
+    /// was, so a start begins there. True if it moved; it never goes back.
     pub fn commit(&mut self, own: &Log) -> bool {
+        let held = own.counted_end();
+        let by_role = match (&self.state, self.rule) {
+            (State::Offline | State::Quarantined, _) => 0,
+            (State::Follower { verified, .. }, _) => held.min(*verified),
+            (State::Leader { progress, .. }, CommitRule::InSync) => {
+                progress.iter().map(|(_, end)| *end).fold(held, i64::min)
+            }
+            (
+                State::Leader {
+                    progress, start, ..
+                },
+                CommitRule::Majority,
+            ) => {
+                let mut ends: Vec<i64> =
+                    progress.iter().map(|(_, end)| *end).chain([held]).collect();
+                ends.sort();
+                let most = ends[(ends.len() - 1) / 2];
+                if most > *start || own.knobs().has(419) {
+                    most
+                } else {
+                    0
+                }
+            }
+        };
         let before = self.high_watermark;
         self.high_watermark = match own.knobs().durable_mark_goes_back {
-            true => own.counted_end(),
-            false => own.counted_end().max(before),
+            true => held,
+            false => before.max(by_role).max(held.min(own.committed())),
         };
         self.high_watermark != before
     }

@@ -6,6 +6,7 @@ use crate::asks::{given_up, Asks, AwaitsMetadata, Batch, CallOf, Stalled};
 use crate::contract::{Answer, Ask, Effects, NeighbourMessage, PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
+use crate::metadata::{Command, Space};
 use crate::time::Now;
 use crate::work::WorkResult;
 
@@ -19,7 +20,7 @@ impl Shard {
         ask: Ask,
         out: &mut Effects,
     ) {
-        let offset = turn!(self, now, out).image.offset;
+        let offset = turn!(self, now, out).image.offset();
         if metadata > offset && !self.config.knobs.has(126) {
             return self.asks.wait_for_metadata(AwaitsMetadata {
                 call,
@@ -64,6 +65,10 @@ impl Shard {
         let Some(replica) = self.storage.replica(id) else {
             return self.asks.unknown(turn, at, id, &what);
         };
+        if replica.leader_epoch() < 0 {
+            let part = what.failed(id.index as i32, ErrorCode::NotLeaderOrFollower, None);
+            return self.asks.done(turn, at, part);
+        }
         match what {
             PartitionRequest::Produce(records) => {
                 let batch = Batch {
@@ -221,11 +226,11 @@ impl Shard {
         let turn = turn!(self, now, out);
         match what {
             Stalled::Admin(call, request) => {
-                let room = self.storage.admin_room(false).unwrap_or(0);
-                let ledger = self.ledger.as_mut();
-                if let Some(appended) = ledger.and_then(|it| it.ask(turn, call, &request, room)) {
-                    self.storage.stage_ledger(appended.frame, appended.end);
-                }
+                let space = Space {
+                    removing: self.publisher.removing(),
+                    journal_bytes: self.storage.admin_room(false).unwrap_or(0),
+                };
+                self.command(now, Some(call), Command::Admin(request, space), out);
             }
             Stalled::Batch(batch) => {
                 let Batch { id, records, .. } = &batch;

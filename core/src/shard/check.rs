@@ -2,7 +2,7 @@
 
 use super::Shard;
 use crate::contract::Appetite;
-use crate::metadata::Image;
+use crate::metadata::{Image, METADATA};
 use crate::partition::Replica;
 use crate::pools::Pools;
 
@@ -27,19 +27,26 @@ impl Shard {
         self.storage.stage_name()
     }
 
-    /// The replicas hosted here.
+    /// The replicas of topics hosted here.
     pub fn replicas(&self) -> impl Iterator<Item = &Replica> {
-        self.storage.replicas()
+        self.storage.replicas().filter(|_| !self.config.is_quorum())
     }
 
-    /// Committed metadata in force here, once shard 0 has told.
+    /// The metadata log, if it is hosted here.
+    pub fn metadata_replica(&self) -> Option<&Replica> {
+        self.storage.replica(METADATA)
+    }
+
+    /// Committed metadata in force here, once the quorum has told.
     pub fn image(&self) -> Option<&Image> {
         self.image.as_ref()
     }
 
     /// The ledger's state, if it is hosted here and all of it is durable.
     pub fn durable_metadata(&self) -> Option<&Image> {
-        self.ledger.as_ref()?.durable_image()
+        self.controller
+            .hard(METADATA)
+            .filter(|_| self.controller.is_committed(METADATA))
     }
 
     /// Assert all invariants, after `settle`. Drivers do so every so many turns.
@@ -68,7 +75,13 @@ impl Shard {
         }
         let clients = self.gateway.held().into_iter().chain(self.gateway.rows());
         let hosted = self.asks.rows().into_iter().chain(self.storage.rows());
-        let own = [("messages to itself", self.mailbox.len())];
+        let own = [
+            ("messages to itself", self.mailbox.len()),
+            (
+                "answers of the controller",
+                self.controller.unfinished() + self.publisher.unfinished(),
+            ),
+        ];
         let mut all = clients.chain(hosted).chain(own);
         match all.find(|(_, count)| *count > 0) {
             Some((name, count)) => Some(format!("{count} {name}")),

@@ -2,16 +2,15 @@
 
 use super::{turn, Shard};
 use crate::asks::Lookup;
-use crate::broker::{Startup, Step};
+
 use crate::contract::{Effects, Input, NeighbourMessage, Note, PartitionResult};
 use crate::disk::DiskResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, ShardId};
-use crate::log::frame::Frame;
-use crate::metadata::{Image, Record};
+
+use crate::metadata::{Record, METADATA};
 use crate::storage::Released;
 use crate::time::Now;
-use crate::turn::Turn;
 
 /// Calls that one input, or the end of a turn, begins at most; the rest begin in the next turn.
 const CALLS_AT_ONCE: usize = 1_024;
@@ -71,6 +70,8 @@ impl Shard {
                 self.ask_partition(now, at, id, what, out);
             } else if let Some(released) = self.storage.next_released() {
                 self.released(now, released, out);
+            } else if let Some((_, event)) = self.controller.next_event() {
+                self.controller_event(now, event, out);
             } else if let Some(message) = self.mailbox.pop_front() {
                 self.neighbour(now, self.config.shard, message, out);
             } else if let Some(lookup) = (batches > 0).then(|| self.next_lookup()).flatten() {
@@ -101,12 +102,23 @@ impl Shard {
 
     fn disk_done(&mut self, now: Now, op: OpId, result: DiskResult, out: &mut Effects) {
         let turn = turn!(self, now, out);
-        match self.asks.reads(op) {
-            Some(id) => {
-                let replica = self.storage.replica_mut(id);
-                self.asks.read_done(turn, op, result, replica);
+        if let Some(id) = self.asks.reads(op) {
+            if let Some((range, faulty)) =
+                self.asks
+                    .read_done(turn, op, result, self.storage.replica_mut(id))
+            {
+                self.storage.note_range(id, range, faulty);
             }
-            None => self.storage.disk_done(turn, op, result),
+        } else if let Some(replica) = self
+            .controller
+            .reads(op)
+            .and_then(|id| self.storage.replica_mut(id))
+        {
+            self.controller.read_done(turn, replica, result);
+        } else if self.startup.running() != Some(op) {
+            self.storage.disk_done(turn, op, result);
+        } else if let Some(reason) = self.startup.disk_done(turn, result) {
+            self.storage.halt(turn, reason);
         }
     }
 
@@ -138,7 +150,7 @@ impl Shard {
             NeighbourMessage::Move {
                 partition,
                 manifest,
-            } => self.storage.arrives(turn, from, partition, manifest),
+            } => self.storage.arrives(from, partition, *manifest),
             NeighbourMessage::MoveRemoval { partition, dir } => {
                 self.storage.removal_arrives(turn, from, partition, dir);
             }
@@ -146,51 +158,27 @@ impl Shard {
             NeighbourMessage::Reboot => self.storage.leave_next(),
             NeighbourMessage::Drained => self.stopping.shard_drained(from),
             NeighbourMessage::Opened { fresh, holds } => {
-                self.start_on(now, out, |startup, turn, metadata| {
-                    startup.shard_opened(turn, metadata, from, (fresh, holds))
-                })
+                self.startup.shard_opened(from, fresh, holds)
             }
-            NeighbourMessage::Rehomed => self.start_on(now, out, |startup, turn, _| {
-                startup.shard_rehomed(turn, from)
-            }),
+            NeighbourMessage::Rehomed => self.startup.shard_rehomed(from),
             NeighbourMessage::Applied { offset, removing } => {
-                if let Some(ledger) = &mut self.ledger {
-                    ledger.shard_applied(turn, from, (offset, removing));
-                }
+                self.publisher.shard_applied(turn, from, (offset, removing))
             }
-        }
-    }
-
-    /// `tell` the start what has happened, and do what it needs next.
-    fn start_on(
-        &mut self,
-        now: Now,
-        out: &mut Effects,
-        tell: impl FnOnce(&mut Startup, &mut Turn, &Image) -> Option<Step>,
-    ) {
-        let Some(ledger) = &mut self.ledger else {
-            return;
-        };
-        let turn = turn!(self, now, out);
-        match tell(&mut self.startup, turn, ledger.image()) {
-            Some(Step::Record(records)) => {
-                let appended = ledger.append(records);
-                self.storage.stage_ledger(appended.frame, appended.end);
-            }
-            Some(Step::WriteFounded) => self.storage.write_founded(turn),
-            Some(Step::Halt(reason)) => self.storage.halt(turn, reason),
-            None => {}
         }
     }
 
     fn released(&mut self, now: Now, released: Released, out: &mut Effects) {
         let turn = turn!(self, now, out);
         match released {
+            Released::Visible { id: METADATA, .. } => {
+                self.controller
+                    .follow(turn, METADATA, self.storage.replica(METADATA))
+            }
             Released::Visible {
                 id,
-                high_watermark,
+                watermark,
                 moved,
-            } => self.asks.visible(turn, id, high_watermark, moved),
+            } => self.asks.visible(turn, id, watermark, moved),
             Released::Start { id, ask, start } => {
                 let error = match start {
                     Some(_) => ErrorCode::None,
@@ -200,44 +188,6 @@ impl Shard {
                 self.asks.done(turn, ask, part);
             }
             Released::Gone(id) => self.asks.gone(turn, id),
-            Released::Recovered {
-                ledger,
-                stale_headers,
-            } => self.recovered(now, ledger, stale_headers, out),
-            Released::Ledger(offset) => {
-                self.startup.recorded(turn);
-                if let Some(ledger) = &mut self.ledger {
-                    ledger.durable(turn, offset, self.startup.has_started());
-                }
-            }
-            Released::FoundedBefore(founded) => self.startup.founded_before(founded),
-            Released::Founded => self.start_on(now, out, |startup, turn, metadata| {
-                Some(startup.founded(turn, metadata))
-            }),
-        }
-    }
-
-    /// The journal is read back. Its partitions are good; is the metadata?
-    fn recovered(
-        &mut self,
-        now: Now,
-        frames: Vec<(u64, Frame)>,
-        stale_headers: Vec<u64>,
-        out: &mut Effects,
-    ) {
-        let turn = turn!(self, now, out);
-        for (seq, frame) in frames {
-            let replayed = match &mut self.ledger {
-                Some(ledger) => ledger.replay(frame),
-                None => Err("ledger records on a shard without ledger".into()),
-            };
-            if let Err(reason) = replayed {
-                return self.storage.refuse_recovered(turn, Some(seq), reason);
-            }
-        }
-        match self.ledger.as_ref().map(|ledger| ledger.check_replayed()) {
-            Some(Err(reason)) => self.storage.refuse_recovered(turn, None, reason),
-            Some(Ok(())) | None => self.storage.open_recovered(turn, stale_headers),
         }
     }
 
@@ -250,10 +200,11 @@ impl Shard {
         out: &mut Effects,
     ) {
         let mut image = self.image.take().filter(|_| !first).unwrap_or_default();
-        records.iter().for_each(|record| image.apply(record));
-        image.offset = offset;
+        image.apply(records, offset);
         let turn = turn!(self, now, out);
-        self.storage.follow(turn, &image, (first, offset), records);
+        if !self.config.is_quorum() {
+            self.storage.follow(turn, &image, (first, offset), records);
+        }
         while let Some(released) = self.storage.next_released() {
             self.released(now, released, out);
         }
@@ -271,7 +222,7 @@ impl Shard {
                 );
             }
         }
-        if first {
+        if first && !self.config.is_quorum() {
             out.notes.push(Note::Ready);
             self.gateway.list_all();
         }

@@ -5,25 +5,28 @@
 //!
 //! The rooms know nothing of each other. Clients are at the `gateway`, which asks partitions in messages, also
 //! those of its own shard; `asks` keeps what is asked until it is answered; `storage` has the logs and knows
-//! what is durable; the metadata ledger is hosted on shard 0; `broker` leads starts and stops. Each takes what it
+//! what is durable; the last shard has the metadata `ledger` and no client; `broker` leads starts and stops.
+//! Each takes what it
 //! needs and a [`crate::turn::Turn`], and says what came of it.
 
 mod asking;
 mod check;
 mod dispatch;
+mod quorum;
 mod settle;
 
+pub use crate::broker::LOCAL_STORE;
 pub use crate::storage::shards_to_run;
 
 use std::collections::VecDeque;
 
-use crate::asks::Asks;
+use crate::asks::{Asks, CallOf};
 use crate::broker::{Startup, Stopping};
 use crate::config::Config;
 use crate::contract::{Effects, NeighbourMessage};
 use crate::gateway::Gateway;
-use crate::ids::ShardId;
-use crate::metadata::{Image, Ledger};
+use crate::ledger::Ledgers;
+use crate::metadata::{Controller, Image, Publisher};
 use crate::seed::{Key, Seed};
 use crate::storage::Storage;
 use crate::time::Now;
@@ -35,16 +38,16 @@ pub struct Shard {
     next_op: u64,
     /// What this shard says to itself.
     mailbox: VecDeque<NeighbourMessage>,
-    /// Committed metadata in force here; `None` until shard 0 has told.
+    /// Committed metadata in force here; `None` until the quorum has told.
     image: Option<Image>,
     gateway: Gateway,
     asks: Asks,
     storage: Storage,
-    /// On shard 0 alone.
-    ledger: Option<Ledger>,
-    /// Shard 0 alone is told of it.
-    startup: Startup,
     stopping: Stopping,
+    /// These three are at work on the quorum's shard alone.
+    startup: Startup,
+    controller: Ledgers<Controller, CallOf>,
+    publisher: Publisher,
 }
 
 /// What a room of this shard works with.
@@ -66,7 +69,7 @@ impl Shard {
     /// Start a shard. It asks the disk for what is there; recovery is a stage of its own.
     /// `seed` is fresh for every incarnation.
     pub fn boot(config: Config, seed: [u8; 32], now: Now, out: &mut Effects) -> Shard {
-        let (seed, hosts_ledger) = (Seed(seed), config.shard == ShardId(0));
+        let seed = Seed(seed);
         let mut shard = Shard {
             next_op: 0,
             mailbox: VecDeque::new(),
@@ -74,13 +77,22 @@ impl Shard {
             gateway: Gateway::new(&config.limits),
             asks: Asks::default(),
             storage: Storage::new(&config, now, seed.stream(Key::Storage)),
-            ledger: hosts_ledger.then(|| Ledger::new(seed.stream(Key::Ledger))),
+            controller: Ledgers::new(seed.stream(Key::Ledger)),
+            publisher: Publisher::default(),
             startup: Startup::default(),
             stopping: Stopping::default(),
             config,
         };
         shard.storage.begin(turn!(shard, now, out));
+        if shard.config.is_quorum() {
+            shard.startup.begin(turn!(shard, now, out));
+        }
         shard
+    }
+
+    /// What it was booted with.
+    pub fn config(&self) -> &Config {
+        &self.config
     }
 
     /// True once clients are served.

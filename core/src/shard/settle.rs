@@ -20,25 +20,23 @@ impl Shard {
     }
 
     fn take_turn(&mut self, now: Now, out: &mut Effects) {
+        if self.config.is_quorum() && !self.stopping.is_asked() {
+            self.start_on(now, out);
+        }
         self.gateway.due_calls(turn!(self, now, out));
         self.gateway.due_conns(turn!(self, now, out));
         self.run_pending(now, PARTS_IN_TURN, out);
-        self.storage.retain_when_due(turn!(self, now, out));
-        if !self.config.knobs.has(242) {
-            self.storage.end_pauses(now);
+        if self.storage.is_halted() {
+            return;
         }
         if self.storage.is_leaving() {
             return self.storage.leave(turn!(self, now, out));
         }
         self.resume_stalled(now, out);
-        self.storage.remove(turn!(self, now, out));
+
         self.run_pending(now, 0, out);
-        let (waited_for, ledger) = (self.waits_for_room(), self.ledger.as_ref());
-        let behind = self.config.knobs.has(206);
-        let partial = self.config.knobs.has(309);
-        let snapshot = || ledger.map_or_else(Default::default, |it| it.snapshot(behind, partial));
-        let turn = turn!(self, now, out);
-        self.storage.settle(turn, waited_for, snapshot);
+        let waited_for = self.waits_for_room();
+        self.storage.settle(turn!(self, now, out), waited_for);
         if self.stopping.is_asked() {
             self.tell_drained(now, out);
             self.run_pending(now, 0, out);
@@ -55,7 +53,8 @@ impl Shard {
             return None;
         }
         let runs = self.begins_calls() && self.gateway.has_runnable();
-        if runs || self.asks.has_parts() || self.asks.may_look(&self.config.limits) {
+        let loads = self.controller.to_load().is_some() && !self.stopping.is_asked();
+        if runs || loads || self.asks.has_parts() || self.asks.may_look(&self.config.limits) {
             return Some(Instant(0));
         }
         let drains = self.stopping.is_asked() && !self.stopping.is_drained();
@@ -77,7 +76,10 @@ impl Shard {
     /// End, once nothing can be asked any more and all is done.
     fn shut_down(&mut self, out: &mut Effects) {
         let unasked = self.stopping.may_end(&self.config);
-        let idle = unasked && self.storage.is_at_rest() && self.asks.is_idle();
+        let idle = unasked
+            && self.storage.is_at_rest()
+            && self.asks.is_idle()
+            && self.startup.running().is_none();
         if idle && self.storage.end() {
             out.halt = Some(Halt::Clean);
         }

@@ -1,15 +1,17 @@
 //! Partitions that are gone from this journal, until nothing is left of them.
 //!
-//! Until the journal durably says that one is gone, a restart may find its batches, and needs the block
-//! with its first frame or manifest to make sense of them. From then on the frame that says so names the
-//! folder to be removed, and its block stays until that is durably done: a crash, or a clean stop, in
-//! between leaves it to the next start. A folder bears its topic's id, so no later partition uses it.
+//! A frame says so, which needs no room on a full disk, and a tombstone in the checkpoint log, which frees the ring.
+//! The folder is removed without waiting for either: committed metadata says the same to every start, and on a full disk
+//! the ring may have no page left until then. The tombstone stays until frame and removal are durable: a crash, or a
+//! clean stop, in between leaves it to the next start.
+//! A folder bears its topic's id, so no later partition uses it.
 //! They count as partitions of the broker until then: new ones are refused where there are too many.
 
 use std::collections::BTreeMap;
 
 use crate::disk::Path;
 use crate::ids::PartitionId;
+use crate::log::checkpoint::{Entry, Tombstone};
 use crate::time::Instant;
 use crate::timers::Timers;
 
@@ -36,86 +38,116 @@ pub enum Step {
 #[derive(Clone, Debug)]
 pub struct Dropped {
     /// Folder to be removed; `None` if the partition moved, with its files.
-    pub dir: Option<Path>,
-    /// The oldest block needed; 0 while that is only staged.
-    pub oldest: u64,
+    pub(super) dir: Option<Path>,
+    /// See [`Tombstone::since`].
+    pub(super) since: u64,
     /// The frame that says so is durable.
-    pub durable: bool,
-    /// It is staged or in flight.
-    pub staged: bool,
-    pub step: Step,
+    pub(super) durable: bool,
+
+    pub(super) step: Step,
     /// An operator knows that the folder cannot be removed.
-    pub told: bool,
+    pub(super) told: bool,
+}
+
+impl Dropped {
+    pub(super) fn tombstone(&self) -> Tombstone {
+        Tombstone {
+            since: self.since,
+            dir: self.dir.as_deref().unwrap_or_default().into(),
+        }
+    }
+
+    fn is_active(&self) -> bool {
+        matches!(
+            self.step,
+            Step::Listing | Step::Unlinking { .. } | Step::Removing
+        )
+    }
 }
 
 /// All of them.
 #[derive(Clone, Debug, Default)]
 pub struct Dropping {
-    pub rows: BTreeMap<PartitionId, Dropped>,
+    pub(super) rows: BTreeMap<PartitionId, Dropped>,
     /// Folders whose removal may begin, and from when on.
-    pub waiting: Timers<PartitionId>,
-    pub active: usize,
-    pub removed: Vec<PartitionId>,
-    pub syncing: bool,
+    pub(super) waiting: Timers<PartitionId>,
+    pub(super) active: usize,
+    pub(super) removed: Vec<PartitionId>,
+    pub(super) syncing: bool,
 }
 
 impl Dropping {
-    /// Read back from the journal: the partition is gone, and its folder is to be.
-    pub fn replay(&mut self, id: PartitionId, dir: String, seq: u64) {
-        if dir.is_empty() {
-            return;
+    /// The partition is gone; the frame that says so is `durable`, or is to be.
+    pub(super) fn insert(
+        &mut self,
+        id: PartitionId,
+        Tombstone { since, dir }: Tombstone,
+        durable: bool,
+    ) {
+        self.cancel(id);
+        let dir = (!dir.is_empty()).then(|| dir.into());
+        self.rows.insert(
+            id,
+            Dropped {
+                dir,
+                since,
+                durable,
+                step: Step::Waiting,
+                told: false,
+            },
+        );
+    }
+
+    /// Its folder is removed next, if it has one and that is not under way.
+    pub(super) fn begin(&mut self, id: PartitionId) {
+        if self
+            .rows
+            .get(&id)
+            .is_some_and(|row| row.dir.is_some() && row.step == Step::Waiting)
+        {
+            self.waiting.set(Instant(0), id);
         }
-        let row = Dropped {
-            dir: Some(dir.into()),
-            oldest: seq,
-            durable: true,
-            staged: false,
-            step: Step::Waiting,
-            told: false,
-        };
-        self.rows.insert(id, row);
-        self.waiting.set(Instant(0), id);
     }
 
-    /// The oldest block that one of them needs.
-    pub fn oldest(&self) -> Option<u64> {
-        let oldest = self.rows.values().map(|row| row.oldest);
-        oldest.filter(|seq| *seq > 0).min()
+    /// Nothing more is done about it. True if there was something.
+    pub(super) fn cancel(&mut self, id: PartitionId) -> bool {
+        let row = self.rows.remove(&id);
+        self.active -= usize::from(row.as_ref().is_some_and(Dropped::is_active));
+        row.is_some()
     }
 
-    /// A frame that frees this block, once durable, is not even staged.
-    pub fn holds(&self, seq: u64) -> bool {
-        let holds = |row: &Dropped| row.oldest == seq && !row.staged;
-        self.rows.values().any(holds)
+    /// What the checkpoint log must say of them.
+    pub(super) fn tombstones(&self) -> impl Iterator<Item = (PartitionId, Entry)> + '_ {
+        self.rows
+            .iter()
+            .map(|(id, row)| (*id, Entry::Tombstone(row.tombstone())))
     }
 
     /// Panics if a folder that is not being removed counts as one that is.
-    pub fn check(&self) {
-        let under_way = |row: &&Dropped| {
-            matches!(
-                row.step,
-                Step::Listing | Step::Unlinking { .. } | Step::Removing
-            )
-        };
-        let active = self.rows.values().filter(under_way).count();
+    pub(super) fn check(&self) {
+        let active = self.rows.values().filter(|row| row.is_active()).count();
         assert_eq!(active, self.active, "removals are miscounted");
     }
 
     /// No folder is left to be removed.
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
     /// Partitions of which something is left.
-    pub fn count(&self) -> u64 {
+    pub(super) fn count(&self) -> u64 {
         self.rows.len() as u64
     }
 
     /// Folders that another shard is to remove; those being worked on follow if that fails.
-    pub fn send_off(&mut self) -> Vec<(PartitionId, Path)> {
+    pub(super) fn send_off(&mut self) -> Vec<(PartitionId, Path)> {
         let mut sent = Vec::new();
         for id in self.waiting.take() {
-            if let Some(row) = self.rows.get_mut(&id) {
+            if let Some(row) = self
+                .rows
+                .get_mut(&id)
+                .filter(|row| row.durable && row.step == Step::Waiting)
+            {
                 row.step = Step::SentOff;
                 sent.extend(row.dir.clone().map(|dir| (id, dir)));
             }
@@ -124,20 +156,19 @@ impl Dropping {
     }
 
     /// This journal durably says that the folder is to be removed.
-    pub fn is_durable(&self, id: PartitionId) -> bool {
+    pub(super) fn is_durable(&self, id: PartitionId) -> bool {
         self.rows.get(&id).is_some_and(|row| row.durable)
     }
 
-    /// The removal is durable elsewhere.
-    pub fn forget(&mut self, id: PartitionId) {
-        let sent = |row: &Dropped| row.step == Step::SentOff;
-        if self.rows.get(&id).is_some_and(sent) {
-            self.rows.remove(&id);
-        }
+    /// Another shard was asked to remove the folder.
+    pub(super) fn is_sent_off(&self, id: PartitionId) -> bool {
+        self.rows
+            .get(&id)
+            .is_some_and(|row| row.step == Step::SentOff)
     }
 
     /// When a removal is to be tried again.
-    pub fn deadline(&self) -> Option<Instant> {
+    pub(super) fn deadline(&self) -> Option<Instant> {
         let room = self.active < ACTIVE_MAX;
         self.waiting.next().filter(|_| room)
     }

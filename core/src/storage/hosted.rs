@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use std::ops::Bound;
+
 use crate::ids::PartitionId;
 use crate::log::{Job, Log};
 use crate::partition::Replica;
@@ -14,16 +16,27 @@ pub type ByBlock = BTreeSet<(u64, PartitionId)>;
 /// Replicas of one shard.
 #[derive(Clone, Debug, Default)]
 pub struct Hosted {
-    rows: BTreeMap<PartitionId, Row>,
+    rows: BTreeMap<PartitionId, Box<Row>>,
     /// Whose place may have changed since the last question.
     touched: Vec<PartitionId>,
-    /// How many partitions need each block, and none before it.
-    needed: BTreeMap<u64, usize>,
-    /// With nothing on its way: those that a manifest alone moves on, and those with batches to be written.
-    listed: ByBlock,
+    index: Index,
+    /// When retention looks at each next, by wall time, ms.
+    due: BTreeSet<(i64, PartitionId)>,
+}
+
+/// What follows from the places of all.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Index {
+    needed: ByBlock,
+    unlisted: ByBlock,
     unwritten: ByBlock,
     writing: usize,
-    at_work: usize,
+    closed_segments: usize,
+    tail_batches: usize,
+    tail_bytes: usize,
+    /// Producers that are remembered, and whose they are: who has most, last.
+    producers: usize,
+    by_producers: BTreeSet<(usize, PartitionId)>,
     /// Rows of segments that are loaded, and whose they are: those that nobody has read for longest first.
     loaded: usize,
     by_loaded: BTreeSet<(Instant, PartitionId)>,
@@ -34,6 +47,47 @@ struct Row {
     replica: Replica,
     touched: bool,
     place: Place,
+    due_ms: Option<i64>,
+}
+
+/// A partition's key in a set changes, if it has any.
+fn shift<K: Ord>(
+    set: &mut BTreeSet<(K, PartitionId)>,
+    id: PartitionId,
+    [from, to]: [Option<K>; 2],
+) {
+    if from != to {
+        from.map(|key| set.remove(&(key, id)));
+        set.extend(to.map(|key| (key, id)));
+    }
+}
+
+impl Index {
+    fn shift(&mut self, id: PartitionId, places: [&Place; 2]) {
+        let add = |sum: &mut usize, [from, to]: [usize; 2]| *sum = *sum + to - from;
+        add(&mut self.writing, places.map(|it| it.writing.into()));
+        add(
+            &mut self.closed_segments,
+            places.map(|it| it.closed_segments),
+        );
+        add(&mut self.tail_batches, places.map(|it| it.tail_batches));
+        add(&mut self.tail_bytes, places.map(|it| it.tail_bytes));
+        add(&mut self.producers, places.map(|it| it.producers));
+        add(&mut self.loaded, places.map(|it| it.loaded.0));
+        shift(&mut self.needed, id, places.map(|it| it.needed));
+        shift(&mut self.unlisted, id, places.map(|it| it.unlisted));
+        shift(&mut self.unwritten, id, places.map(|it| it.unwritten));
+        shift(
+            &mut self.by_producers,
+            id,
+            places.map(|it| (it.producers > 0).then_some(it.producers)),
+        );
+        shift(
+            &mut self.by_loaded,
+            id,
+            places.map(|it| (it.loaded.0 > 0).then_some(it.loaded.1)),
+        );
+    }
 }
 
 impl Row {
@@ -49,12 +103,15 @@ impl Row {
 /// What a partition counts as.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Place {
-    /// The oldest block that it needs; 0 if none.
-    block: u64,
-    idle: bool,
-    unwritten: bool,
+    /// The oldest block that it needs: at all, until its next manifest, and for a tail that nothing is done about.
+    needed: Option<u64>,
+    unlisted: Option<u64>,
+    unwritten: Option<u64>,
     writing: bool,
-    at_work: bool,
+    closed_segments: usize,
+    tail_batches: usize,
+    tail_bytes: usize,
+    producers: usize,
     /// Rows of its segments that are loaded, and when some were last read.
     loaded: (usize, Instant),
 }
@@ -63,86 +120,86 @@ impl Place {
     fn of(replica: &Replica) -> Place {
         let log = replica.log();
         Place {
-            block: log.oldest_seq(),
-            idle: log.is_idle(),
-            unwritten: log.tail().len() > log.passed(),
+            needed: log.oldest_seq(),
+            unlisted: log.unlisted_seq(),
+            unwritten: log.tail_seq().filter(|_| log.is_idle()),
             writing: matches!(log.job(), Some(Job::Looking(_) | Job::Writing { .. })),
-            at_work: log.is_writing(),
-            loaded: (log.loaded_rows(), log.rows_read_at()),
+            closed_segments: log.segments().len().saturating_sub(1),
+            tail_batches: log.tail().len(),
+            tail_bytes: log.tail_bytes() as usize,
+            producers: log.producers().stored(),
+            loaded: (log.loaded_rows().map(<[_]>::len).sum(), log.rows_read_at()),
         }
     }
 }
 
 impl Hosted {
     /// A partition's log.
-    pub fn log(&self, id: &PartitionId) -> Option<&Log> {
+    pub(super) fn log(&self, id: &PartitionId) -> Option<&Log> {
         self.get(id).map(Replica::log)
     }
 
     /// The same, to be changed.
-    pub fn log_mut(&mut self, id: &PartitionId) -> Option<&mut Log> {
+    pub(super) fn log_mut(&mut self, id: &PartitionId) -> Option<&mut Log> {
         self.get_mut(id).map(Replica::log_mut)
     }
 
-    pub fn logs(&self) -> impl Iterator<Item = &Log> {
+    pub(super) fn logs(&self) -> impl Iterator<Item = &Log> {
         self.values().map(Replica::log)
     }
 
     /// A partition's replica.
-    pub fn get(&self, id: &PartitionId) -> Option<&Replica> {
+    pub(super) fn get(&self, id: &PartitionId) -> Option<&Replica> {
         self.rows.get(id).map(|row| &row.replica)
     }
 
     /// The same, to be changed.
-    pub fn get_mut(&mut self, id: &PartitionId) -> Option<&mut Replica> {
+    pub(super) fn get_mut(&mut self, id: &PartitionId) -> Option<&mut Replica> {
         let row = self.rows.get_mut(id)?;
         Some(row.touch(*id, &mut self.touched))
     }
 
     /// Host a partition, in place of what was there of it.
-    pub fn insert(&mut self, id: PartitionId, replica: Replica) {
+    pub(super) fn insert(&mut self, log: Log) {
+        let id = log.id();
         self.remove(&id);
-        self.get_or_insert(id, || replica);
+        self.rows.insert(
+            id,
+            Box::new(Row {
+                replica: Replica::new(log),
+                touched: true,
+                place: Place::default(),
+                due_ms: None,
+            }),
+        );
+        self.touched.push(id);
     }
 
-    /// A partition's replica, this one if there is none.
-    pub fn get_or_insert(
-        &mut self,
-        id: PartitionId,
-        new: impl FnOnce() -> Replica,
-    ) -> &mut Replica {
-        let row = self.rows.entry(id).or_insert_with(|| Row {
-            replica: new(),
-            touched: false,
-            place: Place::default(),
-        });
-        row.touch(id, &mut self.touched)
+    /// The logs from there on.
+    pub(super) fn logs_from(&self, from: Bound<PartitionId>) -> impl Iterator<Item = &Log> {
+        self.rows
+            .range((from, Bound::Unbounded))
+            .map(|(_, row)| row.replica.log())
     }
 
     /// Host it no more.
-    pub fn remove(&mut self, id: &PartitionId) -> Option<Replica> {
+    pub(super) fn remove(&mut self, id: &PartitionId) -> Option<Replica> {
         let row = self.rows.remove(id)?;
-        self.count(*id, row.place, false);
+        self.index.shift(*id, [&row.place, &Place::default()]);
+        shift(&mut self.due, *id, [row.due_ms, None]);
         Some(row.replica)
     }
 
-    pub fn values(&self) -> impl Iterator<Item = &Replica> {
+    pub(super) fn values(&self) -> impl Iterator<Item = &Replica> {
         self.rows.values().map(|row| &row.replica)
     }
 
-    /// All of them, to be changed: only for what is done once in a while.
-    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut Replica> {
-        let touched = &mut self.touched;
-        let rows = self.rows.iter_mut();
-        rows.map(|(id, row)| row.touch(*id, touched))
-    }
-
-    pub fn keys(&self) -> impl Iterator<Item = PartitionId> + '_ {
+    pub(super) fn keys(&self) -> impl Iterator<Item = PartitionId> + '_ {
         self.rows.keys().copied()
     }
 
     /// Those between these two, both included.
-    pub fn between(
+    pub(super) fn between(
         &self,
         from: PartitionId,
         to: PartitionId,
@@ -150,123 +207,108 @@ impl Hosted {
         self.rows.range(from..=to).map(|(id, _)| *id)
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
     /// The oldest block that any of them needs.
-    pub fn oldest_block(&mut self) -> Option<u64> {
-        self.place();
-        self.needed.first_key_value().map(|(block, _)| *block)
+    pub(super) fn oldest_block(&mut self) -> Option<u64> {
+        self.index().needed.first().map(|(block, _)| *block)
     }
 
-    /// Partitions with nothing on its way that a manifest alone moves on from their blocks.
-    pub fn listed(&mut self) -> &ByBlock {
-        self.place();
-        &self.listed
+    /// Partitions by the block that they need until their next manifest.
+    pub(super) fn unlisted(&mut self) -> &ByBlock {
+        &self.index().unlisted
     }
 
-    /// Partitions with nothing on its way whose batches must be written behind first.
-    pub fn unwritten(&mut self) -> &ByBlock {
-        self.place();
-        &self.unwritten
+    /// Partitions with a tail that nothing is done about, by its first block.
+    pub(super) fn unwritten(&mut self) -> &ByBlock {
+        &self.index().unwritten
     }
 
     /// Some write-behind has writes on their way, or looks through its folder first.
-    pub fn any_writing(&mut self) -> bool {
-        self.place();
-        self.writing > 0
+    pub(super) fn any_writing(&mut self) -> bool {
+        self.index().writing > 0
     }
 
-    /// Some write-behind has not come to its manifest yet.
-    pub fn any_at_work(&mut self) -> bool {
-        self.place();
-        self.at_work > 0
+    /// Segments beside the last of each log.
+    pub(super) fn closed_segments(&mut self) -> u64 {
+        self.index().closed_segments as u64
     }
 
-    /// Keep no more rows of segments in memory than this. Where there are, an eighth goes.
-    pub fn bound_rows(&mut self, most: usize) {
-        self.place();
-        let most = if self.loaded > most {
-            most / 8 * 7
-        } else {
-            most
-        };
-        while self.loaded > most {
-            let Some((_, id)) = self.by_loaded.first().copied() else {
-                return;
-            };
-            if let Some(replica) = self.get_mut(&id) {
-                replica.log_mut().forget_rows();
-            }
-            self.place();
+    /// Batches in all tails, and their bytes.
+    pub(super) fn tails(&mut self) -> (u64, u64) {
+        let index = self.index();
+        (index.tail_batches as u64, index.tail_bytes as u64)
+    }
+
+    /// Keep no more rows of segments in memory than this, and no more producers.
+    pub(super) fn bound(&mut self, rows: usize, producers: usize) {
+        while self.index().loaded > rows {
+            let unread = self.index.by_loaded.first().copied();
+            unread
+                .and_then(|(_, id)| self.log_mut(&id))
+                .into_iter()
+                .for_each(Log::forget_rows);
+        }
+        while self.index().producers > producers {
+            let most = self.index.by_producers.last().copied();
+            most.and_then(|(_, id)| self.log_mut(&id))
+                .into_iter()
+                .for_each(Log::forget_producers);
         }
     }
 
-    /// Put those that may have changed where they belong.
-    fn place(&mut self) {
+    /// Those that retention is to look at by this wall time: each that has changed, too.
+    pub(super) fn due(&mut self, now_ms: i64) -> Vec<PartitionId> {
+        self.index();
+        let due = self.due.iter().take_while(|(at, _)| *at <= now_ms);
+        due.map(|(_, id)| *id).collect()
+    }
+
+    /// Retention has looked at it, and does so again then, unless it changes.
+    pub(super) fn look_again(&mut self, id: PartitionId, at_ms: Option<i64>) {
+        self.index();
+        if let Some(row) = self.rows.get_mut(&id) {
+            shift(
+                &mut self.due,
+                id,
+                [std::mem::replace(&mut row.due_ms, at_ms), at_ms],
+            );
+        }
+    }
+
+    /// The index, once those that may have changed are where they belong.
+    fn index(&mut self) -> &Index {
         while let Some(id) = self.touched.pop() {
             let Some(row) = self.rows.get_mut(&id) else {
                 continue;
             };
             row.touched = false;
-            let now = Place::of(&row.replica);
-            let before = std::mem::replace(&mut row.place, now);
-            if before != now {
-                self.count(id, before, false);
-                self.count(id, now, true);
+            let before = std::mem::replace(&mut row.place, Place::of(&row.replica));
+            self.index.shift(id, [&before, &row.place]);
+            if !row.replica.log().is_unused() {
+                shift(
+                    &mut self.due,
+                    id,
+                    [row.due_ms.replace(i64::MIN), Some(i64::MIN)],
+                );
             }
         }
-    }
-
-    fn count(&mut self, id: PartitionId, place: Place, here: bool) {
-        let count = |of: &mut usize, counts: bool| match here {
-            true => *of += usize::from(counts),
-            false => *of -= usize::from(counts),
-        };
-        count(&mut self.writing, place.writing);
-        count(&mut self.at_work, place.at_work);
-        let (loaded, read_at) = place.loaded;
-        if loaded > 0 {
-            let row = (read_at, id);
-            match here {
-                true => (self.loaded, _) = (self.loaded + loaded, self.by_loaded.insert(row)),
-                false => (self.loaded, _) = (self.loaded - loaded, self.by_loaded.remove(&row)),
-            }
-        }
-        if place.block == 0 {
-            return;
-        }
-        let needed = self.needed.entry(place.block).or_default();
-        count(needed, true);
-        if *needed == 0 {
-            self.needed.remove(&place.block);
-        }
-        let set = match place.unwritten {
-            true => &mut self.unwritten,
-            false => &mut self.listed,
-        };
-        match here && place.idle {
-            true => set.insert((place.block, id)),
-            false => set.remove(&(place.block, id)),
-        };
+        &self.index
     }
 
     /// Panics if a partition is not where it belongs.
-    pub fn check(&self) {
-        let mut again = Hosted::default();
+    pub(super) fn check(&self) {
+        let mut again = Index::default();
         for (id, row) in &self.rows {
             assert!(
                 row.touched || row.place == Place::of(&row.replica),
                 "{id:?} is misplaced"
             );
-            again.count(*id, row.place, true);
+            again.shift(*id, [&Place::default(), &row.place]);
         }
-        let all = |it: &Hosted| (it.writing, it.at_work, it.loaded, it.needed.clone());
-        assert_eq!(all(self), all(&again), "partitions are miscounted");
-        assert_eq!(self.by_loaded, again.by_loaded, "rows are miscounted");
-        assert_eq!(self.listed, again.listed, "idle ones are misplaced");
-        assert_eq!(self.unwritten, again.unwritten, "idle ones are misplaced");
+        assert_eq!(self.index, again, "partitions are miscounted");
     }
 }
 
@@ -284,8 +326,9 @@ mod tests {
     fn two() -> Hosted {
         let mut hosted = Hosted::default();
         for (index, block) in [(0, 5), (1, 3)] {
-            let log = Log::empty(id(index), Uuid([2; 16]), String::new());
-            hosted.insert(id(index), Replica::new(log.created(block, 0)));
+            let mut log = Log::empty(id(index), Uuid([2; 16]), String::new());
+            log.begins_in(block);
+            hosted.insert(log);
         }
         assert_eq!(hosted.oldest_block(), Some(3));
         hosted
@@ -295,14 +338,14 @@ mod tests {
     fn a_partition_counts_by_what_it_needs_now() {
         let mut hosted = two();
         if let Some(log) = hosted.log_mut(&id(1)) {
-            log.begins_in(9);
-            log.manifest_staged();
+            log.checkpoint(1);
+            log.needs_block(9);
         }
         assert_eq!(hosted.oldest_block(), Some(5));
-        assert_eq!(*hosted.listed(), ByBlock::from([(5, id(0))]));
+        assert_eq!(*hosted.unlisted(), ByBlock::from([(5, id(0)), (9, id(1))]));
         hosted.remove(&id(0));
         assert_eq!(hosted.oldest_block(), Some(9));
-        assert!(hosted.listed().is_empty());
+        assert!(hosted.unwritten().is_empty());
         hosted.check();
     }
 
@@ -311,7 +354,7 @@ mod tests {
     fn a_change_that_was_not_noted_is_seen() {
         let mut hosted = two();
         if let Some(row) = hosted.rows.get_mut(&id(1)) {
-            row.replica.log_mut().begins_in(9);
+            row.replica.log_mut().needs_block(1);
         }
         hosted.check();
     }

@@ -1,15 +1,13 @@
 //! Partitions are hosted here, and are not any more, as the committed metadata says.
 
-use super::journal::StagedChange;
+use super::journal::Change;
 use super::{Released, Storage};
 use crate::contract::Note;
 use crate::ids::PartitionId;
-use crate::log::frame::{Frame, TOPICS};
+use crate::log::frame::{Fact, TOPICS};
 use crate::log::Log;
-use crate::metadata::{
-    shard_of, Image, PartitionsRecord, Record, RemoveTopicRecord, Topic, TopicRecord,
-};
-use crate::partition::Replica;
+use crate::metadata::{shard_of, Image, Record, RemoveTopicRecord, TopicConfig};
+use crate::partition::{CommitRule, Leadership};
 use crate::turn::Turn;
 
 impl Storage {
@@ -49,70 +47,116 @@ impl Storage {
         removed.flat_map(hosted).collect()
     }
 
-    /// Host what the image gives this shard: every topic at first, then the named ones.
+    /// Host what the image gives this shard: the partitions that the records name, or all.
     fn host_new(&mut self, turn: &mut Turn, image: &Image, first: bool, records: &[Record]) {
-        // Of a topic that grows, those that are here stay as they are: who adds one at a time would have all of
-        // them gone through each time. Quarantined are those beyond what metadata knew, which come back now.
         let named = records.iter().filter_map(|record| match record {
-            Record::Topic(TopicRecord { id, .. }) => Some((*id, false)),
-            Record::Partitions(PartitionsRecord { id, .. }) => Some((*id, true)),
+            Record::Partitions(it) => Some((it.topic, it.first..it.end())),
             _ => None,
         });
-        let topics: Vec<_> = match first {
-            true => image.topics.keys().map(|id| (*id, false)).collect(),
+        let ranges: Vec<_> = match first
+            || records
+                .iter()
+                .any(|it| matches!(it, Record::RegisterBroker(_)))
+        {
+            true => image
+                .topics()
+                .iter()
+                .map(|(id, topic)| (*id, 0..topic.partitions()))
+                .collect(),
             false => named.collect(),
         };
-        for (topic_id, grows) in topics {
-            let Some(topic) = image.topics.get(&topic_id) else {
-                continue;
-            };
-            let ids = (0..topic.partitions).map(|index| PartitionId {
-                topic: topic_id,
-                index,
-            });
-            let here = |id: &PartitionId| shard_of(*id, turn.config.shards) == turn.config.shard.0;
-            let served =
-                |id: &PartitionId| self.replicas.get(id).is_some_and(|it| !it.is_quarantined());
-            let new = |id: &PartitionId| !grows || !served(id);
-            let ids: Vec<PartitionId> = ids.rev().filter(here).take_while(new).collect();
-            ids.into_iter()
-                .rev()
-                .for_each(|id| self.host(turn, image, topic, id));
+        let ids = ranges
+            .into_iter()
+            .flat_map(|(topic, range)| range.map(move |index| PartitionId { topic, index }));
+        for id in ids.filter(|id| shard_of(*id, turn.config.shards) == turn.config.shard.0) {
+            self.follow_partition(turn, image, id);
         }
     }
 
-    fn host(&mut self, turn: &mut Turn, image: &Image, topic: &Topic, id: PartitionId) {
+    fn follow_partition(&mut self, turn: &Turn, image: &Image, id: PartitionId) {
+        let (Some(topic), Some(state)) = (image.topic_of(id), image.partition(id)) else {
+            return;
+        };
+        let dir = match turn.has_bug(89) {
+            true => format!("{TOPICS}/{}-{}", topic.name(), id.index),
+            false if turn.has_bug(239) => {
+                folder_of("", id).replace('/', &format!("/{}", topic.name()))
+            }
+            false => folder_of(topic.name(), id),
+        };
+        self.host(turn, id, dir, *topic.effective());
+        let Some(replica) = self.replicas.get_mut(&id) else {
+            return;
+        };
+        self.owed.extend(
+            replica
+                .log_mut()
+                .seen_at(Some(image.offset()))
+                .then_some(id),
+        );
+        let (me, mut epoch) = (turn.config.node, state.leader_epoch);
+        if turn.has_bug(127) {
+            epoch = replica.log().epochs().last().map_or(epoch, |last| last.0);
+        }
+        if state.leader != me {
+            return self.resign(id, epoch);
+        }
+        let others = state
+            .isr
+            .iter()
+            .copied()
+            .filter(|node| *node != me)
+            .collect();
+        self.lead(
+            id,
+            Leadership {
+                epoch,
+                rule: CommitRule::InSync,
+                others,
+                only: state.replicas == [me],
+            },
+        );
+    }
+
+    /// The partition is hosted here, with these configs. If it is new it is offline, and its segments will be in `dir`.
+    pub fn host(&mut self, turn: &Turn, id: PartitionId, dir: String, config: TopicConfig) {
         let known = self.replicas.get(&id).is_some();
         if !known {
-            let dir = match turn.has_bug(89) {
-                true => format!("{TOPICS}/{}-{}", topic.name, id.index),
-                false if turn.has_bug(239) => {
-                    folder_of("", id).replace('/', &format!("/{}", topic.name))
-                }
-                false => folder_of(&topic.name, id),
-            };
-            let log = Log::empty(id, turn.config.cluster_id, dir.clone());
-            self.replicas.insert(id, Replica::new(log));
-            let frame = Frame::Create {
-                partition: id,
-                seen: image.offset,
-                dir,
-            };
-            self.journal
-                .stage([frame.encode()], StagedChange::Created(id));
+            // Older metadata was put back, which has a topic that was deleted since.
+            self.dropping.cancel(id);
+            self.replicas
+                .insert(Log::empty(id, turn.config.cluster_id, dir));
+            self.to_create.insert(id);
         }
-        if let Some(replica) = self.replicas.get_mut(&id) {
-            replica.lead(match replica.log().epochs().last() {
-                Some((epoch, _)) if turn.has_bug(127) => *epoch,
-                _ => image.incarnation,
-            });
-            let log = replica.log_mut();
-            if !known || !turn.has_bug(150) {
-                log.configure(topic.effective, turn.config.knobs);
+        if let Some(log) = self
+            .replicas
+            .log_mut(&id)
+            .filter(|_| !known || !turn.has_bug(150))
+        {
+            log.configure(config, turn.config.knobs);
+        }
+    }
+
+    /// First frames of new partitions. Nothing waits for them, so they leave the reserve to what deletes.
+    pub(super) fn stage_creates(&mut self) {
+        while let Some(id) = self.to_create.first().copied() {
+            if !self.has_room_for(0, true) || self.has_enough_staged() {
+                return;
             }
-            if log.seen_at(Some(image.offset)) {
-                self.owed.insert(id);
-            }
+            self.stage_create(id);
+        }
+    }
+
+    /// Stage this partition's first frame, if that is yet to be done.
+    pub(super) fn stage_create(&mut self, id: PartitionId) {
+        if let Some(log) = self
+            .to_create
+            .take(&id)
+            .and_then(|id| self.replicas.log(&id))
+        {
+            let (seen, dir) = (log.seen(), log.dir().to_string());
+            self.journal
+                .stage(id, [log.frame(Fact::Create { seen, dir })], Change::Created);
         }
     }
 
@@ -138,13 +182,14 @@ impl Storage {
         let Some(replica) = self.replicas.remove(&id) else {
             return;
         };
-        self.journal.jobs -= usize::from(replica.log().job().is_some() && !turn.has_bug(306));
-        self.stage_drop(replica.log(), false);
+        self.jobs -= usize::from(replica.log().job().is_some() && !turn.has_bug(306));
+        self.to_create.remove(&id);
+        self.stage_drop(turn, replica.log(), false);
         self.released.push_back(Released::Gone(id));
     }
 }
 
-/// Most characters of a topic's name in a folder's, which every manifest in the journal bears.
+/// Most characters of a topic's name in a folder's, which every manifest bears.
 const NAME_MAX: usize = 80;
 
 /// The folder of a new replica: the topic's name as far as it fits, the index, and the topic's id. File

@@ -2,23 +2,27 @@
 //!
 //! What is appended goes into the journal, in one block a turn with one sync, and is written behind into
 //! segments later. What a completed block releases is told in order ([`Released`]); nobody else knows what is
-//! durable. Clients, and who waits for what, are no matter of this room.
+//! durable. Clients, and who waits for what, are no matter of this room. The rules are design.md section 3.
 //!
 //! - `journal.rs`, `blocks.rs` frames are staged, go out as blocks, and release what waited for them
 //! - `journal_file.rs` the journal's file; `recovery.rs` what a start reads from it
-//! - `checkpoints.rs`, `carry_forward.rs` what frees the ring; `flushing.rs` topics that opt out of syncing
-//! - `hosting.rs` partitions come and go with the metadata; `producing.rs` a batch goes into its log
+//! - `checkpoints.rs`, `jobs.rs`, `checkpoint_log.rs`, `carry_forward.rs` what frees the ring
+//! - `hosting.rs`, `hosted.rs` partitions come and go with the metadata; `changes.rs` roles, truncation, log start
+//! - `producing.rs` a batch goes into its log; `flushing.rs` topics that opt out of syncing
 //! - `retention.rs`, `steady.rs` what may go, and when; `unlinked.rs`, `unlinking.rs` its files
 //! - `dropped.rs`, `removal.rs` partitions that are gone, and their folders
 //! - `moves.rs`, `rehoming.rs` another number of shards
 
 mod blocks;
 mod carry_forward;
+mod changes;
+mod checkpoint_log;
 mod checkpoints;
 mod dropped;
 mod flushing;
 mod hosted;
 mod hosting;
+mod jobs;
 mod journal;
 mod journal_file;
 mod moves;
@@ -31,27 +35,30 @@ mod steady;
 mod unlinked;
 mod unlinking;
 
-pub(crate) use producing::Appending;
+pub use producing::{Appended, Appending};
 pub use rehoming::shards_to_run;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bytes::Bytes;
+use checkpoint_log::CheckpointLog;
+use dropped::Dropping;
 use hosted::Hosted;
-use journal::{Journal, StagedChange};
-use moves::{Arrivals, Leaving, Rehoming};
+use journal::{Change, Journal};
+use moves::{Leaving, Rehoming};
 use steady::SteadyClock;
 use unlinked::Unlinking;
 
 use crate::config::Config;
 use crate::contract::Halt;
-use crate::disk::{DiskRequest, DiskResult};
-use crate::ids::{OpId, PartitionId};
-use crate::log::frame::Frame;
-use crate::log::journal::Ring;
+use crate::disk::{DiskRequest, DiskResult, Path};
+use crate::ids::{OpId, PartitionId, ShardId};
+use crate::log::checkpoint::Manifest;
+use crate::log::journal::{Extent, Proof, Ring};
+use crate::log::pieces::Pieces;
+use crate::log::recovery::Recovered;
 use crate::log::rows::Row;
-use crate::log::Log;
-use crate::partition::Replica;
+use crate::log::{Log, Position};
+use crate::partition::{Replica, Watermark};
 use crate::seed::Stream;
 use crate::time::{Instant, Now};
 use crate::turn::Turn;
@@ -79,9 +86,12 @@ enum Stage {
 /// What a disk operation was for.
 #[derive(Clone, Debug)]
 enum DiskTask {
-    FindFounded,
     ListJournal,
-    ReadJournal,
+    /// The next piece of a journal of this size.
+    ReadJournal(Pieces, u64),
+    /// So much of the checkpoint file of this number, before that journal is replayed.
+    ReadCheckpoints(Box<Recovered>, (u32, Extent)),
+    Checkpoint(u32),
     Format,
     Open,
     Block,
@@ -94,12 +104,10 @@ enum DiskTask {
     Job(PartitionId, u64),
     /// A folder that may hold files nobody lists.
     Strays(PartitionId, u64),
-    /// A journal that was never whole.
-    Draft,
+    /// A file of a shard that does not run.
+    Leftover(Path),
     SyncJobs(Vec<(PartitionId, u64)>),
-    WriteFounded {
-        named: bool,
-    },
+
     Leave,
     /// The folder of a partition that is gone.
     Remove(PartitionId),
@@ -110,108 +118,122 @@ enum DiskTask {
 
 /// What others are told, in the order in which it came about.
 #[derive(Clone, Debug)]
-pub(crate) enum Released {
-    /// So much of a partition can be seen.
+pub enum Released {
+    /// A partition's high watermark or role may have changed.
     Visible {
+        /// Which.
         id: PartitionId,
-        high_watermark: i64,
-        /// It is more than before.
+        /// What they are.
+        watermark: Watermark,
+        /// More can be seen than before.
         moved: bool,
     },
-    /// A log start that this ask waits for is durable: where the log starts, or nothing if it is gone.
+    /// A log start is durable.
     Start {
+        /// The partition.
         id: PartitionId,
+        /// Who waits for it.
         ask: (u64, u32),
+        /// Where the log starts, or nothing if it is gone.
         start: Option<i64>,
     },
     /// The partition is gone.
     Gone(PartitionId),
-    /// Ledger records below this offset are durable.
-    Ledger(i64),
-    /// A file in the data folder says that the broker has started before, or that it has not.
-    FoundedBefore(bool),
-    /// It says so now.
-    Founded,
-    /// The journal is read back: the ledger's frames in it, with their blocks. It goes on when they are good
-    /// ([`Storage::open_recovered`]).
-    Recovered {
-        ledger: Vec<(u64, Frame)>,
-        stale_headers: Vec<u64>,
-    },
-}
-
-/// What the journal keeps of the metadata ledger.
-#[derive(Clone, Copy, Debug)]
-struct LedgerFrames {
-    /// The oldest block that it needs; [`u64::MAX`] before there is any.
-    oldest_seq: u64,
-    /// A snapshot is staged or in flight.
-    snapshot_staged: bool,
 }
 
 /// The logs of one shard.
 #[derive(Clone, Debug)]
-pub(crate) struct Storage {
+pub struct Storage {
     stage: Stage,
     ops: BTreeMap<OpId, DiskTask>,
-    journal: Journal,
-    replicas: Hosted,
-    /// Partitions that owe the journal a manifest.
-    owed: BTreeSet<PartitionId>,
-    /// On shard 0 alone.
-    ledger: Option<LedgerFrames>,
-    retention_at: Instant,
-    clock: SteadyClock,
-    /// Something waits for room in the journal.
-    waited_for: bool,
-    /// A clean stop is asked for.
-    stopping: bool,
-    rehoming: Option<Rehoming>,
-    arrivals: Arrivals,
-    /// Those of them that wait for room in the journal, and the block from which on there was none.
-    moving_in: VecDeque<PartitionId>,
-    no_room_since: Option<u64>,
-    leaving: Option<Leaving>,
-    unlinking: Unlinking,
     released: VecDeque<Released>,
     draws: Stream,
+    /// A clean stop is asked for.
+    stopping: bool,
+    replicas: Hosted,
+    /// Those whose first frame is not staged yet.
+    to_create: BTreeSet<PartitionId>,
+
+    journal: Journal,
+    attest_at: Option<Instant>,
+    /// Written and acknowledged, not synced: of topics that opted out. And when it must be (`flush.ms`).
+    unsynced: BTreeMap<PartitionId, Position>,
+    flush_at: Option<Instant>,
+    growing: bool,
+    no_growth_until: Instant,
+    /// Something waits for room in the journal.
+    waited_for: bool,
+    disk_full: bool,
+
+    checkpoints: CheckpointLog,
+    /// Blocks before this one are being freed.
+    horizon: u64,
+    /// Partitions that owe a manifest.
+    owed: BTreeSet<PartitionId>,
+    jobs: usize,
+    no_jobs_until: Instant,
+    /// Jobs whose files wait to be synced together.
+    written: Vec<PartitionId>,
+    /// Partitions of which the last write-behind failed, and not for want of space.
+    failing: BTreeSet<PartitionId>,
+    /// There were too many segments when they were last counted.
+    segments_grow: bool,
+
+    clock: SteadyClock,
+    retention_at: Instant,
+    /// The wall time of retention's last round, and the partitions that are left of it.
+    retained_ms: i64,
+    to_retain: Vec<PartitionId>,
+    unlinking: Unlinking,
+    dropping: Dropping,
+    leftovers: Vec<Path>,
+
+    rehoming: Option<Rehoming>,
+    /// What other shards have sent, and who waits to hear that it is durable here.
+    moving_in: Vec<(ShardId, PartitionId, Manifest)>,
+    arrivals: Vec<(ShardId, PartitionId)>,
+    leaving: Option<Leaving>,
 }
 
 impl Storage {
     /// Before anything is read.
     pub fn new(config: &Config, now: Now, draws: Stream) -> Storage {
-        let path = format!("journal/shard-{}.ring", config.shard.0).into();
-        let ledger = LedgerFrames {
-            oldest_seq: u64::MAX,
-            snapshot_staged: false,
-        };
+        let path = format!("journal/{}.ring", config.shard_name()).into();
         Storage {
             stage: Stage::Listing,
             ops: BTreeMap::new(),
-            journal: Journal::new(path, Ring::fresh(0, 0)),
-            replicas: Hosted::default(),
-            owed: BTreeSet::new(),
-            ledger: (config.shard.0 == 0).then_some(ledger),
-            retention_at: now.mono.plus_millis(RETENTION_EVERY_MS),
-            clock: SteadyClock::new(now),
-            waited_for: false,
-            stopping: false,
-            rehoming: None,
-            arrivals: Arrivals::new(),
-            moving_in: VecDeque::new(),
-            no_room_since: None,
-            leaving: None,
-            unlinking: Unlinking::default(),
             released: VecDeque::new(),
             draws,
-        }
-    }
-
-    /// Ask the disk for what is there.
-    pub fn begin(&mut self, turn: &mut Turn) {
-        match self.ledger {
-            Some(_) => self.look_for_founded(turn),
-            None => self.list_journal(turn),
+            stopping: false,
+            replicas: Hosted::default(),
+            to_create: BTreeSet::new(),
+            journal: Journal::new(path, Ring::fresh(0, 0), 0),
+            attest_at: None,
+            unsynced: BTreeMap::new(),
+            flush_at: None,
+            growing: false,
+            no_growth_until: Instant(0),
+            waited_for: false,
+            disk_full: false,
+            checkpoints: CheckpointLog::new(Proof::default()),
+            horizon: 0,
+            owed: BTreeSet::new(),
+            jobs: 0,
+            no_jobs_until: Instant(0),
+            written: Vec::new(),
+            failing: BTreeSet::new(),
+            segments_grow: false,
+            clock: SteadyClock::new(now),
+            retention_at: now.mono.plus_millis(RETENTION_EVERY_MS),
+            retained_ms: i64::MIN,
+            to_retain: Vec::new(),
+            unlinking: Unlinking::default(),
+            dropping: Dropping::default(),
+            leftovers: Vec::new(),
+            rehoming: None,
+            moving_in: Vec::new(),
+            arrivals: Vec::new(),
+            leaving: None,
         }
     }
 
@@ -261,9 +283,12 @@ impl Storage {
             return;
         };
         match task {
-            DiskTask::FindFounded => self.founded_before(turn, result),
             DiskTask::ListJournal => self.journal_listed(turn, result),
-            DiskTask::ReadJournal => self.journal_read(turn, result),
+            DiskTask::ReadJournal(read, size) => self.journal_read(turn, read, size, result),
+            DiskTask::ReadCheckpoints(recovered, file) => {
+                self.checkpoints_read(turn, recovered, file, result)
+            }
+            DiskTask::Checkpoint(file) => self.checkpoint_done(turn, file, result),
             DiskTask::Format => self.formatted(turn, result),
             DiskTask::Open => self.journal_open(turn, result),
             DiskTask::Block => self.block_done(turn, result),
@@ -271,14 +296,13 @@ impl Storage {
             DiskTask::Header { left, pages } => self.header_written(turn, left, pages, result),
             DiskTask::Job(id, number) => self.job_step(turn, (id, number), result),
             DiskTask::Strays(id, number) => self.look_step(turn, (id, number), result),
-            // If it cannot be removed, the next start tries again.
-            DiskTask::Draft => {}
+            DiskTask::Leftover(file) => self.leftovers.extend(result.is_err().then_some(file)),
             DiskTask::SyncJobs(jobs) => {
                 for job in jobs {
                     self.job_step(turn, job, result.clone());
                 }
             }
-            DiskTask::WriteFounded { named } => self.founded(turn, named, result),
+
             DiskTask::Leave => self.left(turn, result),
             DiskTask::Remove(id) => self.removal_step(turn, id, result),
             DiskTask::SyncRemoved(ids) => self.removed_synced(turn, ids, result),
@@ -288,19 +312,13 @@ impl Storage {
 
     /// The broker is new: the journal may begin, with a block of its own.
     pub fn begin_journal(&mut self) {
-        self.journal.stage([], StagedChange::Founded);
+        self.journal
+            .stage(PartitionId::default(), [], Change::Founded);
     }
 
     /// The broker is booted again: this shard ends.
     pub fn leave_next(&mut self) {
         self.leaving = Some(Leaving::Asked);
-    }
-
-    /// Go on with what moves out, and with what is to be removed.
-    pub fn remove(&mut self, turn: &mut Turn) {
-        self.move_on(turn);
-        self.remove_folders(turn);
-        self.unlink_gone(turn);
     }
 
     fn disk(&mut self, turn: &mut Turn, request: DiskRequest, task: DiskTask) {
@@ -313,41 +331,51 @@ impl Storage {
         turn.out.halt = Some(Halt::Fatal(reason));
     }
 
-    /// End a turn: the ring is freed, and the frames of this turn go out.
-    /// `waited_for`: something waits for room in the journal. `snapshot`: the ledger's state in a frame.
-    pub fn settle(&mut self, turn: &mut Turn, waited_for: bool, snapshot: impl FnOnce() -> Bytes) {
+    /// End a turn: what is due is removed, the ring is freed, and the frames of this turn go out.
+    /// `waited_for`: something waits for room in the journal.
+    pub fn settle(&mut self, turn: &mut Turn, waited_for: bool) {
         self.take_arrivals(turn);
-        self.waited_for = waited_for || !self.moving_in.is_empty();
-        let rows = turn.config.limits.row_bytes / size_of::<Row>() as u64;
-        self.replicas.bound_rows(rows as usize);
-        self.checkpoint(turn, snapshot);
-        self.write_block(turn);
-    }
-
-    /// A pause that is over is no deadline any more.
-    pub fn end_pauses(&mut self, now: Now) {
-        let journal = &mut self.journal;
-        for until in [&mut journal.no_growth_until, &mut journal.no_jobs_until] {
-            if *until <= now.mono {
+        if !self.is_ready() {
+            return;
+        }
+        // A pause that is over is no deadline any more.
+        for until in [&mut self.no_growth_until, &mut self.no_jobs_until] {
+            if *until <= turn.now.mono && !turn.has_bug(242) {
                 *until = Instant(0);
             }
         }
+        self.retain_when_due(turn);
+        self.move_on(turn);
+        self.remove_folders(turn);
+        self.unlink_gone(turn);
+        self.stage_creates();
+        self.waited_for = waited_for || self.journal.is_stuck();
+        let limits = &turn.config.limits;
+        self.replicas.bound(
+            limits.row_bytes as usize / size_of::<Row>(),
+            limits.producers as usize,
+        );
+        self.checkpoint(turn);
+        self.write_block(turn);
     }
 
     /// When a turn is needed even without input.
     pub fn next_deadline(&self, has_metadata: bool) -> Option<Instant> {
         let ready = self.is_ready();
         let retention = (ready && !self.replicas.is_empty()).then_some(self.retention_at);
-        let journal = &self.journal;
-        let owed = journal.attested < journal.ring.durable_seq && journal.staged.is_empty();
-        let attest = journal
+        let retention = if self.to_retain.is_empty() {
+            retention
+        } else {
+            Some(Instant(0))
+        };
+        let attest = self
             .attest_at
-            .filter(|_| owed && journal.in_flight.is_none());
+            .filter(|_| self.journal.owes_attestation() && !self.journal.is_writing());
         let pause = |until: Instant| Some(until).filter(|until| until.0 > 0);
-        let (growth, jobs) = (pause(journal.no_growth_until), pause(journal.no_jobs_until));
+        let (growth, jobs) = (pause(self.no_growth_until), pause(self.no_jobs_until));
         let flush = self.flush_deadline();
         let removes = ready && !self.stopping;
-        let folders = journal.dropping.deadline().filter(|_| removes);
+        let folders = self.dropping.deadline().filter(|_| removes);
         let files = self
             .unlinking
             .deadline()
@@ -359,9 +387,11 @@ impl Storage {
     /// Nothing is on its way to the disk, and the journal says that all of it is there.
     pub fn is_at_rest(&self) -> bool {
         let journal = &self.journal;
-        let quiet = journal.in_flight.is_none() && journal.staged.is_empty() && journal.jobs == 0;
-        let attested = journal.attested >= journal.ring.durable_seq;
-        quiet && attested && !journal.ring.unsynced_acks && journal.unsynced.is_empty()
+        // Manifests only spare the next start some work.
+        let listed =
+            self.checkpoints.is_idle() || self.checkpoints.is_refused() || !self.is_ready();
+        let quiet = journal.unfinished() == 0 && self.jobs == 0 && listed;
+        quiet && !journal.owes_attestation() && !journal.unsynced_acks() && self.unsynced.is_empty()
     }
 
     /// A clean stop is over, if it may be: a journal that does not take frames yet only has to be left alone.
@@ -375,8 +405,8 @@ impl Storage {
 
     /// How far this shard is, for reports.
     pub fn stage_name(&self) -> String {
-        let ring = &self.journal.ring;
-        let (free, all) = (ring.free_pages(), ring.capacity);
+        let ring = self.journal.ring();
+        let (free, all) = (ring.free_pages(), ring.capacity());
         format!("{:?}, {free} of {all} pages free", self.stage)
     }
 
@@ -387,14 +417,19 @@ impl Storage {
         let jobs = replicas()
             .filter(|replica| replica.log().job().is_some())
             .count();
-        assert_eq!(jobs, self.journal.jobs, "write-behind jobs are miscounted");
+        assert_eq!(jobs, self.jobs, "write-behind jobs are miscounted");
 
-        self.journal.dropping.check();
-        let needed = self.replicas.logs().map(Log::oldest_seq);
-        let needed = needed.chain(self.ledger.map(|ledger| ledger.oldest_seq));
-        let needed = needed.chain(self.journal.dropping.oldest());
-        let ring = &self.journal.ring;
-        let oldest = ring.live.front().map_or(ring.next_seq, |block| block.seq);
+        self.dropping.check();
+        let needed = self
+            .replicas
+            .logs()
+            .filter_map(Log::oldest_seq)
+            .chain(self.checkpoints.needed_seq());
+        let ring = self.journal.ring();
+        let oldest = ring
+            .live()
+            .front()
+            .map_or(ring.next_seq(), |block| block.seq);
         let gone = needed.filter(|seq| (1..oldest).contains(seq)).min();
         assert_eq!(gone, None, "a block that is needed may be overwritten");
     }
@@ -406,7 +441,7 @@ impl Storage {
 
     /// What stands in tables that only work in progress fills. Every field is named, so that whoever adds a
     /// table decides whether a row that is left there is one too many.
-    pub fn rows(&self) -> [(&'static str, usize); 6] {
+    pub fn rows(&self) -> [(&'static str, usize); 7] {
         let Storage {
             ops,
             journal,
@@ -416,26 +451,52 @@ impl Storage {
             leaving,
             unlinking,
             released,
+            to_create,
+            checkpoints,
+            written,
+            to_retain,
+            dropping,
+            leftovers,
             stage: _,
             replicas: _,
-            ledger: _,
             retention_at: _,
+            retained_ms: _,
             clock: _,
             waited_for: _,
             stopping: _,
             rehoming: _,
-            no_room_since: _,
             draws: _,
+            attest_at: _,
+            unsynced: _,
+            flush_at: _,
+            growing: _,
+            no_growth_until: _,
+            disk_full: _,
+            horizon: _,
+            jobs: _,
+            no_jobs_until: _,
+            failing: _,
+            segments_grow: _,
         } = self;
         [
-            ("disk operations", ops.len()),
-            ("frames for the journal", journal.unfinished()),
-            ("manifests owed", owed.len()),
+            ("disk operations", ops.len() + written.len()),
+            (
+                "frames for the journal",
+                journal.unfinished() + to_create.len(),
+            ),
+            (
+                "manifests owed",
+                owed.len() + usize::from(!checkpoints.is_proved()),
+            ),
             (
                 "moves",
                 arrivals.len() + moving_in.len() + usize::from(leaving.is_some()),
             ),
-            ("files to unlink", unlinking.len()),
+            (
+                "partitions to look at or remove",
+                to_retain.len() + dropping.count() as usize,
+            ),
+            ("files to unlink", unlinking.len() + leftovers.len()),
             ("things to tell", released.len()),
         ]
     }

@@ -1,17 +1,17 @@
 //! What moves between the shards of a broker when their number changes: see `rehoming.rs`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::ids::{PartitionId, ShardId};
+use crate::ids::PartitionId;
 
 /// What moves out of a shard.
 #[derive(Clone, Debug, Default)]
 pub struct Rehoming {
     /// Partitions still here.
-    pub here: BTreeSet<PartitionId>,
+    pub(super) here: BTreeSet<PartitionId>,
     /// Those whose new home has been told.
-    pub told: BTreeSet<PartitionId>,
-    pub done: bool,
+    pub(super) told: BTreeSet<PartitionId>,
+    pub(super) done: bool,
 }
 
 /// How far a shard is that is to end because the broker is booted again.
@@ -24,6 +24,3 @@ pub enum Leaving {
     /// That is being made durable.
     Syncing,
 }
-
-/// Who waits to hear that a partition is durable here.
-pub type Arrivals = BTreeMap<PartitionId, Vec<ShardId>>;

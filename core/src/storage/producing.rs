@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::journal::StagedChange;
+use super::journal::Change;
 use super::Storage;
 use crate::batch::parse_header;
 use crate::contract::Note;
@@ -19,7 +19,7 @@ const LARGE_TRIED_EVERY_MS: u64 = 1_000;
 
 /// What became of a batch.
 #[derive(Clone, Debug)]
-pub(crate) enum Appending {
+pub enum Appending {
     /// It stands in the log.
     Appended(Appended),
     /// It is refused; the log starts at this offset, or that is nothing to be told.
@@ -28,11 +28,16 @@ pub(crate) enum Appending {
 
 /// Where a batch stands.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Appended {
+pub struct Appended {
+    /// Where it begins.
     pub base_offset: i64,
+    /// The epoch in which this broker leads.
+    pub leader_epoch: i32,
     /// Where it ends: it may be acknowledged once the high watermark is there.
     pub next_offset: i64,
+    /// The broker's time if it bears that, or -1.
     pub log_append_time_ms: i64,
+    /// First offset of the log.
     pub log_start: i64,
     /// It may be acknowledged now.
     pub visible: bool,
@@ -85,7 +90,7 @@ impl Storage {
         // that were sent later.
         let here = log.has(&admitted) && !turn.has_bug(96);
         if (!room || full) && !here {
-            log.refuse(&admitted.head);
+            log.refuse(admitted.head());
             if full && self.may_start_job(turn) {
                 self.start_job(turn, id);
             }
@@ -122,6 +127,7 @@ impl Storage {
         let known = appended.frames.is_none() && turn.has_bug(95);
         let told = Appended {
             base_offset: appended.base_offset,
+            leader_epoch: replica.leader_epoch(),
             next_offset: until,
             log_append_time_ms: appended.log_append_time_ms,
             log_start: replica.log().start(),
@@ -129,7 +135,10 @@ impl Storage {
             fresh: appended.frames.is_some(),
         };
         match appended.frames {
-            Some(frames) => self.journal.stage(frames, StagedChange::Batches(id, until)),
+            Some(frames) => {
+                let change = Change::Batches(replica.log().position());
+                self.stage(id, frames, change);
+            }
             None => turn.out.notes.push(Note::DuplicateSequence),
         }
         // If its files cannot be written, that shows while its tail can still be carried.
@@ -164,7 +173,7 @@ impl Storage {
 
     /// The disk is full: no room will come soon.
     pub fn is_disk_full(&self) -> bool {
-        self.journal.disk_full
+        self.disk_full
     }
 }
 

@@ -1,33 +1,58 @@
-//! Recovery: from a file, if there is one, to partitions that serve.
+//! Recovery: the journal says how much of the checkpoint log counts, that says what the logs were, and the journal's
+//! frames say what happened since. Nothing is written before all of it has been found to fit together.
 
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::checkpoint_log::{checkpoint_path, CheckpointLog};
 use super::journal::Journal;
-use super::{DiskTask, Released, Stage, Storage};
-use crate::contract::Note;
+use super::{DiskTask, Stage, Storage};
+use crate::codec::{Form, Malformed, Reader};
+use crate::contract::{NeighbourMessage, Note};
 use crate::disk::{DiskDone, DiskRequest, DiskResult};
 use crate::ids::PartitionId;
-use crate::log::frame::Frame;
+use crate::log::checkpoint::{Entry, Tombstone, CHECKPOINT_HEADER};
+use crate::log::frame::{Fact, Frame};
+use crate::log::journal::{Extent, Proof, PAGE};
+use crate::log::pieces::Pieces;
 use crate::log::recovery::{recover, Recovered, Recovery, RecoveryKnobs};
 use crate::log::Log;
-use crate::partition::Replica;
+use crate::metadata::TopicConfig;
 use crate::turn::Turn;
 
+/// Of the checkpoint files from this number on, the first that counts, and how much of it.
+fn next_file(proof: Proof, from: u32) -> Option<(u32, Extent)> {
+    let both = [
+        (proof.file.saturating_sub(1), proof.older),
+        (proof.file, proof.newer),
+    ];
+    both.into_iter()
+        .find(|(file, extent)| *file >= from && extent.len > 0)
+}
+
+/// Bytes that are read at once of a journal of this size.
+fn piece_bytes(size: u64) -> u64 {
+    (size / 2).clamp(PAGE, 4 << 20).next_multiple_of(PAGE)
+}
+
+fn empty_log(turn: &Turn, id: PartitionId, dir: String) -> Log {
+    let mut log = Log::empty(id, turn.config.cluster_id, dir);
+    log.configure(TopicConfig::default(), turn.config.knobs);
+    log
+}
+
 impl Storage {
-    pub fn journal_listed(&mut self, turn: &mut Turn, result: DiskResult) {
-        let path = self.journal.path.clone();
+    pub(super) fn journal_listed(&mut self, turn: &mut Turn, result: DiskResult) {
+        let path = self.journal.path().clone();
         match result {
             Ok(DiskDone::Listing(files)) => {
-                self.unlink_drafts(turn, &files);
+                self.note_leftovers(turn, &files);
                 let name = path.rsplit('/').next().unwrap_or_default();
                 match files.iter().find(|(file, _)| file == name) {
                     Some((_, size)) => {
                         self.stage = Stage::Reading;
-                        let request = DiskRequest::Read {
-                            file: path,
-                            offset: 0,
-                            len: *size,
-                            past_cache: true,
-                        };
-                        self.disk(turn, request, DiskTask::ReadJournal);
+                        self.read_journal(turn, Pieces::default(), *size);
                     }
                     None => self.format_journal(turn),
                 }
@@ -37,14 +62,36 @@ impl Storage {
         }
     }
 
-    pub fn journal_read(&mut self, turn: &mut Turn, result: DiskResult) {
-        let path = self.journal.path.clone();
+    fn read_journal(&mut self, turn: &mut Turn, read: Pieces, size: u64) {
+        let request = DiskRequest::Read {
+            file: self.journal.path().clone(),
+            offset: read.size(),
+            len: piece_bytes(size),
+            past_cache: true,
+        };
+        self.disk(turn, request, DiskTask::ReadJournal(read, size));
+    }
+
+    pub(super) fn journal_read(
+        &mut self,
+        turn: &mut Turn,
+        mut read: Pieces,
+        size: u64,
+        result: DiskResult,
+    ) {
+        let path = self.journal.path().clone();
         let bytes = match result {
             Ok(DiskDone::Data(bytes)) => bytes,
             Ok(done) => return self.wrong_kind(turn, &done),
             Err(_) if turn.config.knobs.unreadable_is_absent => return self.format_journal(turn),
             Err(error) => return self.halt(turn, format!("{path}: cannot be read: {error:?}")),
         };
+        // After a short read the header tells that the end is missing.
+        let whole = bytes.len() as u64 == piece_bytes(size);
+        read.push(bytes);
+        if whole && read.size() < size {
+            return self.read_journal(turn, read, size);
+        }
         let knobs = RecoveryKnobs {
             stale_closing_block: turn.config.knobs.stale_closing_block,
             bad_block_is_torn_tail: turn.config.knobs.bad_block_is_torn_tail,
@@ -52,132 +99,238 @@ impl Storage {
             short_file_is_whole: turn.has_bug(143),
             blocks_without_time: turn.has_bug(310),
         };
-        match recover(&bytes, self.owner(turn), knobs) {
+        let found = recover(&read, self.owner(turn), knobs);
+        // Its memory is wanted for the logs.
+        drop(read);
+        match found {
             Recovery::Unusable(reason) => self.halt(turn, format!("{path}: {reason}")),
-            Recovery::Journal(recovered) => self.adopt(turn, *recovered),
+            Recovery::Journal(recovered) => self.read_checkpoints(turn, recovered, 1),
         }
     }
 
-    /// Fold the journal's frames into partitions and ledger.
-    fn adopt(&mut self, turn: &mut Turn, recovered: Recovered) {
-        if recovered.unsynced_acks {
-            turn.out.notes.push(Note::LossyRestart);
-        }
-        if recovered.torn > 0 {
-            turn.out.notes.push(Note::TornTail {
-                blocks: recovered.torn,
-            });
-        }
-        self.journal = Journal::new(self.journal.path.clone(), recovered.ring);
-        self.journal.ring.incarnation = self.draws.number();
-        let mut ledger = Vec::new();
-        for (seq, frame) in recovered.frames {
-            if matches!(frame, Frame::Ledger { .. } | Frame::LedgerSnapshot { .. }) {
-                self.note_ledger_frame(&frame, seq);
-                ledger.push((seq, frame));
-            } else if let Err(reason) = self.replay(turn, seq, frame) {
-                let reason = format!("{}: block {seq}: {reason}", self.journal.path);
-                return self.halt(turn, reason);
-            }
-        }
-        let orphan = self.replicas.logs().find(|log| log.lacks_manifest());
-        if let Some(orphan) = orphan {
-            let reason = format!(
-                "{}: {:?}: no manifest covers what comes before its records",
-                self.journal.path,
-                orphan.id()
-            );
-            return self.halt(turn, reason);
-        }
-        let fault = |log: &Log| Some((log.id(), log.fault()?));
-        let fault = self.replicas.logs().find_map(fault);
-        if let Some((id, fault)) = fault {
-            let reason = format!("{}: {id:?}: {fault}", self.journal.path);
-            return self.halt(turn, reason);
-        }
-        self.released.push_back(Released::Recovered {
-            ledger,
-            stale_headers: recovered.stale_headers,
-        });
-    }
-
-    fn note_ledger_frame(&mut self, frame: &Frame, seq: u64) {
-        if let Some(ledger) = &mut self.ledger {
-            ledger.oldest_seq = match frame {
-                Frame::LedgerSnapshot { .. } => seq,
-                _ => ledger.oldest_seq.min(seq),
+    /// Go on with the checkpoint files from this number on.
+    fn read_checkpoints(&mut self, turn: &mut Turn, recovered: Box<Recovered>, from: u32) {
+        if let Some((number, extent)) = next_file(recovered.proof, from) {
+            let file = checkpoint_path(turn.config, number);
+            let request = DiskRequest::Read {
+                file,
+                offset: 0,
+                len: extent.len,
+                past_cache: true,
             };
+            self.disk(
+                turn,
+                request,
+                DiskTask::ReadCheckpoints(recovered, (number, extent)),
+            );
+        } else if let Err(reason) = self.adopt(turn, *recovered) {
+            self.halt(turn, format!("{}: {reason}", self.journal.path()));
         }
     }
 
-    /// What was read back is good: go on with the journal.
-    pub fn open_recovered(&mut self, turn: &mut Turn, stale_headers: Vec<u64>) {
-        let fresh = self.journal.ring.live.is_empty();
-        self.stage = Stage::Opening { fresh };
-        self.write_headers(turn, stale_headers, self.journal.ring.capacity);
-    }
-
-    /// What was read back cannot be used: this block, if it is one's fault.
-    pub fn refuse_recovered(&mut self, turn: &mut Turn, seq: Option<u64>, reason: String) {
-        let path = &self.journal.path;
-        let reason = match seq {
-            Some(seq) => format!("{path}: block {seq}: {reason}"),
-            None => format!("{path}: {reason}"),
+    pub(super) fn checkpoints_read(
+        &mut self,
+        turn: &mut Turn,
+        recovered: Box<Recovered>,
+        (file, extent): (u32, Extent),
+        result: DiskResult,
+    ) {
+        let is_whole =
+            |bytes: &Bytes| (bytes.len() as u64, crc32c::crc32c(bytes)) == (extent.len, extent.crc);
+        let read = match result {
+            Ok(DiskDone::Data(bytes)) if is_whole(&bytes) || turn.has_bug(428) => self
+                .adopt_entries(turn, file, bytes)
+                .map_err(|why| why.0.to_string()),
+            Ok(_) => Err(format!(
+                "it is damaged, or of another time than {}",
+                self.journal.path()
+            )),
+            Err(error) => Err(format!("cannot be read: {error:?}")),
         };
-        self.halt(turn, reason);
+        match read {
+            Ok(()) => self.read_checkpoints(turn, recovered, file + 1),
+            Err(reason) => self.halt(
+                turn,
+                format!("{}: {reason}", checkpoint_path(turn.config, file)),
+            ),
+        }
     }
 
-    fn replay(&mut self, turn: &mut Turn, seq: u64, frame: Frame) -> Result<(), String> {
-        let cluster = turn.config.cluster_id;
-        match frame {
-            Frame::Create {
-                partition,
-                seen,
-                dir,
-            } => {
-                let log = Log::empty(partition, cluster, dir);
-                self.replicas
-                    .insert(partition, Replica::new(log.created(seq, seen)));
-            }
-            Frame::Batch {
-                partition,
-                seal,
-                batch,
-            } => {
-                let log = self.log_at(turn, partition);
-                log.replay_batch(seq, (&batch, seal), turn.now.wall_ms, &turn.config.knobs)?;
-            }
-            Frame::LogStart { partition, offset } => {
-                if let Some(log) = self.replicas.log_mut(&partition) {
-                    log.start_at(offset);
-                    self.owed.insert(partition);
+    fn adopt_entries(&mut self, turn: &Turn, file: u32, bytes: Bytes) -> Result<(), Malformed> {
+        let mut reader = Reader::new(bytes, 0, Form::Stored);
+        if reader.raw(CHECKPOINT_HEADER.len())? != CHECKPOINT_HEADER {
+            return Err(Malformed("its format version is unknown"));
+        }
+        while let Some((id, entry)) = Entry::read(&mut reader)? {
+            self.dropping.cancel(id);
+            match entry {
+                Entry::Manifest(manifest) => {
+                    if manifest.whole {
+                        self.replicas.insert(empty_log(turn, id, String::new()));
+                    }
+                    let log = self
+                        .replicas
+                        .log_mut(&id)
+                        .ok_or(Malformed("a partition's first manifest is missing"))?;
+                    log.adopt_manifest(*manifest, file);
                 }
-            }
-            Frame::Manifest { partition, body } => {
-                let log = self.log_at(turn, partition);
-                log.replay_manifest(seq, body, &turn.config.knobs)
-                    .ok_or("a manifest is bad")?;
-            }
-            Frame::Carried { partition, base } => {
-                self.log_at(turn, partition).skip_to(base);
-            }
-            Frame::Drop { partition, dir } => {
-                self.replicas.remove(&partition);
-                self.owed.remove(&partition);
-                if !turn.has_bug(240) {
-                    self.journal.dropping.replay(partition, dir, seq);
+                Entry::Tombstone(tombstone) => {
+                    self.replicas.remove(&id);
+                    self.dropping.insert(id, tombstone, true);
                 }
+                Entry::Removed => drop(self.replicas.remove(&id)),
             }
-            // The ledger's.
-            Frame::Ledger { .. } | Frame::LedgerSnapshot { .. } => {}
         }
         Ok(())
     }
 
-    /// The log as read back so far: a manifest yet to come names its folder.
-    fn log_at(&mut self, turn: &mut Turn, id: PartitionId) -> &mut Log {
-        let cluster = turn.config.cluster_id;
-        let new = || Replica::new(Log::empty(id, cluster, String::new()));
-        self.replicas.get_or_insert(id, new).log_mut()
+    /// Replay the journal's frames, and go on with it if all fits together.
+    fn adopt(&mut self, turn: &mut Turn, recovered: Recovered) -> Result<(), String> {
+        let blocks = recovered.torn;
+        turn.out
+            .notes
+            .extend(recovered.unsynced_acks.then_some(Note::LossyRestart));
+        turn.out
+            .notes
+            .extend((blocks > 0).then_some(Note::TornTail { blocks }));
+        self.journal = Journal::new(
+            self.journal.path().clone(),
+            recovered.ring,
+            self.draws.number(),
+        );
+        self.checkpoints = CheckpointLog::new(recovered.proof);
+        // Partitions of which frames come and nothing else: a later frame must drop them.
+        let mut orphans = BTreeSet::new();
+        for block in recovered.blocks {
+            for (seq, frame) in block.frames()? {
+                self.replay(turn, seq, frame, &mut orphans)
+                    .map_err(|why| format!("block {seq}: {why}"))?;
+            }
+        }
+        for id in orphans {
+            let row = self.dropping.rows.get_mut(&id);
+            row.ok_or_else(|| {
+                format!("{id:?}: no manifest covers what comes before its records")
+            })?
+            .durable = false;
+        }
+        if let Some((id, fault)) = self
+            .replicas
+            .logs()
+            .find_map(|log| Some((log.id(), log.fault()?)))
+        {
+            return Err(format!("{id:?}: {fault}"));
+        }
+        self.stage = Stage::Opening {
+            fresh: self.journal.ring().live().is_empty(),
+        };
+        self.write_headers(
+            turn,
+            recovered.stale_headers,
+            self.journal.ring().capacity(),
+        );
+        Ok(())
+    }
+
+    fn replay(
+        &mut self,
+        turn: &Turn,
+        seq: u64,
+        frame: Frame,
+        orphans: &mut BTreeSet<PartitionId>,
+    ) -> Result<(), String> {
+        let id = frame.partition;
+        let dropped = self
+            .dropping
+            .rows
+            .get(&id)
+            .is_some_and(|row| seq < row.since);
+        match (frame.fact, self.replicas.log_mut(&id)) {
+            (_, Some(log)) if seq < log.since() && !turn.has_bug(430) => {}
+            (Fact::Drop(dir), log) => {
+                let needed_seq = log.as_ref().and_then(|log| log.oldest_seq()).unwrap_or(seq);
+                orphans.remove(&id);
+                // A folder may be removed twice: the frame may be all that tells of it.
+                if self.replicas.remove(&id).is_some()
+                    || !(dir.is_empty() || self.dropping.rows.contains_key(&id))
+                {
+                    let tombstone = Tombstone { since: seq, dir };
+                    self.dropping.insert(id, tombstone.clone(), true);
+                    self.checkpoints
+                        .stage(id, &Entry::Tombstone(tombstone), Some(needed_seq));
+                }
+            }
+            (fact, Some(log)) => log.replay(seq, frame.generation, fact)?,
+            (Fact::Create { seen, dir }, None) if !dropped => {
+                let mut log = empty_log(turn, id, dir);
+                log.begins_in(seq);
+                log.seen_at(Some(seen));
+                self.dropping.cancel(id);
+                self.replicas.insert(log);
+                orphans.remove(&id);
+            }
+            (_, None) => drop(orphans.insert(id)),
+        }
+        Ok(())
+    }
+
+    /// Sync what recovery read, before anything is promised on it: the file's name too, as the start
+    /// that made it may have died before it did.
+    pub(super) fn open_journal(&mut self, turn: &mut Turn, fresh: bool) {
+        self.stage = Stage::Opening { fresh };
+        let (mut files, dirs) = (vec![self.journal.path().clone()], vec!["journal".into()]);
+        files.retain(|_| !turn.has_bug(83));
+        self.disk(turn, DiskRequest::SyncMany { files, dirs }, DiskTask::Open);
+    }
+
+    /// The journal is synced: recovery may promise.
+    pub(super) fn journal_open(&mut self, turn: &mut Turn, result: DiskResult) {
+        let Stage::Opening { fresh } = self.stage else {
+            return;
+        };
+        if let Err(error) = result {
+            let reason = format!("{}: cannot be synced: {error:?}", self.journal.path());
+            return self.halt(turn, reason);
+        }
+        self.journal.opened();
+        self.checkpoints
+            .opened(self.replicas.logs().map(Log::manifest_bytes).sum());
+        for id in Vec::from_iter(self.replicas.keys()) {
+            if let Some(replica) = self.replicas.get_mut(&id) {
+                replica.log_mut().open(turn.now.wall_ms);
+                replica.made_durable(replica.log().position());
+            }
+            if !turn.has_bug(160) {
+                self.let_go(id);
+            }
+        }
+        for id in Vec::from_iter(self.dropping.rows.keys().copied()) {
+            match self.dropping.is_durable(id) {
+                true if turn.has_bug(240) => self.forget_dropped(id),
+                true => self.drop_durable(id),
+                false => {
+                    self.stage_drop_frame(id);
+                    self.dropping.begin(id);
+                }
+            }
+        }
+        self.stage = Stage::Ready;
+        self.tell_opened(turn, fresh);
+    }
+
+    pub(super) fn tell_opened(&mut self, turn: &mut Turn, fresh: bool) {
+        let holds = !self.replicas.is_empty();
+        turn.tell(
+            turn.config.quorum(),
+            NeighbourMessage::Opened { fresh, holds },
+        );
+    }
+
+    /// Whether a completed operation carries a listing or data is the driver's promise.
+    pub(super) fn wrong_kind(&mut self, turn: &mut Turn, done: &DiskDone) {
+        self.halt(
+            turn,
+            format!("{}: the driver answered {done:?}", self.journal.path()),
+        );
     }
 }

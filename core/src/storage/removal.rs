@@ -1,14 +1,14 @@
 //! How what is left of partitions that are gone is removed: see `dropped.rs`.
 
-use super::dropped::{Dropped, Step, ACTIVE_MAX};
-use super::journal::StagedChange;
+use super::dropped::{Step, ACTIVE_MAX};
+use super::journal::Change;
 use super::{DiskTask, Stage, Storage};
 use crate::contract::{NeighbourMessage, Note};
-use crate::disk::{DiskDone, DiskRequest, DiskResult, Path};
-use crate::ids::{PartitionId, ShardId};
-use crate::log::frame::{Frame, TOPICS};
+use crate::disk::{DiskDone, DiskRequest, DiskResult};
+use crate::ids::PartitionId;
+use crate::log::checkpoint::{Entry, Tombstone};
+use crate::log::frame::{Fact, Frame, TOPICS};
 use crate::log::Log;
-use crate::time::Instant;
 use crate::turn::Turn;
 
 /// Files of one folder being unlinked at a time.
@@ -17,116 +17,111 @@ const UNLINKS_MAX: usize = 64;
 const RETRY_AFTER_MS: u64 = 5_000;
 
 impl Storage {
-    /// Shard 0 is told how far this one follows its metadata, and how much of what is gone is left.
+    /// The quorum is told how far this one follows its metadata, and how much of what is gone is left.
     pub fn tell_applied(&mut self, turn: &mut Turn) {
         if !turn.has_metadata() {
             return;
         }
-        let offset = turn.image.offset;
-        let removing = self.journal.dropping.count();
+        let offset = turn.image.offset();
+        let removing = self.dropping.count();
         let message = NeighbourMessage::Applied { offset, removing };
-        turn.tell(ShardId(0), message);
+        turn.tell(turn.config.quorum(), message);
     }
 
     /// The partition is gone: the journal says so next. `moved` if its files are in use elsewhere.
-    pub fn stage_drop(&mut self, log: &Log, moved: bool) {
-        let dir = (!moved).then(|| log.dir().into());
-        self.stage_gone(log.id(), dir, log.oldest_seq());
+    pub(super) fn stage_drop(&mut self, turn: &Turn, log: &Log, moved: bool) {
+        let dir = if moved { "" } else { log.dir() };
+        self.stage_tombstone(turn, log.id(), dir, log.oldest_seq());
+        self.stage_drop_frame(log.id());
+        self.dropping.begin(log.id());
     }
 
-    /// The folder is to be removed, of a partition that was never in this journal.
-    pub fn stage_removal(&mut self, id: PartitionId, dir: Path) {
-        self.stage_gone(id, Some(dir), 0);
-    }
-
-    fn stage_gone(&mut self, id: PartitionId, dir: Option<Path>, oldest: u64) {
-        let row = Dropped {
-            dir,
-            oldest,
-            durable: false,
-            staged: false,
-            step: Step::Waiting,
-            told: false,
+    /// Until it is synced a start may find frames of the partition, and needs all from block `needed_seq` on.
+    pub(super) fn stage_tombstone(
+        &mut self,
+        turn: &Turn,
+        id: PartitionId,
+        dir: &str,
+        needed_seq: Option<u64>,
+    ) {
+        let tombstone = Tombstone {
+            since: self.journal.ring().next_seq(),
+            dir: dir.into(),
         };
-        self.journal.dropping.rows.insert(id, row);
-        self.stage_drop_frame(id);
+        self.dropping.insert(id, tombstone.clone(), false);
+        let needed_seq = needed_seq.unwrap_or(u64::MAX).min(self.journal.open_seq());
+        let entry = if turn.has_bug(101) {
+            Entry::Removed
+        } else {
+            Entry::Tombstone(tombstone)
+        };
+        self.checkpoints.stage(id, &entry, Some(needed_seq));
     }
 
-    fn stage_drop_frame(&mut self, id: PartitionId) {
-        let Some(row) = self.journal.dropping.rows.get_mut(&id) else {
-            return;
-        };
-        row.staged = true;
-        let dir = row.dir.as_deref().unwrap_or_default().to_string();
-        let change = match row.dir {
-            Some(_) => StagedChange::Dropped(id),
-            None => StagedChange::MovedOut(id),
-        };
-        let frame = Frame::Drop { partition: id, dir };
-        self.journal.stage([frame.encode()], change);
-    }
-
-    /// Its first frame was still staged, and is in this block now.
-    pub fn note_dropping(&mut self, id: PartitionId, seq: u64) {
-        if let Some(row) = self.journal.dropping.rows.get_mut(&id) {
-            row.oldest = seq;
+    pub(super) fn stage_drop_frame(&mut self, id: PartitionId) {
+        if let Some(row) = self.dropping.rows.get(&id) {
+            let frame = Frame {
+                partition: id,
+                generation: 0,
+                fact: Fact::Drop(row.tombstone().dir),
+            };
+            self.journal.stage(id, [frame.encode()], Change::Dropped);
         }
     }
 
-    /// Block `seq` durably says so: nothing else of the partition is needed any more, and not that
-    /// either if no folder is to be removed.
-    pub fn drop_durable(&mut self, id: PartitionId, seq: u64) {
-        let dropping = &mut self.journal.dropping;
-        let Some(row) = dropping.rows.get_mut(&id) else {
-            return;
-        };
-        if row.dir.is_none() {
-            dropping.rows.remove(&id);
-            return;
+    /// That frame is durable.
+    pub(super) fn drop_durable(&mut self, id: PartitionId) {
+        if let Some(rehoming) = &mut self.rehoming {
+            rehoming.here.remove(&id);
         }
-        (row.oldest, row.staged) = (seq, false);
-        if !std::mem::replace(&mut row.durable, true) {
-            dropping.waiting.set(Instant(0), id);
-        }
-    }
-
-    /// Folders that take their time do not hold up the ring: their frames go into its head once more.
-    /// `oldest`: the block that keeps the ring from being freed, for which nothing waits.
-    pub fn carry_drops(&mut self, horizon: u64, oldest: u64) {
-        let rows = self.journal.dropping.rows.iter();
-        let old = rows.filter(|(_, row)| row.durable && !row.staged && row.oldest < horizon);
-        let old: Vec<(PartitionId, u64)> = old.map(|(id, row)| (*id, row.oldest)).collect();
-        for (id, seq) in old {
-            if seq == oldest || !self.journal.is_crowded() {
-                self.stage_drop_frame(id);
+        match self.dropping.rows.get_mut(&id) {
+            Some(row) if row.dir.is_some() => {
+                row.durable = true;
+                self.dropping.begin(id);
             }
+            _ => self.forget_dropped(id),
+        }
+    }
+
+    /// Nothing is left of the partition.
+    pub(super) fn forget_dropped(&mut self, id: PartitionId) {
+        if self.dropping.cancel(id) {
+            self.checkpoints.stage(id, &Entry::Removed, None);
         }
     }
 
     /// Go on with the folders that are to be removed.
-    pub fn remove_folders(&mut self, turn: &mut Turn) {
+    pub(super) fn remove_folders(&mut self, turn: &mut Turn) {
         if self.stage != Stage::Ready || self.stopping {
             return;
         }
-        while self.journal.dropping.active < ACTIVE_MAX {
-            let Some(id) = self.journal.dropping.waiting.pop_due(turn.now.mono) else {
+        while self.dropping.active < ACTIVE_MAX {
+            let Some(id) = self.dropping.waiting.pop_due(turn.now.mono) else {
                 break;
             };
+            if !self
+                .dropping
+                .rows
+                .get(&id)
+                .is_some_and(|row| row.step == Step::Waiting)
+            {
+                continue;
+            }
             // A write-behind that was given to the disk may yet write, and would make the folder anew.
             let writes = |task: &DiskTask| matches!(task, DiskTask::Job(of, _) if *of == id);
             if self.ops.values().any(writes) {
                 self.removal_waits(turn, id);
                 continue;
             }
-            self.journal.dropping.active += 1;
+            self.dropping.active += 1;
             self.list_folder(turn, id);
         }
-        let dropping = &mut self.journal.dropping;
         if turn.has_bug(107) {
-            for id in std::mem::take(&mut dropping.removed) {
-                dropping.rows.remove(&id);
+            for id in std::mem::take(&mut self.dropping.removed) {
+                self.forget_dropped(id);
             }
         }
+        let dropping = &mut self.dropping;
         if !dropping.syncing && !dropping.removed.is_empty() {
             dropping.syncing = true;
             let removed = std::mem::take(&mut dropping.removed);
@@ -141,11 +136,11 @@ impl Storage {
 
     fn removal_waits(&mut self, turn: &mut Turn, id: PartitionId) {
         let at = turn.now.mono.plus_millis(RETRY_AFTER_MS);
-        self.journal.dropping.waiting.set(at, id);
+        self.dropping.waiting.set(at, id);
     }
 
     fn list_folder(&mut self, turn: &mut Turn, id: PartitionId) {
-        let Some(row) = self.journal.dropping.rows.get_mut(&id) else {
+        let Some(row) = self.dropping.rows.get_mut(&id) else {
             return;
         };
         row.step = Step::Listing;
@@ -154,8 +149,8 @@ impl Storage {
     }
 
     /// An operation of a removal ended.
-    pub fn removal_step(&mut self, turn: &mut Turn, id: PartitionId, result: DiskResult) {
-        let Some(row) = self.journal.dropping.rows.get_mut(&id) else {
+    pub(super) fn removal_step(&mut self, turn: &mut Turn, id: PartitionId, result: DiskResult) {
+        let Some(row) = self.dropping.rows.get_mut(&id) else {
             return;
         };
         let Some(dir) = row.dir.clone() else {
@@ -189,7 +184,7 @@ impl Storage {
             }
             (Step::Removing, Ok(_)) => {
                 row.step = Step::Removed;
-                let dropping = &mut self.journal.dropping;
+                let dropping = &mut self.dropping;
                 dropping.active -= 1;
                 dropping.removed.push(id);
             }
@@ -202,12 +197,12 @@ impl Storage {
     }
 
     fn removal_failed(&mut self, turn: &mut Turn, id: PartitionId) {
-        self.journal.dropping.active -= usize::from(!turn.has_bug(155));
+        self.dropping.active -= usize::from(!turn.has_bug(155));
         self.removal_again(turn, id);
     }
 
     fn removal_again(&mut self, turn: &mut Turn, id: PartitionId) {
-        if let Some(row) = self.journal.dropping.rows.get_mut(&id) {
+        if let Some(row) = self.dropping.rows.get_mut(&id) {
             row.step = Step::Waiting;
             let dir = row.dir.as_deref().unwrap_or_default().to_string();
             if !std::mem::replace(&mut row.told, true) {
@@ -218,16 +213,22 @@ impl Storage {
     }
 
     /// The folders are durably gone, and with that the last trace of their partitions may go.
-    pub fn removed_synced(
+    pub(super) fn removed_synced(
         &mut self,
         turn: &mut Turn,
         removed: Vec<PartitionId>,
         result: DiskResult,
     ) {
-        self.journal.dropping.syncing = false;
+        self.dropping.syncing = false;
         for id in removed {
             match result {
-                Ok(_) => drop(self.journal.dropping.rows.remove(&id)),
+                Ok(_) if self.dropping.is_durable(id) => self.forget_dropped(id),
+                // It is looked at once more when the frame is durable.
+                Ok(_) => {
+                    if let Some(row) = self.dropping.rows.get_mut(&id) {
+                        row.step = Step::Waiting;
+                    }
+                }
                 Err(_) => self.removal_again(turn, id),
             }
         }

@@ -1,70 +1,81 @@
-//! Retention by time and bytes, looked at every few seconds, and producers long unseen.
+//! Retention by time and bytes, and producers long unseen. Every few seconds those partitions are looked at that have
+//! changed or whose time has come, some in each turn; one at rest costs nothing.
 
 use super::{Storage, RETENTION_EVERY_MS};
+use crate::ids::PartitionId;
 use crate::log::Ages;
 use crate::turn::Turn;
 
 /// Producers unseen for this long are forgotten (`producer.id.expiration.ms`, Kafka's default).
 const PRODUCER_EXPIRATION_MS: i64 = 86_400_000;
+/// Partitions that a turn looks at.
+const LOOKS_IN_TURN: usize = 512;
 
 impl Storage {
-    /// Do so if it is time. Until metadata is there, no topic's retention is known.
-    pub fn retain_when_due(&mut self, turn: &mut Turn) {
-        if self.is_ready() && turn.now.mono >= self.retention_at {
+    /// Go on with it if it is time. Until metadata is there, no topic's retention is known.
+    pub(super) fn retain_when_due(&mut self, turn: &mut Turn) {
+        if turn.now.mono >= self.retention_at {
             self.retention_at = turn.now.mono.plus_millis(RETENTION_EVERY_MS);
             if turn.has_metadata() {
-                self.retain(turn);
+                self.find_due(turn);
+                self.unlink_leftovers(turn);
             }
         }
+        let next = self
+            .to_retain
+            .split_off(self.to_retain.len().saturating_sub(LOOKS_IN_TURN));
+        next.into_iter().for_each(|id| self.retain(turn, id));
     }
 
-    /// Retention, and producers long unseen.
-    fn retain(&mut self, turn: &mut Turn) {
+    fn find_due(&mut self, turn: &Turn) {
         self.clock.read(turn.now, turn.has_bug(220));
-        let (now_ms, latest_ms) = (self.clock.earliest_ms(), self.clock.latest_ms());
-        self.bound_manifests(turn);
-        let sure = self.clock.is_sure(turn.now);
-        if sure {
-            self.journal.ring.end_future(now_ms);
+        let now_ms = self.clock.earliest_ms();
+        if self.clock.is_sure(turn.now) {
+            self.journal.end_future(now_ms);
         }
-        let ring = &self.journal.ring;
+        // When a partition is due was reckoned with a clock that was ahead.
+        let went_back = now_ms < std::mem::replace(&mut self.retained_ms, now_ms);
+        let all = went_back || turn.has_bug(223);
+        self.to_retain = self.replicas.due(if all { i64::MAX } else { now_ms });
+    }
+
+    fn retain(&mut self, turn: &mut Turn, id: PartitionId) {
+        let rolls = self.rolls_left(turn) > 0;
+        let (now_ms, latest_ms) = (self.clock.earliest_ms(), self.clock.latest_ms());
+        let (ring, sure) = (self.journal.ring(), self.clock.is_sure(turn.now));
         let ages = Ages {
             now_ms,
             written: &|seq| ring.written_ms(seq).unwrap_or(latest_ms),
             trust: turn.config.knobs.trust_producer_timestamps || turn.has_bug(223) && sure,
         };
-        let mut starts = Vec::new();
-        let mut behind = Vec::new();
         let expiration = match turn.has_bug(103) {
             true => PRODUCER_EXPIRATION_MS / 86_400,
             false if turn.has_bug(243) => PRODUCER_EXPIRATION_MS * 7,
             false if turn.has_bug(244) => PRODUCER_EXPIRATION_MS / 24,
             false => PRODUCER_EXPIRATION_MS,
         };
-        for replica in self.replicas.values_mut() {
-            let log = replica.log_mut();
-            let id = log.id();
-            if sure && log.end_future(now_ms) {
-                self.owed.insert(id);
-            }
-            log.expire_producers(now_ms.saturating_sub(expiration));
-            let due = replica.retention(&ages);
-            let start = due
-                .start
-                .filter(|start| *start > replica.log().pending_start());
-            starts.extend(start.map(|start| (id, start)));
-            if due.write_behind && !replica.log().manifest_pending() {
-                behind.push(id);
-            }
-        }
-        for (id, start) in starts {
+        let Some(replica) = self.replicas.get_mut(&id) else {
+            return;
+        };
+        let log = replica.log_mut();
+        log.allow_rolls(rolls);
+        self.owed
+            .extend((sure && log.end_future(now_ms)).then_some(id));
+        let oldest = log.expire_producers(now_ms.saturating_sub(expiration));
+        let mut due = replica.retention(&ages);
+        due.again_by(oldest.map(|seen| seen.saturating_add(expiration)));
+        // What cannot begin now is tried next time.
+        due.again_by(due.write_behind.then_some(now_ms));
+        let start = due
+            .start
+            .filter(|start| *start > replica.log().pending_start());
+        self.replicas
+            .look_again(id, due.again_ms.filter(|_| !turn.has_bug(429)));
+        if let Some(start) = start {
             self.stage_log_start(id, start, None);
         }
-        // The rest is looked at again next time.
-        for id in behind {
-            if self.may_start_job(turn) {
-                self.start_job(turn, id);
-            }
+        if due.write_behind && self.may_start_job(turn) {
+            self.start_job(turn, id);
         }
     }
 }

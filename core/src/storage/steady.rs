@@ -21,7 +21,7 @@ pub struct SteadyClock {
 
 impl SteadyClock {
     /// A clock that is believed. It is in doubt nonetheless: machines start before their time source answers.
-    pub fn new(now: Now) -> SteadyClock {
+    pub(super) fn new(now: Now) -> SteadyClock {
         SteadyClock {
             last: now,
             between: (now.wall_ms, now.wall_ms),
@@ -30,7 +30,7 @@ impl SteadyClock {
     }
 
     /// Look at the clock: at least once a minute, and whenever something is written.
-    pub fn read(&mut self, now: Now, has_bug: bool) {
+    pub(super) fn read(&mut self, now: Now, has_bug: bool) {
         // Blocks may be less than a millisecond apart: rounded one by one, no time would pass between them.
         let passed = (now.mono.0 / 1_000_000).saturating_sub(self.last.mono.0 / 1_000_000);
         let passed = i64::try_from(passed).unwrap_or(i64::MAX);
@@ -49,17 +49,17 @@ impl SteadyClock {
     }
 
     /// It has gone evenly for a while.
-    pub fn is_sure(&self, now: Now) -> bool {
+    pub(super) fn is_sure(&self, now: Now) -> bool {
         now.mono >= self.doubted_until
     }
 
     /// What time it is at least, ms since 1970: by this records grow old.
-    pub fn earliest_ms(&self) -> i64 {
+    pub(super) fn earliest_ms(&self) -> i64 {
         self.between.0
     }
 
     /// What time it is at most: this is noted for what is written.
-    pub fn latest_ms(&self) -> i64 {
+    pub(super) fn latest_ms(&self) -> i64 {
         self.between.1
     }
 }

@@ -17,39 +17,39 @@ pub const ACTIVE_MAX: usize = 8;
 /// A partition whose files are being unlinked.
 #[derive(Clone, Debug)]
 pub struct Row {
-    pub bases: Vec<i64>,
+    pub(super) bases: Vec<i64>,
     /// Operations still out.
-    pub left: usize,
-    pub failed: bool,
+    pub(super) left: usize,
+    pub(super) failed: bool,
     /// The folder's entries are being made durable.
-    pub syncing: bool,
+    pub(super) syncing: bool,
 }
 
 /// All of them, and those to come.
 #[derive(Clone, Debug, Default)]
 pub struct Unlinking {
-    pub waiting: Timers<PartitionId>,
-    pub active: BTreeMap<PartitionId, Row>,
+    pub(super) waiting: Timers<PartitionId>,
+    pub(super) active: BTreeMap<PartitionId, Row>,
     /// Some of its files could not be removed, which an operator was told. The next try begins behind this one: a
     /// file that never goes must not keep the others.
-    pub failing: BTreeMap<PartitionId, i64>,
+    pub(super) failing: BTreeMap<PartitionId, i64>,
 }
 
 impl Unlinking {
     /// Rows, for reports.
-    pub fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.waiting.len() + self.active.len()
     }
 
     /// When the next try is due.
-    pub fn deadline(&self) -> Option<Instant> {
+    pub(super) fn deadline(&self) -> Option<Instant> {
         let room = self.active.len() < ACTIVE_MAX;
         self.waiting.next().filter(|_| room)
     }
 
     /// These may go from now on, maybe once more: a write-behind that failed had begun them anew since an
     /// unlink of theirs was asked for, so that its end says nothing of them.
-    pub fn go_again(&mut self, id: PartitionId, bases: &BTreeSet<i64>) {
+    pub(super) fn go_again(&mut self, id: PartitionId, bases: &BTreeSet<i64>) {
         if let Some(row) = self.active.get_mut(&id) {
             row.bases.retain(|base| !bases.contains(base));
         }

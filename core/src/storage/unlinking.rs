@@ -17,7 +17,7 @@ const RETRY_AFTER_MS: u64 = 5_000;
 
 impl Storage {
     /// The partition has files that may go.
-    pub fn wants_unlinking(&mut self, id: PartitionId) {
+    pub(super) fn wants_unlinking(&mut self, id: PartitionId) {
         let gone = |log: &&crate::log::Log| !log.gone().is_empty();
         if self.replicas.log(&id).filter(gone).is_some() {
             self.unlinking.waiting.set(Instant(0), id);
@@ -26,7 +26,7 @@ impl Storage {
 
     /// Go on with the files that may go. Not before clients are served: until then a partition may
     /// stand in two journals.
-    pub fn unlink_gone(&mut self, turn: &mut Turn) {
+    pub(super) fn unlink_gone(&mut self, turn: &mut Turn) {
         if self.stage != Stage::Ready || !turn.has_metadata() || self.stopping {
             return;
         }
@@ -70,7 +70,7 @@ impl Storage {
     }
 
     /// An operation of these ended.
-    pub fn unlink_step(&mut self, turn: &mut Turn, id: PartitionId, result: DiskResult) {
+    pub(super) fn unlink_step(&mut self, turn: &mut Turn, id: PartitionId, result: DiskResult) {
         let Some(row) = self.unlinking.active.get_mut(&id) else {
             return;
         };

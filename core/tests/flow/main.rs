@@ -139,7 +139,7 @@ impl World {
             undone: None,
             woken: 0,
         };
-        for shard in 0..shards {
+        for shard in 0..=shards {
             let config = Config {
                 limits: LIMITS,
                 ..turns::config(shard, shards)
@@ -202,7 +202,7 @@ impl World {
     /// Send a request to the connection's shard, conn modulo shards, without waiting.
     fn send(&mut self, conn: u64, request: Request, held: u64) -> CallId {
         self.calls += 1;
-        let (call, shard) = (CallId(self.calls), conn as usize % self.shards.len());
+        let (call, shard) = (CallId(self.calls), conn as usize % (self.shards.len() - 1));
         let conn = ConnId(conn);
         if self.conns.insert(conn) {
             self.inputs.push_back((shard, Input::Connect { conn }));
@@ -263,7 +263,7 @@ impl World {
     /// A partition of a topic that this shard does not have.
     fn partition_elsewhere(&self, name: &str, shard: usize) -> i32 {
         let image = self.shards[0].image().expect("metadata");
-        let topic = image.names[name];
+        let topic = image.names()[name];
         let others = self.shards.iter().enumerate().filter(|row| row.0 != shard);
         let mut replicas = others.flat_map(|(_, shard)| shard.replicas());
         let of_topic = replicas.find(|replica| replica.log().id().topic == topic);

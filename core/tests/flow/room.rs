@@ -47,13 +47,19 @@ fn created(response: Option<Response>) -> Option<ErrorCode> {
 #[test]
 fn topics_can_be_deleted_where_there_is_no_room_for_new_ones() {
     let mut world = without_room();
+    // Nor can the metadata's ring be freed.
+    world.stalled = Some("journal/metadata/");
     // As much as a topic's configs can be in this journal: it keeps nobody waiting.
     let zeros = format!("{}1", "0".repeat(200_000));
-    let large = world.ask(1, create("large", &[("retention.ms", &zeros)]));
-    assert_eq!(
-        created(Some(large)),
-        Some(ErrorCode::ThrottlingQuotaExceeded)
-    );
+    let mut large = create("large", &[("retention.ms", &zeros)]);
+    if let Request::CreateTopics(request) = &mut large {
+        request.validate_only = true;
+    }
+    let throttled = (0..1_000).find(|number| {
+        world.topic(&format!("first-{number}"), 1);
+        created(Some(world.ask(1, large.clone()))) == Some(ErrorCode::ThrottlingQuotaExceeded)
+    });
+    assert!(throttled > Some(0));
     let mut made = 0;
     let waits = loop {
         let call = world.send(1, create(&format!("new-{made}"), &[]), 100);
@@ -103,4 +109,47 @@ fn a_partition_that_cannot_be_written_shows_before_its_tail_is_too_large_to_be_c
     for _ in 0..400 {
         assert_eq!(send(2, "good"), ErrorCode::None);
     }
+}
+
+/// Each deletion takes a page of the ring. The one that would make room on the disk may come after the last.
+#[test]
+fn a_deleted_topic_makes_room_though_the_ring_has_no_page_left_to_say_so() {
+    let mut world = without_room();
+    let folder = format!(
+        "{}/",
+        world.shards[0]
+            .replicas()
+            .find(|it| it.log().end() == 0)
+            .expect("b")
+            .log()
+            .dir()
+    );
+    world
+        .disk
+        .files
+        .insert(format!("{folder}00000000000000000000.log"), vec![0; 10]);
+    for name in (0..200)
+        .map(|number| format!("new-{number}"))
+        .chain(["b".into()])
+    {
+        assert!(world
+            .disk
+            .files
+            .keys()
+            .any(|file| file.starts_with(&folder)));
+        world.ask(1, create(&name, &[]));
+        let topics = vec![named(&name).into()];
+        world.ask(
+            1,
+            Request::DeleteTopics(DeleteTopicsRequest {
+                topics,
+                ..Default::default()
+            }),
+        );
+    }
+    assert!(!world
+        .disk
+        .files
+        .keys()
+        .any(|file| file.starts_with(&folder)));
 }

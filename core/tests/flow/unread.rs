@@ -122,7 +122,7 @@ fn calls_that_the_ledger_works_on_do_not_answer_more_than_there_is_room_for() {
         world.unread = true;
         world.unstall();
         let most = LIMITS.reply_bytes + 25_000;
-        for shard in &world.shards {
+        for shard in &world.shards[..shards.into()] {
             let held = shard.pools().large_replies.held();
             assert!((1..=most).contains(&held), "{held}");
         }
@@ -132,7 +132,7 @@ fn calls_that_the_ledger_works_on_do_not_answer_more_than_there_is_room_for() {
         assert!(world.answers.iter().any(|row| row.1 == call));
         world.unread = false;
         for (conn, _, response) in std::mem::take(&mut world.answers) {
-            let shard = conn.0 as usize % world.shards.len();
+            let shard = conn.0 as usize % (world.shards.len() - 1);
             let bytes = response.held_bytes();
             world.inputs.push_back((shard, Input::Sent { conn, bytes }));
         }

@@ -11,6 +11,7 @@ use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
 use seedlog_core::config::Config;
 use seedlog_core::contract::{Effects, Halt, Input, Note};
 use seedlog_core::ids::{CallId, ConnId, Uuid};
+use seedlog_core::limits::Limits;
 use seedlog_core::log::rows::{Owner, Row};
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::{shards_to_run, Shard};
@@ -32,7 +33,7 @@ pub struct Broker {
     /// What an operator would be told of a start, once per shard.
     told: Vec<String>,
     /// Files as they were when they were put aside.
-    kept: BTreeMap<String, (String, Vec<u8>)>,
+    kept: BTreeMap<String, BTreeMap<String, Vec<u8>>>,
     /// Shards wanted, and how many want to be booted again.
     wanted: u16,
     again: usize,
@@ -136,9 +137,14 @@ impl Broker {
         let files = self.disk.files.keys();
         let journals = files.filter_map(|path| path.strip_prefix("journal/"));
         let running = shards_to_run(shards, journals);
-        for shard in 0..running {
+        for shard in 0..=running {
             let config = Config {
                 shards,
+                limits: Limits {
+                    segments: 292,
+                    producers: 235,
+                    ..Limits::DEFAULT
+                },
                 journal_initial_bytes: 128 << 10,
                 journal_max_bytes: 256 << 10,
                 ..turns::config(shard, running)
@@ -146,7 +152,7 @@ impl Broker {
             let mut out = Effects::default();
             self.shards.push(Shard::boot(
                 config,
-                [self.starts + shard as u8; 32],
+                std::array::from_fn(|at| [self.starts, shard as u8][at % 2]),
                 self.now,
                 &mut out,
             ));
@@ -311,7 +317,7 @@ impl Broker {
                     .disk
                     .files
                     .keys()
-                    .filter(|path| path.ends_with(".ring"));
+                    .filter(|path| path.contains("shard-") && path.ends_with(".ring"));
                 let journals: Vec<String> = journals.cloned().collect();
                 let mut told = self.what_was_told();
                 told.push(journals.join(" "));
@@ -378,18 +384,15 @@ impl Broker {
                 Vec::new()
             }
             "keep" => {
-                let label = label.expect("as=");
-                let mut names = self.disk.files.keys();
-                let name = names.find(|path| path.contains(rest[0])).cloned();
-                let name = name.expect("a file of that name");
-                let bytes = self.disk.files[&name].clone();
-                self.kept.insert(label, (name, bytes));
+                let mut files = self.disk.files.clone();
+                files.retain(|path, _| path.contains(rest[0]));
+                assert!(!files.is_empty(), "no file of that name");
+                self.kept.insert(label.expect("as="), files);
                 Vec::new()
             }
             "put-back" => {
-                let (name, bytes) = self.kept[rest[0]].clone();
-                self.disk.files.insert(name.clone(), bytes.clone());
-                self.disk.durable.insert(name, bytes);
+                self.disk.files.extend(self.kept[rest[0]].clone());
+                self.disk.durable.extend(self.kept[rest[0]].clone());
                 Vec::new()
             }
             "stray" => {

@@ -137,7 +137,7 @@ impl Broker {
         (self.fault, self.halted) = (Fault::None, false);
         self.starts += 1;
         let mut lanes = Vec::new();
-        for shard in 0..self.wanted {
+        for shard in 0..=self.wanted {
             let config = Config {
                 limits: Limits::DEFAULT.for_shards(self.wanted),
                 journal_max_bytes: 16 << 20,
@@ -232,7 +232,7 @@ impl Broker {
     }
 
     fn shard_of(&self, conn: u64) -> usize {
-        conn as usize % self.shards.len()
+        conn as usize % usize::from(self.wanted)
     }
 
     /// Bytes of the client arrive, and all is done that can be done at this time.

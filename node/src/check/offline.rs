@@ -65,7 +65,7 @@ impl Offline {
             let journals = this.disk.list("journal").map_err(|e| format!("{e:?}"))?;
             let names = journals.iter().map(|(name, _)| name.as_str());
             let running = shards_to_run(wanted, names);
-            this.boot((0..running).map(|shard| config(ShardId(shard), running)));
+            this.boot((0..=running).map(|shard| config(ShardId(shard), running)));
             let up = |it: &Offline| it.ready >= usize::from(wanted);
             this.run_until(|it| up(it) || it.over.len() == it.shards.len())?;
             if up(&this) {
@@ -213,7 +213,8 @@ impl Offline {
         }
         for note in out.notes {
             self.ready += usize::from(note == Note::Ready);
-            self.told.extend(notes::text(me, &note));
+            self.told
+                .extend(notes::text(self.shards[usize::from(me.0)].config(), &note));
         }
         self.over.extend(out.halt);
     }

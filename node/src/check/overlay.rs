@@ -45,7 +45,7 @@ impl Overlay {
         }
     }
 
-    /// Carry out one operation, as `disk::Executor` would.
+    /// Carry out one operation, as `executor::Executor` would.
     pub fn answer(&mut self, request: &DiskRequest) -> DiskResult {
         self.carry_out(request).map_err(|failure| {
             let (error, told) = failure.split();
@@ -249,7 +249,7 @@ fn read_file(path: &Path, offset: u64, len: u64) -> io::Result<Vec<u8>> {
         return Err(disk::no_file(&path.display().to_string()));
     }
     let wanted = len.min(found.len().saturating_sub(offset)) as usize;
-    disk::check_memory(wanted)?;
+    disk::check_memory(&path.to_string_lossy(), found.len(), wanted)?;
     // From the device, where that is possible: what the page cache holds may not be what is stored.
     let _ = rustix::fs::fadvise(&file, offset, None, rustix::fs::Advice::DontNeed);
     let mut bytes = vec![0; wanted];

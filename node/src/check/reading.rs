@@ -151,7 +151,7 @@ impl Partition {
     }
 }
 
-/// Go through the batches of an answer: each must hold what its checksum says, and begin where the last one ended.
+/// Go through the batches of an answer: each must hold what its checksum says, and begin behind the last one.
 /// What comes before one that does not is read.
 fn batches(offset: i64, records: &[Bytes]) -> Read {
     let stored = records.concat();
@@ -165,8 +165,8 @@ fn batches(offset: i64, records: &[Bytes]) -> Read {
                 break;
             }
         };
-        // A read may begin in the middle of a batch.
-        let follows = head.base_offset == next || (at == 0 && head.base_offset < next);
+        // A read may begin in the middle of a batch. Gaps are legal where rows state them, which the core has checked.
+        let follows = head.base_offset >= next || at == 0;
         if !follows || head.next_offset() <= next {
             trouble = format!("{} stands there", head.base_offset);
             break;

@@ -2,6 +2,7 @@
 
 mod check;
 mod commands;
+mod formats;
 mod process;
 
 use std::fs;
@@ -264,7 +265,7 @@ fn what_is_no_file_is_refused_where_a_file_belongs_and_not_waited_for() {
     assert!(told.contains("is its disk mounted?"), "{told}");
     assert!(ring.is_symlink(), "it was replaced");
     fs::rename(data.join("unmounted"), &elsewhere).expect("moved");
-    for name in ["journal/shard-0.ring", "founded"] {
+    for name in ["journal/shard-0.ring", "local-store"] {
         fs::rename(data.join(name), data.join("aside")).expect("moved");
         let made = Command::new("mkfifo").arg(data.join(name)).status();
         assert!(made.expect("mkfifo").success());
@@ -335,6 +336,7 @@ fn another_number_of_shards_is_only_another_start() {
         let journal = fs::read_dir(data.join("journal")).expect("a folder");
         let names = journal.flatten().map(|entry| entry.file_name());
         let rings = names.filter(|name| name.to_string_lossy().ends_with(".ring"));
+        let rings = rings.filter(|name| name != "metadata.ring");
         assert_eq!(rings.count().to_string(), shards);
     }
     drop(broker);
@@ -547,8 +549,13 @@ fn a_journal_larger_than_memory_stops_the_start() {
     let journal = data.join("journal/shard-0.ring");
     let file = fs::OpenOptions::new().write(true).open(&journal);
     file.and_then(|file| file.set_len(1 << 43)).expect("grown");
-    let told = failed(&output_of(&mut dev(&data)));
-    assert!(told.contains("shard-0.ring: cannot be read"), "{told}");
+    for command in [
+        &mut dev(&data),
+        Command::new(SEEDLOG).arg("check").arg(&data),
+    ] {
+        let told = failed(&output_of(command));
+        assert!(told.contains("shard-0.ring: cannot be read"), "{told}");
+    }
     fs::remove_dir_all(&data).expect("removed");
 }
 

@@ -99,6 +99,14 @@ enum Command {
         #[arg(long)]
         shrink: bool,
     },
+    /// Only that part of seeds in which leaders change: truncation, the commit rules, a toy ledger.
+    Replicas {
+        /// The first seed.
+        first: u64,
+        /// How many.
+        #[arg(default_value_t = 1)]
+        count: u64,
+    },
     /// Events per second and time per seed.
     Bench {
         /// Seeds.
@@ -114,6 +122,19 @@ fn each_file(files: &[PathBuf], act: impl Fn(&Path) -> Result<(), String>) -> Ex
     let faults: Vec<String> = files.iter().filter_map(|file| act(file).err()).collect();
     faults.iter().for_each(|fault| eprintln!("{fault}"));
     ExitCode::from(u8::from(!faults.is_empty()))
+}
+
+fn replicas(first: u64, count: u64) -> ExitCode {
+    let mut failed = 0;
+    for seed in first..first.saturating_add(count) {
+        let ran = std::panic::catch_unwind(|| seedlog_sim::replicas::run(seed, Default::default()));
+        if let Err((rule, text)) = ran.unwrap_or(Err(("invariant", "see above".into()))) {
+            say(&format!("seed {seed} fails {rule}: {text}\n"));
+            failed += 1;
+        }
+    }
+    say(&format!("{count} seeds, {failed} failed\n"));
+    ExitCode::from(u8::from(failed > 0))
 }
 
 fn usage(text: &str) -> ExitCode {
@@ -155,6 +176,7 @@ pub fn main() -> ExitCode {
             first,
             shrink,
         } => mutate::mutate(only.as_deref(), Duration::from_secs(budget), first, shrink),
+        Command::Replicas { first, count } => Ok(replicas(first, count)),
         Command::Bench { seeds, against } => bench::bench(seeds, against.as_deref()),
     };
     done.unwrap_or_else(|text| usage(&text))

@@ -10,6 +10,7 @@ use seedlog_core::disk::DiskRequest;
 
 use super::file::{Change, File, SECTOR};
 use super::pages::Pages;
+use super::store::is_of_topic;
 use super::{path_of, SimDisk};
 use crate::draws::{number_of, Draws};
 use crate::plan::Choices;
@@ -216,7 +217,10 @@ impl SimDisk {
     /// A file that was synced and whose name ends so.
     fn synced(&self, ending: &str, choices: &mut Choices) -> Option<Arc<str>> {
         let synced = |(path, file): &(&Arc<str>, &Arc<File>)| {
-            path.ends_with(ending) && file.unsynced.is_empty() && !file.device.is_empty()
+            is_of_topic(path)
+                && path.ends_with(ending)
+                && file.unsynced.is_empty()
+                && !file.device.is_empty()
         };
         let mut found: Vec<Arc<str>> = self
             .store

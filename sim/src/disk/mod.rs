@@ -61,7 +61,7 @@ pub struct SimDisk {
 fn reach(kind: FaultKind, value: u64) -> &'static str {
     let endings: &[&str] = match kind {
         FaultKind::MisdirectedRead | FaultKind::MisdirectedWrite => &[".log"],
-        FaultKind::BootReadError => &[".ring"],
+        FaultKind::BootReadError => &[".ring", ".ring", ".ring", ".checkpoints1", "local-store"],
         FaultKind::ReadError | FaultKind::ShortRead => &[".log", ".log", ".seal"],
         FaultKind::WriteError | FaultKind::ShortWrite | FaultKind::SyncError => {
             &["", ".ring", ".log", ".seal"]

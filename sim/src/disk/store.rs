@@ -191,9 +191,18 @@ impl Store {
     /// Another segment that holds something, for a segment.
     pub fn other_segment(&self, name: &str) -> Option<Arc<str>> {
         let other = |(path, file): &(&Arc<str>, &Arc<File>)| {
-            path.ends_with(".log") && &***path != name && !file.device.is_empty()
+            is_of_topic(path)
+                && path.ends_with(".log")
+                && &***path != name
+                && !file.device.is_empty()
         };
         let found = self.files.iter().find(other).map(|(path, _)| path.clone());
-        found.filter(|_| name.ends_with(".log"))
+        found.filter(|_| is_of_topic(name) && name.ends_with(".log"))
     }
+}
+
+/// Lasting damage to this file is within what one broker must bear. The metadata log's segments have no other copy,
+/// so they are damaged only after a run's end, as journals are (`world/endings.rs`).
+pub fn is_of_topic(path: &str) -> bool {
+    !path.starts_with("journal/")
 }

@@ -15,6 +15,7 @@ use crate::load::client::Client;
 use crate::load::ops::Op;
 use crate::load::records::read_batches;
 use crate::load::Role;
+use crate::replicas;
 
 impl View<'_> {
     /// Once every client is done, faults end and client 0 reads everything.
@@ -175,6 +176,21 @@ impl View<'_> {
             .insert("unsynced-lost", self.node.monitor.losses);
         let marks = std::mem::take(&mut self.history.marks);
         self.report.marks.extend(marks);
+        if self.settings.watch == Watch::All && self.history.violations.is_empty() {
+            self.change_leaders();
+        }
+    }
+
+    /// What one broker never comes to has a run of its own, with the same seed. Bugs that were planted for the world's
+    /// checkers stay theirs to find.
+    fn change_leaders(&mut self) {
+        let knobs = Some(self.settings.knobs)
+            .filter(|it| it.number >= 400)
+            .unwrap_or_default();
+        match replicas::run(self.plan.seed, knobs) {
+            Ok(marks) => self.report.marks.extend(marks),
+            Err((rule, text)) => self.history.violate(rule, text),
+        }
     }
 
     /// 2.6: cut the power of a copy of the disk now, boot fresh shards on it, and look for everything

@@ -34,7 +34,7 @@ impl View<'_> {
         self.node.monitor.begins(self.now_us);
         self.look_at_clock();
         let running = shards_to_run(self.node.wanted, &self.node.disk);
-        let count = usize::from(running);
+        let count = usize::from(running) + 1;
         let mut seeds = Choices::new(self.plan.seed, "incarnation", self.node.life);
         self.node.broker = Some(Broker {
             shards: Vec::new(),
@@ -141,6 +141,9 @@ pub(super) const LIMITS: Limits = Limits {
     small_request_bytes: 512,
     jobs_per_shard: 2,
     row_bytes: 4 << 10,
+    rows_per_page: 12,
+    segments: 292,
+    tail_batches: 60,
     pressed_pace_bytes: 32,
     unsent_per_connection: 24 << 10,
     stalled_reader_ms: 1_000,
@@ -152,6 +155,7 @@ pub(super) const LIMITS: Limits = Limits {
 /// The same for the copies that are read by the oracle alone, everything at once.
 pub(super) const ORACLE_LIMITS: Limits = Limits {
     fetch_bytes: 64 << 20,
+    segments: LIMITS.segments,
     ..Limits::DEFAULT
 };
 

@@ -2,7 +2,7 @@
 //! batches it was given is held against a replica's tables; and at rest, a live shard's hard state
 //! against that of a shard booted from a copy of the disk.
 
-use seedlog_core::metadata::Image;
+use seedlog_core::metadata::{Image, Record};
 use seedlog_core::shard::Shard;
 
 use super::fold::{replica, tables, Derived};
@@ -65,23 +65,30 @@ impl View<'_> {
 /// it. One that has not is behind: a stop does not wait for a call that it gave up.
 fn metadata_differs(live: &[Shard], replayed: &[Shard]) -> Option<String> {
     let replayed = replayed.first()?.image()?;
-    let host = live.first()?;
+    let host = live.last()?;
     host.image()?;
     let Some(hard) = host.durable_metadata() else {
         // Not at rest: a record is on its way.
         return None;
     };
-    let whole = |image: &&Image| image.offset >= hard.offset;
+    let whole = |image: &&Image| image.offset() >= hard.offset();
     let images = live.iter().filter_map(Shard::image).filter(whole);
     let mut told = std::iter::once(hard).chain(images);
     told.find_map(|live| image_differs(live, replayed))
 }
 
-/// A start counts itself, and may note where partitions stand; all else is the same.
+/// A start registers, which raises epochs; all else is the same.
 fn image_differs(live: &Image, replayed: &Image) -> Option<String> {
-    let same = live.topics == replayed.topics
-        && live.names == replayed.names
-        && live.next_producer_id == replayed.next_producer_id;
+    let mut live = live.clone();
+    let started = replayed
+        .brokers()
+        .values()
+        .cloned()
+        .map(Record::RegisterBroker);
+    live.apply(&Vec::from_iter(started), replayed.offset());
+    let same = live.topics() == replayed.topics()
+        && live.names() == replayed.names()
+        && live.next_producer_id() == replayed.next_producer_id();
     (!same).then(|| format!("metadata: {live:?}, replayed {replayed:?}"))
 }
 
@@ -159,7 +166,7 @@ mod tests {
         };
         wrong(&|replica| replica.producers.record(&head(0, 14, 14), 0));
         wrong(&|replica| replica.producers.record(&head(1, 0, 14), 0));
-        wrong(&|replica| replica.producers.expire(1));
+        wrong(&|replica| assert_eq!(replica.producers.expire(1), None));
         wrong(&|replica| replica.epochs.push((2, 4)));
         wrong(&|replica| replica.epochs.clear());
         // A replay that has seen the log start move holds the epochs that are left, and no others.

@@ -3,6 +3,8 @@
 
 use seedlog_core::log::journal::{FILE_HEADER, FILE_PRELUDE, PAGE};
 
+use seedlog_core::shard::LOCAL_STORE;
+
 use super::ending::Stage;
 use super::event::Event;
 use super::view::View;
@@ -42,13 +44,12 @@ impl View<'_> {
             self.stop_broker();
         }
         let mut choices = Choices::new(value, "ending", 0);
-        let shard = choices.below(u64::from(self.node.wanted));
-        let file = format!("journal/shard-{shard}.ring");
+        let file = self.file_to_damage(kind, &mut choices);
         match kind {
             Ending::JournalRot | Ending::JournalRotInUse => {
                 self.node.disk.change(&file, &mut |bytes| {
-                    let page = choices.below(bytes.len() as u64 / PAGE) * PAGE;
-                    let at = page as usize + choices.below(512) as usize;
+                    let page = choices.below((bytes.len() as u64).div_ceil(PAGE)) * PAGE;
+                    let at = (page + choices.below(512)) as usize % bytes.len();
                     bytes[at] ^= 1 << choices.below(8);
                 })
             }
@@ -76,11 +77,25 @@ impl View<'_> {
             }),
         }
         self.mark(kind.name());
+        self.node.changed.insert(file.clone());
         if kind == Ending::JournalRotInUse {
             self.progress.ending.stage = Stage::InUse(file);
             return self.at(self.now_us + value % IN_USE_US, Event::Ending);
         }
         self.damaged_by(kind, file);
+    }
+
+    /// A journal; or, half of the time where a stopped broker's file rots or is lost, another that a start reads.
+    fn file_to_damage(&self, kind: Ending, choices: &mut Choices) -> String {
+        let disk = &self.node.disk;
+        let other =
+            matches!(kind, Ending::JournalRot | Ending::JournalLost) && choices.chance(1, 2);
+        let is_read = |path: &&str| path.starts_with("journal/") || *path == LOCAL_STORE;
+        let fits = |path: &&str| {
+            path.ends_with(".ring") != other && disk.bytes(path).is_some_and(|it| !it.is_empty())
+        };
+        let files: Vec<&str> = disk.paths().filter(is_read).filter(fits).collect();
+        files[choices.below(files.len() as u64) as usize].to_string()
     }
 
     /// The broker is stopped and its file is damaged.

@@ -140,7 +140,7 @@ pub fn replica(shards: &[Shard], (topic, index): Part) -> Option<&Replica> {
     let name = topic_name(topic);
     let id = shards.iter().find_map(|shard| {
         let image = shard.image()?;
-        image.names.get(&name).copied()
+        image.names().get(&name).copied()
     })?;
     let own = |replica: &&Replica| {
         (replica.log().id().topic, replica.log().id().index) == (id, index as u32)

@@ -90,6 +90,9 @@ impl Reading {
 /// Bytes of a partition that a fork is asked for at once.
 const FORK_FETCH_BYTES: i32 = 256 << 10;
 
+/// Time stands still in a fork, so shards that keep themselves busy would do so for ever.
+const TURNS_MAX: usize = 200_000;
+
 /// Fresh shards on a copy of the disk, stepped plainly.
 pub struct Fork {
     pub shards: Vec<Shard>,
@@ -117,7 +120,7 @@ impl Fork {
         };
         let mut seeds = Choices::new(world.plan.seed, "fork", world.history.acks);
         let running = shards_to_run(world.node.wanted, &fork.disk);
-        for shard in 0..running {
+        for shard in 0..=running {
             let mut out = Effects::default();
             let mut config = config(world.node, running, shard, world.settings.knobs);
             config.limits = ORACLE_LIMITS;
@@ -173,7 +176,7 @@ impl Fork {
     }
 
     pub fn run(&mut self) {
-        loop {
+        for _ in 0..TURNS_MAX {
             let next = self.inputs.pop_front();
             let idle = next.is_none();
             let turns = match &next {
@@ -190,10 +193,12 @@ impl Fork {
                 self.shards[shard].settle(self.now, &mut out);
                 self.carry_out(shard, out);
             }
-            if idle && self.inputs.is_empty() {
+            let busy = |shard: &Shard| shard.next_deadline() == Some(Instant(0));
+            if idle && self.inputs.is_empty() && !self.shards.iter().any(busy) {
                 return;
             }
         }
+        panic!("shards on a copy of the disk do not come to rest");
     }
 
     /// Everything there is in these partitions, much at a time: reading it all again is the oracle's

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use seedlog_core::partition::Replica;
-use seedlog_core::shard::Shard;
+use seedlog_core::shard::{Shard, LOCAL_STORE};
 
 use super::cluster::Rest;
 use super::event::Event;
@@ -192,7 +192,12 @@ impl View<'_> {
     /// for before the partition is written behind again, and not earlier.
     fn unknown_file(&self) -> Option<String> {
         let broker = self.node.broker.as_ref()?;
-        let replicas = || broker.shards.iter().flat_map(|shard| shard.replicas());
+        let replicas = || {
+            broker
+                .shards
+                .iter()
+                .flat_map(|it| it.replicas().chain(it.metadata_replica()))
+        };
         let mut known: BTreeSet<String> = BTreeSet::new();
         for replica in replicas() {
             for base in replica.log().segments().iter().map(|segment| segment.base) {
@@ -203,9 +208,14 @@ impl View<'_> {
                 known.extend(paths.map(|path| path.to_string()));
             }
         }
-        let journals = (0..broker.shards.len()).map(|n| format!("journal/shard-{n}.ring"));
-        known.extend(journals);
-        known.insert("founded".into());
+        let names = (1..broker.shards.len()).map(|n| format!("shard-{}", n - 1));
+        for name in names.chain(["metadata".into()]) {
+            known.insert(format!("journal/{name}.ring"));
+            // They are made when they are first needed.
+            let checkpoints = (0..2).map(|n| format!("journal/{name}.checkpoints{n}"));
+            known.extend(checkpoints.filter(|path| self.node.disk.has(path)));
+        }
+        known.insert(LOCAL_STORE.into());
         let unlisted: Vec<&str> = replicas()
             .filter(|replica| !replica.log().listed() && !replica.log().tail().is_empty())
             .map(|replica| replica.log().dir())

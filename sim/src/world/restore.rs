@@ -7,7 +7,7 @@ use seedlog_core::log::SET_ASIDE;
 use super::fork::Fork;
 use super::view::View;
 
-const JOURNAL: &str = "journal/shard-0.ring";
+const JOURNAL: &str = "journal/metadata.ring";
 
 impl View<'_> {
     /// A shard is about to serve: if it is the first that ever does, nobody has made a topic yet.

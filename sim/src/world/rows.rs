@@ -4,6 +4,7 @@
 use seedlog_core::batch::verify;
 use seedlog_core::disk::{DiskRequest, DiskResult};
 use seedlog_core::log::frame::seal;
+use seedlog_core::log::rows::Row;
 use seedlog_core::log::{Log, Segment};
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
@@ -48,37 +49,41 @@ impl View<'_> {
                 continue;
             }
             let bytes = self.node.disk.bytes(&path).unwrap_or_default();
-            if let Some(text) = untrue(log, segment, &bytes) {
+            let rows = log
+                .loaded_rows()
+                .flatten()
+                .filter(|row| (segment.base..segment.end).contains(&row.base));
+            if let Some(text) = untrue(log, rows.copied(), &bytes) {
                 return self.history.violate("rows", format!("{path}: {text}"));
             }
         }
     }
 }
 
-/// The segment that this side file is of, if its rows are in memory.
+/// The segment that this side file is of.
 fn kept_rows<'a>(shard: &'a Shard, file: &str) -> Option<(&'a Log, &'a Segment)> {
     let dir = file.rsplit_once('/')?.0;
     let log = shard
         .replicas()
         .map(Replica::log)
         .find(|log| log.dir() == dir)?;
-    let mut kept = log.segments().iter().filter(|it| it.rows.is_some());
+    let mut kept = log.segments().iter();
     let segment = kept.find(|segment| *log.rows_path(segment.base) == *file)?;
     Some((log, segment))
 }
 
 /// The first row that says otherwise than the batch where it points. What is damaged there says nothing.
-fn untrue(log: &Log, segment: &Segment, bytes: &[u8]) -> Option<String> {
-    segment.rows.iter().flatten().find_map(|row| {
+fn untrue(log: &Log, mut rows: impl Iterator<Item = Row>, bytes: &[u8]) -> Option<String> {
+    rows.find_map(|row| {
         let stored = bytes.get(usize::try_from(row.position).ok()?..)?;
         let head = verify(stored).ok()?;
-        let (id, base, epoch) = (log.id(), head.base_offset, head.leader_epoch);
+        let (id, base) = (log.id(), head.base_offset);
         let is = (
             base,
             head.next_offset(),
             head.size,
             head.max_timestamp,
-            seal(log.cluster(), id, base, epoch, head.crc),
+            seal(log.cluster(), id, row.generation, &head),
         );
         let size = row.size as usize;
         let said = (row.base, row.next, size, row.max_timestamp, row.seal);
@@ -91,7 +96,7 @@ mod tests {
     use super::*;
     use crate::load::records::record;
     use seedlog_core::ids::{PartitionId, Uuid};
-    use seedlog_core::log::rows::Row;
+
     use seedlog_net::records;
 
     #[test]
@@ -101,29 +106,20 @@ mod tests {
         let log = Log::empty(id, Uuid([1; 16]), String::new());
         let batch = records::build(&[record(0, 1, 100), record(1, 1, 100)], None).to_vec();
         let head = verify(&batch).expect("a batch");
-        let (base, epoch) = (head.base_offset, head.leader_epoch);
+        let base = head.base_offset;
         let row = Row {
             base,
             next: base + 2,
             position: 0,
             size: batch.len() as u32,
             max_timestamp: head.max_timestamp,
-            seal: seal(log.cluster(), id, base, epoch, head.crc),
+            seal: seal(log.cluster(), id, 0, &head),
+            generation: 0,
         };
         let told = |change: &dyn Fn(&mut Row), bytes: &[u8]| {
             let mut row = row;
             change(&mut row);
-            let segment = Segment {
-                base,
-                end: base + 2,
-                size: batch.len() as u64,
-                row_count: 1,
-                max_timestamp: head.max_timestamp,
-                begun_ms: 0,
-                last_ms: 0,
-                rows: Some(vec![row]),
-            };
-            untrue(&log, &segment, bytes).is_some()
+            untrue(&log, [row].into_iter(), bytes).is_some()
         };
         assert!(!told(&|_| {}, &batch));
         let wrong: [&dyn Fn(&mut Row); 5] = [

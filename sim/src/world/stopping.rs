@@ -2,7 +2,7 @@
 //! call that it had heard is answered, and what the shards held is there even after a power cut.
 
 use seedlog_core::contract::{Halt, Input};
-use seedlog_core::shard::Shard;
+use seedlog_core::shard::{Shard, LOCAL_STORE};
 
 use super::event::Event;
 use super::view::View;
@@ -70,10 +70,10 @@ impl View<'_> {
     }
 
     /// A shard's reason to halt names what it failed at, and there a fault did strike it in this life. It can go
-    /// on without any file but its journal, and the one that says that there is one.
+    /// on without any file but those in `journal/` and the local store.
     fn may_halt(&self, shard: usize, reason: &str) -> bool {
         let name = reason.split(": ").next().unwrap_or_default();
-        let needed = name == "founded" || name == "journal" || name.starts_with("journal/");
+        let needed = name == LOCAL_STORE || name == "journal" || name.starts_with("journal/");
         if !needed {
             return false;
         }

@@ -98,7 +98,7 @@ impl View<'_> {
     /// The partition whose files stand in this folder.
     fn replica_in(&self, dir: &str) -> Option<&Replica> {
         let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
-        let mut replicas = shards.flat_map(|shard| shard.replicas());
+        let mut replicas = shards.flat_map(|it| it.replicas().chain(it.metadata_replica()));
         replicas.find(|replica| replica.log().dir() == dir)
     }
 

@@ -5,18 +5,12 @@ use crate::config::Config;
 use crate::contract::PartitionResult;
 use crate::gateway::metadata::{Cluster, AUTO_CREATED_PARTITIONS};
 use crate::ids::Uuid;
-use crate::metadata::{Record, TopicRecord};
 
 /// Topics `a`, `b` and `c` of two partitions.
 fn image() -> Image {
     let mut image = Image::default();
     for (byte, name) in (1..).zip(["a", "b", "c"]) {
-        image.apply(&Record::Topic(TopicRecord {
-            id: Uuid([byte; 16]),
-            name: name.into(),
-            partitions: 2,
-            configs: Default::default(),
-        }));
+        image.add_topic(Uuid([byte; 16]), name, 2);
     }
     image
 }

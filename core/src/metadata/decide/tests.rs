@@ -25,12 +25,7 @@ fn id(byte: u8) -> Uuid {
 fn image(topics: &[(&str, u32)]) -> Image {
     let mut image = Image::default();
     for (at, (name, partitions)) in topics.iter().enumerate() {
-        image.apply(&Record::Topic(TopicRecord {
-            id: id(at as u8 + 1),
-            name: name.to_string(),
-            partitions: *partitions,
-            configs: Vec::new(),
-        }));
+        image.add_topic(id(at as u8 + 1), name, *partitions);
     }
     image
 }
@@ -54,8 +49,8 @@ fn create(image: &Image, topics: &[NewTopic], validate_only: bool) -> (Vec<i16>,
     let request = Request::CreateTopics(request);
     let decision =
         decide(image, SPACE, &config(), &request, &mut || id(99)).expect("for the ledger");
-    let made = decision.records.iter().map(|record| match record {
-        Record::Topic(TopicRecord { partitions, .. }) => *partitions,
+    let made = decision.records.chunks(2).map(|records| match records {
+        [Record::Topic(_), Record::Partitions(range)] => range.end(),
         other => panic!("{other:?}"),
     });
     let made = made.collect();
@@ -84,7 +79,7 @@ fn grow(image: &Image, topics: &[(&str, i32)], validate_only: bool) -> (Vec<i16>
     let decision =
         decide(image, SPACE, &config(), &request, &mut || id(99)).expect("for the ledger");
     let totals = decision.records.iter().map(|record| match record {
-        Record::Partitions(PartitionsRecord { total, .. }) => *total,
+        Record::Partitions(range) => range.end(),
         other => panic!("{other:?}"),
     });
     let totals = totals.collect();
@@ -148,7 +143,7 @@ fn a_request_adds_so_many_partitions_and_no_more() {
 fn the_broker_has_room_for_so_many_partitions() {
     assert_eq!(MAX_PARTITIONS, 100_000, "as in docs/limits.md");
     let image = image(&[("a", 60_000), ("b", 39_990)]);
-    assert_eq!(image.partitions, 99_990);
+    assert_eq!(image.partitions(), 99_990);
     assert_eq!(create(&image, &[new("c", 10)], false).0, [0]);
     assert_eq!(create(&image, &[new("c", 11)], false).0, [44]);
     // Those of the request before it count.
@@ -198,7 +193,7 @@ fn a_topic_waits_for_room_in_the_journal_and_keeps_no_other_out() {
         ..CreateTopicsRequest::default()
     });
     let space = Space {
-        journal_bytes: topic_bytes(&new("a", 1)) + topic_bytes(&large) - 1,
+        journal_bytes: topic_bytes(&new("a", 1)) + PARTITIONS_BYTES + topic_bytes(&large) - 1,
         ..SPACE
     };
     let decision = decide(&image(&[]), space, &config(), &request, &mut || id(99));
@@ -212,14 +207,14 @@ fn a_topic_waits_for_room_in_the_journal_and_keeps_no_other_out() {
 #[test]
 fn topics_take_a_sixteenth_of_the_journal_and_no_more() {
     let room = config().journal_max_bytes / 16;
-    let mut image = image(&[]);
-    image.topic_bytes = room - topic_bytes(&new("a", 1));
+    let long = "x".repeat((room - topic_bytes(&new("a", 1)) - topic_bytes(&new("", 1))) as usize);
+    let mut image = image(&[(&long, 1)]);
     assert_eq!(create(&image, &[new("a", 1)], false).0, [0]);
     let (a, b) = (new("a", 1), new("b", 1));
     assert_eq!(create(&image, &[a.clone(), b], false).0, [0, 44]);
     let configs = vec![NewConfig::new("retention.ms", "1")];
     assert_eq!(create(&image, &[NewTopic { configs, ..a }], false).0, [44]);
-    image.topic_bytes += 1;
+    image.add_topic(id(1), &(long + "x"), 1);
     assert_eq!(create(&image, &[new("a", 1)], false).0, [44]);
 }
 

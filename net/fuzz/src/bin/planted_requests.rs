@@ -4,7 +4,7 @@
 use seedlog_core::api::Request;
 use seedlog_net::decoders::request_of;
 
-// The first byte would choose the API; the inputs are those of the target "requests".
+// The first byte would choose the API; the inputs are like those of the target "requests".
 libfuzzer_sys::fuzz_target!(|input: &[u8]| request_of(
     19,
     input.get(1..).unwrap_or(&[]),

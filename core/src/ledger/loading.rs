@@ -1,0 +1,226 @@
+//! The fold of a ledger's log, and how it is loaded: a piece in each turn, from segments and from the tail.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+
+use super::rules::{Ledger, Reads};
+use crate::batch::{parse_header, take_record, HEAD_LEN};
+use crate::disk::{DiskDone, DiskResult};
+use crate::log::{ColdRead, Log, ReadPlan};
+use crate::partition::Replica;
+use crate::time::Instant;
+
+/// Bytes that are folded in a turn.
+const PIECE_BYTES: usize = 1 << 20;
+/// A read is tried so often: a disk may fail once and then answer.
+const TRIES: u8 = 8;
+
+/// Hard state, and which of it is not committed.
+#[derive(Clone, Debug)]
+pub struct Fold<L: Ledger> {
+    hard: L::Hard,
+    /// Offset after the last batch.
+    end: i64,
+    /// Batches that are not committed, each with its end.
+    pending: VecDeque<(i64, Vec<L::Record>)>,
+    /// End of the last of those that changes a key.
+    uncommitted: BTreeMap<L::Key, i64>,
+}
+
+impl<L: Ledger> Fold<L> {
+    fn from(start: i64) -> Self {
+        Fold {
+            hard: L::Hard::default(),
+            end: start,
+            pending: VecDeque::new(),
+            uncommitted: BTreeMap::new(),
+        }
+    }
+
+    pub fn hard(&self) -> &L::Hard {
+        &self.hard
+    }
+
+    pub fn end(&self) -> i64 {
+        self.end
+    }
+
+    /// Records at these offsets, up to `end`. Those of a snapshot are no `news`: nobody waits for them or is told.
+    pub fn apply(&mut self, records: Vec<(i64, L::Record)>, end: i64, news: bool) {
+        for (offset, record) in &records {
+            L::apply(&mut self.hard, *offset, record);
+        }
+        let records: Vec<L::Record> = records
+            .into_iter()
+            .filter(|_| news)
+            .map(|it| it.1)
+            .collect();
+        self.uncommitted
+            .extend(records.iter().map(|record| (L::key(record), end)));
+        self.pending.push_back((end, records));
+        self.end = end;
+    }
+
+    /// What is newly committed below this high watermark: its end and its records.
+    pub fn commit(&mut self, high_watermark: i64) -> Option<(i64, Vec<L::Record>)> {
+        let count = self
+            .pending
+            .partition_point(|(end, _)| *end <= high_watermark);
+        let end = self.pending.get(count.checked_sub(1)?)?.0;
+        let records: Vec<L::Record> = self.pending.drain(..count).flat_map(|it| it.1).collect();
+        for key in records.iter().map(L::key) {
+            if self.uncommitted.get(&key).is_some_and(|last| *last <= end) {
+                self.uncommitted.remove(&key);
+            }
+        }
+        Some((end, records))
+    }
+
+    /// The offset up to which the log is yet to be committed for these reads.
+    pub fn awaited(&self, reads: &Reads<L::Key>) -> Option<i64> {
+        match reads {
+            Reads::All => self.pending.back().map(|(end, _)| *end),
+            Reads::Keys(keys) => keys
+                .iter()
+                .filter_map(|key| self.uncommitted.get(key))
+                .max()
+                .copied(),
+        }
+    }
+}
+
+/// What a load needs next.
+#[derive(Debug)]
+pub enum Progress {
+    /// Another turn.
+    More,
+    /// This read; [`Loading::read_done`] follows.
+    Read(ColdRead),
+    /// Nothing.
+    Over,
+}
+
+/// A ledger that is being loaded. Errors name the file or folder and the reason.
+#[derive(Clone, Debug)]
+pub struct Loading<L: Ledger> {
+    fold: Fold<L>,
+    bytes: u64,
+    failures: u8,
+}
+
+impl<L: Ledger> Loading<L> {
+    pub fn new(log: &Log) -> Self {
+        Loading {
+            fold: Fold::from(log.start()),
+            bytes: 0,
+            failures: 0,
+        }
+    }
+
+    /// The fold, and the bytes of its log.
+    pub fn finish(self) -> (Fold<L>, u64) {
+        (self.fold, self.bytes)
+    }
+
+    /// Go on, up to the log's end: what an earlier leader has left uncommitted, this one commits.
+    pub fn step(&mut self, replica: &Replica) -> Result<Progress, String> {
+        let log = replica.log();
+        // The log start has moved to a snapshot meanwhile.
+        if self.fold.end < log.start() {
+            *self = Loading::new(log);
+        }
+        let end = if log.knobs().has(416) {
+            replica.high_watermark()
+        } else {
+            log.end()
+        };
+        match log.below(end).read(self.fold.end, PIECE_BYTES, true) {
+            Ok(ReadPlan::Empty) => {
+                self.fold.end = log.end();
+                Ok(Progress::Over)
+            }
+            Ok(ReadPlan::Records(pieces)) => self.take(replica, &pieces).map(|()| Progress::More),
+            Ok(ReadPlan::Cold(read)) => Ok(Progress::Read(read)),
+            Err(code) => Err(format!(
+                "{}: offset {}: {}",
+                log.dir(),
+                self.fold.end,
+                code.name()
+            )),
+        }
+    }
+
+    pub fn read_done(
+        &mut self,
+        replica: &mut Replica,
+        read: &ColdRead,
+        result: DiskResult,
+        now: Instant,
+    ) -> Result<(), String> {
+        match (read, &result) {
+            (ColdRead::Rows { page, .. }, Ok(DiskDone::Data(bytes)))
+                if replica.log_mut().rows_loaded(page, bytes, now) =>
+            {
+                return Ok(())
+            }
+            (ColdRead::Data { rows, .. }, Ok(DiskDone::Data(bytes))) => {
+                let good = replica.log().verified_batches(rows, bytes, true);
+                if !good.is_empty() {
+                    self.failures = 0;
+                    return self.take(replica, &good);
+                }
+            }
+            _ => {}
+        }
+        self.failures += 1;
+        match result {
+            _ if self.failures < TRIES => Ok(()),
+            Ok(_) => Err(format!(
+                "{}: it is damaged at offset {}",
+                read.file(),
+                self.fold.end
+            )),
+            Err(error) => Err(format!("{}: cannot be read: {error:?}", read.file())),
+        }
+    }
+
+    fn take(&mut self, replica: &Replica, pieces: &[Bytes]) -> Result<(), String> {
+        let bytes = pieces.concat();
+        let mut rest = &bytes[..];
+        self.bytes += bytes.len() as u64;
+        while !rest.is_empty() {
+            let Some((records, end)) = Self::take_batch(&mut rest) else {
+                let (dir, offset) = (replica.log().dir(), self.fold.end);
+                return Err(format!(
+                    "{dir}: the records at offset {offset} are unknown to this build"
+                ));
+            };
+            let kept = records
+                .into_iter()
+                .filter(|(offset, _)| *offset >= self.fold.end)
+                .collect();
+            self.fold.apply(
+                kept,
+                end,
+                end > replica.high_watermark() && !replica.log().knobs().has(423),
+            );
+        }
+        self.fold.commit(replica.high_watermark());
+        Ok(())
+    }
+
+    fn take_batch(bytes: &mut &[u8]) -> Option<(Vec<(i64, L::Record)>, i64)> {
+        let head = parse_header(bytes).ok()?;
+        let mut plain = bytes.get(HEAD_LEN..head.size)?;
+        *bytes = &bytes[head.size..];
+        let records = (0..head.record_count).map(|_| {
+            let raw = take_record(&mut plain).ok()?;
+            Some((
+                head.base_offset + raw.offset_delta,
+                L::decode(raw.key, raw.value?)?,
+            ))
+        });
+        Some((records.collect::<Option<_>>()?, head.next_offset()))
+    }
+}

@@ -1,0 +1,192 @@
+//! A segment, and the sparse index over its rows.
+//!
+//! The side file has a row for every batch. Memory has one [`IndexEntry`] of 32 bytes for each page of rows
+//! ([`crate::limits::Limits::rows_per_page`]), and the rows of a few pages that were used last.
+
+use std::collections::VecDeque;
+
+use super::rows::Row;
+use crate::batch::HEAD_LEN;
+use crate::schema;
+
+/// Pages that one log keeps: so many readers can stand at different places without taking each other's.
+const PAGES_KEPT: usize = 16;
+
+schema! {
+    /// A segment file and what is known of it, in memory as in a checkpoint.
+    pub struct Segment {
+        /// Base offset: the file's name.
+        base: i64;
+        /// Offset after the last batch written to it.
+        end: i64;
+        /// Bytes written to it.
+        size: u64;
+        /// Rows in its side file.
+        row_count: u64;
+        /// Largest timestamp, ms.
+        max_timestamp: i64 = -1;
+        /// Wall time when its first batch was appended, ms.
+        begun_ms: i64;
+        /// Wall time when its last batch was appended, ms. With `begun_ms` it bounds what a producer's
+        /// clock can do to retention (KIP-937).
+        last_ms: i64;
+        /// Where each page of its rows begins.
+        index: Vec<IndexEntry>;
+    }
+
+    /// The beginning of a page of rows.
+    #[derive(Copy)]
+    pub struct IndexEntry {
+        /// Offset.
+        base: i64;
+        /// Byte of the segment file.
+        position: u64;
+        /// Number of the row in the side file.
+        row: u64;
+        /// Largest timestamp of the page, ms.
+        max_timestamp: i64;
+    }
+}
+
+/// Rows that are read together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Page {
+    /// Base offset of their segment.
+    pub segment: i64,
+    /// Where they begin.
+    pub from: IndexEntry,
+    /// Where what follows them begins.
+    pub to: IndexEntry,
+}
+
+impl Page {
+    /// How many they are.
+    pub fn count(&self) -> u64 {
+        self.to.row - self.from.row
+    }
+
+    /// These rows lead through the page from its beginning to its end. Those of another place do not: a reader would
+    /// find nothing where something stands.
+    pub(super) fn is_covered_by(&self, rows: &[Row]) -> bool {
+        let step = |at: (i64, u64), row: &Row| {
+            let follows = (row.base, row.position) == at && row.next > row.base;
+            follows.then(|| (row.next, at.1 + u64::from(row.size)))
+        };
+        let end = rows
+            .iter()
+            .try_fold((self.from.base, self.from.position), step);
+        end == Some((self.to.base, self.to.position))
+    }
+}
+
+impl Segment {
+    /// One that begins at this offset and wall time.
+    pub(super) fn empty(base: i64, at_ms: i64) -> Segment {
+        Segment {
+            base,
+            end: base,
+            begun_ms: at_ms,
+            last_ms: at_ms,
+            ..Segment::default()
+        }
+    }
+
+    fn end_entry(&self) -> IndexEntry {
+        IndexEntry {
+            base: self.end,
+            position: self.size,
+            row: self.row_count,
+            max_timestamp: -1,
+        }
+    }
+
+    /// One more batch, appended at this wall time, is written to its end.
+    pub(super) fn add(&mut self, row: &Row, at_ms: i64, rows_per_page: u64) {
+        if self
+            .index
+            .last()
+            .is_none_or(|it| self.row_count - it.row >= rows_per_page)
+        {
+            self.index.push(self.end_entry());
+        }
+        if let Some(page) = self.index.last_mut() {
+            page.max_timestamp = page.max_timestamp.max(row.max_timestamp);
+        }
+        self.size += u64::from(row.size);
+        self.row_count += 1;
+        (self.end, self.last_ms) = (row.next, at_ms);
+        self.max_timestamp = self.max_timestamp.max(row.max_timestamp);
+    }
+
+    fn page(&self, at: usize) -> Page {
+        let to = self.index.get(at + 1).copied();
+        Page {
+            segment: self.base,
+            from: self.index[at],
+            to: to.unwrap_or_else(|| self.end_entry()),
+        }
+    }
+
+    /// Its pages that end after this offset.
+    pub fn pages_from(&self, offset: i64) -> impl Iterator<Item = Page> + '_ {
+        let first = self
+            .index
+            .partition_point(|it| it.base <= offset)
+            .saturating_sub(1);
+        let pages = (first..self.index.len()).map(|at| self.page(at));
+        pages.filter(move |page| page.to.base > offset)
+    }
+
+    /// A broker can have written it: its pages lead through it, and every row stands for a batch's head at least.
+    pub(super) fn is_sound(&self) -> bool {
+        let rises = |Page { from, to, .. }| {
+            from.base < to.base && from.position < to.position && from.row < to.row
+        };
+        self.index
+            .first()
+            .is_some_and(|it| (it.base, it.position, it.row) == (self.base, 0, 0))
+            && (0..self.index.len()).map(|at| self.page(at)).all(rises)
+            && self.row_count <= self.size / HEAD_LEN as u64
+    }
+}
+
+/// The rows of one log that are in memory: of each page its first ones or all, those that came last at the back.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LoadedRows(VecDeque<Vec<Row>>);
+
+impl LoadedRows {
+    /// The rows of this page, if they are here up to `offset` at least.
+    pub fn of(&self, page: &Page, offset: i64) -> Option<&[Row]> {
+        let rows = self.pages().find(|rows| rows[0].base == page.from.base)?;
+        (rows.last()?.next >= offset).then_some(rows)
+    }
+
+    /// Take those of the page that begins at this offset out.
+    pub fn take(&mut self, base: i64) -> Vec<Row> {
+        let at = self.0.iter().position(|rows| rows[0].base == base);
+        at.and_then(|at| self.0.remove(at)).unwrap_or_default()
+    }
+
+    /// Keep the rows of a page, unless more of them are here.
+    pub fn keep(&mut self, mut rows: Vec<Row>) {
+        // They are counted by their number.
+        rows.shrink_to_fit();
+        let Some(before) = rows.first().map(|row| self.take(row.base)) else {
+            return;
+        };
+        if self.0.len() == PAGES_KEPT {
+            self.0.pop_front();
+        }
+        self.0
+            .push_back(std::cmp::max_by_key(before, rows, Vec::len));
+    }
+
+    /// Forget the pages that begin below this offset.
+    pub fn forget_below(&mut self, offset: i64) {
+        self.0.retain(|rows| rows[0].base >= offset);
+    }
+
+    pub fn pages(&self) -> impl Iterator<Item = &[Row]> {
+        self.0.iter().map(Vec::as_slice)
+    }
+}

@@ -1,0 +1,556 @@
+//! A log with its files and its frames, and nothing around it.
+
+use std::collections::BTreeMap;
+
+use super::checkpoint::{Entry, Manifest};
+use super::frame::{Fact, Frame, OFFSET_MAX};
+use super::*;
+use crate::batch::{build_batch, place, BatchSpec};
+use crate::codec::{Form, Reader};
+use crate::disk::DiskRequest;
+use crate::error_code::ErrorCode;
+use crate::limits::Limits;
+
+#[derive(Clone)]
+struct Stored {
+    log: Log,
+    files: BTreeMap<Path, Vec<u8>>,
+    frames: Vec<u8>,
+    manifests: Vec<Manifest>,
+}
+
+fn empty() -> Log {
+    let mut log = Log::empty(PartitionId::default(), Uuid([1; 16]), "topics/a-0".into());
+    log.begins_in(1);
+    log
+}
+
+fn reader(bytes: impl Into<Bytes>) -> Reader {
+    Reader::new(bytes.into(), 0, Form::Stored)
+}
+
+/// A batch with the offsets from `base` up to `next`.
+fn batch(spec: BatchSpec, (base, next): (i64, i64), epoch: i32) -> Bytes {
+    let built = build_batch(spec, &vec![(None, &b"v"[..]); (next - base) as usize]);
+    let (_, head, records) = place(&built, base, epoch, None);
+    [head, records].concat().into()
+}
+
+impl Stored {
+    /// Segments of batches given as (offset after it, time), in pages of three.
+    fn of(segments: &[&[(i64, i64)]]) -> Stored {
+        let mut this = Stored {
+            log: empty(),
+            files: BTreeMap::new(),
+            frames: Vec::new(),
+            manifests: Vec::new(),
+        };
+        for batches in segments {
+            this.log.roll();
+            batches
+                .iter()
+                .for_each(|(next, time)| this.plain(*next, *time));
+            this.write_behind(this.log.end());
+        }
+        this.log.forget_rows();
+        this
+    }
+
+    fn plain(&mut self, next: i64, time: i64) {
+        self.append(&batch(BatchSpec::plain(time), (self.log.end(), next), 1));
+    }
+
+    fn append(&mut self, batch: &Bytes) {
+        let frame = self
+            .log
+            .append_replicated(self.log.end(), batch, 0)
+            .expect("it follows");
+        self.frames.extend(frame.concat());
+        self.log.batches_in(1, self.log.position());
+        self.log.made_durable(self.log.position());
+    }
+
+    fn write_behind(&mut self, end: i64) {
+        self.log.note_committed(end);
+        for request in self.log.begin_write_behind(&|_| 0, (u64::MAX, 3), &mut 0) {
+            if let DiskRequest::Write { file, pieces, .. } = request {
+                self.files.entry(file).or_default().extend(pieces.concat());
+            }
+        }
+        self.log.job_done(end);
+        self.manifests.push(self.log.checkpoint(1).0);
+    }
+
+    fn bytes(&self, read: &ColdRead) -> Bytes {
+        let DiskRequest::Read {
+            file, offset, len, ..
+        } = read.request()
+        else {
+            panic!("no read")
+        };
+        Bytes::copy_from_slice(&self.files[&file][offset as usize..][..len as usize])
+    }
+
+    /// The page with the first offset is given the rows of that with the second.
+    fn load(&mut self, offset: i64, from: i64) -> bool {
+        let [page, from] = [offset, from].map(|it| self.log.page_at(it).expect("a page"));
+        self.log
+            .rows_loaded(&page, &self.bytes(&self.log.rows_first(from)), Instant(0))
+    }
+
+    /// What a start makes of it.
+    fn replayed(&self) -> Log {
+        let (mut log, mut frames) = (empty(), reader(self.frames.clone()));
+        self.manifests
+            .iter()
+            .for_each(|it| log.adopt_manifest(it.clone(), 1));
+        while let Ok(frame) = Frame::read(&mut frames) {
+            log.replay(1, frame.generation, frame.fact)
+                .expect("it fits");
+        }
+        assert_eq!(log.fault(), None);
+        log.open(0);
+        log
+    }
+
+    /// What a lookup of the youngest record wants next, and how young that must be.
+    fn youngest(&self, mut from: i64) -> ((&'static str, i64), i64) {
+        let (place, at_least) = self
+            .log
+            .below(self.log.durable_end)
+            .locate_youngest(&mut from);
+        (wanted(place), at_least)
+    }
+}
+
+fn wanted(place: Place) -> (&'static str, i64) {
+    match place {
+        Place::Nowhere => ("nowhere", -1),
+        Place::Inside(head, _) => ("inside", head.base_offset),
+        Place::Cold(ColdRead::Rows { page, .. }) => ("rows", page.from.base),
+        Place::Cold(ColdRead::Data { rows, .. }) => ("data", rows[0].base),
+    }
+}
+
+/// End, epochs and producers.
+fn derived(log: &Log) -> impl PartialEq + std::fmt::Debug {
+    let producers = log
+        .producers
+        .remembered()
+        .map(|(id, epoch, batches)| (id, (epoch, Vec::from_iter(batches))));
+    (
+        log.end(),
+        log.epochs.clone(),
+        BTreeMap::from_iter(producers),
+    )
+}
+
+#[test]
+fn a_log_cut_at_any_offset_is_a_fresh_replay_of_its_prefix() {
+    // Three producers, whose windows overflow and whose epochs change; five leaders; a gap before most batches.
+    let batches = Vec::from_iter((0..30).map(|n: i64| {
+        let spec = BatchSpec {
+            timestamp: n,
+            producer_id: n % 3,
+            producer_epoch: n as i16 / 22,
+            base_sequence: n as i32,
+        };
+        batch(spec, (n * 4 + n % 4, n * 4 + 4), n as i32 / 7)
+    }));
+    let prefix = |count: i64| {
+        let mut stored = Stored::of(&[]);
+        batches[..count as usize]
+            .iter()
+            .for_each(|it| stored.append(it));
+        stored
+    };
+    assert_ne!(derived(&prefix(3).log), derived(&prefix(4).log));
+    for committed in (0..=120).step_by(4) {
+        let mut whole = prefix(30);
+        [committed / 8 * 4, committed]
+            .into_iter()
+            .for_each(|end| whole.write_behind(end));
+        for offset in 0..=120 {
+            let mut cut = whole.clone();
+            let fact = cut.log.truncate(offset, 2, 0);
+            assert_eq!(
+                fact.as_ref().err(),
+                (offset < committed).then_some(&Committed(committed))
+            );
+            let fresh = derived(&prefix(if fact.is_ok() { offset / 4 } else { 30 }).log);
+            cut.frames
+                .extend(fact.map(|it| cut.log.frame(it)).unwrap_or_default());
+            assert_eq!(derived(&cut.log), fresh, "cut at {offset}");
+            assert_eq!(derived(&cut.replayed()), fresh, "replayed, cut at {offset}");
+            // Another leader's batch lies across those that were cut off, and a checkpoint passes it.
+            let end = cut.log.end();
+            cut.append(&batch(BatchSpec::plain(1), (end, end + 6), 9));
+            cut.write_behind(end + 6);
+            assert_eq!(derived(&cut.replayed()), derived(&cut.log));
+        }
+    }
+}
+
+#[test]
+fn a_follower_appends_only_at_its_own_end_and_never_in_an_older_epoch() {
+    let mut stored = Stored::of(&[&[(5, 0)]]);
+    let of = |base, epoch| batch(BatchSpec::plain(1), (base, 9), epoch);
+    for (after, batch, code) in [
+        (4, of(5, 1), ErrorCode::OffsetOutOfRange),
+        (6, of(6, 1), ErrorCode::OffsetOutOfRange),
+        (5, of(4, 1), ErrorCode::OffsetOutOfRange),
+        (5, of(5, 0), ErrorCode::FencedLeaderEpoch),
+        (5, of(5, 1).repeat(2).into(), ErrorCode::CorruptMessage),
+    ] {
+        assert_eq!(
+            stored
+                .log
+                .append_replicated(after, &batch, 0)
+                .map_err(|it| it.code),
+            Err(code)
+        );
+    }
+    // Who asks for an offset in a gap gets the batch behind it.
+    stored.append(&of(7, 1));
+    stored.write_behind(9);
+    assert!(stored.load(5, 5));
+    let Ok(ReadPlan::Cold(ref read @ ColdRead::Data { ref rows, .. })) =
+        stored.log.below(9).read(6, 1, true)
+    else {
+        panic!("no data")
+    };
+    assert_eq!(
+        stored.log.verified_batches(rows, &stored.bytes(read), true),
+        [of(7, 1)]
+    );
+}
+
+#[test]
+fn faulty_ranges_grow_shrink_and_are_replayed() {
+    let mut stored = Stored::of(&[&[(30, 0)]]);
+    for (from, to, faulty, news) in [
+        (2, 5, true, true),
+        (3, 4, true, false),
+        (5, 9, true, true),
+        (20, 22, true, true),
+        (9, 20, false, false),
+        (4, 6, false, true),
+    ] {
+        let fact = stored.log.note_range(OffsetRange { from, to }, faulty);
+        assert_eq!(fact.is_some(), news);
+        stored
+            .frames
+            .extend(fact.map(|it| stored.log.frame(it)).unwrap_or_default());
+    }
+    stored.frames.extend(stored.log.frame(Fact::LogStart(4)));
+    let ranges = |log: &Log| Vec::from_iter(log.faulty().iter().map(|it| (it.from, it.to)));
+    assert_eq!(ranges(&stored.log), [(2, 4), (6, 9), (20, 22)]);
+    assert_eq!(ranges(&stored.replayed()), [(6, 9), (20, 22)]);
+}
+
+/// A misdirected write, or read, brings the rows of another place.
+#[test]
+fn rows_of_another_page_are_damage() {
+    let mut stored = Stored::of(&[
+        &[1, 2, 3, 4, 5, 6].map(|next| (next, 0)),
+        &[(7, 0), (8, 0), (9, 0)],
+    ]);
+    for (page, other) in [(0, 3), (3, 0), (0, 6), (6, 0)] {
+        assert!(!stored.load(page, other) && stored.log.loaded_rows().count() == 0);
+    }
+    assert!([0, 3, 6].into_iter().all(|page| stored.load(page, page)));
+    assert_eq!(
+        stored.log.loaded_rows().count(),
+        3,
+        "readers leave each other their rows"
+    );
+    let broken: [fn(&mut Row); 4] = [
+        |row| row.base += 1,
+        |row| row.next = row.base,
+        |row| row.position += 1,
+        |row| row.size += 1,
+    ];
+    let page = stored.log.page_at(3).expect("a page");
+    for (change, at) in broken.into_iter().flat_map(|it| [(it, 0), (it, 2)]) {
+        let mut rows = stored.log.rows.of(&page, 6).expect("loaded").to_vec();
+        change(&mut rows[at]);
+        assert!(!page.is_covered_by(&rows), "{rows:?}");
+    }
+}
+
+#[test]
+fn the_index_of_a_hundred_gigabytes_of_the_smallest_batches_is_small() {
+    // One segment of a hundred.
+    let mut segment = Segment::empty(0, 0);
+    while segment.size < 1_000_000_000 {
+        let row = Row {
+            base: segment.end,
+            next: segment.end + 1,
+            position: segment.size,
+            size: 68,
+            max_timestamp: 0,
+            seal: 0,
+            generation: 0,
+        };
+        segment.add(&row, 0, Limits::DEFAULT.rows_per_page);
+    }
+    let mut log = empty();
+    (log.log_end, log.segments) = (segment.end, vec![segment.clone()]);
+    for page in segment.pages_from(0).step_by(20) {
+        let row = Row {
+            base: page.from.base,
+            next: 0,
+            position: 0,
+            size: 0,
+            max_timestamp: 0,
+            seal: 0,
+            generation: 0,
+        };
+        log.rows.keep(vec![row; page.count() as usize]);
+    }
+    let loaded: usize = log.loaded_rows().map(size_of_val).sum();
+    let bytes = 100 * log.manifest_bytes() as usize + loaded;
+    assert!(
+        segment.is_sound() && (10_000_000..16_000_000).contains(&bytes),
+        "{bytes}"
+    );
+}
+
+#[test]
+fn a_lookup_goes_through_each_page_once() {
+    // The record that makes the first segment look young enough is before the log start.
+    let mut stored = Stored::of(&[
+        &[(5, 100), (10, 50)],
+        &[(11, 1), (12, 1), (13, 1), (20, 100)],
+        &[(30, 20)],
+    ]);
+    stored.log.log_start = 5;
+    let mut from = 0;
+    for (what, base) in [("rows", 0), ("rows", 13), ("data", 13)] {
+        assert_eq!(
+            wanted(stored.log.below(30).locate_time(80, &mut from)),
+            (what, base)
+        );
+        stored.log.forget_rows();
+        assert!(stored.load(base, base));
+    }
+    assert_eq!(
+        stored.log.below(30).locate_time(101, &mut from),
+        Place::Nowhere
+    );
+}
+
+#[test]
+fn a_lookup_does_not_go_back_to_before_the_log_start() {
+    // The last two batches are being written behind, and the log starts between them.
+    let mut stored = Stored::of(&[&[(1, 100)]]);
+    [2, 3].into_iter().for_each(|next| stored.plain(next, 100));
+    stored.log.note_committed(3);
+    assert!(!stored
+        .log
+        .begin_write_behind(&|_| 0, (9, 3), &mut 0)
+        .is_empty());
+    stored.log.start_at(2);
+    assert_eq!(
+        wanted(stored.log.below(3).locate_time(100, &mut 0)),
+        ("inside", 2)
+    );
+}
+
+#[test]
+fn what_is_left_of_a_batch_in_the_tail_is_looked_into() {
+    let mut stored = Stored::of(&[]);
+    stored.plain(2, 154);
+    assert_eq!(stored.youngest(0), (("inside", 0), 154));
+    // The record of 154 is gone; the other one may be of any time.
+    stored.log.log_start = 1;
+    assert_eq!(stored.youngest(0), (("inside", 0), 0));
+    assert_eq!(stored.youngest(2), (("nowhere", -1), 0));
+    stored.log.durable_end = 1;
+    assert_eq!(stored.youngest(0), (("nowhere", -1), 0));
+}
+
+#[test]
+fn what_is_left_of_a_batch_in_a_segment_is_looked_into_before_all_that_are_older() {
+    let mut stored = Stored::of(&[&[(5, 200), (10, 100), (12, 80)], &[(20, 90)]]);
+    stored.log.log_start = 7;
+    assert_eq!(stored.youngest(0), (("rows", 0), 90));
+    assert!(stored.load(0, 0));
+    assert_eq!(stored.youngest(0), (("data", 5), 90));
+    // Nothing that young was left in it.
+    assert_eq!(stored.youngest(10), (("rows", 12), 90));
+    stored.log.forget_rows();
+    assert_eq!(stored.youngest(0), (("rows", 0), 90));
+}
+
+#[test]
+fn what_is_left_of_a_segment_is_left_alone_if_another_is_younger() {
+    for (time, base) in [(100, 10), (101, 0)] {
+        let mut stored = Stored::of(&[&[(10, time)], &[(20, 101)]]);
+        stored.log.log_start = 5;
+        assert_eq!(stored.youngest(0), (("rows", base), 101));
+    }
+}
+
+#[test]
+fn a_manifest_has_only_the_segments_that_may_have_changed() {
+    let mut stored = Stored::of(&[&[(1, 0)], &[(2, 0)], &[(3, 0)], &[(4, 0)]]);
+    stored.log.start_at(1);
+    stored.plain(5, 0);
+    stored.write_behind(5);
+    assert_eq!(
+        Vec::from_iter(stored.manifests.iter().map(|it| it.segments.len())),
+        [1, 2, 2, 2, 1]
+    );
+    let mut replayed = stored.replayed();
+    assert_eq!(
+        (&replayed.segments, &replayed.gone),
+        (&stored.log.segments, &[0].into())
+    );
+    assert!(replayed.is_listed_by(&stored.log.manifest(true)));
+    replayed.start_at(4);
+    assert!(!replayed.is_listed_by(&stored.log.manifest(true)));
+    // Times that are put right change all of them.
+    assert!(stored.log.end_future(-1));
+    assert_eq!(stored.log.manifest(false).segments.len(), 3);
+}
+
+#[test]
+fn a_manifest_that_no_broker_wrote_is_refused() {
+    let good = Stored::of(&[&[(10, 0)], &[(12, 0)]]).log.manifest(true);
+    let is_taken = |change: &dyn Fn(&mut Manifest)| {
+        let (mut manifest, mut log) = (Box::new(good.clone()), empty());
+        change(&mut manifest);
+        let Ok(Some((_, Entry::Manifest(read)))) =
+            Entry::read(&mut reader(Entry::Manifest(manifest).encode(log.id)))
+        else {
+            return false;
+        };
+        log.adopt_manifest(*read, 1);
+        log.fault().is_none()
+    };
+    assert!(is_taken(&|_| {}));
+    let offsets: [fn(&mut Manifest) -> &mut i64; 6] = [
+        |it| &mut it.log_start,
+        |it| &mut it.end,
+        |it| &mut it.committed,
+        |it| &mut it.segments[0].base,
+        |it| &mut it.segments[0].end,
+        |it| &mut it.segments[0].index[0].base,
+    ];
+    for value in [-1, i64::MIN, 13, OFFSET_MAX + 1, i64::MAX] {
+        assert!(
+            offsets
+                .iter()
+                .all(|field| !is_taken(&|it| *field(it) = value)),
+            "{value}"
+        );
+    }
+    let changes: [fn(&mut Manifest); 9] = [
+        |it| it.segments[0].end = 9,
+        |it| it.segments[0].size = BYTES_MAX,
+        |it| it.segments[0].row_count = 3,
+        |it| it.segments[0].row_count = 0,
+        |it| it.segments[0].index.clear(),
+        |it| it.dropped = [0].into(),
+        |it| it.epochs = [(2, 0), (1, 5)].into(),
+        |it| it.epochs = [(1, 5), (2, 5)].into(),
+        |it| it.since = 0,
+    ];
+    assert_eq!(changes.map(|change| is_taken(&change)), [false; 9]);
+    for dir in ["", "topics/..", "topics/a/b", "../a", "/a"] {
+        assert!(!is_taken(&|it| it.dir = dir.into()), "{dir}");
+    }
+    let mut bytes = Entry::Manifest(Box::new(good))
+        .encode(PartitionId::default())
+        .to_vec();
+    assert!((1..bytes.len()).all(|cut| Entry::read(&mut reader(bytes[..cut].to_vec())).is_err()));
+    bytes[1] += 1;
+    assert!(Entry::read(&mut reader(bytes)).is_err(), "a newer version");
+}
+
+/// A round trip does not see what changes in both directions at once.
+#[test]
+fn a_manifest_that_is_on_disks_keeps_its_meaning() {
+    let longs = |all: &[i64]| Vec::from_iter(all.iter().flat_map(|it| it.to_be_bytes()));
+    let [none, one, two, six] = [0, 1, 2, 6].map(i32::to_be_bytes);
+    let stored = [
+        [
+            &[1, 1][..],
+            &[7; 16],
+            &two,
+            &[1],
+            &longs(&[8, 20]),
+            &one,
+            &two,
+        ]
+        .concat(),
+        [
+            &longs(&[11, 19, 21, 3])[..],
+            b"\0\0\0\x0atopics/b-0",
+            &longs(&[5, 9]),
+        ]
+        .concat(),
+        [
+            &one[..],
+            &longs(&[10, 20, 500, 2, 77, 55, 66]),
+            &one,
+            &longs(&[10, 0, 0, 76]),
+        ]
+        .concat(),
+        [&one[..], &longs(&[4]), &one, &six, &longs(&[12])].concat(),
+        [&one[..], &longs(&[13, 14]), &one, &longs(&[99]), &none].concat(),
+    ];
+    let Ok(Some((id, Entry::Manifest(it)))) = Entry::read(&mut reader(stored.concat())) else {
+        panic!("no manifest")
+    };
+    assert_eq!(
+        (
+            id.index,
+            it.whole,
+            it.since,
+            it.end,
+            it.end_generation,
+            it.generation
+        ),
+        (2, true, 8, 20, 1, 2)
+    );
+    assert_eq!(
+        [
+            it.log_start,
+            it.committed,
+            it.roll_at,
+            it.seen,
+            it.unchanged.from,
+            it.faulty[0].to
+        ],
+        [11, 19, 21, 3, 5, 14]
+    );
+    assert_eq!(
+        (it.dropped, it.epochs, it.forgotten),
+        ([4].into(), [(6, 12)].into(), [99].into())
+    );
+    let it = &it.segments[0];
+    assert_eq!((it.base, it.end, it.size, it.row_count), (10, 20, 500, 2));
+    assert_eq!(
+        [
+            it.max_timestamp,
+            it.begun_ms,
+            it.last_ms,
+            it.index[0].max_timestamp
+        ],
+        [77, 55, 66, 76]
+    );
+}
+
+#[test]
+fn blocks_of_what_is_cut_off_are_needed_until_the_truncation_is_durable() {
+    let mut stored = Stored::of(&[]);
+    stored.log.checkpoint(1);
+    stored.plain(2, 0);
+    stored.log.truncate(0, 9, 0).expect("nothing is committed");
+    stored.log.truncation_durable(0);
+    assert_eq!(stored.log.oldest_seq(), Some(1));
+    stored.log.truncation_durable(1);
+    assert_eq!(stored.log.oldest_seq(), None);
+}

@@ -1,0 +1,69 @@
+//! Truncation: a follower cuts off what its leader does not have (KIP-101).
+//!
+//! Only committed batches are written behind, so all that may be cut off is in the tail: no file changes, and epochs
+//! and producers are rebuilt from the last checkpoint and what is left of the tail. design.md would write everything
+//! behind and keep older producer tables; then a truncation would have to read segments, and to cut and rename files
+//! in steps that survive a crash. The price here is that an uncommitted tail stays in the journal.
+
+use super::frame::Fact;
+use super::Log;
+
+/// The offset is among the committed records, which end at this one. Nothing has changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Committed(pub i64);
+
+impl Log {
+    /// Cut off the batches that end after `offset`, and begin a new generation. `open_seq` is the oldest block that is
+    /// not written yet. Returns what the journal is to say; [`Log::truncation_durable`] follows.
+    ///
+    /// # Errors
+    /// If a committed record would go.
+    pub(crate) fn truncate(
+        &mut self,
+        offset: i64,
+        open_seq: u64,
+        now_ms: i64,
+    ) -> Result<Fact, Committed> {
+        let kept = self.tail.partition_point(|it| it.row.next <= offset);
+        let end = self.tail.get(kept).map_or(self.log_end, |it| it.row.base);
+        if end.min(offset) < self.committed {
+            return Err(Committed(self.committed));
+        }
+        // Until the frame is durable a start finds the batches that are cut off, and needs all before them.
+        let needed = self.oldest_seq().map_or(open_seq, |seq| seq.min(open_seq));
+        self.cut_seq = Some(needed);
+        self.generation += 1;
+        self.cut_tail(end);
+        if !self.knobs.has(404) {
+            self.epochs.retain(|(_, start)| *start < end);
+        }
+        self.durable_end = self.durable_end.min(end);
+        self.written_end = self.written_end.min(end);
+        if !self.knobs.has(401) {
+            self.fold_tail(now_ms);
+        }
+        Ok(Fact::Truncate(end))
+    }
+
+    /// The frame that began this generation is durable.
+    pub(crate) fn truncation_durable(&mut self, generation: u32) {
+        self.cut_seq.take_if(|_| generation == self.generation);
+    }
+
+    /// Take the batches that end after `end` out of the tail.
+    pub(super) fn cut_tail(&mut self, end: i64) {
+        let kept = self.tail.partition_point(|it| it.row.next <= end);
+        for batch in self.tail.drain(kept..).rev() {
+            self.tail_bytes -= u64::from(batch.row.size);
+            self.log_end = batch.row.base;
+        }
+    }
+
+    /// The producers are those of the last checkpoint and of the tail, where they count as seen now.
+    pub(super) fn fold_tail(&mut self, now_ms: i64) {
+        self.producers.rewind();
+        for head in self.tail.iter().filter_map(|it| it.producer_head()) {
+            self.producers.record(&head, now_ms);
+        }
+    }
+}

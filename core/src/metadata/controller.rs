@@ -1,0 +1,98 @@
+//! The metadata as a ledger: its hard state is the [`Image`].
+
+use bytes::Bytes;
+
+use super::{decide, decode_records, encode_records, Image, Record, RegisterBrokerRecord, Space};
+use crate::api::{Request, Response};
+use crate::ids::{PartitionId, Uuid};
+use crate::ledger::{Decision, Ledger, Reads};
+use crate::seed::Stream;
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// The partition of the metadata log: Kafka's `Uuid.METADATA_TOPIC_ID`.
+pub const METADATA: PartitionId = PartitionId {
+    topic: Uuid(1u128.to_be_bytes()),
+    index: 0,
+};
+
+/// What the controller is asked.
+#[derive(Clone, Debug)]
+pub(crate) enum Command {
+    /// A broker has started.
+    Register(RegisterBrokerRecord),
+    /// A client's request, and what there is room for.
+    Admin(Request, Space),
+}
+
+/// The rules of the metadata ledger.
+#[derive(Clone, Debug)]
+pub(crate) struct Controller;
+
+impl Ledger for Controller {
+    type Hard = Image;
+    /// Where topic ids come from.
+    type Soft = Stream;
+    type Record = Record;
+    /// Every decision reads all of it: there are bounds over all topics.
+    type Key = ();
+    type Request = Command;
+    type Reply = Response;
+
+    fn encode(record: &Record) -> (Option<Bytes>, Bytes) {
+        (None, encode_records(std::slice::from_ref(record)))
+    }
+
+    fn decode(_key: Option<&[u8]>, value: &[u8]) -> Option<Record> {
+        let [record] = decode_records(Bytes::copy_from_slice(value))?
+            .try_into()
+            .ok()?;
+        Some(record)
+    }
+
+    fn key(_record: &Record) {}
+
+    fn apply(image: &mut Image, offset: i64, record: &Record) {
+        image.apply(std::slice::from_ref(record), offset + 1);
+    }
+
+    fn lead(_image: &Image, _now: Instant, draws: Stream) -> Stream {
+        draws
+    }
+
+    fn decide(image: &Image, draws: &Stream, turn: &Turn, command: &Command) -> Decision<Self> {
+        let mut ids = draws.clone().split();
+        let (records, reply) = match command {
+            Command::Register(broker) => (
+                vec![Record::RegisterBroker(broker.clone())],
+                Response::Nothing,
+            ),
+            Command::Admin(request, space) => {
+                let decision = decide(image, *space, turn.config, request, &mut || ids.uuid());
+                decision.map_or((Vec::new(), Response::Nothing), |it| {
+                    (it.records, it.response)
+                })
+            }
+        };
+        let reads = if turn.has_bug(161) {
+            Reads::Keys(Vec::new())
+        } else {
+            Reads::All
+        };
+        Decision {
+            records,
+            reply,
+            reads,
+        }
+    }
+
+    fn decided(draws: &mut Stream, _now: Instant, _command: &Command) {
+        draws.split();
+    }
+
+    fn snapshot(image: &Image, turn: &Turn) -> Vec<Record> {
+        let mut records = image.records();
+        records.retain(|record| !(turn.has_bug(309) && matches!(record, Record::ProducerIds(_))));
+        records
+    }
+}

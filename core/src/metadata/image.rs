@@ -1,0 +1,427 @@
+//! The image: what the metadata's records fold to.
+
+use std::collections::BTreeMap;
+
+use super::{
+    ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord,
+    TopicConfig, TopicRecord,
+};
+use crate::ids::{NodeId, PartitionId, Uuid};
+
+/// Partitions that metadata may have which is read back: a log is made for each. Ten times what may be
+/// created.
+const PARTITIONS_READ_MAX: u64 = 1_000_000;
+
+/// A topic.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Topic {
+    record: TopicRecord,
+    effective: TopicConfig,
+    /// Its partitions from 0 on, without a gap; neighbours differ.
+    ranges: Vec<PartitionsRecord>,
+}
+
+/// The metadata: a fold of records.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Image {
+    offset: i64,
+    brokers: BTreeMap<NodeId, RegisterBrokerRecord>,
+    next_producer_id: i64,
+    topics: BTreeMap<Uuid, Topic>,
+    names: BTreeMap<String, Uuid>,
+    folded: BTreeMap<String, String>,
+    partitions: u64,
+    topic_bytes: u64,
+}
+
+/// A topic's name as metrics see it, where '.' and '_' look alike: two topics must not share it
+/// (Kafka's `Topic.unifyCollisionChars`).
+pub fn fold_name(name: &str) -> String {
+    name.replace('.', "_")
+}
+
+impl Topic {
+    /// Its name.
+    pub fn name(&self) -> &str {
+        &self.record.name
+    }
+
+    /// Configs set by a user; others have their defaults.
+    pub fn configs(&self) -> &[ConfigEntry] {
+        &self.record.configs
+    }
+
+    /// All configs, resolved.
+    pub fn effective(&self) -> &TopicConfig {
+        &self.effective
+    }
+
+    /// How many partitions it has.
+    pub fn partitions(&self) -> u32 {
+        self.ranges.last().map_or(0, PartitionsRecord::end)
+    }
+
+    /// Each of them, with its index.
+    pub fn states(&self) -> impl Iterator<Item = (u32, &PartitionState)> {
+        self.ranges
+            .iter()
+            .flat_map(|it| (it.first..it.end()).map(|index| (index, &it.state)))
+    }
+
+    /// Bytes of its record, to within a few.
+    fn bytes(&self) -> u64 {
+        let configs: usize = self
+            .configs()
+            .iter()
+            .map(|it| 8 + it.key.len() + it.value.len())
+            .sum();
+        (30 + self.name().len() + configs) as u64
+    }
+
+    fn set(&mut self, new: &PartitionsRecord) {
+        // The ranges that it overlaps or touches.
+        let from = self.ranges.partition_point(|it| it.end() < new.first);
+        let to = self.ranges.partition_point(|it| it.first <= new.end());
+        let near = &self.ranges[from..to];
+        let below = near.first().map(|it| (it.first, new.first, it));
+        let above = near.last().map(|it| (new.end(), it.end(), it));
+        let parts = below
+            .into_iter()
+            .chain([(new.first, new.end(), new)])
+            .chain(above);
+        let cut = |(first, end, of): (u32, u32, &PartitionsRecord)| {
+            (first < end).then(|| PartitionsRecord {
+                first,
+                count: end - first,
+                ..of.clone()
+            })
+        };
+        let mut parts = parts.filter_map(cut).collect();
+        join(&mut parts);
+        self.ranges.splice(from..to, parts);
+    }
+}
+
+/// Make one range of neighbours that are alike.
+fn join(ranges: &mut Vec<PartitionsRecord>) {
+    ranges.dedup_by(|next, last| {
+        let alike = next.state == last.state;
+        if alike {
+            last.count += next.count;
+        }
+        alike
+    });
+}
+
+impl Image {
+    /// Before there is any metadata: nothing stands at an offset before the first.
+    pub const NONE: Image = Image {
+        offset: -1,
+        brokers: BTreeMap::new(),
+        next_producer_id: 0,
+        topics: BTreeMap::new(),
+        names: BTreeMap::new(),
+        folded: BTreeMap::new(),
+        partitions: 0,
+        topic_bytes: 0,
+    };
+
+    /// Next offset of the metadata log.
+    pub fn offset(&self) -> i64 {
+        self.offset
+    }
+
+    /// The last registration of each broker.
+    pub fn brokers(&self) -> &BTreeMap<NodeId, RegisterBrokerRecord> {
+        &self.brokers
+    }
+
+    /// First producer id not given out.
+    pub fn next_producer_id(&self) -> i64 {
+        self.next_producer_id
+    }
+
+    /// Topics by id.
+    pub fn topics(&self) -> &BTreeMap<Uuid, Topic> {
+        &self.topics
+    }
+
+    /// Ids by name.
+    pub fn names(&self) -> &BTreeMap<String, Uuid> {
+        &self.names
+    }
+
+    /// Names by what they look like: see [`fold_name`].
+    pub fn folded(&self) -> &BTreeMap<String, String> {
+        &self.folded
+    }
+
+    /// Partitions of all topics.
+    pub fn partitions(&self) -> u64 {
+        self.partitions
+    }
+
+    /// Bytes of all topics' names and configs, as their records have them.
+    pub fn topic_bytes(&self) -> u64 {
+        self.topic_bytes
+    }
+
+    /// The topic a partition belongs to, if both exist.
+    pub fn topic_of(&self, id: PartitionId) -> Option<&Topic> {
+        self.topics
+            .get(&id.topic)
+            .filter(|topic| id.index < topic.partitions())
+    }
+
+    /// A partition.
+    pub fn partition(&self, id: PartitionId) -> Option<&PartitionState> {
+        let ranges = &self.topics.get(&id.topic)?.ranges;
+        ranges
+            .get(ranges.partition_point(|it| it.end() <= id.index))
+            .map(|it| &it.state)
+    }
+
+    /// Apply the records up to this offset. Total: what a record says cannot be refused any more. One that says what
+    /// is so changes nothing.
+    pub fn apply(&mut self, records: &[Record], offset: i64) {
+        self.offset = offset;
+        for record in records {
+            match record {
+                Record::RegisterBroker(broker) => self.register(broker),
+                Record::ProducerIds(ids) => self.next_producer_id = ids.next,
+                Record::Topic(record) => self.set_topic(record),
+                Record::Partitions(range) => {
+                    let topic = self.topics.get_mut(&range.topic);
+                    if let Some(topic) = topic.filter(|it| range.first <= it.partitions()) {
+                        self.partitions +=
+                            u64::from(range.end().saturating_sub(topic.partitions()));
+                        topic.set(range);
+                    }
+                }
+                Record::RemoveTopic(topic) => drop(self.remove_topic(topic.id)),
+            }
+        }
+    }
+
+    /// A broker that has started again leads in new epochs: nobody resumes one (KAFKA-10527). They are no lower than
+    /// its incarnation, so that holds even where older metadata was put back.
+    fn register(&mut self, broker: &RegisterBrokerRecord) {
+        if self.brokers.insert(broker.node, broker.clone()).as_ref() == Some(broker) {
+            return;
+        }
+        for topic in self.topics.values_mut() {
+            let states = topic.ranges.iter_mut().map(|it| &mut it.state);
+            for state in states.filter(|it| it.leader == broker.node) {
+                state.leader_epoch = state.leader_epoch.saturating_add(1).max(broker.incarnation);
+                state.partition_epoch = state.partition_epoch.saturating_add(1);
+            }
+            join(&mut topic.ranges);
+        }
+    }
+
+    fn set_topic(&mut self, record: &TopicRecord) {
+        let ranges = self.remove_topic(record.id).map(|before| before.ranges);
+        let mut topic = Topic {
+            record: record.clone(),
+            effective: TopicConfig::default(),
+            ranges: ranges.unwrap_or_default(),
+        };
+        for ConfigEntry { key, value } in &record.configs {
+            // Checked when the topic was created, and at each start (`Image::fault`).
+            let _ = topic.effective.set(key, value);
+        }
+        self.names.insert(record.name.clone(), record.id);
+        self.folded
+            .insert(fold_name(&record.name), record.name.clone());
+        self.partitions += u64::from(topic.partitions());
+        self.topic_bytes += topic.bytes();
+        self.topics.insert(record.id, topic);
+    }
+
+    fn remove_topic(&mut self, id: Uuid) -> Option<Topic> {
+        let topic = self.topics.remove(&id)?;
+        self.names.remove(topic.name());
+        self.folded.remove(&fold_name(topic.name()));
+        self.partitions -= u64::from(topic.partitions());
+        self.topic_bytes -= topic.bytes();
+        Some(topic)
+    }
+
+    /// What in an image that was read back this build cannot have written, if anything. A config that it does not know
+    /// would become a default silently, and `compact` would become `delete`.
+    pub fn fault(&self) -> Option<String> {
+        // The first record registers one, and so does the first of a snapshot.
+        if self.offset > 0 && self.brokers.is_empty() {
+            return Some(
+                "the metadata's first records are missing, and no snapshot holds them".into(),
+            );
+        }
+        if !(0..=i64::MAX / 2).contains(&self.next_producer_id) {
+            return Some(format!("the next producer id is {}", self.next_producer_id));
+        }
+        if self.partitions > PARTITIONS_READ_MAX {
+            return Some(format!("there are {} partitions", self.partitions));
+        }
+        let named = |(id, topic): (&Uuid, &Topic)| self.names.get(topic.name()) == Some(id);
+        if self.names.len() != self.topics.len() || !self.topics.iter().all(named) {
+            return Some("a name has two topics, or a topic two names".into());
+        }
+        let mut configs = self
+            .topics
+            .values()
+            .flat_map(|topic| topic.configs().iter().map(|it| (topic.name(), it)));
+        configs.find_map(|(name, ConfigEntry { key, value })| {
+            let error = TopicConfig::default().set(key, value).err()?;
+            Some(format!(
+                "topic '{name}': config {key}={value} is unknown to this build: {error}"
+            ))
+        })
+    }
+
+    /// With one more topic, for unit tests.
+    #[cfg(test)]
+    pub(crate) fn add_topic(&mut self, id: Uuid, name: &str, count: u32) {
+        let topic = TopicRecord {
+            id,
+            name: name.into(),
+            configs: Vec::new(),
+        };
+        let range = PartitionsRecord {
+            topic: id,
+            count,
+            ..Default::default()
+        };
+        self.apply(
+            &[Record::Topic(topic), Record::Partitions(range)],
+            self.offset,
+        );
+    }
+
+    /// Records that fold to this image.
+    pub fn records(&self) -> Vec<Record> {
+        let mut records: Vec<Record> = self
+            .brokers
+            .values()
+            .cloned()
+            .map(Record::RegisterBroker)
+            .collect();
+        let next = self.next_producer_id;
+        records.push(Record::ProducerIds(ProducerIdsRecord { next }));
+        for topic in self.topics.values() {
+            records.push(Record::Topic(topic.record.clone()));
+            records.extend(topic.ranges.iter().cloned().map(Record::Partitions));
+        }
+        records
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::RemoveTopicRecord;
+
+    fn topic(id: u8, name: &str) -> Record {
+        let configs = vec![ConfigEntry {
+            key: "retention.ms".into(),
+            value: "5".into(),
+        }];
+        Record::Topic(TopicRecord {
+            id: Uuid([id; 16]),
+            name: name.into(),
+            configs,
+        })
+    }
+
+    fn led(first: u32, count: u32, leader: i32) -> Record {
+        Record::Partitions(PartitionsRecord {
+            topic: Uuid([1; 16]),
+            first,
+            count,
+            state: PartitionState::alone(NodeId(leader), 3),
+        })
+    }
+
+    fn start(node: i32, incarnation: i32) -> Record {
+        Record::RegisterBroker(RegisterBrokerRecord {
+            node: NodeId(node),
+            incarnation,
+            ..Default::default()
+        })
+    }
+
+    fn fold(records: &[Record]) -> Image {
+        let mut image = Image::default();
+        image.apply(records, 0);
+        image
+    }
+
+    #[test]
+    fn a_snapshot_folds_to_its_image_and_no_part_of_it_changes_that() {
+        let gone = Record::RemoveTopic(RemoveTopicRecord { id: Uuid([2; 16]) });
+        let ids = Record::ProducerIds(ProducerIdsRecord { next: 9 });
+        let image = fold(&[
+            start(0, 1),
+            ids,
+            topic(1, "a"),
+            topic(2, "b"),
+            led(0, 2, 0),
+            led(2, 1, 1),
+            gone,
+            start(0, 2),
+        ]);
+        assert_eq!((image.partitions, image.folded.len()), (3, 1));
+        assert_eq!(image.topics[&Uuid([1; 16])].effective.retention_ms, 5);
+        let records = image.records();
+        for cut in 0..=records.len() {
+            assert_eq!(fold(&[&records, &records[..cut]].concat()), image);
+        }
+    }
+
+    #[test]
+    fn a_start_raises_the_epochs_of_what_that_broker_leads() {
+        for (incarnation, epoch) in [(2, 4), (9, 9)] {
+            let image = fold(&[
+                topic(1, "a"),
+                led(0, 1, 0),
+                led(1, 1, 1),
+                start(1, incarnation),
+            ]);
+            let epochs = image.topics[&Uuid([1; 16])]
+                .states()
+                .map(|(_, it)| (it.leader_epoch, it.partition_epoch));
+            assert_eq!(Vec::from_iter(epochs), [(3, 0), (epoch, 1)]);
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn ranges_say_what_a_list_would(changes in proptest::collection::vec((0..9u32, 0..5u32, 0..2), 0..20)) {
+            let (mut image, mut list) = (fold(&[topic(1, "a")]), Vec::new());
+            for (first, count, leader) in changes {
+                image.apply(&[led(first, count, leader)], 0);
+                let (first, end) = (first as usize, (first + count) as usize);
+                if first <= list.len() {
+                    list.splice(first..end.min(list.len()), vec![NodeId(leader); end - first]);
+                }
+            }
+            let topic = Uuid([1; 16]);
+            let found = (0..).map_while(|index| Some(image.partition(PartitionId { topic, index })?.leader));
+            assert_eq!((&Vec::from_iter(found), image.partitions), (&list, list.len() as u64));
+            list.dedup();
+            assert_eq!(image.topics[&topic].ranges.len(), list.len());
+        }
+    }
+
+    #[test]
+    fn names_that_do_not_agree_with_topics_are_a_fault() {
+        assert_eq!(fold(&[topic(1, "a"), topic(2, "b")]).fault(), None);
+        for records in [
+            &[topic(1, "a"), topic(2, "a")][..],
+            &[topic(1, "a"), topic(1, "b"), topic(2, "b")],
+        ] {
+            assert!(fold(records)
+                .fault()
+                .is_some_and(|fault| fault.contains("a name has two topics")));
+        }
+    }
+}

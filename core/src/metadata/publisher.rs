@@ -1,0 +1,90 @@
+//! Committed metadata goes to every shard, and an answer follows once it is in force on all of them: a client that
+//! is told of a topic finds it on whichever connection it uses.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::{Image, Record};
+use crate::api::Response;
+use crate::contract::{Answer, NeighbourMessage};
+use crate::ids::ShardId;
+use crate::turn::Turn;
+
+/// What the shards of this broker know.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Publisher {
+    /// Offset up to which they were told.
+    published: i64,
+    /// How far each is, and how many partitions it has yet to remove.
+    applied: BTreeMap<ShardId, (i64, u64)>,
+    /// Partitions of topics that are being deleted, until every shard knows.
+    deleted: VecDeque<(i64, u64)>,
+    answers: VecDeque<(i64, (ShardId, u64), Response)>,
+}
+
+impl Publisher {
+    /// These records, up to `offset`, are committed. The first are this broker's registration, before which nothing is
+    /// asked: shards get all of `appended` then.
+    pub fn publish(
+        &mut self,
+        turn: &mut Turn,
+        offset: i64,
+        records: Vec<Record>,
+        appended: &Image,
+    ) {
+        let first = std::mem::replace(&mut self.published, offset) == 0;
+        let records = if first { appended.records() } else { records };
+        turn.tell_all(&NeighbourMessage::Published {
+            first,
+            offset,
+            records,
+        });
+    }
+
+    /// The records up to `offset` delete so many partitions.
+    pub fn deleting(&mut self, offset: i64, partitions: u64) {
+        self.deleted
+            .extend((partitions > 0).then_some((offset, partitions)));
+    }
+
+    /// Partitions that are gone and not removed yet.
+    pub fn removing(&self) -> u64 {
+        self.applied
+            .values()
+            .chain(&self.deleted)
+            .map(|(_, partitions)| partitions)
+            .sum()
+    }
+
+    /// All that this answer rests on is published.
+    pub fn answer(&mut self, turn: &mut Turn, call: (ShardId, u64), response: Response) {
+        self.answers.push_back((self.published, call, response));
+        self.release(turn);
+    }
+
+    /// A shard has applied metadata up to an offset, and has so many partitions yet to remove.
+    pub fn shard_applied(&mut self, turn: &mut Turn, from: ShardId, done: (i64, u64)) {
+        self.applied.insert(from, done);
+        self.release(turn);
+    }
+
+    fn release(&mut self, turn: &mut Turn) {
+        let of = |shard| {
+            self.applied
+                .get(&ShardId(shard))
+                .map_or(0, |(offset, _)| *offset)
+        };
+        let everywhere = (0..turn.config.shards).map(of).min().unwrap_or(0);
+        self.deleted
+            .drain(..self.deleted.partition_point(|(at, _)| *at <= everywhere));
+        let ready = self.answers.partition_point(|(at, ..)| *at <= everywhere);
+        for (_, (to, token), response) in self.answers.drain(..ready) {
+            let answer = Answer::Admin(response);
+            turn.tell(to, NeighbourMessage::Answer { token, answer });
+        }
+    }
+
+    /// Answers that wait.
+    pub fn unfinished(&self) -> usize {
+        self.answers.len()
+    }
+}

@@ -1,0 +1,86 @@
+//! Answers that wait for a partition's high watermark: of produces and of ledgers.
+//!
+//! An offset names the same record only while the leadership lasts, so each waits for (epoch, offset).
+
+use std::collections::BTreeMap;
+
+use crate::ids::PartitionId;
+
+/// How far a partition is committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Watermark {
+    /// The epoch in which this broker leads it; -1 if it does not.
+    pub epoch: i32,
+    /// The high watermark.
+    pub offset: i64,
+}
+
+impl Watermark {
+    /// Of a partition that is gone.
+    pub const NONE: Watermark = Watermark {
+        epoch: -1,
+        offset: -1,
+    };
+}
+
+/// How a wait ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// What it waited for is committed.
+    Definite,
+    /// The leadership ended first: the next leader may commit it or cut it off.
+    Maybe,
+}
+
+/// What waits, by partition, epoch, offset and arrival.
+#[derive(Clone, Debug)]
+pub struct Waiters<T> {
+    rows: BTreeMap<PartitionId, BTreeMap<(i32, i64, u64), T>>,
+    parked: u64,
+}
+
+impl<T> Default for Waiters<T> {
+    fn default() -> Self {
+        Waiters {
+            rows: BTreeMap::new(),
+            parked: 0,
+        }
+    }
+}
+
+impl<T> Waiters<T> {
+    /// Keep this until the partition is committed so far, or the epoch ends.
+    pub fn park(&mut self, id: PartitionId, until: Watermark, what: T) {
+        self.parked += 1;
+        self.rows
+            .entry(id)
+            .or_default()
+            .insert((until.epoch, until.offset, self.parked), what);
+    }
+
+    /// The next whose wait is over now.
+    pub fn release(&mut self, id: PartitionId, now: Watermark) -> Option<(T, Outcome)> {
+        let rows = self.rows.get_mut(&id)?;
+        let first = rows.first_entry()?;
+        let outcome = match *first.key() {
+            (epoch, ..) if epoch != now.epoch => Outcome::Maybe,
+            (_, offset, _) if offset <= now.offset => Outcome::Definite,
+            _ => return None,
+        };
+        let what = first.remove();
+        if rows.is_empty() {
+            self.rows.remove(&id);
+        }
+        Some((what, outcome))
+    }
+
+    /// The partitions that something waits for.
+    pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + '_ {
+        self.rows.keys().copied()
+    }
+
+    /// How many wait.
+    pub fn count(&self) -> usize {
+        self.rows.values().map(BTreeMap::len).sum()
+    }
+}

@@ -1,0 +1,116 @@
+//! The shard of the metadata quorum: from `broker` and clients' asks to the `ledger`, to `storage`, and back.
+
+use super::{turn, Shard};
+use crate::api::Response;
+use crate::asks::CallOf;
+use crate::broker::Step;
+use crate::contract::Effects;
+use crate::ledger::{Event, Proposal};
+use crate::log::frame::METADATA_DIR;
+use crate::metadata::{Command, Controller, Image, TopicConfig, METADATA};
+use crate::partition::{CommitRule, Leadership, Replica};
+use crate::time::Now;
+
+impl Shard {
+    /// Load the next piece of the metadata, and do what the start needs next.
+    pub(super) fn start_on(&mut self, now: Now, out: &mut Effects) {
+        let turn = turn!(self, now, out);
+        let replica = self.storage.replica(METADATA);
+        if let Some(replica) = self.controller.to_load().and(replica) {
+            self.controller.load(turn, replica);
+        }
+        match self.startup.advance(
+            turn,
+            replica.map(Replica::log),
+            self.controller.hard(METADATA),
+        ) {
+            Some(Step::Load(epoch)) => {
+                // Snapshots keep it small.
+                let config = TopicConfig {
+                    retention_ms: -1,
+                    ..TopicConfig::default()
+                };
+                self.storage
+                    .host(turn, METADATA, METADATA_DIR.into(), config);
+                let alone = Leadership {
+                    epoch,
+                    rule: CommitRule::Majority,
+                    others: Vec::new(),
+                    only: true,
+                };
+                self.storage.lead(METADATA, alone);
+            }
+            Some(Step::Register(broker)) => {
+                self.storage.unlink_leftovers(turn);
+                self.storage.begin_epoch(METADATA);
+                self.command(now, None, Command::Register(broker), out);
+            }
+            Some(Step::Halt(reason)) => self.storage.halt(turn, reason),
+            None => {}
+        }
+    }
+
+    /// Have the controller decide, and append what it says.
+    pub(super) fn command(
+        &mut self,
+        now: Now,
+        call: Option<CallOf>,
+        command: Command,
+        out: &mut Effects,
+    ) {
+        let before = self.controller.hard(METADATA).map_or(0, Image::partitions);
+        let turn = turn!(self, now, out);
+        let decided = self.controller.decide(turn, METADATA, command);
+        let appended = decided.is_ok_and(|proposal| self.append(now, call, proposal, out));
+        let turn = turn!(self, now, out);
+        if let Some(call) = call.filter(|_| !appended) {
+            self.publisher.answer(turn, call, Response::Nothing);
+        }
+        if let Some(image) = self.controller.hard(METADATA) {
+            self.publisher
+                .deleting(image.offset(), before.saturating_sub(image.partitions()));
+        }
+        let snapshot = self.controller.snapshot(turn, METADATA);
+        if let Some(snapshot) = snapshot.filter(|it| self.storage.has_room_for(it.bytes(), true)) {
+            self.append(now, None, snapshot, out);
+        }
+    }
+
+    fn append(
+        &mut self,
+        now: Now,
+        call: Option<CallOf>,
+        proposal: Proposal<Controller>,
+        out: &mut Effects,
+    ) -> bool {
+        let turn = turn!(self, now, out);
+        let appended =
+            self.storage
+                .append_own(turn, METADATA, proposal.batches(), proposal.is_snapshot());
+        appended
+            .map(|()| self.controller.appended(turn, METADATA, proposal, call))
+            .is_ok()
+    }
+
+    pub(super) fn controller_event(
+        &mut self,
+        now: Now,
+        event: Event<Controller, CallOf>,
+        out: &mut Effects,
+    ) {
+        let turn = turn!(self, now, out);
+        match event {
+            // The start finds it so at the end of this turn.
+            Event::Loaded => {}
+            Event::Failed(reason) => self.storage.halt(turn, reason),
+            Event::Committed(offset, records) => {
+                if let Some(image) = self.controller.hard(METADATA) {
+                    self.publisher.publish(turn, offset, records, image);
+                }
+            }
+            Event::Snapshot(start) => self.storage.stage_log_start(METADATA, start, None),
+            Event::Reply(call, response) => self.publisher.answer(turn, call, response),
+            Event::Maybe(call) => self.publisher.answer(turn, call, Response::Nothing),
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! What other rooms may do to a replica, beside producing to it: its role changes, others are heard, and its log
+//! begins an epoch, follows a leader, is cut at either end, or turns out to be damaged.
+//!
+//! Nothing happens if the partition is not hosted here.
+
+use bytes::Bytes;
+
+use super::journal::Change;
+use super::{Released, Storage};
+use crate::error_code::ErrorCode;
+use crate::ids::{NodeId, PartitionId};
+use crate::log::checkpoint::OffsetRange;
+use crate::log::frame::Fact;
+use crate::log::{Admitted, Committed, Log};
+use crate::partition::{Leadership, Replica, Watermark};
+use crate::turn::Turn;
+
+impl Storage {
+    /// `change` says whether the high watermark moved; others are told where it is.
+    pub(super) fn change_replica(
+        &mut self,
+        id: PartitionId,
+        change: impl FnOnce(&mut Replica) -> bool,
+    ) {
+        if let Some(replica) = self.replicas.get_mut(&id) {
+            let moved = change(replica);
+            self.released.push_back(Released::Visible {
+                id,
+                watermark: replica.watermark(),
+                moved,
+            });
+        }
+    }
+
+    /// Stage frames of a partition, behind its first one.
+    pub(super) fn stage(
+        &mut self,
+        id: PartitionId,
+        frames: impl IntoIterator<Item = Bytes>,
+        change: Change,
+    ) {
+        self.stage_create(id);
+        self.journal.stage(id, frames, change);
+    }
+
+    /// Stage what `act` has changed of a log, if anything.
+    fn stage_fact(
+        &mut self,
+        id: PartitionId,
+        change: Change,
+        act: impl FnOnce(&mut Log) -> Option<Fact>,
+    ) {
+        let log = self.replicas.log_mut(&id);
+        if let Some(frame) = log.and_then(|log| act(log).map(|fact| log.frame(fact))) {
+            self.stage(id, [frame], change);
+        }
+    }
+
+    /// This broker leads. Nothing is written: a log learns of an epoch with its first batch, or by
+    /// [`Storage::begin_epoch`].
+    pub fn lead(&mut self, id: PartitionId, leadership: Leadership) {
+        self.change_replica(id, |replica| replica.lead(leadership));
+    }
+
+    /// Another broker leads in this epoch. What waited for the high watermark ends.
+    pub fn resign(&mut self, id: PartitionId, epoch: i32) {
+        self.change_replica(id, |replica| {
+            replica.follow(epoch);
+            false
+        });
+    }
+
+    /// A follower tells its durable end, or the leader its high watermark, as far as both logs are known to be the
+    /// same. What is of another epoch is dropped.
+    pub fn heard(&mut self, id: PartitionId, from: NodeId, told: Watermark) {
+        self.change_replica(id, |replica| replica.heard(from, told));
+    }
+
+    /// The journal is to say that the leader's epoch has begun.
+    pub fn begin_epoch(&mut self, id: PartitionId) {
+        let epoch = self
+            .replica(id)
+            .map(Replica::leader_epoch)
+            .filter(|epoch| *epoch >= 0);
+        self.stage_fact(id, Change::Noted, |log| Some(log.begin_epoch(epoch?)));
+    }
+
+    /// Cut off the batches that end after this offset. The replica must not be leading.
+    ///
+    /// # Errors
+    /// If a committed record would go.
+    pub fn truncate(&mut self, turn: &Turn, id: PartitionId, offset: i64) -> Result<(), Committed> {
+        assert!(
+            self.replica(id).is_none_or(|it| it.leader_epoch() < 0),
+            "a leader truncates"
+        );
+        let Some(log) = self.replicas.log_mut(&id).filter(|log| offset < log.end()) else {
+            return Ok(());
+        };
+        let fact = log.truncate(offset, self.journal.open_seq(), turn.now.wall_ms)?;
+        let change = Change::Truncated(log.position().generation);
+        self.stage_fact(id, change, |_| Some(fact));
+        Ok(())
+    }
+
+    /// [`Log::append_replicated`] on a follower.
+    ///
+    /// # Errors
+    /// As there; NOT_LEADER_OR_FOLLOWER; KAFKA_STORAGE_ERROR while the journal has no room.
+    pub fn append_replicated(
+        &mut self,
+        turn: &Turn,
+        id: PartitionId,
+        after: i64,
+        batch: &Bytes,
+    ) -> Result<(), ErrorCode> {
+        if !self.has_room_for(batch.len(), false)
+            || self.is_too_much_to_carry(turn, id, batch.len())
+        {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        let replica = self.replicas.get_mut(&id).filter(|it| it.is_follower());
+        let log = replica.ok_or(ErrorCode::NotLeaderOrFollower)?.log_mut();
+        let frames = log
+            .append_replicated(after, batch, turn.now.wall_ms)
+            .map_err(|error| error.code)?;
+        let change = Change::Batches(log.position());
+        self.stage(id, frames, change);
+        Ok(())
+    }
+
+    /// Append batches of a ledger, which has asked for room before; a `snapshot` begins a segment, so that those before
+    /// it can go as a whole.
+    ///
+    /// # Errors
+    /// NOT_LEADER_OR_FOLLOWER, and nothing is appended.
+    pub fn append_own(
+        &mut self,
+        turn: &Turn,
+        id: PartitionId,
+        batches: &[Bytes],
+        snapshot: bool,
+    ) -> Result<(), ErrorCode> {
+        self.stage_fact(id, Change::Noted, |log| snapshot.then(|| log.roll()));
+        for batch in batches {
+            let replica = self
+                .replicas
+                .get_mut(&id)
+                .ok_or(ErrorCode::NotLeaderOrFollower)?;
+            let appended =
+                Admitted::own(batch).and_then(|it| replica.append(batch, &it, turn.now.wall_ms));
+            let frames = appended.map_err(|error| error.code)?.frames;
+            let change = Change::Batches(replica.log().position());
+            self.stage(id, frames.into_iter().flatten(), change);
+        }
+        Ok(())
+    }
+
+    /// The log starts at this committed offset once that is durable; the ask is answered then.
+    pub fn stage_log_start(&mut self, id: PartitionId, offset: i64, ask: Option<(u64, u32)>) {
+        self.stage_fact(id, Change::LogStart(offset, ask), |log| {
+            log.start_staged(offset);
+            Some(Fact::LogStart(offset))
+        });
+    }
+
+    /// A read has found these offsets `faulty`, or whole. Without room in the journal it is left to the next read.
+    pub fn note_range(&mut self, id: PartitionId, range: OffsetRange, faulty: bool) {
+        if self.has_room_for(0, false) {
+            self.stage_fact(id, Change::Noted, |log| log.note_range(range, faulty));
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! A toy ledger: counters that fall back to 0 when nobody has added to them for a while. This file is all that a
+//! ledger takes.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog_core::ledger::{Decision, Ledger, Reads};
+use seedlog_core::seed::Stream;
+use seedlog_core::time::Instant;
+use seedlog_core::turn::Turn;
+
+/// That while, ms.
+pub const TIMEOUT_MS: u64 = 1_500;
+
+/// What is asked of a counter. The answer is its value then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Op {
+    Add,
+    Get,
+    Expire,
+}
+
+#[derive(Clone, Debug)]
+pub struct Counters;
+
+impl Ledger for Counters {
+    /// Those that are not 0.
+    type Hard = BTreeMap<u8, u64>;
+    /// When each of them expires.
+    type Soft = BTreeMap<u8, Instant>;
+    /// A counter's new value.
+    type Record = (u8, u64);
+    type Key = u8;
+    type Request = (Op, u8);
+    type Reply = u64;
+
+    fn encode((key, value): &(u8, u64)) -> (Option<Bytes>, Bytes) {
+        (Some(vec![*key].into()), value.to_be_bytes().to_vec().into())
+    }
+
+    fn decode(key: Option<&[u8]>, value: &[u8]) -> Option<(u8, u64)> {
+        Some((*key?.first()?, u64::from_be_bytes(value.try_into().ok()?)))
+    }
+
+    fn key((key, _): &(u8, u64)) -> u8 {
+        *key
+    }
+
+    fn apply(hard: &mut Self::Hard, _offset: i64, &(key, value): &(u8, u64)) {
+        match value {
+            0 => hard.remove(&key),
+            _ => hard.insert(key, value),
+        };
+    }
+
+    fn lead(hard: &Self::Hard, now: Instant, _draws: Stream) -> Self::Soft {
+        hard.keys()
+            .map(|key| (*key, now.plus_millis(TIMEOUT_MS)))
+            .collect()
+    }
+
+    fn decide(
+        hard: &Self::Hard,
+        _soft: &Self::Soft,
+        _turn: &Turn,
+        &(op, key): &(Op, u8),
+    ) -> Decision<Self> {
+        let value = hard.get(&key).copied().unwrap_or(0);
+        let new = match op {
+            Op::Add => Some(value + 1),
+            Op::Get => None,
+            Op::Expire => Some(0),
+        };
+        Decision {
+            records: Vec::from_iter(new.map(|value| (key, value))),
+            reply: new.unwrap_or(value),
+            reads: Reads::Keys(vec![key]),
+        }
+    }
+
+    fn decided(soft: &mut Self::Soft, now: Instant, &(op, key): &(Op, u8)) {
+        match op {
+            Op::Add => soft.insert(key, now.plus_millis(TIMEOUT_MS)),
+            Op::Get => None,
+            Op::Expire => soft.remove(&key),
+        };
+    }
+
+    fn timer(soft: &Self::Soft) -> Option<(Instant, (Op, u8))> {
+        let (at, key) = soft.iter().map(|(key, at)| (*at, *key)).min()?;
+        Some((at, (Op::Expire, key)))
+    }
+
+    fn snapshot(hard: &Self::Hard, _turn: &Turn) -> Vec<(u8, u64)> {
+        hard.clone().into_iter().collect()
+    }
+}

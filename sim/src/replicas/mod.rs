@@ -1,0 +1,281 @@
+//! Replicas whose leaders change. One broker never follows, truncates or unloads a ledger, so the world does not come
+//! there. Here the core's `storage` and `ledger` rooms run on the simulated disk with its faults, and the other two
+//! brokers are played (`acts.rs`) and judged (`model.rs`) by this module. One partition holds the toy ledger of
+//! `counters.rs`; the others hold producers' batches, with gaps.
+//!
+//! Every seed has such a run after its world's. It is a function of the seed alone: it has no plan, is not in the
+//! trace, and does not shrink. It has no network and no election either.
+
+mod acts;
+mod counters;
+mod model;
+mod process;
+
+use std::collections::BTreeMap;
+
+use seedlog_core::config::Knobs;
+use seedlog_core::contract::Note;
+use seedlog_core::ids::{PartitionId, Uuid};
+use seedlog_core::ledger::Event;
+use seedlog_core::metadata::TopicConfig;
+use seedlog_core::partition::{CommitRule, Replica};
+use seedlog_core::seed::Seed;
+use seedlog_core::storage::Released;
+use seedlog_core::time::{Instant, Now};
+
+use crate::choices::Choices;
+use crate::disk::{path_of, SimDisk};
+use crate::draws::Draws;
+use counters::TIMEOUT_MS;
+use model::{same, Broken, Model};
+use process::Process;
+
+const STEPS: usize = 2_000;
+/// The ledger's partition.
+const LEDGER: usize = 0;
+
+fn id(index: usize) -> PartitionId {
+    PartitionId {
+        topic: Uuid([7; 16]),
+        index: index as u32,
+    }
+}
+
+struct Run {
+    choices: Choices,
+    knobs: Knobs,
+    disk: SimDisk,
+    process: Process,
+    models: [Model; 3],
+    /// When the ledger was last loaded.
+    loaded_at: Instant,
+    marks: BTreeMap<&'static str, u64>,
+}
+
+/// The run of this seed: what happened in it, by name.
+///
+/// # Errors
+/// The first rule that broke, and how.
+pub fn run(seed: u64, knobs: Knobs) -> Result<BTreeMap<&'static str, u64>, Broken> {
+    let mut choices = Choices::new(seed, "replicas", 0);
+    let rules = [CommitRule::InSync, CommitRule::Majority];
+    let mut run = Run {
+        process: Process::boot(Seed(choices.seed()), Now::default(), knobs),
+        models: [choices.below(2) as usize, 0, 1].map(|rule| Model::new(rules[rule])),
+        choices,
+        knobs,
+        disk: SimDisk::default(),
+        loaded_at: Instant(0),
+        marks: BTreeMap::new(),
+    };
+    for step in 0..=STEPS {
+        let done = if step < STEPS {
+            run.step()
+        } else {
+            run.finish()
+        };
+        done.map_err(|(rule, text)| (rule, format!("replicas, step {step}: {text}")))?;
+    }
+    Ok(run.marks)
+}
+
+impl Run {
+    fn mark(&mut self, name: &'static str) {
+        *self.marks.entry(name).or_default() += 1;
+    }
+
+    fn replica(&self, index: usize) -> &Replica {
+        self.process
+            .storage
+            .replica(id(index))
+            .expect("all are hosted once the process is open")
+    }
+
+    fn pass(&mut self, millis: u64) {
+        let now = &mut self.process.lanes.now;
+        (now.mono, now.wall_ms) = (now.mono.plus_millis(millis), now.wall_ms + millis as i64);
+    }
+
+    /// One of the operations that are under way ends: the first of its file. False if there is none.
+    fn disk_step(&mut self) -> bool {
+        let Process {
+            lanes,
+            storage,
+            ledgers,
+            may_halt,
+            ..
+        } = &mut self.process;
+        let ops = &mut lanes.out.disk;
+        let Some(drawn) = ops.get(self.choices.below(ops.len().max(1) as u64) as usize) else {
+            return false;
+        };
+        let first = ops
+            .iter()
+            .position(|op| path_of(&op.request) == path_of(&drawn.request));
+        let op = ops.remove(first.unwrap_or(0));
+        let result = self.disk.run(&op.request);
+        let struck = !std::mem::take(&mut self.disk.fired).is_empty();
+        *may_halt |= struck
+            && result.is_err()
+            && (!storage.is_ready() || path_of(&op.request).starts_with("journal"));
+        match ledgers.reads(op.op).and_then(|id| storage.replica_mut(id)) {
+            Some(replica) => {
+                ledgers.read_done(&mut lanes.turn(), replica, result);
+                self.mark("ledger-cold-read");
+            }
+            None => storage.disk_done(&mut lanes.turn(), op.op, result),
+        }
+        true
+    }
+
+    /// The process dies, with the power if `cut`, and another starts.
+    fn crash(&mut self, cut: bool) {
+        let mut draws = Draws::new(self.choices.below(u64::MAX));
+        let open = Vec::from_iter(self.process.lanes.out.disk.drain(..).map(|op| op.request));
+        self.disk.abandon(&open, &mut draws);
+        if cut {
+            self.disk.power_loss(&mut draws);
+        }
+        self.disk.fired.clear();
+        self.process = Process::boot(
+            Seed(self.choices.seed()),
+            self.process.lanes.now,
+            self.knobs,
+        );
+    }
+
+    fn open(&mut self) -> Result<(), Broken> {
+        let Process {
+            lanes,
+            storage,
+            open,
+            ..
+        } = &mut self.process;
+        *open = true;
+        for (index, model) in self.models.iter_mut().enumerate() {
+            let config = TopicConfig {
+                segment_bytes: 3_000,
+                internal_segment: true,
+                ..TopicConfig::default()
+            };
+            storage.host(
+                &lanes.turn(),
+                id(index),
+                format!("topics/a-{index}"),
+                config,
+            );
+            storage
+                .replica(id(index))
+                .map_or(Ok(()), |replica| model.recovered(replica, &self.disk))?;
+            (model.epoch, model.empty_epoch) = (model.epoch + 1, None);
+            storage.resign(id(index), model.epoch);
+        }
+        Ok(())
+    }
+
+    /// Pass on what the rooms tell, as a shard does after every input, and judge it.
+    fn deliver(&mut self) -> Result<(), Broken> {
+        if let Some(halt) = self.process.lanes.out.halt.take() {
+            same("halt", Some(halt).filter(|_| !self.process.may_halt), None)?;
+            self.crash(false);
+        }
+        if self.process.storage.is_ready() && !self.process.open {
+            self.open()?;
+        }
+        let Process {
+            lanes,
+            storage,
+            ledgers,
+            open: true,
+            ..
+        } = &mut self.process
+        else {
+            return Ok(());
+        };
+        while let Some(released) = storage.next_released() {
+            if matches!(released, Released::Visible { id: of, .. } if of == id(LEDGER)) {
+                ledgers.follow(&lanes.turn(), id(LEDGER), storage.replica(id(LEDGER)));
+            }
+        }
+        for (model, replica) in self.models.iter_mut().zip(storage.replicas()) {
+            model.look(replica)?;
+        }
+        while let Some((_, event)) = self.process.ledgers.next_event() {
+            let model = &mut self.models[LEDGER];
+            match event {
+                Event::Loaded => self.loaded_at = self.process.lanes.now.mono,
+                Event::Failed(reason) => return Err(("ledger", reason)),
+                Event::Committed(end, _) => same("ledger-early", end, end.min(model.committed))?,
+                Event::Snapshot(start) => {
+                    model.start = model.start.max(start);
+                    self.process
+                        .storage
+                        .stage_log_start(id(LEDGER), start, None);
+                    self.mark("ledger-snapshot");
+                }
+                Event::Reply(call, answer) => {
+                    same("ledger", answer, call.answer)?;
+                    same(
+                        "ledger-early",
+                        (model.epoch, model.committed.min(call.rests_on)),
+                        (call.epoch, call.rests_on),
+                    )?;
+                    self.process.unanswered -= 1;
+                }
+                Event::Maybe(call) => {
+                    same("ledger", call.epoch < model.epoch, true)?;
+                    self.process.unanswered -= 1;
+                    self.mark("ledger-maybe");
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// End a turn.
+    fn settle(&mut self) -> Result<(), Broken> {
+        let Process {
+            lanes,
+            storage,
+            ledgers,
+            ..
+        } = &mut self.process;
+        if let Some(replica) = ledgers.to_load().and_then(|id| storage.replica(id)) {
+            ledgers.load(&mut lanes.turn(), replica);
+        }
+        storage.settle(&mut lanes.turn(), false);
+        if storage.is_ready() {
+            storage.check();
+        }
+        if lanes.out.notes.drain(..).any(|note| note == Note::Carried) {
+            self.mark("replica-carried");
+        }
+        self.deliver()
+    }
+
+    /// What the ledger's first timer asks, if that is due. Timers begin anew with a leadership.
+    fn due(&self) -> Result<Option<(counters::Op, u8)>, Broken> {
+        let Some((at, _, request)) = self.process.ledgers.timer() else {
+            return Ok(None);
+        };
+        same(
+            "ledger-timer",
+            at,
+            at.max(self.loaded_at.plus_millis(TIMEOUT_MS)),
+        )?;
+        Ok((at <= self.process.lanes.now.mono).then_some(request))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replicas_and_the_toy_ledger_hold_while_leaders_change() {
+        for seed in 0..300 {
+            assert_eq!(run(seed, Knobs::default()).err(), None, "seed {seed}");
+        }
+        assert_eq!(run(7, Knobs::default()), run(7, Knobs::default()));
+    }
+}

@@ -1,0 +1,195 @@
+//! What a replica must hold and may call committed, kept in plain lists.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog_core::batch::{parse_header, BatchHeader};
+use seedlog_core::disk::DiskDone;
+use seedlog_core::log::{ColdRead, Log, Producers, ReadPlan};
+use seedlog_core::partition::{CommitRule, Replica};
+use seedlog_core::time::Instant;
+
+use crate::disk::SimDisk;
+
+/// A rule that is broken, and how.
+pub type Broken = (&'static str, String);
+
+/// The rule is broken unless these are equal.
+pub fn same<T: PartialEq + std::fmt::Debug>(
+    rule: &'static str,
+    is: T,
+    wanted: T,
+) -> Result<(), Broken> {
+    match is == wanted {
+        true => Ok(()),
+        false => Err((rule, format!("{is:?}, not {wanted:?}"))),
+    }
+}
+
+/// One partition.
+#[derive(Clone, Debug, Default)]
+pub struct Model {
+    pub rule: CommitRule,
+    pub epoch: i32,
+    /// Where the log ended when this broker began to lead, while it does.
+    pub leads_from: Option<i64>,
+    /// What the two other brokers have told in this epoch.
+    pub told: [i64; 2],
+    /// All batches from offset 0 on.
+    pub batches: Vec<(BatchHeader, Bytes)>,
+    /// What they were before each truncation that may not be durable, and where that cut them.
+    uncut: Vec<(i64, Vec<(BatchHeader, Bytes)>)>,
+    /// The replica's durable end and high watermark as last seen, and the highest watermark of all its lives.
+    pub durable: i64,
+    pub watermark: i64,
+    pub committed: i64,
+    /// The highest log start that was asked for.
+    pub start: i64,
+    /// An epoch that has begun at the log's end.
+    pub empty_epoch: Option<i32>,
+}
+
+impl Model {
+    pub fn new(rule: CommitRule) -> Model {
+        Model {
+            rule,
+            ..Model::default()
+        }
+    }
+
+    pub fn end(&self) -> i64 {
+        self.boundary(i64::MAX)
+    }
+
+    /// The end of the last batch that ends at this offset or before.
+    pub fn boundary(&self, offset: i64) -> i64 {
+        let ends = self.batches.iter().map(|(head, _)| head.next_offset());
+        ends.rev().find(|end| *end <= offset).unwrap_or(0)
+    }
+
+    pub fn append(&mut self, batch: Bytes) {
+        self.batches
+            .extend(parse_header(&batch).map(|head| (head, batch)));
+        self.empty_epoch = None;
+    }
+
+    pub fn truncate(&mut self, offset: i64) {
+        self.uncut
+            .push((self.boundary(offset), self.batches.clone()));
+        self.batches
+            .retain(|(head, _)| head.next_offset() <= offset);
+        self.empty_epoch = None;
+    }
+
+    /// The high watermark is where the commit rule has it.
+    pub fn look(&mut self, replica: &Replica) -> Result<(), Broken> {
+        self.durable = replica.log().durable_end();
+        // A batch behind a cut is durable, so the cut is.
+        let done = self.uncut.iter().rposition(|(cut, _)| *cut < self.durable);
+        self.uncut.drain(..done.map_or(0, |at| at + 1));
+        let [one, other] = self.told;
+        // Neither is ahead of this broker, so it makes a majority with the one that is further.
+        let wanted = match (self.leads_from, self.rule) {
+            (Some(_), CommitRule::InSync) => one.min(other),
+            (Some(from), CommitRule::Majority) if one.max(other) <= from => 0,
+            (Some(_), CommitRule::Majority) | (None, _) => one.max(other),
+        };
+        self.watermark = self.watermark.max(wanted);
+        self.committed = self.committed.max(self.watermark);
+        same("commit-rule", replica.high_watermark(), self.watermark)
+    }
+
+    /// Epochs and producers are those of a fresh replay.
+    pub fn check_derived(&self, log: &Log) -> Result<(), Broken> {
+        same("replica-end", log.end(), self.end())?;
+        let mut replayed = Producers::default();
+        for (head, _) in &self.batches {
+            if head.has_producer() {
+                replayed.record(head, 0);
+            }
+            if head.last_offset() >= log.start() {
+                let epoch = log
+                    .epochs()
+                    .iter()
+                    .rfind(|(_, start)| *start <= head.last_offset());
+                same(
+                    "replica-epochs",
+                    epoch.map(|it| it.0),
+                    Some(head.leader_epoch),
+                )?;
+            }
+        }
+        same(
+            "replica-epochs",
+            log.epochs().iter().find(|it| it.1 > log.end()),
+            None,
+        )?;
+        let [is, wanted] = [log.producers(), &replayed].map(|table| {
+            BTreeMap::from_iter(
+                table
+                    .remembered()
+                    .map(|(id, epoch, batches)| (id, (epoch, Vec::from_iter(batches)))),
+            )
+        });
+        same("replica-producers", is, wanted)
+    }
+
+    /// A start has found this: a prefix of what the log was at some time since it last promised something.
+    pub fn recovered(&mut self, replica: &Replica, disk: &SimDisk) -> Result<(), Broken> {
+        let log = replica.log();
+        let (start, end) = (log.start(), log.end());
+        let found = read_all(log.clone(), disk.clone())
+            .ok_or(("replica-lost", "it cannot be read".to_string()))?;
+        let versions = std::mem::take(&mut self.uncut).into_iter().map(|it| it.1);
+        let mut prefixes = versions.chain([self.batches.clone()]).map(|mut batches| {
+            batches.retain(|(head, _)| head.next_offset() <= end);
+            batches
+        });
+        let is_it = |batches: &Vec<(BatchHeader, Bytes)>| {
+            let kept = batches
+                .iter()
+                .filter(|(head, _)| head.next_offset() > start);
+            Vec::from_iter(kept.map(|it| &it.1[..])).concat() == found
+        };
+        match prefixes
+            .find(is_it)
+            .filter(|_| end >= self.durable && start <= self.start)
+        {
+            Some(batches) => self.batches = batches,
+            None => {
+                return Err((
+                    "replica-lost",
+                    format!(
+                        "{start}..{end} is not what was durable up to {}",
+                        self.durable
+                    ),
+                ))
+            }
+        }
+        (self.leads_from, self.told) = (None, [0; 2]);
+        self.watermark = replica.high_watermark().min(self.committed);
+        self.look(replica)?;
+        self.check_derived(log)
+    }
+}
+
+/// The bytes of all batches of a log.
+fn read_all(mut log: Log, mut disk: SimDisk) -> Option<Vec<u8>> {
+    disk.heal();
+    let (mut offset, mut found) = (log.start(), Vec::new());
+    loop {
+        match log.below(log.end()).read(offset, usize::MAX, true).ok()? {
+            ReadPlan::Empty => return Some(found),
+            ReadPlan::Records(pieces) => return Some([found, pieces.concat()].concat()),
+            ReadPlan::Cold(read) => match (disk.run(&read.request()).ok()?, read) {
+                (DiskDone::Data(bytes), ColdRead::Rows { page, .. })
+                    if log.rows_loaded(&page, &bytes, Instant(0)) => {}
+                (DiskDone::Data(bytes), ColdRead::Data { rows, .. }) => {
+                    found.extend(log.verified_batches(&rows, &bytes, true).concat());
+                    offset = rows.last()?.next;
+                }
+                _ => return None,
+            },
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! The rooms that are tried, and what a shard would hold around them.
+
+use std::collections::VecDeque;
+
+use seedlog_core::config::{Config, Knobs};
+use seedlog_core::contract::{Effects, NeighbourMessage};
+use seedlog_core::ids::{NodeId, ShardId, Uuid};
+use seedlog_core::ledger::Ledgers;
+use seedlog_core::limits::Limits;
+use seedlog_core::metadata::Image;
+use seedlog_core::seed::{Key, Seed};
+use seedlog_core::storage::Storage;
+use seedlog_core::time::Now;
+use seedlog_core::turn::Turn;
+
+use super::counters::Counters;
+
+/// What a turn is made of.
+pub struct Lanes {
+    pub now: Now,
+    /// Disk operations stay here until they are done.
+    pub out: Effects,
+    config: Config,
+    image: Image,
+    mailbox: VecDeque<NeighbourMessage>,
+    next_op: u64,
+}
+
+impl Lanes {
+    pub fn turn(&mut self) -> Turn<'_> {
+        Turn {
+            now: self.now,
+            config: &self.config,
+            image: &self.image,
+            out: &mut self.out,
+            mailbox: &mut self.mailbox,
+            next_op: &mut self.next_op,
+        }
+    }
+}
+
+/// A call to the ledger, with what the judge knew when it was made.
+#[derive(Clone, Copy, Debug)]
+pub struct Call {
+    pub epoch: i32,
+    pub answer: u64,
+    /// End of the last batch that changed its key.
+    pub rests_on: i64,
+}
+
+/// All that a crash takes.
+pub struct Process {
+    pub lanes: Lanes,
+    pub storage: Storage,
+    pub ledgers: Ledgers<Counters, Call>,
+    /// Its partitions are hosted, and were compared with the model.
+    pub open: bool,
+    /// A fault has failed an operation in `journal/`.
+    pub may_halt: bool,
+    pub unanswered: usize,
+}
+
+impl Process {
+    pub fn boot(seed: Seed, now: Now, knobs: Knobs) -> Process {
+        let config = Config {
+            node: NodeId(0),
+            cluster_id: Uuid([1; 16]),
+            directory_id: Uuid([2; 16]),
+            shard: ShardId(0),
+            shards: 1,
+            running: 1,
+            advertised: None,
+            auto_create_topics: false,
+            default_partitions: 1,
+            limits: Limits {
+                rows_per_page: 3,
+                row_bytes: 1 << 10,
+                ..Limits::DEFAULT
+            },
+            journal_initial_bytes: 64 << 10,
+            journal_max_bytes: 96 << 10,
+            knobs,
+        };
+        let mut storage = Storage::new(&config, now, seed.stream(Key::Storage));
+        let mut lanes = Lanes {
+            now,
+            out: Effects::default(),
+            config,
+            image: Image::default(),
+            mailbox: VecDeque::new(),
+            next_op: 0,
+        };
+        storage.begin(&mut lanes.turn());
+        Process {
+            lanes,
+            storage,
+            ledgers: Ledgers::new(seed.stream(Key::Ledger)),
+            open: false,
+            may_halt: false,
+            unanswered: 0,
+        }
+    }
+}
