@@ -1,5 +1,6 @@
 //! The house's rules over its own sources: arrows, sizes, banned paths, reasons for every `allow`.
 
+mod doors;
 mod imports;
 
 use std::collections::BTreeMap;
@@ -292,6 +293,8 @@ fn the_house_is_tidy() {
         faults.extend(manners(&path, &text));
     }
     faults.extend(of_the_shard(&all_sources()));
+    faults.extend(doors::open_fields(&all_sources()));
+    faults.extend(doors::two_rooms(&all_sources()));
     let docs = fs::read_to_string(root().join("core/src/lib.rs")).expect("core's docs");
     let files: Vec<String> = all_sources().into_iter().map(|(path, _)| path).collect();
     faults.extend(map_of_core(&docs, &files));

@@ -1,0 +1,155 @@
+//! Core's rooms are changed through their methods alone, and only the shard has more than one in hand. Relies on
+//! rustfmt: an item ends with a brace at the start of a line.
+
+/// Types that have methods which change them, and no invariant.
+const PLAIN: [(&str, &str); 5] = [
+    ("Effects", "lanes that a driver empties"),
+    ("Turn", "borrows of a shard's fields"),
+    ("Pools", "each pool keeps its own count"),
+    ("TopicConfig", "settings, checked where they are parsed"),
+    ("Retention", "an answer"),
+];
+
+/// What a shard holds beside its rooms.
+const NO_ROOMS: [&str; 4] = ["Config", "u64", "VecDeque", "Option"];
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_alphanumeric() && c != '_')
+        .filter(|word| !word.is_empty())
+}
+
+/// Name and lines of code of every `struct` or `impl` of a file.
+fn items<'a>(text: &'a str, keyword: &str) -> Vec<(&'a str, Vec<&'a str>)> {
+    let (mut lines, mut found) = (
+        text.lines()
+            .filter(|line| !line.trim_start().starts_with("//")),
+        Vec::new(),
+    );
+    while let Some(head) = lines.find(|line| !line.starts_with(' ') && line.ends_with('{')) {
+        let body = lines.by_ref().take_while(|line| *line != "}").collect();
+        let rest = match head.split_once(keyword) {
+            Some((_, rest)) if rest.starts_with('<') => rest.split_once("> ").map_or("", |it| it.1),
+            Some((_, rest)) => rest,
+            None => "",
+        };
+        found.extend(words(rest).next().map(|name| (name, body)));
+    }
+    found
+}
+
+fn room_of(path: &str) -> Option<&str> {
+    path.split_once("/core/src/")?.1.split('/').next()
+}
+
+/// Fields that other rooms can set, of types with invariants: those that hide another field, check themselves, or have a
+/// method that changes them. `pub(super)` stays inside the room.
+pub fn open_fields(sources: &[(String, String)]) -> Vec<String> {
+    let mut faults = Vec::new();
+    for (path, text) in sources.iter().filter(|(path, _)| room_of(path).is_some()) {
+        let room = sources
+            .iter()
+            .filter(|(other, _)| room_of(other) == room_of(path));
+        let impls: Vec<_> = room.flat_map(|(_, text)| items(text, "impl")).collect();
+        for (name, lines) in items(text, "struct") {
+            let fields = lines
+                .iter()
+                .map(|line| line.trim_start())
+                .filter(|line| line.contains(": "));
+            let (open, hidden): (Vec<_>, Vec<_>) =
+                fields.partition(|it| it.starts_with("pub ") || it.starts_with("pub(crate) "));
+            let mut methods = impls.iter().filter(|it| it.0 == name).flat_map(|it| &it.1);
+            let guarded = !hidden.is_empty()
+                || methods.any(|it| it.contains("&mut self") || it.contains("fn check("));
+            if guarded && PLAIN.iter().all(|it| it.0 != name) {
+                faults.extend(
+                    open.iter()
+                        .map(|field| format!("{path}: {name} has invariants, and {field}")),
+                );
+            }
+        }
+    }
+    faults
+}
+
+/// Outside `shard/`: functions that can change two rooms, and structs that hold two. The rooms are the shard's fields.
+pub fn two_rooms(sources: &[(String, String)]) -> Vec<String> {
+    let (inside, outside): (Vec<_>, Vec<_>) = sources
+        .iter()
+        .filter(|it| room_of(&it.0).is_some())
+        .partition(|it| room_of(&it.0) == Some("shard"));
+    let shard = inside
+        .iter()
+        .flat_map(|it| items(&it.1, "struct"))
+        .find(|it| it.0 == "Shard")
+        .expect("the shard");
+    let types = shard
+        .1
+        .iter()
+        .filter_map(|line| words(line.split_once(": ")?.1).next());
+    let rooms: Vec<&str> = types.filter(|it| !NO_ROOMS.contains(it)).collect();
+    let weight = |name: &str| {
+        if name == "Shard" {
+            rooms.len()
+        } else {
+            usize::from(rooms.contains(&name))
+        }
+    };
+    let mut faults = Vec::new();
+    for (path, text) in outside {
+        for (name, lines) in items(text, "struct") {
+            if weight(name) + lines.into_iter().flat_map(words).map(weight).sum::<usize>() > 1 {
+                faults.push(format!("{path}: {name} holds two rooms"));
+            }
+        }
+        let methods = items(text, "impl")
+            .into_iter()
+            .map(|(name, lines)| lines.concat().replace("mut self", &format!("mut {name}")));
+        for code in methods.chain([text.clone()]) {
+            for signature in code
+                .split("fn ")
+                .skip(1)
+                .filter_map(|it| it.split(['{', ';']).next())
+            {
+                let changed = signature
+                    .split("mut ")
+                    .skip(1)
+                    .filter_map(|it| words(it).next());
+                if changed.map(weight).sum::<usize>() > 1 {
+                    faults.push(format!("{path}: two rooms in {signature}"));
+                }
+            }
+        }
+    }
+    faults
+}
+
+#[test]
+fn each_rule_sees_a_fault() {
+    let with = |text: &str| {
+        let shard = "pub struct Shard {\n    config: Config,\n    a: A,\n    b: B<T>,\n}";
+        let sources = [
+            ("/core/src/shard/mod.rs", shard),
+            ("/core/src/a/x.rs", text),
+        ]
+        .map(|(path, text)| (path.into(), text.into()));
+        (open_fields(&sources).len(), two_rooms(&sources).len())
+    };
+    assert_eq!(with("struct X {\n    pub a: u8,\n}"), (0, 0));
+    assert_eq!(with("struct X {\n    pub a: u8,\n    b: u8,\n}"), (1, 0));
+    assert_eq!(
+        with("struct X<T> {\n    pub(crate) a: T,\n}\nimpl<T> X<T> {\n    fn f(&mut self) {}\n}"),
+        (1, 0)
+    );
+    assert_eq!(with("fn f(a: &mut A, b: &B<T>, c: &mut Config) {}"), (0, 0));
+    assert_eq!(with("fn f(a: &mut A, b: &mut B<T>) {}"), (0, 1));
+    assert_eq!(with("fn f(all: &mut Shard) {}"), (0, 1));
+    assert_eq!(
+        with("impl A {\n    fn f(&mut self, b: &mut B<T>) {}\n}"),
+        (0, 1)
+    );
+    assert_eq!(
+        with("struct X<'a> {\n    a: &'a mut A,\n    b: B<T>,\n}"),
+        (0, 1)
+    );
+    assert_eq!(with("struct A {\n    b: B<T>,\n}"), (0, 1));
+}
