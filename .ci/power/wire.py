@@ -23,13 +23,13 @@ def varint(n):
     return bytes(out)
 
 
-def batch(values, time_ms=1_700_000_000_000):
-    """One record batch of magic 2, without keys."""
+def batch(values, time_ms=1_700_000_000_000, producer=(-1, -1, -1)):
+    """One record batch of magic 2, without keys. `producer` is id, epoch and first sequence."""
     records = bytearray()
     for delta, value in enumerate(values):
         body = b"\0" + varint(0) + varint(delta) + varint(-1) + varint(len(value)) + value + varint(0)
         records += varint(len(body)) + body
-    head = struct.pack(">hiqqqhii", 0, len(values) - 1, time_ms, time_ms, -1, -1, -1, len(values))
+    head = struct.pack(">hiqqqhii", 0, len(values) - 1, time_ms, time_ms, *producer, len(values))
     crc = crc32c.crc32c(head + records)
     return struct.pack(">qiibI", 0, len(head) + len(records) + 9, -1, 2, crc) + head + bytes(records)
 
@@ -90,9 +90,9 @@ def records(data):
     return found
 
 
-def produce(topic, values, partitions):
+def produce(topic, values, partitions, **head):
     """The same batch of these values for each of the partitions."""
-    data = batch(values)
+    data = batch(values, **head)
     parts = [struct.pack(">ii", partition, len(data)) + data for partition in partitions]
     return 0, 3, text(None) + struct.pack(">hi", -1, 30_000) + array([text(topic) + array(parts)])
 
