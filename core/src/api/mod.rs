@@ -9,7 +9,7 @@
 //! State its request and response in a file here, and give it a row in [`table`]. It is then decoded, encoded,
 //! advertised, fuzzed and compared with another codec (`net/tests/oracle`). Once its row stands under `core`, the
 //! compiler names the matches that must answer it and weigh the answer, and `net/tests/memory/shapes.rs` wants its
-//! arrays.
+//! arrays. By hand it goes into `net/tests/oracle/handshake.rs`, `.ci/hostile/asks.py` and the simulator's load.
 
 mod configs;
 mod connection;

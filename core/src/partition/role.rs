@@ -139,6 +139,9 @@ impl Role {
 
     /// The commit rule: nothing else moves a high watermark. In every role it is at least where the log knows that it
     /// was, so a start begins there. True if it moved; it never goes back.
+    ///
+    /// The only replica of a partition notes each batch as committed when it appends it ([`Leadership::only`],
+    /// `log/append.rs`), so that a start shows all that was acknowledged. For it that floor decides, and not the arms below.
     pub fn commit(&mut self, own: &Log) -> bool {
         let held = own.counted_end();
         let by_role = match (&self.state, self.rule) {
