@@ -2,10 +2,34 @@
 
 pub mod meter;
 
+use std::sync::LazyLock;
+
 use seedlog_core::decoders::Target;
+
+static SWEEPS: LazyLock<bool> = LazyLock::new(|| std::env::var_os("SEEDLOG_FUZZ_SWEEP").is_some());
 
 /// Run the target of this name.
 pub fn run(targets: &[Target], name: &str, input: &[u8]) {
     let target = targets.iter().find(|target| target.name == name);
-    meter::run(target.expect("a target of this name"), input);
+    let target = target.expect("a target of this name");
+    with_variants(input, |input| meter::run(target, input));
+}
+
+/// Run this on the input, and in a sweep on every input that differs from it in one byte. libFuzzer learns nothing
+/// from a comparison of single bytes, so it takes millions of runs to put one value into one such field.
+pub fn with_variants(input: &[u8], run: impl Fn(&[u8])) {
+    run(input);
+    if !*SWEEPS {
+        return;
+    }
+    let (mut variant, mut runs) = (input.to_vec(), 0);
+    for (at, byte) in input.iter().enumerate() {
+        for value in (0..=u8::MAX).filter(|value| value != byte) {
+            variant[at] = value;
+            run(&variant);
+            runs += 1;
+        }
+        variant[at] = *byte;
+    }
+    eprintln!("swept {runs}");
 }
