@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Receiver;
 use std::time::Duration;
@@ -401,6 +401,9 @@ impl Worker {
             }
         }
         let file = self.file(name, true)?;
+        if name.ends_with(".log") || name.ends_with(".seal") {
+            check_continues(file, offset)?;
+        }
         let mut at = offset;
         let mut written = 0;
         for group in pieces.chunks(SLICES_MAX) {
@@ -457,6 +460,16 @@ impl Worker {
                 Some(synced.map(|()| DiskDone::Done).map_err(Failure::from))
             }
         }
+    }
+}
+
+/// A segment's file is still there, with all that was written before `offset`. Records that went on into one which
+/// somebody has removed would be lost with it, once the journal is freed of them.
+fn check_continues(file: &File, offset: u64) -> io::Result<()> {
+    let meta = file.metadata()?;
+    match meta.nlink() > 0 && meta.len() >= offset {
+        true => Ok(()),
+        false => Err(io::Error::other("it was removed or cut short")),
     }
 }
 
@@ -555,6 +568,33 @@ mod tests {
             let held = fs::read(root.join("journal").join(name)).expect("read");
             assert!(held == page(byte), "{name} holds {:?}", held.first());
         }
+        fs::remove_dir_all(&root).expect("removed");
+    }
+
+    #[test]
+    fn a_segment_that_was_removed_or_cut_is_not_written_on() {
+        let root = std::env::temp_dir().join(format!("seedlog-gone-{}", std::process::id()));
+        fs::create_dir_all(&root).expect("made");
+        let mut worker = Worker::new(&root, 1).expect("open");
+        let mut write = |name: &str, offset| {
+            worker.answer(&DiskRequest::Write {
+                file: name.into(),
+                offset,
+                pieces: vec![Bytes::from("four")],
+                sync: false,
+            })
+        };
+        let (done, failed) = (Ok(DiskDone::Done), Err(DiskError::Io));
+        for name in ["0.seal", "0.log"] {
+            assert_eq!(
+                [write(name, 0), write(name, 4)],
+                [done.clone(), done.clone()]
+            );
+            fs::remove_file(root.join(name)).expect("removed");
+        }
+        // The first is still open, and the second is not.
+        assert_eq!(write("0.log", 8), failed);
+        assert_eq!(write("0.seal", 8), failed);
         fs::remove_dir_all(&root).expect("removed");
     }
 
