@@ -85,8 +85,10 @@ impl Asks {
             return None;
         };
         let rows = match &row.read {
-            ColdRead::Rows { page, .. }
-                if replica.log_mut().rows_loaded(page, &bytes, turn.now.mono) =>
+            ColdRead::Rows { page, wanted, .. }
+                if replica
+                    .log_mut()
+                    .rows_loaded(page, *wanted, &bytes, turn.now.mono) =>
             {
                 self.read_again(turn, row, replica);
                 return None;

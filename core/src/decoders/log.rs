@@ -1,6 +1,6 @@
 //! What a journal and a segment's side file hold: frames, block headers, rows.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 
 use super::Script;
 use crate::codec::{Form, Reader};
@@ -56,7 +56,7 @@ pub fn block_headers(input: &[u8]) {
 /// [`decode_rows`] of any number of rows, with checksums as they are or as they must be.
 pub fn rows(input: &[u8]) {
     let mut script = Script::new(input);
-    let (count, complete) = (script.number(), script.byte() % 2 == 1);
+    let complete = script.byte() % 2 == 1;
     let mut bytes = BytesMut::from(script.all());
     let partition = PartitionId {
         topic: Uuid([7; 16]),
@@ -70,19 +70,15 @@ pub fn rows(input: &[u8]) {
             row[ROW_LEN - 4..].copy_from_slice(&crc.to_be_bytes());
         }
     }
-    let bytes = bytes.freeze();
-    let Some(rows) = decode_rows(owner, &bytes, count, false) else {
-        let whole = (bytes.len() / ROW_LEN) as u64 >= count;
-        assert!(!(complete && whole), "whole rows were refused");
-        return;
-    };
-    assert_eq!(rows.len() as u64, count);
-    let mut again = BytesMut::with_capacity(bytes.len());
-    rows.iter().for_each(|row| row.encode(owner, &mut again));
-    assert_eq!(again, bytes[..again.len()]);
-    again.put_u8(0);
-    assert_eq!(
-        decode_rows(owner, &again.freeze(), count, false),
-        Some(rows)
-    );
+    let rows = decode_rows(owner, &bytes, false);
+    assert_eq!(rows.len(), bytes.len() / ROW_LEN);
+    for (row, stored) in rows.iter().zip(bytes.chunks(ROW_LEN)) {
+        let Some(row) = row else {
+            assert!(!complete, "a whole row was refused");
+            continue;
+        };
+        let mut again = BytesMut::new();
+        row.encode(owner, &mut again);
+        assert_eq!(again, stored);
+    }
 }

@@ -159,8 +159,8 @@ impl<L: Ledger> Loading<L> {
         now: Instant,
     ) -> Result<(), String> {
         match (read, &result) {
-            (ColdRead::Rows { page, .. }, Ok(DiskDone::Data(bytes)))
-                if replica.log_mut().rows_loaded(page, bytes, now) =>
+            (ColdRead::Rows { page, wanted, .. }, Ok(DiskDone::Data(bytes)))
+                if replica.log_mut().rows_loaded(page, *wanted, bytes, now) =>
             {
                 return Ok(())
             }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
+use super::checkpoint::OffsetRange;
 use super::{Log, TailBatch, Verdict};
 use crate::batch::{
     check_records, crc_holds, parse_header, place, verify, BatchError, BatchHeader, Checked, Stamp,
@@ -304,7 +305,7 @@ impl Log {
     /// The row of the batch at this offset, of a topic that has the broker's time: a row does not say whose
     /// time it is.
     fn row_of(&self, base_offset: i64) -> Option<&Row> {
-        let rows = self.rows.of(&self.page_at(base_offset)?, base_offset)?;
+        let rows = self.rows.of(OffsetRange::at(base_offset))?;
         let at = rows.binary_search_by_key(&base_offset, |row| row.base);
         let row = at.ok().and_then(|at| rows.get(at));
         row.filter(|_| self.config.log_append_time)

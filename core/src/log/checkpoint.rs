@@ -3,6 +3,11 @@
 //! A file is a header and entries. Each write is padded to whole pages, so that the next one touches no page that
 //! counts already. How much of it counts is not in the file: every block of the journal carries a
 //! [`Proof`](super::journal::Proof).
+//!
+//! Departures from the design: producers stand in the manifests and not in files of their own, as thousands of those
+//! would each need a sync. And one checksum covers all entries, so damage refuses the start as it does in the ring,
+//! where the design would rebuild the partitions that it hit from their segments. Segments tell neither where a log
+//! starts nor whether its last one is missing, so a broker without peers would serve a guess.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -75,6 +80,16 @@ schema! {
         since: u64;
         /// Folder to be removed; empty if it moved to another shard.
         dir: String;
+    }
+}
+
+impl OffsetRange {
+    /// This offset alone.
+    pub fn at(offset: i64) -> OffsetRange {
+        OffsetRange {
+            from: offset,
+            to: offset + 1,
+        }
     }
 }
 

@@ -18,6 +18,8 @@ pub enum ColdRead {
     Rows {
         /// The page.
         page: Page,
+        /// The offsets of it that are needed.
+        wanted: OffsetRange,
         /// The side file.
         file: Path,
     },
@@ -34,7 +36,7 @@ impl ColdRead {
     /// The disk operation.
     pub fn request(&self) -> DiskRequest {
         match self {
-            ColdRead::Rows { page, file } => DiskRequest::Read {
+            ColdRead::Rows { page, file, .. } => DiskRequest::Read {
                 file: file.clone(),
                 offset: page.from.row * ROW_LEN as u64,
                 len: self.row_bytes(),
@@ -68,10 +70,10 @@ impl ColdRead {
         }
     }
 
-    /// The offsets of so many of its first batches, or of its page.
+    /// The offsets of so many of its first batches, or those that are wanted of its page.
     pub fn range(&self, batches: usize) -> OffsetRange {
         let (from, to) = match self {
-            ColdRead::Rows { page, .. } => (page.from.base, page.to.base),
+            ColdRead::Rows { wanted, .. } => return *wanted,
             ColdRead::Data { rows, .. } => {
                 let from = rows.first().map_or(0, |row| row.base);
                 (
@@ -146,9 +148,10 @@ impl Log {
         page.filter(|page| page.from.base <= offset)
     }
 
-    pub(super) fn rows_first(&self, page: Page) -> ColdRead {
+    pub(super) fn rows_first(&self, page: Page, wanted: OffsetRange) -> ColdRead {
         ColdRead::Rows {
             page,
+            wanted,
             file: self.rows_path(page.segment),
         }
     }
@@ -164,14 +167,20 @@ impl Log {
     pub fn end_a_page(&self, rows: &[Row]) -> bool {
         let end = rows.last().map_or(0, |row| row.next);
         self.page_at(end - 1)
-            .is_none_or(|page| page.to.base == end || self.rows.of(&page, end + 1).is_none())
+            .is_none_or(|page| page.to.base == end || self.rows.of(OffsetRange::at(end)).is_none())
     }
 
-    /// The rows of a page came from the disk now. False if they are damaged.
-    pub fn rows_loaded(&mut self, page: &Page, bytes: &Bytes, now: Instant) -> bool {
+    /// The rows of a page came from the disk now. False if those of the `wanted` offsets are damaged.
+    pub fn rows_loaded(
+        &mut self,
+        page: &Page,
+        wanted: OffsetRange,
+        bytes: &[u8],
+        now: Instant,
+    ) -> bool {
         let owner = Owner::of(self.cluster, self.id);
-        let rows = decode_rows(owner, bytes, page.count(), self.knobs.has(85));
-        let Some(rows) = rows.filter(|rows| page.is_covered_by(rows)) else {
+        let read = decode_rows(owner, bytes, self.knobs.has(85));
+        let Some(rows) = page.sound_rows(&read, wanted) else {
             return false;
         };
         self.rows.keep(rows);
@@ -276,8 +285,9 @@ impl Prefix<'_> {
         if max_bytes == 0 && !whole {
             return ReadPlan::Empty;
         }
-        let Some(all) = self.log.rows.of(&page, offset + 1) else {
-            return ReadPlan::Cold(self.log.rows_first(page));
+        let wanted = OffsetRange::at(offset);
+        let Some(all) = self.log.rows.of(wanted) else {
+            return ReadPlan::Cold(self.log.rows_first(page, wanted));
         };
         let from = all.partition_point(|row| row.next <= offset);
         let mut size = 0;
@@ -332,8 +342,8 @@ impl Prefix<'_> {
             .filter(|it| it.max_timestamp >= youngest);
         let pages = segments.flat_map(|segment| segment.pages_from(start));
         for page in pages.filter(|page| page.from.max_timestamp >= youngest) {
-            let Some(all) = self.log.rows.of(&page, page.to.base) else {
-                return Place::Cold(self.log.rows_first(page));
+            let Some(all) = self.log.rows.of(page.range()) else {
+                return Place::Cold(self.log.rows_first(page, page.range()));
             };
             let young = |row: &&Row| row.max_timestamp >= timestamp && row.next > *from;
             if let Some(row) = all.iter().find(young).filter(|row| row.next <= self.end) {

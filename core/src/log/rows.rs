@@ -1,7 +1,7 @@
 //! Rows: one per batch of a segment, in the segment's side file (`.seal`): where the batch stands,
 //! how young its records are, and the seal that binds it to its place.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
 
 use crate::ids::{PartitionId, Uuid};
 
@@ -65,20 +65,13 @@ impl Row {
     }
 }
 
-/// So many rows of this owner, or `None` if the bytes are not that.
+/// The rows in these bytes; `None` for each that is damaged or not of this owner.
 /// `trust` is on only for M85.
-pub fn decode_rows(owner: Owner, bytes: &Bytes, count: u64, trust: bool) -> Option<Vec<Row>> {
-    if (bytes.len() as u64) < count.checked_mul(ROW_LEN as u64)? {
-        return None;
-    }
-    let mut rows = Vec::with_capacity(count as usize);
-    for mut chunk in bytes.chunks_exact(ROW_LEN).take(count as usize) {
+pub fn decode_rows(owner: Owner, bytes: &[u8], trust: bool) -> Vec<Option<Row>> {
+    let decode = |mut chunk: &[u8]| {
         let crc = owner.crc(&chunk[..ROW_LEN - 4]);
         let whole = chunk[ROW_LEN - 4..] == crc.to_be_bytes() || trust;
-        if !whole || chunk.get_u8() != ROW_VERSION {
-            return None;
-        }
-        rows.push(Row {
+        (whole && chunk.get_u8() == ROW_VERSION).then(|| Row {
             base: chunk.get_i64(),
             next: chunk.get_i64(),
             position: chunk.get_u64(),
@@ -86,9 +79,9 @@ pub fn decode_rows(owner: Owner, bytes: &Bytes, count: u64, trust: bool) -> Opti
             max_timestamp: chunk.get_i64(),
             seal: chunk.get_u32(),
             generation: chunk.get_u32(),
-        });
-    }
-    Some(rows)
+        })
+    };
+    bytes.chunks_exact(ROW_LEN).map(decode).collect()
 }
 
 #[cfg(test)]
@@ -114,15 +107,10 @@ mod tests {
         row.encode(owner(1), &mut out);
         row.encode(owner(1), &mut out);
         assert_eq!(out.len(), 2 * ROW_LEN);
-        let bytes = out.freeze();
-        assert_eq!(
-            decode_rows(owner(1), &bytes, 2, false),
-            Some(vec![row, row])
-        );
-        assert_eq!(decode_rows(owner(2), &bytes, 2, false), None);
-        assert_eq!(decode_rows(owner(1), &bytes, 3, false), None);
-        let mut bad = bytes.to_vec();
-        bad[50] ^= 1;
-        assert_eq!(decode_rows(owner(1), &Bytes::from(bad), 2, false), None);
+        assert_eq!(decode_rows(owner(1), &out, false), [Some(row); 2]);
+        assert_eq!(decode_rows(owner(2), &out, false), [None; 2]);
+        assert_eq!(decode_rows(owner(1), &out[..97], false), [Some(row)]);
+        out[50] ^= 1;
+        assert_eq!(decode_rows(owner(1), &out, false), [Some(row), None]);
     }
 }

@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use super::checkpoint::OffsetRange;
 use super::rows::Row;
 use crate::batch::HEAD_LEN;
 use crate::schema;
@@ -65,18 +66,52 @@ impl Page {
         self.to.row - self.from.row
     }
 
-    /// These rows lead through the page from its beginning to its end. Those of another place do not: a reader would
-    /// find nothing where something stands.
-    pub(super) fn is_covered_by(&self, rows: &[Row]) -> bool {
-        let step = |at: (i64, u64), row: &Row| {
-            let follows = (row.base, row.position) == at && row.next > row.base;
-            follows.then(|| (row.next, at.1 + u64::from(row.size)))
-        };
-        let end = rows
-            .iter()
-            .try_fold((self.from.base, self.from.position), step);
-        end == Some((self.to.base, self.to.position))
+    /// The offsets that it holds.
+    pub fn range(&self) -> OffsetRange {
+        OffsetRange {
+            from: self.from.base,
+            to: self.to.base,
+        }
     }
+
+    /// Of what was read for it, the rows that hold the `wanted` offsets: all, or those before the first damaged one, or
+    /// those behind the last. They must lead on from the page's beginning or up to its end. Those of another place do
+    /// not: a reader would find nothing where something stands.
+    pub(super) fn sound_rows(&self, read: &[Option<Row>], wanted: OffsetRange) -> Option<Vec<Row>> {
+        let read = &read[..read.len().min(self.count() as usize)];
+        let start = |row: &Row| (row.base, row.position);
+        let end = |row: &Row| (row.next, row.position.saturating_add(row.size.into()));
+        let (from, to) = (self.from, self.to);
+        let within =
+            |row: &Row| from.base <= row.base && row.base < row.next && row.next <= to.base;
+        let ends_well = |row: &Row| row.next < to.base || end(row).1 == to.position;
+        let sound = read.iter().map(|it| it.filter(within).filter(ends_well));
+        let mut at = (from.base, from.position);
+        let follows = |row: &Row| std::mem::replace(&mut at, end(row)) == start(row);
+        let front: Vec<Row> = sound
+            .clone()
+            .map_while(|it| it)
+            .take_while(follows)
+            .collect();
+        if holds(&front, wanted) {
+            return Some(front);
+        }
+        let mut at = (to.base, to.position);
+        let precedes = |row: &Row| std::mem::replace(&mut at, start(row)) == end(row);
+        let mut back: Vec<Row> = sound
+            .rev()
+            .map_while(|it| it)
+            .take_while(precedes)
+            .collect();
+        back.reverse();
+        holds(&back, wanted).then_some(back)
+    }
+}
+
+/// These adjacent rows hold all of these offsets.
+fn holds(rows: &[Row], wanted: OffsetRange) -> bool {
+    let ends = rows.first().zip(rows.last());
+    ends.is_some_and(|(first, last)| first.base <= wanted.from && wanted.to <= last.next)
 }
 
 impl Segment {
@@ -150,15 +185,16 @@ impl Segment {
     }
 }
 
-/// The rows of one log that are in memory: of each page its first ones or all, those that came last at the back.
+/// The rows of one log that are in memory: of each page all, its first ones, or those behind a damaged one. Those
+/// that came last are at the back.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LoadedRows(VecDeque<Vec<Row>>);
 
 impl LoadedRows {
-    /// The rows of this page, if they are here up to `offset` at least.
-    pub fn of(&self, page: &Page, offset: i64) -> Option<&[Row]> {
-        let rows = self.pages().find(|rows| rows[0].base == page.from.base)?;
-        (rows.last()?.next >= offset).then_some(rows)
+    /// Adjacent rows of one page that hold these offsets, if they are here.
+    pub fn of(&self, wanted: OffsetRange) -> Option<&[Row]> {
+        let holding = self.pages().filter(|rows| holds(rows, wanted));
+        holding.max_by_key(|rows| rows.last().map(|row| row.next))
     }
 
     /// Take those of the page that begins at this offset out.

@@ -260,10 +260,12 @@ impl Log {
             }
             stray.next_file();
         }
-        // Also for those of a life that ended before this was done: then a segment may take the name.
+        // Also for those of a life that ended before this was done: then a segment may take the name. And copies of
+        // batches that are about to leave the tail may have been unlinked by such a life: were they to come back with a
+        // power cut, nothing would tell what they are.
         look.step = Step::Syncing;
         let dir = self.dir.as_str().into();
-        (look.aside.0 > 0).then_some(DiskRequest::SyncDir { dir })
+        (look.aside.0 > 0 || self.passed() > 0).then_some(DiskRequest::SyncDir { dir })
     }
 
     fn end_look(&mut self, look: Look) -> Aside {

@@ -7,7 +7,7 @@ use super::frame::{Fact, Frame, OFFSET_MAX};
 use super::*;
 use crate::batch::{build_batch, place, BatchSpec};
 use crate::codec::{Form, Reader};
-use crate::disk::DiskRequest;
+use crate::disk::{DiskDone, DiskRequest};
 use crate::error_code::ErrorCode;
 use crate::limits::Limits;
 
@@ -94,8 +94,9 @@ impl Stored {
     /// The page with the first offset is given the rows of that with the second.
     fn load(&mut self, offset: i64, from: i64) -> bool {
         let [page, from] = [offset, from].map(|it| self.log.page_at(it).expect("a page"));
-        self.log
-            .rows_loaded(&page, &self.bytes(&self.log.rows_first(from)), Instant(0))
+        let bytes = self.bytes(&self.log.rows_first(from, from.range()));
+        let wanted = OffsetRange::at(offset);
+        self.log.rows_loaded(&page, wanted, &bytes, Instant(0))
     }
 
     /// What a start makes of it.
@@ -272,9 +273,48 @@ fn rows_of_another_page_are_damage() {
     ];
     let page = stored.log.page_at(3).expect("a page");
     for (change, at) in broken.into_iter().flat_map(|it| [(it, 0), (it, 2)]) {
-        let mut rows = stored.log.rows.of(&page, 6).expect("loaded").to_vec();
+        let mut rows = stored.log.rows.of(page.range()).expect("loaded").to_vec();
         change(&mut rows[at]);
-        assert!(!page.is_covered_by(&rows), "{rows:?}");
+        let read = Vec::from_iter(rows.iter().copied().map(Some));
+        assert_eq!(page.sound_rows(&read, page.range()), None, "{rows:?}");
+    }
+}
+
+#[test]
+fn a_damaged_row_takes_its_own_batch_and_no_other() {
+    for damaged in 0..6 {
+        let mut stored = Stored::of(&[&[1, 2, 3, 4, 5, 6].map(|next| (next, 0))]);
+        let file = stored.files.get_mut(&stored.log.rows_path(0));
+        file.expect("written")[damaged as usize * rows::ROW_LEN + 20] ^= 1;
+        for offset in 0..6 {
+            assert_eq!(stored.load(offset, offset), offset != damaged);
+            let plan = stored.log.below(6).read(offset, usize::MAX, true);
+            let Ok(ReadPlan::Cold(read)) = plan else {
+                panic!("{plan:?}");
+            };
+            let page_end = offset / 3 * 3 + 3;
+            let to = match damaged {
+                _ if damaged == offset => offset + 1,
+                _ if (offset..page_end).contains(&damaged) => damaged,
+                _ => page_end,
+            };
+            assert_eq!(read.range(9), OffsetRange { from: offset, to });
+            assert_eq!(matches!(read, ColdRead::Rows { .. }), offset == damaged);
+        }
+    }
+}
+
+/// Seed 6100000000955 of 3a0babe7.
+#[test]
+fn a_folder_is_synced_before_batches_that_may_have_had_copies_there_leave_the_tail() {
+    for (start, syncs) in [(0, false), (1, true)] {
+        let mut stored = Stored::of(&[]);
+        stored.plain(1, 0);
+        stored.log.start_at(start);
+        stored.log.begin_look(false);
+        let looked = stored.log.look_on(Ok(DiskDone::Listing(Vec::new())));
+        let asks = matches!(looked, Looked::Ask(DiskRequest::SyncDir { .. }));
+        assert_eq!((asks, stored.log.listed()), (syncs, !syncs));
     }
 }
 

@@ -39,7 +39,7 @@ impl Prefix<'_> {
         let at_least = youngest.unwrap_or(0);
         // It comes before all others, so it is also meant if they are as young.
         let place = match cut.filter(|cut| cut.bears() >= at_least) {
-            Some(Cut::Page(page)) => Place::Cold(self.log.rows_first(page)),
+            Some(Cut::Page(page)) => Place::Cold(self.log.rows_first(page, page.range())),
             Some(Cut::Row(page, row)) => Place::Cold(self.log.batches_of(&page, vec![*row])),
             Some(Cut::Tail(batch)) => {
                 let [front, records] = &batch.pieces;
@@ -58,7 +58,7 @@ impl Prefix<'_> {
         let first = segments.next();
         times.extend(segments.map(|segment| segment.max_timestamp));
         for page in first.iter().flat_map(|segment| segment.pages_from(from)) {
-            match self.log.rows.of(&page, page.to.base) {
+            match self.log.rows.of(page.range()) {
                 _ if page.from.base >= from => times.push(page.from.max_timestamp),
                 None => cut = Some(Cut::Page(page)),
                 Some(rows) => {

@@ -182,8 +182,8 @@ fn read_all(mut log: Log, mut disk: SimDisk) -> Option<Vec<u8>> {
             ReadPlan::Empty => return Some(found),
             ReadPlan::Records(pieces) => return Some([found, pieces.concat()].concat()),
             ReadPlan::Cold(read) => match (disk.run(&read.request()).ok()?, read) {
-                (DiskDone::Data(bytes), ColdRead::Rows { page, .. })
-                    if log.rows_loaded(&page, &bytes, Instant(0)) => {}
+                (DiskDone::Data(bytes), ColdRead::Rows { page, wanted, .. })
+                    if log.rows_loaded(&page, wanted, &bytes, Instant(0)) => {}
                 (DiskDone::Data(bytes), ColdRead::Data { rows, .. }) => {
                     found.extend(log.verified_batches(&rows, &bytes, true).concat());
                     offset = rows.last()?.next;
