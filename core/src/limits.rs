@@ -9,7 +9,8 @@ use crate::work::PLAIN_BATCH_MAX;
 /// Producers remembered per partition, or fewer while all partitions' together are too many
 /// ([`Limits::producers`]). Each costs its client one batch and us some 200 bytes in memory
 /// and up to 99 in the checkpoint log; Kafka has no bound but time. One that is forgotten is taken back at any
-/// sequence, so only a batch sent again after so many other producers could be written twice.
+/// sequence, so a batch that it sends again is written twice. That takes so many other producers in between, or, at the
+/// broker's bound, as many as a partition then keeps: seven where there are 100,000 partitions.
 pub const PRODUCERS_MAX: usize = 5_000;
 
 /// What clients may hold is shared out among so many shards at most. Of less a shard could not serve a fetch that
@@ -68,10 +69,11 @@ pub struct Limits {
     /// Rows that are read together, and have one entry in the index that is always in memory. With 4,096, 100 GB in
     /// batches of 70 bytes, the smallest there are, have an index of 11 MB.
     pub rows_per_page: u64,
-    /// Segments beside the last of each partition; beyond that they grow instead of rolling. 300,000 for the broker.
+    /// Segments beside the last of each partition; beyond that they grow instead of rolling, unless they are their
+    /// partition's only one. 300,000 for the broker.
     pub segments: u64,
     /// Producers remembered over all partitions, beside those with a batch in the journal. Beyond that the partitions
-    /// with most forget their oldest. 750,000 for the broker: 160 MB at most.
+    /// with most forget their oldest. 750,000 for the broker: 160 MB at most. As many again may owe a refused batch.
     pub producers: u64,
     /// Batches that are not in segments yet; beyond that the oldest are written behind though the ring has room, and its
     /// growth is put off. Each takes some 300 bytes beside its own, and a microsecond of a start. 200,000 for the broker.

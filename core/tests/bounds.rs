@@ -137,3 +137,43 @@ fn a_journal_takes_in_all_that_may_move_there_and_no_more() {
     let told = broker.send("many/126", of_producer(-1, -1), true);
     assert_eq!((told.error.code(), told.base_offset), (0, 121));
 }
+
+/// Starts begin segments too, so quiet topics alone can use up the limit.
+#[test]
+fn retention_goes_on_where_other_topics_have_all_the_segments() {
+    let mut broker = Broker::start(1);
+    broker.verb("topic small partitions=1 internal.segment.bytes=14");
+    broker.verb("produce small/0 x times=4000");
+    assert!(segments_of(&broker) > 292);
+    broker.verb("topic busy partitions=1 internal.segment.bytes=10000 retention.bytes=20000");
+    for _ in 0..20 {
+        broker.verb("produce busy/0 x times=300");
+        broker.verb("pass 6000");
+    }
+    let logs = broker.replicas().map(|replica| replica.log());
+    let busy = logs.filter(|log| log.dir().contains("busy"));
+    let kept: Vec<i64> = busy.map(|log| log.end() - log.start()).collect();
+    // 20,000 bytes are 290 records.
+    assert!(matches!(kept[..], [290..1_200]), "{kept:?} of 6,000");
+}
+
+/// A round of this journal has 34 jobs.
+#[test]
+fn more_unwritable_partitions_than_a_round_has_jobs_leave_the_ring_to_others() {
+    let mut broker = Broker::start(1);
+    broker.verb("topic bad partitions=60");
+    broker.verb("topic good partitions=1");
+    broker.verb("break topics/bad");
+    broker.send_to_all("bad", 60, &of_producer(-1, -1));
+    for round in 1..=40 {
+        let told = broker.verb("produce good/0 x times=10");
+        assert_eq!(told, [format!("NONE offset={}", round * 10 - 1)]);
+        broker.verb("pass 500");
+    }
+    // Each is tried again in its turn, whichever of the others stay broken.
+    broker.verb("break topics/bad-1");
+    (0..20).for_each(|_| drop(broker.verb("pass 500")));
+    let logs = broker.replicas().map(|replica| replica.log());
+    let waiting = logs.filter(|log| log.dir().contains("bad") && !log.tail().is_empty());
+    assert_eq!(waiting.count(), 11);
+}

@@ -19,7 +19,8 @@ pub fn level(note: &Note) -> Level {
         | Note::CannotRemove { .. }
         | Note::Quarantined { .. }
         | Note::SetAside { .. }
-        | Note::SegmentsGrow => Level::WARN,
+        | Note::SegmentsGrow
+        | Note::ProducersForgotten => Level::WARN,
         Note::CannotWrite { .. } | Note::FaultyRange { .. } | Note::DiskFull => Level::ERROR,
     }
 }
@@ -60,6 +61,10 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         Note::SegmentsGrow => format!(
             "{me}: there are more segments than max.segments: they grow beyond \
              segment.bytes and segment.ms"
+        ),
+        Note::ProducersForgotten => format!(
+            "{me}: there are more idempotent producers than max.producers, counted for each partition: \
+             the oldest are forgotten, and a batch that one of those sends again is written twice"
         ),
         Note::Resharding => {
             "another number of shards is wanted than before: partitions move first".into()

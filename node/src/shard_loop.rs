@@ -7,7 +7,7 @@ use std::time::{Duration, Instant as StdInstant, SystemTime, UNIX_EPOCH};
 
 use seedlog_core::config::Config;
 use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Note};
-use seedlog_core::ids::{ConnId, ShardId};
+use seedlog_core::ids::{ConnId, PartitionId, ShardId};
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
 use seedlog_net::server::{Connection, Waiting};
@@ -36,7 +36,7 @@ const UNTOLD_BYTES: usize = 16 << 10;
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 /// Sockets are looked at once in so many turns at least.
 const SOCKETS_EVERY: u64 = 8;
-/// `check` runs once in this many turns.
+/// Invariants are checked once in this many turns.
 const CHECK_EVERY: u64 = 4096;
 
 /// Where a shard's thread gets things from and sends them to.
@@ -87,6 +87,8 @@ struct Loop {
     blocked: [VecDeque<ConnId>; KINDS.len()],
     next_conn: u64,
     turns: u64,
+    /// The last partition whose invariants were checked.
+    checked: Option<PartitionId>,
     closing: Rarely,
 }
 
@@ -130,6 +132,7 @@ pub async fn run(config: Config, seed: [u8; 32], lanes: Lanes) {
         // All shards tell connections apart by these.
         next_conn: u64::from(me.0) << 48,
         turns: 0,
+        checked: None,
         closing: Rarely::every(Duration::from_secs(5)),
     };
     let mut over = this.hand_out(&mut out);
@@ -192,7 +195,7 @@ impl Loop {
         self.shard.settle(now, out);
         self.turns += 1;
         if self.turns.is_multiple_of(CHECK_EVERY) {
-            self.shard.check();
+            self.checked = self.shard.check_sample(self.checked);
         }
         let over = self.hand_out(out);
         self.intake.set_room(self.shard.appetite().frame_bytes);

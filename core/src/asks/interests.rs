@@ -5,6 +5,9 @@
 //!
 //! Where it asks several shards, none knows what the others have. If all have enough together then one of
 //! them has its part of what was missing in the round before.
+//!
+//! A fetch that is woken asks for all its partitions again: without a session its answer names each of them anyway.
+//! Asking only for those that have changed needs the sessions of KIP-227.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -48,6 +48,8 @@ struct Opened {
     fresh: bool,
     /// It holds partitions.
     holds: bool,
+    /// The furthest metadata offset at which one of them was seen.
+    seen: i64,
 }
 
 /// How far a start is.
@@ -78,8 +80,8 @@ impl Startup {
     }
 
     /// A shard's journal is open.
-    pub fn shard_opened(&mut self, from: ShardId, fresh: bool, holds: bool) {
-        self.opened.insert(from, Opened { fresh, holds });
+    pub fn shard_opened(&mut self, from: ShardId, fresh: bool, holds: bool, seen: i64) {
+        self.opened.insert(from, Opened { fresh, holds, seen });
     }
 
     /// A shard holds nothing any more that is not at home there.
@@ -101,9 +103,8 @@ impl Startup {
         }
         let (facts, config) = (self.store.facts().unwrap_or_default(), turn.config);
         match &self.phase {
-            Phase::Opening if self.opened.len() > usize::from(config.running) => {
-                return self.all_opened(turn, log)
-            }
+            _ if self.opened.len() <= usize::from(config.running) => {}
+            Phase::Opening => return self.all_opened(turn, log),
             Phase::Checking => return self.choose_way(turn, image?),
             Phase::BeforeRehoming => {
                 self.phase = Phase::Rehoming(BTreeSet::new());
@@ -135,7 +136,7 @@ impl Startup {
                     incarnation: facts.incarnation,
                 }));
             }
-            Phase::Opening | Phase::Rehoming(_) | Phase::Voting | Phase::Over => {}
+            Phase::Rehoming(_) | Phase::Voting | Phase::Over => {}
         }
         None
     }
@@ -207,15 +208,20 @@ impl Startup {
         };
         let mut facts = self.store.facts().unwrap_or(new);
         let (all, most) = (image.partitions(), partitions_max(turn.config));
-        if [running, facts.journals, facts.home] == [shards; 3] {
-            self.phase = Phase::Voting;
-            facts.incarnation += 1;
-            (facts.vote_epoch, facts.voted_for) = (facts.vote_epoch + 1, turn.config.node);
-        } else if all > most {
+        let at_home = [running, facts.journals, facts.home] == [shards; 3];
+        if !at_home && all > most {
             return Some(Step::Halt(format!(
                 "{all} partitions cannot move to {shards} journals, which have room for {most}: start with more \
                  shards, or with a larger --journal-max-bytes"
             )));
+        }
+        if self.tell_shards_ahead(turn, image.offset()) {
+            return None;
+        }
+        if at_home {
+            self.phase = Phase::Voting;
+            facts.incarnation += 1;
+            (facts.vote_epoch, facts.voted_for) = (facts.vote_epoch + 1, turn.config.node);
         } else {
             self.phase = Phase::BeforeRehoming;
             turn.out.notes.push(Note::Resharding);
@@ -225,5 +231,19 @@ impl Startup {
         }
         self.store.write(turn, facts);
         None
+    }
+
+    /// Shards that have seen metadata beyond this offset are told that it has gone back, and are waited for. Every
+    /// start appends to it, so it will pass their offsets again, and their topics would then seem deleted. True if there
+    /// are any.
+    fn tell_shards_ahead(&mut self, turn: &mut Turn, offset: i64) -> bool {
+        let before = self.opened.len();
+        self.opened.retain(|shard, journal| {
+            if journal.seen > offset {
+                turn.tell(*shard, NeighbourMessage::MetadataEnds { offset });
+            }
+            journal.seen <= offset
+        });
+        self.opened.len() < before
     }
 }

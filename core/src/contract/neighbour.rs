@@ -52,6 +52,14 @@ pub enum NeighbourMessage {
         fresh: bool,
         /// It holds partitions.
         holds: bool,
+        /// The furthest metadata offset at which one of them was seen; -1 if none was.
+        seen: i64,
+    },
+    /// From the quorum: the metadata has gone back to this offset, so it cannot tell that a topic which was seen later
+    /// was deleted. [`NeighbourMessage::Opened`] answers once that is durable.
+    MetadataEnds {
+        /// The end of its log.
+        offset: i64,
     },
     /// From the quorum: committed metadata records; `first` resets the image.
     Published {

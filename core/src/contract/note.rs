@@ -59,6 +59,9 @@ pub enum Note {
     /// There are so many segments that none are begun any more until some are removed: they grow beyond
     /// `segment.bytes` and `segment.ms`, so that the list of them stays within `max.segments`.
     SegmentsGrow,
+    /// More idempotent producers than `max.producers` have written here: the oldest are forgotten before they expire.
+    /// Told once in a life.
+    ProducersForgotten,
     /// The disk is full: writes are refused.
     DiskFull,
     /// Space is back: writes are accepted again.

@@ -1,4 +1,8 @@
 //! Frames: what a journal block holds. Every change of a log since its last checkpoint is one.
+//!
+//! Departure from the design: no frame swaps segments. A new segment comes with its index, which has no bound, and
+//! nothing without a bound may need the ring. A swap is a manifest, which can already replace a log's segments from any
+//! one on; compaction and repair will be the first to write such a one.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

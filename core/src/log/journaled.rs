@@ -171,7 +171,7 @@ impl Log {
         (self.config, self.knobs) = (config, knobs);
     }
 
-    /// The metadata at this offset has its topic; `None` if metadata that has gone back lacks it, which will be further
+    /// The metadata at this offset has its topic; `None` if metadata has gone back to before it, which will be further
     /// one day and say no more about it then. True if that makes it owe a manifest: a start must know whether
     /// metadata can tell of its deletion.
     pub(crate) fn seen_at(&mut self, offset: Option<i64>) -> bool {

@@ -106,6 +106,11 @@ impl Log {
                 )
     }
 
+    /// Forget the oldest refusals, as all logs together have too many.
+    pub(crate) fn forget_refusals(&mut self) {
+        self.refused.forget_oldest();
+    }
+
     /// Forget the oldest producers, as all logs together have too many.
     pub(crate) fn forget_producers(&mut self) {
         self.producers

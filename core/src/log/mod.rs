@@ -168,7 +168,7 @@ pub struct Log {
     gone: BTreeSet<i64>,
     /// Metadata offset at which its topic was last seen by this log: only metadata that is further
     /// says, by not having the topic, that it was deleted (design.md section 4). `i64::MAX` once the
-    /// topic was missed in metadata that was not further: no later metadata can say so any more.
+    /// metadata has gone back behind that: none can say so any more until it has the topic again.
     seen: i64,
     /// Frames that repeat its tail are staged.
     carrying: bool,

@@ -52,11 +52,22 @@ impl Refused {
             Ordering::Greater => {}
         }
         if self.rows.len() > PRODUCERS_MAX {
-            let oldest = self.rows.iter().min_by_key(|(_, row)| row.noted);
-            if let Some(producer_id) = oldest.map(|(id, _)| *id) {
-                self.rows.remove(&producer_id);
-            }
+            self.forget_oldest();
         }
+    }
+
+    /// Forget the tenth that was refused longest ago, and one at least: finding it takes a look at all.
+    pub fn forget_oldest(&mut self) {
+        let mut noted: Vec<u64> = self.rows.values().map(|row| row.noted).collect();
+        noted.sort();
+        if let Some(last) = noted.get(noted.len() / 10) {
+            self.rows.retain(|_, row| row.noted > *last);
+        }
+    }
+
+    /// How many producers owe a batch.
+    pub fn count(&self) -> usize {
+        self.rows.len()
     }
 
     /// An earlier batch of this one's producer was refused and has not come again.

@@ -76,6 +76,11 @@ impl Log {
         &self.producers
     }
 
+    /// Producers that are to send a refused batch again.
+    pub fn refusals(&self) -> usize {
+        self.refused.count()
+    }
+
     /// The write-behind in progress.
     pub fn job(&self) -> Option<&Job> {
         self.job.as_ref()

@@ -94,7 +94,9 @@ impl Log {
         let age = at_ms.saturating_sub(segment.begun_ms).saturating_abs();
         let old = age >= self.config.segment_ms;
         let asked = row.base == self.roll_at;
-        self.roll_next || (self.rolls && segment.size > 0 && (full || old || asked))
+        // Retention drops whole segments, so a log's only one rolls however many others have.
+        let rolls = self.rolls || self.segments.len() == 1;
+        self.roll_next || (rolls && segment.size > 0 && (full || old || asked))
     }
 
     fn start_segment(&mut self, base: i64, at_ms: i64, requests: &mut Vec<DiskRequest>) {

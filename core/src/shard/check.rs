@@ -2,6 +2,7 @@
 
 use super::Shard;
 use crate::contract::Appetite;
+use crate::ids::PartitionId;
 use crate::metadata::{Image, METADATA};
 use crate::partition::Replica;
 use crate::pools::Pools;
@@ -49,7 +50,7 @@ impl Shard {
             .filter(|_| self.controller.is_committed(METADATA))
     }
 
-    /// Assert all invariants, after `settle`. Drivers do so every so many turns.
+    /// Assert all invariants, after `settle`.
     pub fn check(&self) {
         self.check_turn();
         if self.storage.is_ready() {
@@ -60,10 +61,24 @@ impl Shard {
     /// Those of them for which nothing has to be built anew: the simulator asserts them after each turn.
     pub fn check_turn(&self) {
         if self.storage.is_ready() {
-            self.gateway.check();
             self.storage.check();
-            self.asks.check(|id| self.storage.replica(id).is_some());
+            self.check_clients();
         }
+    }
+
+    /// [`Shard::check`] at a cost that does not grow with the partitions, for a broker at work. `after` is what the
+    /// last call returned: each partition has its turn.
+    pub fn check_sample(&self, after: Option<PartitionId>) -> Option<PartitionId> {
+        if !self.storage.is_ready() {
+            return None;
+        }
+        self.check_clients();
+        self.storage.check_sample(after)
+    }
+
+    fn check_clients(&self) {
+        self.gateway.check();
+        self.asks.check(|id| self.storage.replica(id).is_some());
     }
 
     /// Why this shard is not at rest, if it is not. At rest, once clients have stopped and the disk works,

@@ -157,9 +157,10 @@ impl Shard {
             NeighbourMessage::Moved { partition } => self.storage.moved(turn, partition),
             NeighbourMessage::Reboot => self.storage.leave_next(),
             NeighbourMessage::Drained => self.stopping.shard_drained(from),
-            NeighbourMessage::Opened { fresh, holds } => {
-                self.startup.shard_opened(from, fresh, holds)
+            NeighbourMessage::Opened { fresh, holds, seen } => {
+                self.startup.shard_opened(from, fresh, holds, seen)
             }
+            NeighbourMessage::MetadataEnds { offset } => self.storage.metadata_ends(offset),
             NeighbourMessage::Rehomed => self.startup.shard_rehomed(from),
             NeighbourMessage::Applied { offset, removing } => {
                 self.publisher.shard_applied(turn, from, (offset, removing))

@@ -25,7 +25,7 @@ impl Storage {
         if pressed || turn.has_metadata() || self.rehoming.is_some() {
             self.owed_manifests(turn);
         }
-        if self.may_start_job(turn) {
+        if self.may_start_job(turn) && self.written.is_empty() {
             self.try_failing(turn);
         }
         let crowded =

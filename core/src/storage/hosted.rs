@@ -34,12 +34,37 @@ struct Index {
     closed_segments: usize,
     tail_batches: usize,
     tail_bytes: usize,
-    /// Producers that are remembered, and whose they are: who has most, last.
-    producers: usize,
-    by_producers: BTreeSet<(usize, PartitionId)>,
+    /// Producers that are remembered.
+    producers: Counted,
+    /// Producers that owe a refused batch.
+    refusals: Counted,
     /// Rows of segments that are loaded, and whose they are: those that nobody has read for longest first.
     loaded: usize,
     by_loaded: BTreeSet<(Instant, PartitionId)>,
+}
+
+/// How many of something all partitions have, and whose they are: who has most, last.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Counted {
+    sum: usize,
+    by_count: BTreeSet<(usize, PartitionId)>,
+}
+
+impl Counted {
+    fn shift(&mut self, id: PartitionId, counts @ [from, to]: [usize; 2]) {
+        self.sum = self.sum + to - from;
+        shift(
+            &mut self.by_count,
+            id,
+            counts.map(|it| (it > 0).then_some(it)),
+        );
+    }
+
+    /// Who has most, if all together have more than `max`.
+    fn most_beyond(&self, max: usize) -> Option<PartitionId> {
+        let most = self.by_count.last().filter(|_| self.sum > max);
+        most.map(|(_, id)| *id)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -72,16 +97,12 @@ impl Index {
         );
         add(&mut self.tail_batches, places.map(|it| it.tail_batches));
         add(&mut self.tail_bytes, places.map(|it| it.tail_bytes));
-        add(&mut self.producers, places.map(|it| it.producers));
+        self.producers.shift(id, places.map(|it| it.producers));
+        self.refusals.shift(id, places.map(|it| it.refusals));
         add(&mut self.loaded, places.map(|it| it.loaded.0));
         shift(&mut self.needed, id, places.map(|it| it.needed));
         shift(&mut self.unlisted, id, places.map(|it| it.unlisted));
         shift(&mut self.unwritten, id, places.map(|it| it.unwritten));
-        shift(
-            &mut self.by_producers,
-            id,
-            places.map(|it| (it.producers > 0).then_some(it.producers)),
-        );
         shift(
             &mut self.by_loaded,
             id,
@@ -98,6 +119,11 @@ impl Row {
         }
         &mut self.replica
     }
+
+    fn check_place(&self, id: PartitionId) {
+        let placed = self.touched || self.place == Place::of(&self.replica);
+        assert!(placed, "{id:?} is misplaced");
+    }
 }
 
 /// What a partition counts as.
@@ -112,6 +138,7 @@ struct Place {
     tail_batches: usize,
     tail_bytes: usize,
     producers: usize,
+    refusals: usize,
     /// Rows of its segments that are loaded, and when some were last read.
     loaded: (usize, Instant),
 }
@@ -128,6 +155,7 @@ impl Place {
             tail_batches: log.tail().len(),
             tail_bytes: log.tail_bytes() as usize,
             producers: log.producers().stored(),
+            refusals: log.refusals(),
             loaded: (log.loaded_rows().map(<[_]>::len).sum(), log.rows_read_at()),
         }
     }
@@ -242,8 +270,9 @@ impl Hosted {
         (index.tail_batches as u64, index.tail_bytes as u64)
     }
 
-    /// Keep no more rows of segments in memory than this, and no more producers.
-    pub(super) fn bound(&mut self, rows: usize, producers: usize) {
+    /// Keep no more rows of segments in memory than this, and no more producers or refusals. True if producers were
+    /// forgotten.
+    pub(super) fn bound(&mut self, rows: usize, producers: usize) -> bool {
         while self.index().loaded > rows {
             let unread = self.index.by_loaded.first().copied();
             unread
@@ -251,12 +280,16 @@ impl Hosted {
                 .into_iter()
                 .for_each(Log::forget_rows);
         }
-        while self.index().producers > producers {
-            let most = self.index.by_producers.last().copied();
-            most.and_then(|(_, id)| self.log_mut(&id))
+        while let Some(id) = self.index().refusals.most_beyond(producers) {
+            self.log_mut(&id).into_iter().for_each(Log::forget_refusals);
+        }
+        let too_many = self.index.producers.sum > producers;
+        while let Some(id) = self.index().producers.most_beyond(producers) {
+            self.log_mut(&id)
                 .into_iter()
                 .for_each(Log::forget_producers);
         }
+        too_many
     }
 
     /// Those that retention is to look at by this wall time: each that has changed, too.
@@ -298,14 +331,23 @@ impl Hosted {
         &self.index
     }
 
+    /// Panics if an invariant is broken of one of so many replicas from there on. Returns the last of them, unless the
+    /// last of all was reached.
+    pub(super) fn check_from(&self, from: Bound<PartitionId>, count: usize) -> Option<PartitionId> {
+        let rows = self.rows.range((from, Bound::Unbounded)).take(count);
+        let checked = rows.inspect(|(id, row)| {
+            row.replica.check();
+            row.check_place(**id);
+        });
+        let (last, _) = checked.last()?;
+        (Some(last) != self.rows.keys().next_back()).then_some(*last)
+    }
+
     /// Panics if a partition is not where it belongs.
     pub(super) fn check(&self) {
         let mut again = Index::default();
         for (id, row) in &self.rows {
-            assert!(
-                row.touched || row.place == Place::of(&row.replica),
-                "{id:?} is misplaced"
-            );
+            row.check_place(*id);
             again.shift(*id, [&Place::default(), &row.place]);
         }
         assert_eq!(self.index, again, "partitions are miscounted");
@@ -315,6 +357,7 @@ impl Hosted {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::batch::{build_batch, parse_header, BatchSpec};
     use crate::ids::Uuid;
 
     fn id(index: u32) -> PartitionId {
@@ -347,6 +390,39 @@ mod tests {
         assert_eq!(hosted.oldest_block(), Some(9));
         assert!(hosted.unwritten().is_empty());
         hosted.check();
+    }
+
+    /// Any client can have batches refused under ids of its own making while the disk is full.
+    #[test]
+    fn refusals_are_bounded_over_all_partitions_and_the_latest_stay() {
+        let mut hosted = two();
+        for producer_id in 0..1_000 {
+            let spec = BatchSpec {
+                timestamp: 0,
+                producer_id,
+                producer_epoch: 0,
+                base_sequence: 0,
+            };
+            let head = parse_header(&build_batch(spec, &[(None, b"x")])).expect("a batch");
+            let log = hosted.log_mut(&id(producer_id as u32 % 2));
+            log.expect("hosted").refuse(&head);
+            assert!(!hosted.bound(0, 100), "no producer is forgotten for them");
+        }
+        let kept: Vec<usize> = hosted.logs().map(Log::refusals).collect();
+        assert!(matches!(kept[..], [45..=50, 45..=51]), "{kept:?}");
+        hosted.check();
+    }
+
+    #[test]
+    #[should_panic(expected = "is misplaced")]
+    fn checks_of_a_few_come_to_each_in_turn() {
+        let mut hosted = two();
+        assert_eq!(hosted.check_from(Bound::Excluded(id(0)), 1), None);
+        if let Some(row) = hosted.rows.get_mut(&id(1)) {
+            row.replica.log_mut().needs_block(1);
+        }
+        assert_eq!(hosted.check_from(Bound::Unbounded, 1), Some(id(0)));
+        hosted.check_from(Bound::Excluded(id(0)), 1);
     }
 
     #[test]

@@ -31,6 +31,22 @@ impl Storage {
         self.host_new(turn, image, first, records);
     }
 
+    /// The metadata has gone back to this offset: partitions that were seen later get a manifest which says that no
+    /// metadata can tell of their deletion, until some has their topic again.
+    pub fn metadata_ends(&mut self, offset: i64) {
+        let ahead = self.replicas.logs().filter(|log| log.seen() > offset);
+        for id in Vec::from_iter(ahead.map(Log::id)) {
+            if self
+                .replicas
+                .log_mut(&id)
+                .is_some_and(|it| it.seen_at(None))
+            {
+                self.stage_manifest(id);
+            }
+        }
+        self.owes_opened = true;
+    }
+
     fn touched(&self, records: &[Record]) -> Vec<PartitionId> {
         let removed = records.iter().filter_map(|record| match record {
             Record::RemoveTopic(RemoveTopicRecord { id }) => Some(*id),
@@ -173,9 +189,6 @@ impl Storage {
         replica.quarantine();
         let dir = replica.log().dir().to_string();
         turn.out.notes.push(Note::Quarantined { dir });
-        if replica.log_mut().seen_at(None) {
-            self.owed.insert(id);
-        }
     }
 
     fn drop_replica(&mut self, turn: &Turn, id: PartitionId) {

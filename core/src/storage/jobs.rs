@@ -1,5 +1,7 @@
 //! Write-behind jobs: tails go into segments in rounds, and one operation syncs all that a round wrote.
 
+use std::ops::Bound::{Excluded, Unbounded};
+
 use super::journal::RETRY_AFTER_MS;
 use super::{DiskTask, Storage};
 use crate::contract::Note;
@@ -15,18 +17,27 @@ const BYTES_PER_JOB: u64 = 128 << 10;
 /// Files, folders, and the jobs that wrote there.
 type ToSync = (Vec<Path>, Vec<Path>, Vec<(PartitionId, u64)>);
 
+fn jobs_max(turn: &Turn) -> usize {
+    (JOBS_MIN + turn.config.journal_max_bytes / BYTES_PER_JOB) as usize
+}
+
 impl Storage {
     /// Partitions that could not be written behind are tried again, whether or not the ring needs it: what
-    /// they hold is bounded meanwhile, and batches beyond that are refused.
+    /// they hold is bounded meanwhile, and batches beyond that are refused. They take turns, and get half of a round:
+    /// with all of it no other tail would be written, and the ring would never be freed.
     pub(super) fn try_failing(&mut self, turn: &mut Turn) {
-        for id in self.failing.clone() {
+        let share = (jobs_max(turn) / 2).saturating_sub(self.jobs);
+        let later = self.failing.range((Excluded(self.last_tried), Unbounded));
+        let next = later.chain(self.failing.range(..=self.last_tried));
+        for id in Vec::from_iter(next.take(share).copied()) {
+            self.last_tried = id;
             let Some(log) = self.replicas.log_mut(&id) else {
                 self.failing.remove(&id);
                 continue;
             };
             if log.tail().len() == log.passed() && log.listed() {
                 self.failing.remove(&id);
-            } else if log.is_idle() && self.may_start_job(turn) {
+            } else {
                 self.start_job(turn, id);
             }
         }
@@ -57,8 +68,7 @@ impl Storage {
     }
 
     pub(super) fn may_start_job(&self, turn: &Turn) -> bool {
-        let most = JOBS_MIN + turn.config.journal_max_bytes / BYTES_PER_JOB;
-        turn.now.mono >= self.no_jobs_until && (self.jobs as u64) < most
+        turn.now.mono >= self.no_jobs_until && self.jobs < jobs_max(turn)
     }
 
     /// Begin to write a partition's durable tail behind, unless a round is about to be synced: the next one

@@ -39,6 +39,7 @@ pub use producing::{Appended, Appending};
 pub use rehoming::shards_to_run;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound;
 
 use checkpoint_log::CheckpointLog;
 use dropped::Dropping;
@@ -49,7 +50,7 @@ use steady::SteadyClock;
 use unlinked::Unlinking;
 
 use crate::config::Config;
-use crate::contract::Halt;
+use crate::contract::{Halt, Note};
 use crate::disk::{DiskRequest, DiskResult, Path};
 use crate::ids::{OpId, PartitionId, ShardId};
 use crate::log::checkpoint::Manifest;
@@ -65,6 +66,8 @@ use crate::turn::Turn;
 
 /// How often retention and producer expiry are looked at.
 const RETENTION_EVERY_MS: u64 = 5_000;
+/// Replicas that a broker at work checks at once.
+const REPLICAS_IN_SAMPLE: usize = 256;
 
 /// How far a shard is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,6 +153,8 @@ pub struct Storage {
     draws: Stream,
     /// A clean stop is asked for.
     stopping: bool,
+    /// The start waits to hear that the manifests of [`Storage::metadata_ends`] are proved.
+    owes_opened: bool,
     replicas: Hosted,
     /// Those whose first frame is not staged yet.
     to_create: BTreeSet<PartitionId>,
@@ -176,8 +181,12 @@ pub struct Storage {
     written: Vec<PartitionId>,
     /// Partitions of which the last write-behind failed, and not for want of space.
     failing: BTreeSet<PartitionId>,
+    /// The one of them that was tried again last.
+    last_tried: PartitionId,
     /// There were too many segments when they were last counted.
     segments_grow: bool,
+    /// There were too many producers in this life.
+    forgot_producers: bool,
 
     clock: SteadyClock,
     retention_at: Instant,
@@ -205,6 +214,7 @@ impl Storage {
             released: VecDeque::new(),
             draws,
             stopping: false,
+            owes_opened: false,
             replicas: Hosted::default(),
             to_create: BTreeSet::new(),
             journal: Journal::new(path, Ring::fresh(0, 0), 0),
@@ -222,7 +232,9 @@ impl Storage {
             no_jobs_until: Instant(0),
             written: Vec::new(),
             failing: BTreeSet::new(),
+            last_tried: PartitionId::default(),
             segments_grow: false,
+            forgot_producers: false,
             clock: SteadyClock::new(now),
             retention_at: now.mono.plus_millis(RETENTION_EVERY_MS),
             retained_ms: i64::MIN,
@@ -344,6 +356,9 @@ impl Storage {
                 *until = Instant(0);
             }
         }
+        if self.checkpoints.is_proved() && std::mem::take(&mut self.owes_opened) {
+            self.tell_opened(turn, false);
+        }
         self.retain_when_due(turn);
         self.move_on(turn);
         self.remove_folders(turn);
@@ -351,10 +366,11 @@ impl Storage {
         self.stage_creates();
         self.waited_for = waited_for || self.journal.is_stuck();
         let limits = &turn.config.limits;
-        self.replicas.bound(
-            limits.row_bytes as usize / size_of::<Row>(),
-            limits.producers as usize,
-        );
+        let rows = limits.row_bytes as usize / size_of::<Row>();
+        let forgot = self.replicas.bound(rows, limits.producers as usize);
+        if forgot && !std::mem::replace(&mut self.forgot_producers, true) {
+            turn.out.notes.push(Note::ProducersForgotten);
+        }
         self.checkpoint(turn);
         self.write_block(turn);
     }
@@ -439,6 +455,18 @@ impl Storage {
         self.replicas.check();
     }
 
+    /// Panics if an invariant is broken of one of the next few replicas after this one, or of the first few. Returns
+    /// where to go on. If there are no others, all is checked.
+    pub fn check_sample(&self, after: Option<PartitionId>) -> Option<PartitionId> {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let last = self.replicas.check_from(from, REPLICAS_IN_SAMPLE);
+        if after.or(last).is_none() {
+            self.check();
+            self.check_index();
+        }
+        last
+    }
+
     /// What stands in tables that only work in progress fills. Every field is named, so that whoever adds a
     /// table decides whether a row that is left there is one too many.
     pub fn rows(&self) -> [(&'static str, usize); 7] {
@@ -464,6 +492,7 @@ impl Storage {
             clock: _,
             waited_for: _,
             stopping: _,
+            owes_opened: _,
             rehoming: _,
             draws: _,
             attest_at: _,
@@ -476,7 +505,9 @@ impl Storage {
             jobs: _,
             no_jobs_until: _,
             failing: _,
+            last_tried: _,
             segments_grow: _,
+            forgot_producers: _,
         } = self;
         [
             ("disk operations", ops.len() + written.len()),

@@ -320,9 +320,11 @@ impl Storage {
 
     pub(super) fn tell_opened(&mut self, turn: &mut Turn, fresh: bool) {
         let holds = !self.replicas.is_empty();
+        let known = self.replicas.logs().map(Log::seen);
+        let seen = known.filter(|seen| *seen < i64::MAX).max().unwrap_or(-1);
         turn.tell(
             turn.config.quorum(),
-            NeighbourMessage::Opened { fresh, holds },
+            NeighbourMessage::Opened { fresh, holds, seen },
         );
     }
 
@@ -332,5 +334,44 @@ impl Storage {
             turn,
             format!("{}: the driver answered {done:?}", self.journal.path()),
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::seed::{Key, Seed};
+    use crate::time::{Instant, Now};
+
+    /// Were they freed first, a crash would leave batches of a partition that nothing creates or drops.
+    #[test]
+    fn blocks_of_a_partition_whose_drop_is_replayed_stay_until_its_tombstone_is_synced() {
+        let (config, mono) = (Config::of_tests(), Instant(1));
+        let turn = Turn {
+            now: Now { mono, wall_ms: 1 },
+            config: &config,
+            image: &crate::turn::NO_IMAGE,
+            out: &mut Default::default(),
+            mailbox: &mut Default::default(),
+            next_op: &mut 0,
+        };
+        let mut storage = Storage::new(&config, turn.now, Seed([1; 32]).stream(Key::Storage));
+        let dir = || "topics/a-0".to_string();
+        let create = Fact::Create {
+            seen: 0,
+            dir: dir(),
+        };
+        for (seq, fact) in [(3, create), (7, Fact::Drop(dir()))] {
+            let frame = Frame {
+                partition: PartitionId::default(),
+                generation: 0,
+                fact,
+            };
+            let replayed = storage.replay(&turn, seq, frame, &mut BTreeSet::new());
+            assert_eq!(replayed, Ok(()));
+        }
+        assert!(storage.replicas.is_empty());
+        assert_eq!(storage.checkpoints.needed_seq(), Some(3));
     }
 }

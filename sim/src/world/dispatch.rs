@@ -224,6 +224,7 @@ impl View<'_> {
             Note::TornTail { .. } => self.mark("torn-tail"),
             Note::FaultyRange { .. } => self.mark("faulty-range"),
             Note::SegmentsGrow => self.mark("segments-grow"),
+            Note::ProducersForgotten => self.mark("producers-forgotten"),
             Note::DiskFull => self.mark("disk-full-seen"),
             Note::DiskFullOver => self.mark("disk-full-over"),
             Note::LossyRestart => {
