@@ -71,7 +71,7 @@ const DISK_FLOORS: [(&str, u64); 18] = [
 
 /// The same for the ring, for time that passes, and for what only some plans have: at most a third of what 1,000
 /// seeds showed on 2026-12-25.
-const RING_AND_TIME_FLOORS: [(&str, u64); 11] = [
+const RING_AND_TIME_FLOORS: [(&str, u64); 13] = [
     ("ring-wrapped", 27_000),
     ("ring-grown", 2_200),
     ("ring-stalled", 1_700),
@@ -83,6 +83,8 @@ const RING_AND_TIME_FLOORS: [(&str, u64); 11] = [
     ("burst", 25_000),
     ("overlap", 450),
     ("older-journal-served", 350),
+    ("local-store-rot-borne", 650),
+    ("checkpoint-rot-refused", 600),
 ];
 
 /// The same for the runs with changing leaders: a third of what 800 seeds showed on 2026-12-25.

@@ -31,6 +31,7 @@ mod prompt;
 mod queue;
 mod rest;
 mod restore;
+mod rotten_start;
 mod rows;
 mod stopping;
 mod strays;

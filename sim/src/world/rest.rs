@@ -59,6 +59,7 @@ impl View<'_> {
                 if self.rests(until) {
                     self.mark("at-rest");
                     self.restore_first_journal();
+                    self.start_on_rot();
                     self.expire();
                 }
             }
