@@ -63,6 +63,7 @@ fn more_producers_than_the_limit_are_not_remembered() {
             assert_eq!((told.error.code(), told.base_offset), (0, id), "{index}");
         }
     }
+    assert_eq!(broker.told_of_forgotten_producers, 1);
     // The newest are, also after a start.
     for _ in 0..2 {
         let told = broker.send("small/1", of_producer(ids - 1, 0), true);
@@ -155,25 +156,34 @@ fn retention_goes_on_where_other_topics_have_all_the_segments() {
     let kept: Vec<i64> = busy.map(|log| log.end() - log.start()).collect();
     // 20,000 bytes are 290 records.
     assert!(matches!(kept[..], [290..1_200]), "{kept:?} of 6,000");
+    // A topic that keeps all it has gets one segment beyond the limit, and no more.
+    let before = segments_of(&broker);
+    broker.verb("topic late partitions=1 internal.segment.bytes=14");
+    broker.verb("produce late/0 x times=4000");
+    assert!(segments_of(&broker) <= before + 3);
 }
 
 /// A round of this journal has 34 jobs.
 #[test]
 fn more_unwritable_partitions_than_a_round_has_jobs_leave_the_ring_to_others() {
-    let mut broker = Broker::start(1);
-    broker.verb("topic bad partitions=60");
-    broker.verb("topic good partitions=1");
-    broker.verb("break topics/bad");
-    broker.send_to_all("bad", 60, &of_producer(-1, -1));
-    for round in 1..=40 {
-        let told = broker.verb("produce good/0 x times=10");
-        assert_eq!(told, [format!("NONE offset={}", round * 10 - 1)]);
-        broker.verb("pass 500");
+    for stays_broken in ["bad1", "bad2"] {
+        let mut broker = Broker::start(1);
+        broker.verb("topic good partitions=1");
+        broker.verb("break topics/bad");
+        for topic in ["bad1", "bad2"] {
+            broker.verb(&format!("topic {topic} partitions=30"));
+            broker.send_to_all(topic, 30, &of_producer(-1, -1));
+        }
+        for round in 1..=40 {
+            let told = broker.verb("produce good/0 x times=10");
+            assert_eq!(told, [format!("NONE offset={}", round * 10 - 1)]);
+            broker.verb("pass 500");
+        }
+        // Each is tried again in its turn, whichever of the others stay broken.
+        broker.verb(&format!("break topics/{stays_broken}"));
+        (0..20).for_each(|_| drop(broker.verb("pass 500")));
+        let logs = broker.replicas().map(|replica| replica.log());
+        let waiting = logs.filter(|log| log.dir().contains("bad") && !log.tail().is_empty());
+        assert_eq!(waiting.count(), 30, "{stays_broken}");
     }
-    // Each is tried again in its turn, whichever of the others stay broken.
-    broker.verb("break topics/bad-1");
-    (0..20).for_each(|_| drop(broker.verb("pass 500")));
-    let logs = broker.replicas().map(|replica| replica.log());
-    let waiting = logs.filter(|log| log.dir().contains("bad") && !log.tail().is_empty());
-    assert_eq!(waiting.count(), 11);
 }

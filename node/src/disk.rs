@@ -715,7 +715,7 @@ mod tests {
         let executor =
             crate::executor::Executor::start(&root, (0, false), 1, &send, &Throttle::default())
                 .expect("started");
-        let file: seedlog_core::disk::Path = "topics/a-0/x.log".into();
+        let file: seedlog_core::disk::Path = "topics/a-0/x".into();
         let pieces = vec![Bytes::from_static(b"hello "), Bytes::from_static(b"world")];
         let requests = [
             DiskRequest::Read {

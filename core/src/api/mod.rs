@@ -9,7 +9,11 @@
 //! State its request and response in a file here, and give it a row in [`table`]. It is then decoded, encoded,
 //! advertised, fuzzed and compared with another codec (`net/tests/oracle`). Once its row stands under `core`, the
 //! compiler names the matches that must answer it and weigh the answer, and `net/tests/memory/shapes.rs` wants its
-//! arrays. By hand it goes into `net/tests/oracle/handshake.rs`, `.ci/hostile/asks.py` and the simulator's load.
+//! arrays. By hand it goes into `net/tests/oracle/handshake.rs`, `.ci/hostile/asks.py` and the simulator
+//! (`sim/src/load`, and its errors in `sim/src/check/answers.rs`).
+//!
+//! What answers from the image is a method of `Cluster` (`gateway/metadata.rs`), and is tested in `net/tests/field`. An
+//! answer that names a broker needs an arm in `net/src/compat.rs`, which fills in the connection's address.
 
 mod configs;
 mod connection;

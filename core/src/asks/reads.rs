@@ -9,8 +9,7 @@ use crate::contract::{Note, PartitionResult};
 use crate::disk::{DiskDone, DiskResult};
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, PartitionId};
-use crate::log::checkpoint::OffsetRange;
-use crate::log::{ColdRead, Log, Place, ReadPlan};
+use crate::log::{ColdRead, Log, OffsetRange, Place, ReadPlan};
 use crate::partition::Replica;
 use crate::turn::Turn;
 

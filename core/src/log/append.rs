@@ -4,8 +4,7 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::checkpoint::OffsetRange;
-use super::{Log, TailBatch, Verdict};
+use super::{Log, OffsetRange, TailBatch, Verdict};
 use crate::batch::{
     check_records, crc_holds, parse_header, place, verify, BatchError, BatchHeader, Checked, Stamp,
     TimeBounds, ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL, ATTRIBUTE_LOG_APPEND_TIME,

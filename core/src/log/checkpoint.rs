@@ -16,7 +16,7 @@ use bytes::Bytes;
 use super::frame::{is_folder, OFFSET_MAX};
 use super::journal::PAGE;
 use super::producers::Producer;
-use super::segment::Segment;
+use super::segment::{OffsetRange, Segment};
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
 use crate::ids::{PartitionId, Uuid};
 use crate::schema;
@@ -65,31 +65,12 @@ schema! {
         producers: BTreeMap<i64, Producer>;
     }
 
-    /// Adjacent offsets.
-    #[derive(Copy)]
-    pub struct OffsetRange {
-        /// The first.
-        from: i64;
-        /// The one after the last.
-        to: i64;
-    }
-
     /// A partition is gone from this shard, and something of it is left.
     pub struct Tombstone {
         /// A frame that creates it counts only from this block on.
         since: u64;
         /// Folder to be removed; empty if it moved to another shard.
         dir: String;
-    }
-}
-
-impl OffsetRange {
-    /// This offset alone.
-    pub fn at(offset: i64) -> OffsetRange {
-        OffsetRange {
-            from: offset,
-            to: offset + 1,
-        }
     }
 }
 

@@ -4,9 +4,8 @@
 
 use bytes::Bytes;
 
-use super::checkpoint::OffsetRange;
 use super::frame::{batch_pieces, Fact, Frame};
-use super::{Log, TailBatch};
+use super::{Log, OffsetRange, TailBatch};
 use crate::config::Knobs;
 use crate::metadata::TopicConfig;
 

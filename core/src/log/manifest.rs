@@ -4,8 +4,8 @@
 //! A manifest holds only what is committed and durable, so it is true whichever staged frames a crash takes, and no
 //! truncation reaches into it.
 
-use super::checkpoint::{Manifest, OffsetRange};
-use super::Log;
+use super::checkpoint::Manifest;
+use super::{Log, OffsetRange};
 
 impl Log {
     /// All of it, or what has changed since the last one.

@@ -50,7 +50,7 @@ pub use producers::{Producer, Producers, Verdict, PRODUCER_WINDOW};
 pub use read::{ColdRead, Place, Prefix, ReadPlan};
 pub use refused::Refused;
 pub use retain::{Ages, Retention};
-pub use segment::{IndexEntry, Page, Segment};
+pub use segment::{IndexEntry, OffsetRange, Page, Segment};
 pub use strays::{Looked, SET_ASIDE};
 pub use truncate::Committed;
 
@@ -64,7 +64,6 @@ use crate::ids::{PartitionId, Uuid};
 use crate::log::rows::Row;
 use crate::metadata::TopicConfig;
 use crate::time::Instant;
-use checkpoint::OffsetRange;
 use segment::LoadedRows;
 
 /// A batch that is in memory and in the journal, and not yet known to be in a segment.

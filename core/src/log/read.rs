@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 
-use super::checkpoint::OffsetRange;
-use super::{Log, Page};
+use super::{Log, OffsetRange, Page};
 use crate::batch::{header_alone, verify, BatchHeader, HEAD_LEN};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;

@@ -6,9 +6,8 @@
 
 use bytes::Bytes;
 
-use super::checkpoint::OffsetRange;
 use super::frame::{seal, Fact, OFFSET_MAX};
-use super::Log;
+use super::{Log, OffsetRange};
 use crate::batch::{crc_holds, parse_header, HEAD_LEN};
 
 impl Log {

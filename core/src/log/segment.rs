@@ -5,7 +5,6 @@
 
 use std::collections::VecDeque;
 
-use super::checkpoint::OffsetRange;
 use super::rows::Row;
 use crate::batch::HEAD_LEN;
 use crate::schema;
@@ -35,6 +34,15 @@ schema! {
         index: Vec<IndexEntry>;
     }
 
+    /// Adjacent offsets.
+    #[derive(Copy)]
+    pub struct OffsetRange {
+        /// The first.
+        from: i64;
+        /// The one after the last.
+        to: i64;
+    }
+
     /// The beginning of a page of rows.
     #[derive(Copy)]
     pub struct IndexEntry {
@@ -46,6 +54,16 @@ schema! {
         row: u64;
         /// Largest timestamp of the page, ms.
         max_timestamp: i64;
+    }
+}
+
+impl OffsetRange {
+    /// This offset alone.
+    pub fn at(offset: i64) -> OffsetRange {
+        OffsetRange {
+            from: offset,
+            to: offset + 1,
+        }
     }
 }
 

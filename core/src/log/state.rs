@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::checkpoint::OffsetRange;
 use super::rows::Row;
-use super::{Job, Log, Producers, Segment, TailBatch};
+use super::{Job, Log, OffsetRange, Producers, Segment, TailBatch};
 use crate::config::Knobs;
 use crate::ids::{PartitionId, Uuid};
 use crate::metadata::TopicConfig;

@@ -280,12 +280,55 @@ fn rows_of_another_page_are_damage() {
     }
 }
 
+impl Stored {
+    /// A bit of this row of the first segment flips.
+    fn rot_row(&mut self, row: usize) {
+        let file = self.files.get_mut(&self.log.rows_path(0));
+        file.expect("written")[row * rows::ROW_LEN + 20] ^= 1;
+    }
+}
+
+/// The record that is looked for may be the one whose row is damaged.
+#[test]
+fn a_lookup_by_time_needs_its_whole_page() {
+    let mut stored = Stored::of(&[&[(1, 10), (2, 20), (3, 30)]]);
+    stored.rot_row(1);
+    assert!(stored.load(0, 0) && stored.load(2, 2));
+    let place = stored.log.below(3).locate_time(20, &mut 0);
+    let Place::Cold(read @ ColdRead::Rows { .. }) = place else {
+        panic!("{place:?}");
+    };
+    assert_eq!(read.range(1), OffsetRange { from: 0, to: 3 });
+}
+
+#[test]
+fn a_read_ends_before_a_damaged_row() {
+    let mut stored = Stored::of(&[&[(1, 0), (2, 0), (3, 0)]]);
+    stored.rot_row(2);
+    assert!(stored.load(0, 0));
+    let rows = stored.log.rows.of(OffsetRange::at(0)).expect("loaded");
+    assert!(stored.log.end_a_page(rows) && !stored.log.end_a_page(&rows[..1]));
+}
+
+#[test]
+fn the_oldest_refusals_are_forgotten_first() {
+    let head = |producer_id, base_sequence| BatchHeader {
+        producer_id,
+        base_sequence,
+        ..header_alone(&batch(BatchSpec::plain(0), (0, 1), 1)).expect("a head")
+    };
+    let mut refused = Refused::default();
+    (0..20).for_each(|id| refused.note(&head(id, 0)));
+    refused.forget_oldest();
+    let owed = [2, 3, 19].map(|id| refused.has_before(&head(id, 1)));
+    assert_eq!(owed, [false, true, true]);
+}
+
 #[test]
 fn a_damaged_row_takes_its_own_batch_and_no_other() {
     for damaged in 0..6 {
         let mut stored = Stored::of(&[&[1, 2, 3, 4, 5, 6].map(|next| (next, 0))]);
-        let file = stored.files.get_mut(&stored.log.rows_path(0));
-        file.expect("written")[damaged as usize * rows::ROW_LEN + 20] ^= 1;
+        stored.rot_row(damaged as usize);
         for offset in 0..6 {
             assert_eq!(stored.load(offset, offset), offset != damaged);
             let plan = stored.log.below(6).read(offset, usize::MAX, true);

@@ -142,6 +142,7 @@ impl Role {
     ///
     /// The only replica of a partition notes each batch as committed when it appends it ([`Leadership::only`],
     /// `log/append.rs`), so that a start shows all that was acknowledged. For it that floor decides, and not the arms below.
+    /// The simulator's model states the rule once more (`sim/src/replicas/model.rs`).
     pub fn commit(&mut self, own: &Log) -> bool {
         let held = own.counted_end();
         let by_role = match (&self.state, self.rule) {

@@ -9,9 +9,8 @@ use super::journal::Change;
 use super::{Released, Storage};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
-use crate::log::checkpoint::OffsetRange;
 use crate::log::frame::Fact;
-use crate::log::{Admitted, Committed, Log};
+use crate::log::{Admitted, Committed, Log, OffsetRange};
 use crate::partition::{Leadership, Replica, Watermark};
 use crate::turn::Turn;
 

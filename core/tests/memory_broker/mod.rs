@@ -32,6 +32,8 @@ pub struct Broker {
     failed: Option<String>,
     /// What an operator would be told of a start, once per shard.
     told: Vec<String>,
+    /// How often that note came.
+    pub told_of_forgotten_producers: usize,
     /// Files as they were when they were put aside.
     kept: BTreeMap<String, BTreeMap<String, Vec<u8>>>,
     /// Shards wanted, and how many want to be booted again.
@@ -75,6 +77,7 @@ impl Host for Broker {
         self.told
             .extend(moving.then(|| format!("partitions move to {} shards", self.wanted)));
         for note in &out.notes {
+            self.told_of_forgotten_producers += usize::from(*note == Note::ProducersForgotten);
             let (dir, what) = match note {
                 Note::SetAside { dir, aside } => {
                     let dir = dir.split('.').next().unwrap_or(dir);
@@ -117,6 +120,7 @@ impl Broker {
             starts: 0,
             failed: None,
             told: Vec::new(),
+            told_of_forgotten_producers: 0,
             kept: BTreeMap::new(),
             wanted: shards,
             again: 0,

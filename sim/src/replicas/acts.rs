@@ -5,7 +5,7 @@ use seedlog_core::batch::{build_batch, place, take_record, BatchSpec, HEAD_LEN};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::ledger::{Ledger, Proposal};
-use seedlog_core::log::checkpoint::OffsetRange;
+use seedlog_core::log::OffsetRange;
 use seedlog_core::partition::{Leadership, Watermark};
 use seedlog_core::storage::Appending;
 
