@@ -9,7 +9,7 @@ use super::journal::Change;
 use super::{Released, Storage};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
-use crate::log::frame::Fact;
+use crate::log::frame::{Fact, Frame};
 use crate::log::{Admitted, Committed, Log, OffsetRange};
 use crate::partition::{Leadership, Replica, Watermark};
 use crate::turn::Turn;
@@ -84,7 +84,19 @@ impl Storage {
         self.stage_fact(id, Change::Noted, |log| Some(log.begin_epoch(epoch?)));
     }
 
-    /// Cut off the batches that end after this offset. The replica must not be leading.
+    /// The journal has room for a truncation. That keeps the log's blocks until its frame is durable: were the frame to
+    /// wait for the ring to be freed, each would wait for the other.
+    pub fn has_room_to_truncate(&self) -> bool {
+        let frame = Frame {
+            partition: PartitionId::default(),
+            generation: 0,
+            fact: Fact::Truncate(0),
+        };
+        self.journal.is_sure_to_write(frame.encode().len())
+    }
+
+    /// Cut off the batches that end after this offset. The replica must not be leading, and there must be room
+    /// ([`Storage::has_room_to_truncate`]).
     ///
     /// # Errors
     /// If a committed record would go.
@@ -98,6 +110,7 @@ impl Storage {
         };
         let fact = log.truncate(offset, self.journal.open_seq(), turn.now.wall_ms)?;
         let change = Change::Truncated(log.position().generation);
+        assert!(self.has_room_to_truncate(), "a truncation without room");
         self.stage_fact(id, change, |_| Some(fact));
         Ok(())
     }

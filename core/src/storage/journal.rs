@@ -1,7 +1,8 @@
 //! The journal as a shard drives it: frames that are staged, the one block in flight, and who has room.
 //!
 //! The ring cannot wedge. What frees a block is written beside the ring, and one page tells that it is free; no
-//! frame gets the last few.
+//! frame gets the last few. A truncation alone keeps blocks until its own frame is durable, so it is staged only where
+//! that frame is sure to go out.
 
 use std::collections::VecDeque;
 
@@ -340,6 +341,13 @@ impl Journal {
             .leaves(pages, self.ring.capacity() * (3 + u64::from(large)) / 16)
     }
 
+    /// All that is staged, and so many bytes behind it, go out though no block is freed meanwhile. What takes more than
+    /// a page may become several blocks, each ending in a page that is nearly empty.
+    pub fn is_sure_to_write(&self, bytes: usize) -> bool {
+        let pages = pages_for((self.staged_bytes + bytes) as u64);
+        self.ring.leaves(3 * pages - 2, LAST_PAGES)
+    }
+
     /// Room to carry so many bytes forward, in one block.
     pub fn has_room_to_carry(&self, bytes: u64) -> bool {
         let pages = pages_for(self.staged_bytes as u64 + bytes);
@@ -431,6 +439,35 @@ mod tests {
         let straight = journal(4, 9);
         assert_eq!(straight.used(), 64 - 55 - (4 - FIRST_PAGE - 1));
         assert!(!straight.is_pressed());
+    }
+
+    #[test]
+    fn what_is_sure_to_be_written_needs_no_block_to_be_freed() {
+        let (mut sure, id) = (0, PartitionId::default());
+        for (oldest, next) in [2, 9, 40]
+            .into_iter()
+            .flat_map(|at| (3..64).map(move |to| (at, to)))
+        {
+            for (bytes, count) in [100, 3_950, 4_000, 8_200, 16_200]
+                .into_iter()
+                .flat_map(|it| (0..5).map(move |n| (it, n)))
+            {
+                let mut journal = journal(oldest, next);
+                (0..count).for_each(|_| journal.stage(id, [vec![0; bytes].into()], Change::Noted));
+                if journal.is_sure_to_write(38) {
+                    journal.stage(id, [vec![0; 38].into()], Change::Noted);
+                    while let Some(frames) = journal.take_frames() {
+                        write(&mut journal, frames);
+                    }
+                    assert!(
+                        !journal.has_staged(),
+                        "{oldest}, {next}, {count} of {bytes}"
+                    );
+                    sure += 1;
+                }
+            }
+        }
+        assert!(sure > 1_000, "{sure}");
     }
 
     #[test]

@@ -97,7 +97,7 @@ impl Run {
         let offset = self
             .choices
             .between(model.committed as u64, model.end() as u64) as i64;
-        if offset < model.end() && storage.admin_room(true).is_some() {
+        if offset < model.end() && storage.has_room_to_truncate() {
             same(
                 "commit-rule",
                 storage.truncate(&lanes.turn(), id(index), offset),
