@@ -8,6 +8,7 @@ use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 use bytes::Bytes;
+use memmap2::MmapMut;
 use rustix::fs::{fallocate, FallocateFlags, OFlags};
 use rustix::io::Errno;
 use seedlog_core::contract::Input;
@@ -374,17 +375,18 @@ impl Worker {
         let size = file.metadata().ok()?.len();
         let wanted = usize::try_from(len.min(size.saturating_sub(offset))).ok()?;
         check_memory(name, size, wanted).ok()?;
-        let mut buffer = vec![0; wanted.next_multiple_of(ALIGNED) + ALIGNED];
-        let start = buffer.as_ptr().align_offset(ALIGNED);
+        // A mapping goes back to the system when it is dropped. The allocator would keep the memory of all rings for a
+        // second, which is when a start builds its logs.
+        let mut buffer = MmapMut::map_anon(wanted.next_multiple_of(ALIGNED)).ok()?;
         let mut taken = 0;
         while taken < wanted {
-            let rest = buffer.get_mut(start + taken..start + wanted.next_multiple_of(ALIGNED))?;
+            let rest = buffer.get_mut(taken..)?;
             match file.read_at(rest, offset + taken as u64).ok()? {
                 0 => return None,
                 more => taken += more,
             }
         }
-        Some(Bytes::from(buffer).slice(start..start + wanted))
+        Some(Bytes::from_owner(buffer).slice(..wanted))
     }
 
     fn write(&mut self, name: &str, offset: u64, pieces: &[Bytes], sync: bool) -> Outcome {
