@@ -80,8 +80,48 @@ def create(correlation, topic, partitions, check_only=False):
     return frame(19, 2, correlation, array([row]) + struct.pack(">i?", 30_000, check_only))
 
 
+def rarer():
+    """(API, version, body, is flexible): a request of each API that `small` does not name itself. None changes anything."""
+    nobody, none, names = text("nobody"), array([]), array([text("nowhere")])
+    member = nobody + struct.pack(">i", 1) + text("member")
+    indexes = array([text("nowhere") + array([struct.pack(">i", 0)])])
+    resource = b"\2" + text("nowhere") + none
+    return [
+        (8, 2, member + struct.pack(">q", -1) + array([text("nowhere") + array([struct.pack(">iq", 0, 0) + text("")])]), False),
+        (9, 1, nobody + indexes, False),
+        (11, 0, nobody + struct.pack(">i", 10_000) + text("member") + text("consumer") + none, False),
+        (12, 0, member, False),
+        (13, 0, nobody + text("member"), False),
+        (14, 0, member + none, False),
+        (15, 0, names, False),
+        (16, 0, b"", False),
+        (17, 1, text("PLAIN"), False),
+        (32, 1, array([resource]) + b"\0", False),
+        (33, 0, array([resource]) + b"\1", False),
+        (35, 1, indexes, False),
+        (36, 0, struct.pack(">i", 0), False),
+        (37, 0, array([text("nowhere") + struct.pack(">ii", 2, -1)]) + struct.pack(">i?", 30_000, False), False),
+        (42, 0, names, False),
+        (44, 0, array([resource]) + b"\1", False),
+        (47, 0, nobody + indexes, False),
+        (48, 0, none + b"\0", False),
+        (50, 0, b"\1\0", True),
+        (60, 0, b"\0\0", True),
+        (61, 0, b"\1\0", True),
+        (68, 0, b"\2g\2m" + struct.pack(">ibbi", 1, 0, 0, -1) + b"\0\0\0\0", True),
+        (69, 0, b"\2\2g\0\0", True),
+        (74, 0, b"\0", True),
+        (75, 0, b"\2\2t\0" + struct.pack(">ib", 1, -1) + b"\0", True),
+    ]
+
+
+RARER = rarer()
+
+
 def small(correlation):
-    """A small request, of another API for every correlation id; each has an answer."""
+    """A small request, of another API for every correlation id; each has an answer. Cases count on twelve places, so
+    the rarer APIs take turns in the last."""
+    key, version, body, flexible = RARER[correlation // 12 % len(RARER)]
     one = array([text("nowhere") + array([struct.pack(">iq", 0, 0)])])
     asks = [
         lambda: frame(10, 1, correlation, text("group") + b"\0"),
@@ -95,7 +135,7 @@ def small(correlation):
         lambda: frame(21, 0, correlation, one + struct.pack(">i", 30_000)),
         lambda: frame(22, 0, correlation, text(None) + struct.pack(">i", 1000)),
         lambda: frame(23, 2, correlation, array([text("nowhere") + array([struct.pack(">iii", 0, -1, 0)])])),
-        lambda: frame(37, 0, correlation, array([text("nowhere") + struct.pack(">ii", 2, -1)]) + struct.pack(">i?", 30_000, False)),
+        lambda: frame(key, version, correlation, body, flexible),
     ]
     return asks[correlation % len(asks)]()
 
@@ -113,19 +153,48 @@ def arrays_of_one_byte(size):
     flexible versions an empty string, an empty array or no tags take a byte."""
     items = varint(size + 1) + b"\1" * size
     topic = b"\2" + b"\2t"
+    group, resource = b"\2g", b"\2" + b"\2" + b"\2t"
+    member = group + struct.pack(">i", 1) + b"\2m\0"
+    beat = group + b"\2m" + struct.pack(">ibbi", 1, 0, 0, -1)
     return [
         (0, 9, b"\0" + struct.pack(">hi", 1, 1000) + items),
         (1, 12, struct.pack(">iiiibii", -1, 0, 1, 1000, 0, 0, -1) + items),
         (1, 12, struct.pack(">iiiibii", -1, 0, 1, 1000, 0, 0, -1) + b"\1" + items),
         (2, 6, struct.pack(">ib", -1, 0) + items),
         (3, 9, items),
+        (8, 8, member + items),
+        (8, 8, member + topic + items),
+        (9, 6, group + items),
+        (9, 8, items),
         (10, 4, b"\0" + items),
+        (11, 6, group + struct.pack(">ii", 10_000, 10_000) + b"\1\0\2c" + items),
+        (13, 4, group + items),
+        (14, 4, member + items),
+        (15, 5, items),
+        (16, 4, items),
+        (16, 5, b"\1" + items),
         (19, 5, items),
         (19, 5, topic + struct.pack(">ih", 1, 1) + items),
         (19, 5, topic + struct.pack(">ih", 1, 1) + b"\1" + items),
         (20, 4, items),
         (21, 2, items),
         (23, 4, struct.pack(">i", -1) + items),
+        (32, 4, items),
+        (32, 4, resource + items),
+        (33, 2, items),
+        (33, 2, resource + items),
+        (35, 2, items),
         (37, 2, items),
         (37, 2, topic + struct.pack(">i", 2) + items),
+        (42, 2, items),
+        (44, 1, items),
+        (44, 1, resource + items),
+        (48, 1, items),
+        (50, 0, items),
+        (61, 0, items),
+        (68, 0, beat + items),
+        (68, 0, beat + b"\0\0" + items),
+        (69, 0, items),
+        (74, 1, items),
+        (75, 0, items),
     ]

@@ -41,6 +41,8 @@ error_codes! {
     RequestTimedOut = 7, "REQUEST_TIMED_OUT";
     /// The batch is larger than `max.message.bytes`.
     MessageTooLarge = 10, "MESSAGE_TOO_LARGE";
+    /// What is committed beside an offset is longer than `offset.metadata.max.bytes`.
+    OffsetMetadataTooLarge = 12, "OFFSET_METADATA_TOO_LARGE";
     /// The coordinator, or what hands out producer ids, is not ready yet.
     CoordinatorLoadInProgress = 14, "COORDINATOR_LOAD_IN_PROGRESS";
     /// No coordinator is available.
@@ -53,6 +55,20 @@ error_codes! {
     RecordListTooLarge = 18, "RECORD_LIST_TOO_LARGE";
     /// `acks` is none of -1, 0, 1.
     InvalidRequiredAcks = 21, "INVALID_REQUIRED_ACKS";
+    /// The group is in another generation.
+    IllegalGeneration = 22, "ILLEGAL_GENERATION";
+    /// The member has no protocol in common with its group.
+    InconsistentGroupProtocol = 23, "INCONSISTENT_GROUP_PROTOCOL";
+    /// The group id is empty.
+    InvalidGroupId = 24, "INVALID_GROUP_ID";
+    /// The group has no such member.
+    UnknownMemberId = 25, "UNKNOWN_MEMBER_ID";
+    /// The session timeout is outside the broker's bounds.
+    InvalidSessionTimeout = 26, "INVALID_SESSION_TIMEOUT";
+    /// The member is to join again.
+    RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS";
+    /// There is no room for these offsets.
+    InvalidCommitOffsetSize = 28, "INVALID_COMMIT_OFFSET_SIZE";
     /// The client may not touch this topic; nobody may touch the broker's own.
     TopicAuthorizationFailed = 29, "TOPIC_AUTHORIZATION_FAILED";
     /// The record's timestamp is out of bounds.
@@ -91,6 +107,10 @@ error_codes! {
     KafkaStorageError = 56, "KAFKA_STORAGE_ERROR";
     /// The broker has no state for this producer id.
     UnknownProducerId = 59, "UNKNOWN_PRODUCER_ID";
+    /// The group has members.
+    NonEmptyGroup = 68, "NON_EMPTY_GROUP";
+    /// There is no such group, or none of this type.
+    GroupIdNotFound = 69, "GROUP_ID_NOT_FOUND";
     /// The fetch session is unknown.
     FetchSessionIdNotFound = 70, "FETCH_SESSION_ID_NOT_FOUND";
     /// The fetch session's epoch is wrong.
@@ -101,12 +121,40 @@ error_codes! {
     UnknownLeaderEpoch = 75, "UNKNOWN_LEADER_EPOCH";
     /// The compression type is not supported by the version.
     UnsupportedCompressionType = 76, "UNSUPPORTED_COMPRESSION_TYPE";
+    /// The member is to join again with the id that this answer has (KIP-394).
+    MemberIdRequired = 79, "MEMBER_ID_REQUIRED";
+    /// There is no room for this member.
+    GroupMaxSizeReached = 81, "GROUP_MAX_SIZE_REACHED";
+    /// Another member has taken this instance id over (KIP-345).
+    FencedInstanceId = 82, "FENCED_INSTANCE_ID";
+    /// A member of the group reads this topic.
+    GroupSubscribedToTopic = 86, "GROUP_SUBSCRIBED_TO_TOPIC";
     /// A record failed validation.
     InvalidRecord = 87, "INVALID_RECORD";
     /// So many changes at once are too many: try again.
     ThrottlingQuotaExceeded = 89, "THROTTLING_QUOTA_EXCEEDED";
+    /// There is no such user.
+    ResourceNotFound = 91, "RESOURCE_NOT_FOUND";
+    /// A user is named twice.
+    DuplicateResource = 92, "DUPLICATE_RESOURCE";
     /// The topic id is unknown.
     UnknownTopicId = 100, "UNKNOWN_TOPIC_ID";
     /// The topic id does not match the name.
     InconsistentTopicId = 103, "INCONSISTENT_TOPIC_ID";
+    /// A fetch session names topics by id and by name in turn.
+    FetchSessionTopicIdError = 106, "FETCH_SESSION_TOPIC_ID_ERROR";
+    /// The member must give up its partitions and join again (KIP-848).
+    FencedMemberEpoch = 110, "FENCED_MEMBER_EPOCH";
+    /// The member that has this instance id has not left.
+    UnreleasedInstanceId = 111, "UNRELEASED_INSTANCE_ID";
+    /// The broker has no such assignor.
+    UnsupportedAssignor = 112, "UNSUPPORTED_ASSIGNOR";
+    /// The member is to ask again with the epoch that its next heartbeat brings.
+    StaleMemberEpoch = 113, "STALE_MEMBER_EPOCH";
+    /// A broker was asked what only a controller's listener answers (KIP-919).
+    MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE";
+    /// There are no endpoints of this type.
+    UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE";
+    /// The subscription is no regular expression, or too large a one.
+    InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION";
 }

@@ -16,6 +16,7 @@
 //! | `partition/` | a replica: a log, its role, and the rule that moves the high watermark (`partition/role.rs`) |
 //! | `ledger/` | state that is the fold of a log: loading by leader epoch, answers that wait for their commit |
 //! | `metadata/` | the first ledger: records, the image they make, the controller's decisions |
+//! | `group/` | the second ledger: consumer groups of both protocols, and their offsets |
 //! | `log/` | one partition's log (append, read, truncate, segments, epochs, producers), and the formats on disk |
 //! | `contract/`, `config/`, `turn.rs` | what a shard is told and tells, how it is set, what a room works with |
 //! | `api/`, `batch/`, `codec/`, `error_code.rs`, `ids.rs`, `time.rs`, `timers.rs`, `seed.rs` | requests, record batches, encoding, Kafka's codes, small types, randomness |
@@ -69,6 +70,7 @@ pub mod decoders;
 pub mod disk;
 pub mod error_code;
 mod gateway;
+pub mod group;
 pub mod ids;
 pub mod ledger;
 pub mod limits;

@@ -78,6 +78,15 @@ pub struct Limits {
     /// Batches that are not in segments yet; beyond that the oldest are written behind though the ring has room, and its
     /// growth is put off. Each takes some 300 bytes beside its own, and a microsecond of a start. 200,000 for the broker.
     pub tail_batches: u64,
+    /// Groups, their members and their offsets, in bytes; beyond that nothing is added to them. 512 MiB for the broker:
+    /// 2.5 million offsets. Kafka has no such bound.
+    pub group_bytes: u64,
+    /// Partitions in fetch sessions, some 100 bytes each; beyond that a session is granted only in place of one that
+    /// is not used. 400,000 for the broker. Kafka counts sessions, however large they are.
+    pub session_partitions: u64,
+    /// `log.cleaner.dedupe.buffer.size`: bytes for the keys of a compaction, 16 for each. With more keys than that a
+    /// log takes several passes. 256 MiB for the broker, of which only what is needed is taken.
+    pub key_bytes: u64,
     /// Compressed batches that a shard has looked into at once, and lookups by time; heavy ones one at a
     /// time. Each holds a batch in memory, and others wait.
     pub jobs_per_shard: usize,
@@ -137,6 +146,9 @@ impl Limits {
         segments: 300_000,
         producers: 750_000,
         tail_batches: 200_000,
+        group_bytes: 512 << 20,
+        session_partitions: 400_000,
+        key_bytes: 256 << 20,
         jobs_per_shard: 8,
         light_growth: 32,
         items_per_request: 100_000,
@@ -150,7 +162,7 @@ impl Limits {
     };
 
     /// Every bound by name, as an operator reads it: Kafka's name where Kafka has it, and the value.
-    pub fn list(&self) -> [(&'static str, u64); 29] {
+    pub fn list(&self) -> [(&'static str, u64); 32] {
         [
             ("socket.request.max.bytes", self.request_max_bytes as u64),
             ("queued.max.request.bytes", self.produce_bytes),
@@ -179,6 +191,9 @@ impl Limits {
             ("max.segments", self.segments),
             ("max.producers", self.producers),
             ("journal.batches", self.tail_batches),
+            ("max.group.bytes", self.group_bytes),
+            ("max.fetch.session.partitions", self.session_partitions),
+            ("log.cleaner.dedupe.buffer.size", self.key_bytes),
             ("max.jobs.per.shard", self.jobs_per_shard as u64),
             ("max.light.batch.growth", self.light_growth),
             ("max.request.elements", u64::from(self.items_per_request)),
@@ -208,6 +223,9 @@ impl Limits {
             segments: self.segments / shards,
             producers: self.producers / shards,
             tail_batches: self.tail_batches / shards,
+            group_bytes: self.group_bytes / shards,
+            session_partitions: self.session_partitions / shards,
+            key_bytes: self.key_bytes / shards,
             ..self
         }
     }

@@ -15,8 +15,10 @@ pub struct Seed(pub [u8; 32]);
 pub enum Key {
     /// Names of rings and their lives.
     Storage = 1,
-    /// Soft state of ledgers.
+    /// Soft state of the metadata ledger.
     Ledger = 2,
+    /// Soft state of groups.
+    Groups = 3,
 }
 
 /// The draws of one machine.

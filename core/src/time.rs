@@ -10,6 +10,11 @@ impl Instant {
         Instant(self.0.saturating_add(millis.saturating_mul(1_000_000)))
     }
 
+    /// Whole milliseconds since then; 0 if that is later.
+    pub fn millis_since(self, earlier: Instant) -> u64 {
+        self.0.saturating_sub(earlier.0) / 1_000_000
+    }
+
     /// The instant `millis` milliseconds earlier; saturates at the beginning of time.
     pub fn minus_millis(self, millis: u64) -> Instant {
         Instant(self.0.saturating_sub(millis.saturating_mul(1_000_000)))

@@ -25,6 +25,17 @@ impl<K: Ord> Timers<K> {
         self.0.remove(&(at, what));
     }
 
+    /// It is due at another time than before, or only one of the two.
+    pub fn shift(&mut self, from: Option<Instant>, to: Option<Instant>, what: K)
+    where
+        K: Clone,
+    {
+        if from != to {
+            from.map(|at| self.0.remove(&(at, what.clone())));
+            self.0.extend(to.map(|at| (at, what)));
+        }
+    }
+
     /// This is set for that time.
     pub fn contains(&self, at: Instant, what: K) -> bool {
         self.0.contains(&(at, what))

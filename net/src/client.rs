@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use seedlog_core::api::table::{find, Api, APIS, API_VERSIONS, FETCH, PRODUCE};
-use seedlog_core::api::{ApiVersionsResponse, Request, Response};
+use seedlog_core::api::table::{find, Api, ApiRequest, APIS, API_VERSIONS, FETCH, PRODUCE};
+use seedlog_core::api::{
+    ApiVersionsResponse, OffsetCommitRequest, OffsetFetchRequest, Request, Response,
+};
 use seedlog_core::codec::{Form, Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
 
@@ -15,6 +17,9 @@ use crate::server::Close;
 fn highest(api: &Api) -> i16 {
     match api.key {
         PRODUCE | FETCH => api.max.min(12),
+        key if key == OffsetCommitRequest::API.key || key == OffsetFetchRequest::API.key => {
+            api.max.min(9)
+        }
         _ => api.max,
     }
 }

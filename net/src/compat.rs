@@ -3,7 +3,9 @@
 
 use std::mem::take;
 
-use seedlog_core::api::{Endpoint, PartitionOffsetQuery, Request, Response, TopicToDelete};
+use seedlog_core::api::{
+    Client, LeavingMember, PartitionOffsetQuery, Request, Response, TopicToDelete,
+};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 
@@ -16,10 +18,19 @@ pub struct Address {
 
 impl Address {
     /// It stands in where a broker does not say how it is reached.
-    fn fill(&self, endpoints: &mut [Endpoint]) {
-        for endpoint in endpoints.iter_mut().filter(|it| it.host.is_none()) {
-            (endpoint.host, endpoint.port) = (Some(self.host.clone()), self.port.into());
+    fn fill<'a>(&self, endpoints: impl IntoIterator<Item = (&'a mut Option<String>, &'a mut i32)>) {
+        for (host, port) in endpoints.into_iter().filter(|(host, _)| host.is_none()) {
+            (*host, *port) = (Some(self.host.clone()), self.port.into());
         }
+    }
+}
+
+/// Where this request keeps who sent it, if it does.
+pub fn client_of(request: &mut Request) -> Option<&mut Client> {
+    match request {
+        Request::JoinGroup(request) => Some(&mut request.client),
+        Request::ConsumerGroupHeartbeat(request) => Some(&mut request.client),
+        _ => None,
     }
 }
 
@@ -47,6 +58,13 @@ pub fn request_read(request: &mut Request, version: i16) {
             request.topics = names.into_iter().map(by_name).collect();
         }
         (Request::FindCoordinator(request), ..=3) => request.keys = vec![take(&mut request.key)],
+        (Request::OffsetFetch(request), ..=7) => request.groups = vec![take(&mut request.single)],
+        (Request::LeaveGroup(request), ..=2) => {
+            request.members = vec![LeavingMember {
+                member_id: take(&mut request.member_id),
+                group_instance_id: None,
+            }]
+        }
         _ => {}
     }
 }
@@ -61,6 +79,12 @@ pub fn request_to_write(request: &mut Request, version: i16) {
         (Request::FindCoordinator(request), ..=3) => {
             request.key = request.keys.pop().unwrap_or_default()
         }
+        (Request::OffsetFetch(request), ..=7) => {
+            request.single = request.groups.pop().unwrap_or_default()
+        }
+        (Request::LeaveGroup(request), ..=2) => {
+            request.member_id = request.members.pop().unwrap_or_default().member_id
+        }
         _ => {}
     }
 }
@@ -68,8 +92,24 @@ pub fn request_to_write(request: &mut Request, version: i16) {
 /// A broker that was reached at `address` is about to write this response.
 pub fn response_to_write(response: &mut Response, version: i16, address: &Address) {
     match (response, version) {
-        (Response::Metadata(response), _) => address.fill(&mut response.brokers),
-        (Response::Fetch(response), 6..) => address.fill(&mut response.endpoints),
+        (Response::Metadata(response), _) => address.fill(
+            response
+                .brokers
+                .iter_mut()
+                .map(|it| (&mut it.host, &mut it.port)),
+        ),
+        (Response::DescribeCluster(response), _) => address.fill(
+            response
+                .brokers
+                .iter_mut()
+                .map(|it| (&mut it.host, &mut it.port)),
+        ),
+        (Response::Fetch(response), 6..) => address.fill(
+            response
+                .endpoints
+                .iter_mut()
+                .map(|it| (&mut it.host, &mut it.port)),
+        ),
         // Clients of that age do not know this error, and take it for a final one
         // (`KafkaApis.maybeDownConvertStorageError`).
         (Response::Fetch(response), ..=5) => {
@@ -78,8 +118,32 @@ pub fn response_to_write(response: &mut Response, version: i16, address: &Addres
                 part.error = ErrorCode::NotLeaderOrFollower;
             }
         }
-        (Response::FindCoordinator(response), ..=3) => {
-            response.single = response.coordinators.pop().unwrap_or_default()
+        (Response::FindCoordinator(response), _) => {
+            address.fill(
+                response
+                    .coordinators
+                    .iter_mut()
+                    .map(|it| (&mut it.host, &mut it.port)),
+            );
+            if version <= 3 {
+                response.single = response.coordinators.pop().unwrap_or_default()
+            }
+        }
+        (Response::OffsetFetch(response), _) => {
+            // Only version 1 has no other place for a group's error than its partitions.
+            for group in response
+                .groups
+                .iter_mut()
+                .filter(|it| it.error != ErrorCode::None && version > 1)
+            {
+                group.topics.clear();
+            }
+            if version <= 7 {
+                response.single = response.groups.pop().unwrap_or_default()
+            }
+        }
+        (Response::LeaveGroup(response), ..=2) => {
+            response.error = response.members.pop().map_or(response.error, |it| it.error)
         }
         _ => {}
     }
@@ -87,8 +151,14 @@ pub fn response_to_write(response: &mut Response, version: i16, address: &Addres
 
 /// A client has read this response.
 pub fn response_read(response: &mut Response, version: i16) {
-    if let (Response::FindCoordinator(response), ..=3) = (response, version) {
-        response.coordinators = vec![take(&mut response.single)];
+    match (response, version) {
+        (Response::FindCoordinator(response), ..=3) => {
+            response.coordinators = vec![take(&mut response.single)]
+        }
+        (Response::OffsetFetch(response), ..=7) => {
+            response.groups = vec![take(&mut response.single)]
+        }
+        _ => {}
     }
 }
 

@@ -32,7 +32,7 @@ fn api_versions(reader: &mut Reader, writer: &mut Writer) -> Result<(), Malforme
         request.client_software_version,
     ];
     match !request.is_named || names.iter().all(|name| is_client_name(name)) {
-        true => ranges(ErrorCode::None, &APIS).write(writer),
+        true => with_features(ranges(ErrorCode::None, &APIS), reader.version()).write(writer),
         false => ranges(ErrorCode::InvalidRequest, &[]).write(writer),
     }
     Ok(())
@@ -50,7 +50,32 @@ fn ranges(error: ErrorCode, apis: &[Api]) -> ApiVersionsResponse {
         max: api.max,
     };
     let apis = apis.iter().map(range).collect();
-    ApiVersionsResponse { error, apis }
+    ApiVersionsResponse {
+        error,
+        apis,
+        ..ApiVersionsResponse::default()
+    }
+}
+
+/// `group.version` 1 is the consumer protocol. No level can be changed yet. Clients before version 4 cannot read a
+/// range that begins at 0 (KAFKA-17011).
+fn with_features(response: ApiVersionsResponse, version: i16) -> ApiVersionsResponse {
+    let name = || "group.version".to_string();
+    let supported = SupportedFeature {
+        name: name(),
+        min_version: 0,
+        max_version: 1,
+    };
+    ApiVersionsResponse {
+        supported_features: Vec::from_iter((version >= 4).then_some(supported)),
+        finalized_features_epoch: 0,
+        finalized_features: vec![FinalizedFeature {
+            name: name(),
+            max_version_level: 1,
+            min_version_level: 1,
+        }],
+        ..response
+    }
 }
 
 /// Letters, digits, '.' and '-' with a letter or digit at both ends (KIP-511, `ApiVersionsRequest.isValid`): metrics

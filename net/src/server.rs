@@ -57,7 +57,7 @@ const ITEM_BYTES: u64 = 96;
 /// with a record each, from 20 clients, took 560 bytes a batch.
 const BATCH_BYTES: u64 = 512;
 /// Any other request holds so much, however small its frame is: it stands in the rows of those that wait.
-const CALL_BYTES: u64 = 160;
+const CALL_BYTES: u64 = 320;
 
 /// An ApiVersions waits behind no more calls than this: its answer is made at once, and charged to nobody
 /// until its turn comes.
@@ -94,6 +94,8 @@ pub struct Call {
 #[derive(Clone, Debug)]
 pub struct Connection {
     address: Address,
+    /// The client's address, as members of groups are described.
+    peer: String,
     limits: Limits,
     /// Whole frames, not decoded, without their lengths.
     frames: VecDeque<Bytes>,
@@ -129,6 +131,7 @@ impl Connection {
     pub fn new(host: String, port: u16, limits: Limits) -> Connection {
         Connection {
             address: Address { host, port },
+            peer: String::new(),
             limits,
             frames: VecDeque::new(),
             frame_bytes: 0,
@@ -145,6 +148,12 @@ impl Connection {
             output: Vec::new(),
             next_call: 0,
         }
+    }
+
+    /// This connection, which comes from that address.
+    pub fn with_peer(self, address: &str) -> Connection {
+        let peer = format!("/{address}");
+        Connection { peer, ..self }
     }
 
     /// Take bytes from the socket. They are cut into frames here, a few at a time, and decoded by
@@ -351,7 +360,7 @@ impl Connection {
         // The client id keeps its old form in every header version.
         let mut reader =
             Reader::new(frame, version, Form::Classic).with_items(self.limits.items_per_request);
-        Option::<String>::read(&mut reader)?;
+        let client_id = Option::<String>::read(&mut reader)?;
         reader.switch(version, api.form(version));
         reader.skip_tagged()?;
         if let Some(handler) = handshake::handler(key) {
@@ -362,6 +371,9 @@ impl Connection {
         }
         let mut request = Request::read(key, &mut reader)?;
         compat::request_read(&mut request, version);
+        if let Some(client) = compat::client_of(&mut request) {
+            (client.id, client.host) = (client_id.unwrap_or_default(), self.peer.clone());
+        }
         // What follows the message is ignored, as Kafka does: librdkafka 2.16 leaves three bytes of a
         // longer array count behind in a Metadata request for all topics.
         let (least, each) = match key {

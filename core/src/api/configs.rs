@@ -1,12 +1,39 @@
-//! DescribeConfigs.
+//! DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
 
+use super::topics::NewConfig;
 use crate::error_code::ErrorCode;
 use crate::schema;
 
 /// A config's value was set on the topic (Kafka's `ConfigSource`).
 pub const SOURCE_TOPIC: i8 = 1;
+/// It was set for all brokers, by a request.
+pub const SOURCE_CLUSTER: i8 = 3;
+/// The broker was started with it.
+pub const SOURCE_STATIC: i8 = 4;
 /// A config has its default.
 pub const SOURCE_DEFAULT: i8 = 5;
+/// It was set on the group.
+pub const SOURCE_GROUP: i8 = 8;
+
+/// A topic has these configs (Kafka's `ConfigResource.Type`).
+pub const RESOURCE_TOPIC: i8 = 2;
+/// A broker has them, or, under an empty name, all brokers.
+pub const RESOURCE_BROKER: i8 = 4;
+/// The loggers of a Java broker.
+pub const RESOURCE_LOGGER: i8 = 8;
+/// A subscription to clients' metrics (KIP-714).
+pub const RESOURCE_CLIENT_METRICS: i8 = 16;
+/// A group has them.
+pub const RESOURCE_GROUP: i8 = 32;
+
+/// A config gets a value (Kafka's `AlterConfigOp.OpType`).
+pub const OPERATION_SET: i8 = 0;
+/// It gets its default back.
+pub const OPERATION_DELETE: i8 = 1;
+/// A list gets more items.
+pub const OPERATION_APPEND: i8 = 2;
+/// A list loses items.
+pub const OPERATION_SUBTRACT: i8 = 3;
 
 schema! {
     /// DescribeConfigs.
@@ -21,7 +48,7 @@ schema! {
 
     /// Configs that are asked for of one topic or broker.
     pub struct ConfigQuery {
-        /// 2 for a topic, 4 for a broker.
+        /// Such as [`RESOURCE_TOPIC`].
         resource_type: i8;
         /// A topic's name, or a broker's id as text.
         resource_name: String;
@@ -78,5 +105,106 @@ schema! {
         value: Option<String>;
         /// Which source.
         source: i8;
+    }
+}
+
+schema! {
+    /// AlterConfigs: what it does not name gets its default back.
+    pub struct AlterConfigsRequest {
+        /// Whose configs are replaced.
+        resources: Vec<ConfigReplacement>;
+        /// Check only.
+        validate_only: bool;
+    }
+
+    /// All configs that one resource is to have set.
+    pub struct ConfigReplacement {
+        /// Such as [`RESOURCE_TOPIC`].
+        resource_type: i8;
+        /// Its name.
+        resource_name: String;
+        /// The configs.
+        configs: Vec<NewConfig>;
+    }
+
+    /// Answer to AlterConfigs.
+    pub struct AlterConfigsResponse {
+        unused throttle_time_ms: i32;
+        /// Per resource.
+        results: Vec<ResourceAltered>, kafka("responses");
+    }
+
+    /// Outcome for one resource: all of its changes took effect, or none.
+    pub struct ResourceAltered {
+        /// Outcome.
+        error: ErrorCode, kafka("error_code");
+        /// What went wrong, for people.
+        error_message: Option<String>;
+        /// As it was asked.
+        resource_type: i8;
+        /// As it was asked.
+        resource_name: String;
+    }
+
+    /// IncrementalAlterConfigs (KIP-339): what it does not name stays.
+    pub struct IncrementalAlterConfigsRequest {
+        /// Whose configs change.
+        resources: Vec<ConfigChanges>;
+        /// Check only.
+        validate_only: bool;
+    }
+
+    /// Changes to the configs of one resource.
+    pub struct ConfigChanges {
+        /// Such as [`RESOURCE_TOPIC`].
+        resource_type: i8;
+        /// Its name.
+        resource_name: String;
+        /// The changes; one for a config at most.
+        configs: Vec<ConfigChange>;
+    }
+
+    /// A change of one config.
+    pub struct ConfigChange {
+        /// Name.
+        name: String;
+        /// Such as [`OPERATION_SET`].
+        operation: i8, kafka("config_operation");
+        /// Null only where the config is deleted.
+        value: Option<String>;
+    }
+
+    /// Answer to IncrementalAlterConfigs.
+    pub struct IncrementalAlterConfigsResponse {
+        unused throttle_time_ms: i32;
+        /// Per resource.
+        results: Vec<ResourceAltered>, kafka("responses");
+    }
+}
+
+schema! {
+    /// ListConfigResources (KIP-1142).
+    pub struct ListConfigResourcesRequest {
+        /// Version 0 asks for subscriptions to clients' metrics alone.
+        of_any_type: bool, implied_since(1);
+        /// Types of resources; empty for all.
+        resource_types: Vec<i8>, since(1);
+    }
+
+    /// Answer to ListConfigResources.
+    pub struct ListConfigResourcesResponse {
+        unused throttle_time_ms: i32;
+        /// Outcome.
+        error: ErrorCode, kafka("error_code");
+        /// What has configs.
+        resources: Vec<ConfigResource>, kafka("config_resources");
+    }
+
+    /// Something that has configs.
+    pub struct ConfigResource {
+        /// Its name.
+        resource_name: String;
+        /// Such as [`RESOURCE_TOPIC`].
+        resource_type: i8 = RESOURCE_CLIENT_METRICS, since(1);
     }
 }

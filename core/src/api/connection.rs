@@ -23,6 +23,32 @@ schema! {
         /// What is served.
         apis: Vec<ApiRange>, kafka("api_keys");
         unused throttle_time_ms: i32, since(1);
+        /// The levels of features that this build has (KIP-584).
+        supported_features: Vec<SupportedFeature>, since(3), tag(0);
+        /// Rises whenever the next field changes; -1 if that is unknown.
+        finalized_features_epoch: i64 = -1, since(3), tag(1);
+        /// The levels in force.
+        finalized_features: Vec<FinalizedFeature>, since(3), tag(2);
+    }
+
+    /// The levels of a feature that a broker can run at.
+    pub struct SupportedFeature {
+        /// Such as `group.version`.
+        name: String;
+        /// The lowest.
+        min_version: i16;
+        /// The highest.
+        max_version: i16;
+    }
+
+    /// The level of a feature in a cluster. Both numbers are the same since KIP-778.
+    pub struct FinalizedFeature {
+        /// Such as `group.version`.
+        name: String;
+        /// The level.
+        max_version_level: i16;
+        /// The level.
+        min_version_level: i16;
     }
 
     /// The versions at which an API is served.

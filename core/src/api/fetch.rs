@@ -23,17 +23,16 @@ schema! {
         /// partitions, and from v7 on the whole, are answered INVALID_REQUEST. Kafka 4.3 answers
         /// UNKNOWN_SERVER_ERROR there, which a client takes for a broken broker.
         isolation: i8, kafka("isolation_level");
-        /// Fetch session (KIP-227); 0 for none. This broker grants none yet.
+        /// Fetch session (KIP-227); 0 for none.
         session_id: i32, since(7);
-        /// Session epoch: 0 new, -1 none. Any other goes on with a session and is answered
-        /// FETCH_SESSION_ID_NOT_FOUND.
+        /// Session epoch: 0 for a new session, -1 for none. Any other goes on with a session.
         session_epoch: i32 = -1, since(7);
         /// True if a topic id, not a name, is how the client addresses topics.
         by_id: bool, implied_since(13);
         /// Per topic.
         topics: Vec<TopicFetch>;
-        // They belong to sessions, of which none is granted.
-        unused forgotten_topics_data: Vec<ForgottenTopic>, since(7);
+        /// Partitions that leave the session.
+        forgotten: Vec<ForgottenTopic>, since(7), kafka("forgotten_topics_data");
         unused rack_id: String, since(11);
         /// See [`FetchRequest::is_from_replica`].
         replica_state: ReplicaState, since(15), tag(1);
@@ -76,9 +75,13 @@ schema! {
 
     /// Partitions that leave a fetch session (KIP-227).
     pub struct ForgottenTopic {
-        unused topic: String, until(12);
-        unused topic_id: Uuid, since(13);
-        unused partitions: Vec<i32>;
+        /// The topic.
+        topic: TopicRef {
+            name: String, until(12), kafka("topic");
+            id: Uuid, since(13), kafka("topic_id");
+        }
+        /// Their indexes.
+        partitions: Vec<i32>;
     }
 }
 

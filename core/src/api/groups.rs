@@ -1,66 +1,121 @@
-//! FindCoordinator and Heartbeat.
+//! DescribeGroups, ListGroups and DeleteGroups.
 
+use bytes::Bytes;
+
+use super::metadata::OPERATIONS_OMITTED;
+use crate::codec::OWN_TAG;
 use crate::error_code::ErrorCode;
 use crate::schema;
 
 schema! {
-    /// FindCoordinator: one or many keys (KIP-699).
-    pub struct FindCoordinatorRequest {
-        /// The one key of older versions. `net` moves it to `keys`, and back.
-        key: String, until(3);
-        /// 0 group, 1 transaction. Others, also share groups (2), are answered INVALID_REQUEST.
-        key_type: i8, since(1);
-        /// Keys asked for.
-        keys: Vec<String>, since(4), kafka("coordinator_keys");
+    /// DescribeGroups, of the classic protocol.
+    pub struct DescribeGroupsRequest {
+        /// Groups.
+        groups: Vec<String>;
+        /// What the client may do with each is asked.
+        operations: bool, since(3), kafka("include_authorized_operations");
+        /// One that is not there is GROUP_ID_NOT_FOUND, and not only Dead (KIP-1043).
+        tells_not_found: bool, implied_since(6);
+        /// Seedlog's own: tell what the group waits for.
+        why: bool, since(5), tag(OWN_TAG);
     }
 
-    /// Answer to FindCoordinator. Coordinators come with groups; until then every key of a group or a
-    /// transaction is answered COORDINATOR_NOT_AVAILABLE.
-    pub struct FindCoordinatorResponse {
+    /// Answer to DescribeGroups.
+    pub struct DescribeGroupsResponse {
         unused throttle_time_ms: i32, since(1);
-        /// The one outcome of older versions. `net` takes it from `coordinators`, and puts it back.
-        single: Coordinator {
-            error: ErrorCode, until(3), kafka("error_code");
-            error_message: Option<String>, since(1), until(3);
-        }
-        unused node_id: i32 = -1, until(3);
-        unused host: String, until(3);
-        unused port: i32 = -1, until(3);
-        /// Per key.
-        coordinators: Vec<Coordinator>, since(4);
+        /// Each group once.
+        groups: Vec<DescribedGroup>;
     }
 
-    /// Outcome for one key of FindCoordinator.
-    pub struct Coordinator {
-        /// The key.
-        key: String;
-        unused node_id: i32 = -1;
-        unused host: String;
-        unused port: i32 = -1;
+    /// A group of the classic protocol.
+    pub struct DescribedGroup {
         /// Outcome.
         error: ErrorCode, kafka("error_code");
         /// What went wrong, for people.
-        error_message: Option<String>;
+        error_message: Option<String>, since(6);
+        /// Id.
+        group_id: String;
+        /// Empty, PreparingRebalance, CompletingRebalance, Stable or Dead.
+        state: String, kafka("group_state");
+        /// Empty for one that has only committed offsets.
+        protocol_type: String;
+        /// The chosen protocol, while it is stable.
+        protocol: String, kafka("protocol_data");
+        /// Members.
+        members: Vec<DescribedMember>;
+        /// See [`super::MetadataResponse::operations`].
+        operations: i32 = OPERATIONS_OMITTED, since(3), kafka("authorized_operations");
+    }
+
+    /// A member of such a group.
+    pub struct DescribedMember {
+        /// Id.
+        member_id: String;
+        /// Instance id of a static member.
+        group_instance_id: Option<String>, since(4);
+        /// See [`super::Client`].
+        client_id: String;
+        /// See [`super::Client`].
+        client_host: String;
+        /// What it offered with the chosen protocol, while the group is stable.
+        metadata: Bytes, kafka("member_metadata");
+        /// What it was given, while the group is stable.
+        assignment: Bytes, kafka("member_assignment");
+        /// Seedlog's own: what it keeps the group waiting for, for people.
+        why: String, since(5), tag(OWN_TAG);
     }
 }
 
 schema! {
-    /// Heartbeat: a member of a classic group is still there.
-    pub struct HeartbeatRequest {
-        /// Its group.
-        group_id: String;
-        /// The generation that it takes part in.
-        generation_id: i32;
-        /// What the coordinator named it.
-        member_id: String;
-        /// What a static member calls itself (KIP-345).
-        group_instance_id: Option<String>, since(3);
+    /// ListGroups: those that this broker coordinates.
+    pub struct ListGroupsRequest {
+        /// Only those in one of these states, in any case of letters; empty for all (KIP-518).
+        states: Vec<String>, since(4), kafka("states_filter");
+        /// The same for `classic` and `consumer`.
+        types: Vec<String>, since(5), kafka("types_filter");
     }
 
-    /// Answer to Heartbeat.
-    pub struct HeartbeatResponse {
+    /// Answer to ListGroups.
+    pub struct ListGroupsResponse {
         unused throttle_time_ms: i32, since(1);
-        /// Outcome; REBALANCE_IN_PROGRESS has the member join again.
+        /// Outcome.
+        error: ErrorCode, kafka("error_code");
+        /// Empty on error: a part of the list would be taken for all of it.
+        groups: Vec<ListedGroup>;
+    }
+
+    /// A group in a list.
+    pub struct ListedGroup {
+        /// Id.
+        group_id: String;
+        /// Such as `consumer` or `connect`.
+        protocol_type: String;
+        /// Its state.
+        state: String, since(4), kafka("group_state");
+        /// `classic` or `consumer`.
+        group_type: String, since(5);
+    }
+}
+
+schema! {
+    /// DeleteGroups: empty ones, with their offsets.
+    pub struct DeleteGroupsRequest {
+        /// Groups.
+        groups: Vec<String>, kafka("groups_names");
+    }
+
+    /// Answer to DeleteGroups.
+    pub struct DeleteGroupsResponse {
+        unused throttle_time_ms: i32;
+        /// Each group once.
+        groups: Vec<GroupDeleted>, kafka("results");
+    }
+
+    /// Outcome for one group of DeleteGroups.
+    pub struct GroupDeleted {
+        /// Id.
+        group_id: String;
+        /// Outcome.
         error: ErrorCode, kafka("error_code");
     }
 }

@@ -70,10 +70,7 @@ impl Response {
                 let each = topics.map(|topic| topic.name.len() as u64 + text(&topic.error_message));
                 each.map(|bytes| bytes + ELEMENT_BYTES).sum()
             }
-            Response::FindCoordinator(response) => {
-                let keys = response.coordinators.iter();
-                keys.map(|it| it.key.len() as u64 + 2 * ELEMENT_BYTES).sum()
-            }
+            _ => self.heap_bytes(),
         };
         ELEMENT_BYTES + body
     }

@@ -15,26 +15,38 @@
 //! What answers from the image is a method of `Cluster` (`gateway/metadata.rs`), and is tested in `net/tests/field`. An
 //! answer that names a broker needs an arm in `net/src/compat.rs`, which fills in the connection's address.
 
+mod classic;
+mod cluster;
+mod commits;
 mod configs;
 mod connection;
+mod consumer;
+mod coordinator;
 mod fetch;
 mod groups;
 mod held;
 mod metadata;
 mod offsets;
 mod produce;
+mod replicas;
 pub mod table;
 mod topic_ref;
 mod topics;
 
+pub use classic::*;
+pub use cluster::*;
+pub use commits::*;
 pub use configs::*;
 pub use connection::*;
+pub use consumer::*;
+pub use coordinator::*;
 pub use fetch::*;
 pub use groups::*;
 pub(crate) use held::{elements, ELEMENT_BYTES};
 pub use metadata::*;
 pub use offsets::*;
 pub use produce::*;
+pub use replicas::*;
 pub use table::{Request, Response};
 pub use topic_ref::{PerTopic, TopicRef};
 pub use topics::*;

@@ -15,16 +15,50 @@ macro_rules! with_apis {
                 Fetch = 1, FetchRequest -> FetchResponse, versions(4, 18), flexible_since(12);
                 ListOffsets = 2, ListOffsetsRequest -> ListOffsetsResponse, versions(1, 11), flexible_since(6);
                 Metadata = 3, MetadataRequest -> MetadataResponse, versions(0, 13), flexible_since(9);
+                OffsetCommit = 8, OffsetCommitRequest -> OffsetCommitResponse, versions(2, 10), flexible_since(8);
+                OffsetFetch = 9, OffsetFetchRequest -> OffsetFetchResponse, versions(1, 10), flexible_since(6);
                 FindCoordinator = 10, FindCoordinatorRequest -> FindCoordinatorResponse,
-                    versions(0, 5), flexible_since(3);
+                    versions(0, 6), flexible_since(3);
+                JoinGroup = 11, JoinGroupRequest -> JoinGroupResponse, versions(0, 9), flexible_since(6);
+                Heartbeat = 12, HeartbeatRequest -> HeartbeatResponse, versions(0, 4), flexible_since(4);
+                LeaveGroup = 13, LeaveGroupRequest -> LeaveGroupResponse, versions(0, 5), flexible_since(4);
+                SyncGroup = 14, SyncGroupRequest -> SyncGroupResponse, versions(0, 5), flexible_since(4);
+                DescribeGroups = 15, DescribeGroupsRequest -> DescribeGroupsResponse, versions(0, 6), flexible_since(5);
+                ListGroups = 16, ListGroupsRequest -> ListGroupsResponse, versions(0, 5), flexible_since(3);
                 CreateTopics = 19, CreateTopicsRequest -> CreateTopicsResponse, versions(2, 7), flexible_since(5);
                 DeleteTopics = 20, DeleteTopicsRequest -> DeleteTopicsResponse, versions(1, 6), flexible_since(4);
                 DeleteRecords = 21, DeleteRecordsRequest -> DeleteRecordsResponse, versions(0, 2), flexible_since(2);
                 InitProducerId = 22, InitProducerIdRequest -> InitProducerIdResponse, versions(0, 5), flexible_since(2);
                 OffsetForLeaderEpoch = 23, OffsetForLeaderEpochRequest -> OffsetForLeaderEpochResponse,
                     versions(2, 4), flexible_since(4);
+                DescribeConfigs = 32, DescribeConfigsRequest -> DescribeConfigsResponse,
+                    versions(1, 4), flexible_since(4);
+                AlterConfigs = 33, AlterConfigsRequest -> AlterConfigsResponse, versions(0, 2), flexible_since(2);
+                DescribeLogDirs = 35, DescribeLogDirsRequest -> DescribeLogDirsResponse,
+                    versions(1, 5), flexible_since(2);
                 CreatePartitions = 37, CreatePartitionsRequest -> CreatePartitionsResponse,
                     versions(0, 3), flexible_since(2);
+                DeleteGroups = 42, DeleteGroupsRequest -> DeleteGroupsResponse, versions(0, 2), flexible_since(2);
+                IncrementalAlterConfigs = 44, IncrementalAlterConfigsRequest -> IncrementalAlterConfigsResponse,
+                    versions(0, 1), flexible_since(1);
+                OffsetDelete = 47, OffsetDeleteRequest -> OffsetDeleteResponse, versions(0, 0);
+                DescribeClientQuotas = 48, DescribeClientQuotasRequest -> DescribeClientQuotasResponse,
+                    versions(0, 1), flexible_since(1);
+                DescribeUserScramCredentials = 50,
+                    DescribeUserScramCredentialsRequest -> DescribeUserScramCredentialsResponse,
+                    versions(0, 0), flexible_since(0);
+                DescribeCluster = 60, DescribeClusterRequest -> DescribeClusterResponse,
+                    versions(0, 2), flexible_since(0);
+                DescribeProducers = 61, DescribeProducersRequest -> DescribeProducersResponse,
+                    versions(0, 0), flexible_since(0);
+                ConsumerGroupHeartbeat = 68, ConsumerGroupHeartbeatRequest -> ConsumerGroupHeartbeatResponse,
+                    versions(0, 1), flexible_since(0);
+                ConsumerGroupDescribe = 69, ConsumerGroupDescribeRequest -> ConsumerGroupDescribeResponse,
+                    versions(0, 1), flexible_since(0);
+                ListConfigResources = 74, ListConfigResourcesRequest -> ListConfigResourcesResponse,
+                    versions(0, 1), flexible_since(0);
+                DescribeTopicPartitions = 75, DescribeTopicPartitionsRequest -> DescribeTopicPartitionsResponse,
+                    versions(0, 0), flexible_since(0);
             }
             // Answered by the connection.
             net {
@@ -33,12 +67,6 @@ macro_rules! with_apis {
                     versions(0, 4), flexible_since(3), classic_response_header();
                 SaslAuthenticate = 36, SaslAuthenticateRequest -> SaslAuthenticateResponse,
                     versions(0, 2), flexible_since(2);
-            }
-            // Nothing answers them yet, so they are not advertised: clients use a key as soon as they see it.
-            unserved {
-                Heartbeat = 12, HeartbeatRequest -> HeartbeatResponse, versions(0, 4), flexible_since(4);
-                DescribeConfigs = 32, DescribeConfigsRequest -> DescribeConfigsResponse,
-                    versions(1, 4), flexible_since(4);
             }
         }
     };
@@ -150,7 +178,6 @@ macro_rules! dispatch {
     (
         core { $($name:ident $key:literal $request:ident $response:ident)* }
         net { $($_name:ident $net_key:literal $net_request:ident $_response:ident)* }
-        unserved $unserved:tt
     ) => {
         /// Every API that is served and advertised, by key.
         pub static APIS: [Api; [$($key,)* $($net_key,)*].len()] =
@@ -200,6 +227,13 @@ macro_rules! dispatch {
                 }
             }
 
+            /// See [`Wire::heap_bytes`].
+            pub fn heap_bytes(&self) -> u64 {
+                match self {
+                    $(Request::$name(message) => message.heap_bytes(),)*
+                }
+            }
+
             /// Its API.
             pub fn api(&self) -> &'static Api {
                 match self {
@@ -225,6 +259,14 @@ macro_rules! dispatch {
                 match key {
                     $($key => Wire::read(reader).map(Response::$name),)*
                     _ => Err(Malformed("a response of an unknown API")),
+                }
+            }
+
+            /// See [`Wire::heap_bytes`].
+            pub(super) fn heap_bytes(&self) -> u64 {
+                match self {
+                    Response::Nothing => 0,
+                    $(Response::$name(message) => message.heap_bytes(),)*
                 }
             }
 

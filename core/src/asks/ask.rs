@@ -30,6 +30,8 @@ pub struct AskRow {
     pub hurried: bool,
     /// Nobody waits for it: nothing is looked up for it any more.
     pub left: bool,
+    /// Bytes by which its batches have grown in another compression.
+    pub grown: u64,
 }
 
 /// Something that waits for room in the journal.

@@ -71,7 +71,7 @@ impl Asks {
             true => Limit::OfAll,
             false => Limit::Own(wanted),
         };
-        match replica.committed().read(fetch.fetch_offset, limit, whole) {
+        match replica.committed().fetch(fetch.fetch_offset, limit, whole) {
             Err(code) => self.done(turn, at, failed(code)),
             Ok(ReadPlan::Empty) => {
                 let more = fetch.fetch_offset < replica.high_watermark();

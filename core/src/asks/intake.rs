@@ -12,7 +12,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::collections::{BTreeSet, VecDeque};
 
 use super::ask::Batch;
-use crate::batch::{BatchHeader, TimeBounds, HEAD_LEN};
+use crate::batch::{BatchHeader, Compression, RecordRules, HEAD_LEN};
 use crate::contract::Effects;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
@@ -21,12 +21,15 @@ use crate::log::{Admitted, AppendError};
 use crate::time::Instant;
 use crate::work::{Weight, WorkJob, WorkRequest, PLAIN_BATCH_MAX};
 
+/// A batch's head, what its records must be, and how it is to be written anew if it is.
+pub type ToCheck = (BatchHeader, RecordRules, Option<Compression>);
+
 /// A batch in the queue of its partition.
 #[derive(Clone, Debug)]
 pub struct Arrival {
     batch: Batch,
     /// What must be looked into yet: its head, and the times that its records may have.
-    to_check: Option<(BatchHeader, TimeBounds)>,
+    to_check: Option<ToCheck>,
     /// No heavy job begins with it any more: it has waited long enough, or nobody waits for it.
     hurried: bool,
     /// It was refused before its turn came, and only keeps its place.
@@ -40,7 +43,7 @@ impl Arrival {
     /// gone already, or has waited long enough.
     pub fn new(
         batch: Batch,
-        to_check: Option<(BatchHeader, TimeBounds)>,
+        to_check: Option<ToCheck>,
         hurried: bool,
         of: (ConnId, Instant),
     ) -> Arrival {
@@ -195,13 +198,22 @@ impl Intake {
                 waiting.remove();
             }
         }
-        let (head, bounds) = arrival.to_check?;
+        let (head, bounds, anew) = arrival.to_check?;
         let plain_max = weight.plain_max(head.size, limits.light_growth, PLAIN_BATCH_MAX);
-        let request = WorkRequest::CheckBatch {
-            head,
-            records: arrival.batch.records.slice(HEAD_LEN..),
-            bounds,
-            plain_max,
+        let batch = arrival.batch.records.clone();
+        let request = match anew {
+            Some(compression) => WorkRequest::Recompress {
+                batch,
+                bounds,
+                plain_max,
+                compression,
+            },
+            None => WorkRequest::CheckBatch {
+                head,
+                records: batch.slice(HEAD_LEN..),
+                bounds,
+                plain_max,
+            },
         };
         Some((request, plain_max))
     }
@@ -211,13 +223,17 @@ impl Intake {
     pub fn checked(
         &mut self,
         work: WorkId,
-        judge: impl FnOnce(BatchHeader, TimeBounds) -> Option<Result<Admitted, AppendError>>,
+        judge: impl FnOnce(
+            &mut Batch,
+            BatchHeader,
+            RecordRules,
+        ) -> Option<Result<Admitted, AppendError>>,
     ) -> Option<(PartitionId, bool)> {
         let (id, number, weight, plain_max) = self.jobs.remove(&work)?;
         self.lanes[weight as usize].running -= 1;
         let arrival = self.queues.get_mut(&id)?.get_mut(number)?;
-        let (head, bounds) = arrival.to_check?;
-        match judge(head, bounds) {
+        let (head, bounds, _) = arrival.to_check?;
+        match judge(&mut arrival.batch, head, bounds) {
             Some(judged) => {
                 arrival.to_check = None;
                 arrival.batch.admitted = Some(judged);
@@ -378,7 +394,7 @@ mod tests {
         let of = (ConnId(0), Instant(0));
         intake.push(Arrival::new(
             batch,
-            Some((head, TimeBounds::NONE)),
+            Some((head, RecordRules::NONE, None)),
             false,
             of,
         ));
@@ -416,7 +432,7 @@ mod tests {
         (0..3).for_each(|index| push(&mut intake, index));
         for (work, index, heavy) in start(&mut intake, &mut next) {
             assert!(!heavy, "{index}");
-            let checked = intake.checked(work, |_, _| None);
+            let checked = intake.checked(work, |_, _, _| None);
             assert_eq!(checked, Some((partition(index), false)));
             assert!(intake.pop(partition(index)).is_none(), "it is not judged");
         }
@@ -426,13 +442,13 @@ mod tests {
             running.extend(start(&mut intake, &mut next));
             let light = running.pop().expect("a job");
             assert_eq!((light.1, light.2), (9, false));
-            intake.checked(light.0, |_, _| Some(Err(too_large())));
+            intake.checked(light.0, |_, _, _| Some(Err(too_large())));
             assert!(intake.pop(partition(9)).is_some());
             assert_eq!(running.len(), 1, "one of those that hold much");
             let (work, of, heavy) = running.remove(0);
             assert_eq!((of, heavy), (index, true));
             // It holds more than any batch may: that is said, and not tried again.
-            let checked = intake.checked(work, |_, _| None);
+            let checked = intake.checked(work, |_, _, _| None);
             assert_eq!(checked, Some((partition(index), true)));
             let batch = intake.pop(partition(index)).expect("judged");
             assert_eq!(batch.admitted, Some(Err(too_large())));

@@ -72,6 +72,8 @@ pub(crate) struct Asks {
     /// Compressed batches that are being looked into.
     intake: Intake,
     reads: Reads,
+    /// Bytes by which batches of all open asks have grown in another compression.
+    grown: u64,
 }
 
 impl Asks {
@@ -97,6 +99,7 @@ impl Asks {
             interest,
             hurried: false,
             left: false,
+            grown: 0,
         };
         self.rows.insert(ask, row);
         self.of_call.insert(call, ask);
@@ -134,6 +137,7 @@ impl Asks {
         let Some(row) = self.rows.remove(&ask) else {
             return;
         };
+        self.grown -= row.grown;
         let (to, token) = row.call;
         if !turn.has_bug(207) {
             self.of_call.remove(&row.call);
@@ -373,6 +377,7 @@ impl Asks {
             reads,
             next: _,
             next_work: _,
+            grown: _,
         } = self;
         [
             ("reads", reads.len()),

@@ -207,10 +207,7 @@ impl Asks {
                 self.lookups.push(Lookup { weight, ..lookup });
             }
             // A producer compressed it wrongly: no later try will tell more.
-            WorkResult::Unreadable
-            | WorkResult::Checked(_)
-            | WorkResult::Malformed(_)
-            | WorkResult::TooLarge => self.found_none(turn, lookup, ErrorCode::InvalidRecord),
+            _ => self.found_none(turn, lookup, ErrorCode::InvalidRecord),
         }
     }
 

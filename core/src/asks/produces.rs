@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use super::ask::Batch;
-use super::intake::Arrival;
+use super::intake::{given_up, Arrival};
 use super::Asks;
 use crate::api::{PartitionProduced, RecordError};
-use crate::batch::ATTRIBUTE_COMPRESSION;
+use crate::batch::{parse_header, ATTRIBUTE_COMPRESSION};
 use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
@@ -44,11 +44,12 @@ impl Asks {
         replica: &Replica,
     ) -> Option<Batch> {
         let mut to_check = None;
-        if is_compressed(&batch.records) {
+        let anew = replica.log().recompression(&batch.records);
+        if is_compressed(&batch.records) || anew.is_some() {
             match replica.log().inspect(&batch.records) {
                 Ok(head) => {
-                    let bounds = replica.log().time_bounds(&head, turn.now.wall_ms);
-                    to_check = Some((head, bounds));
+                    let bounds = replica.log().record_rules(&head, turn.now.wall_ms);
+                    to_check = Some((head, bounds, anew));
                 }
                 Err(error) => batch.admitted = Some(Err(error)),
             }
@@ -75,14 +76,46 @@ impl Asks {
     }
 
     /// A job has looked into a compressed batch: batches of this partition may go on. True if it was a heavy job.
-    pub fn batch_checked(&mut self, id: WorkId, result: WorkResult) -> Option<(PartitionId, bool)> {
-        self.intake.checked(id, |head, bounds| match result {
+    pub fn batch_checked(
+        &mut self,
+        turn: &Turn,
+        id: WorkId,
+        result: WorkResult,
+    ) -> Option<(PartitionId, bool)> {
+        self.intake.checked(id, |batch, head, bounds| match result {
             WorkResult::Checked(checked) => Some(admit_checked(head, &checked, bounds)),
+            WorkResult::Recompressed(checked, anew) => {
+                // What it has grown by is in no pool. Beyond a pool's worth its producer is to send it again.
+                let grown = anew.len().saturating_sub(batch.records.len()) as u64;
+                let most = turn
+                    .image
+                    .topic_of(batch.id)
+                    .map_or(i64::MAX, |it| it.effective().max_message_bytes);
+                if anew.len() as i64 > most {
+                    let text =
+                        "in the topic's compression the batch is larger than max.message.bytes";
+                    return Some(Err(AppendError::of_request(
+                        ErrorCode::MessageTooLarge,
+                        text,
+                    )));
+                }
+                if grown > 0 && self.grown > turn.config.limits.produce_bytes {
+                    return Some(Err(given_up()));
+                }
+                self.rows.get_mut(&batch.ask)?.grown += grown;
+                self.grown += grown;
+                batch.records = anew;
+                Some(admit_checked(
+                    parse_header(&batch.records).unwrap_or(head),
+                    &checked,
+                    bounds,
+                ))
+            }
             WorkResult::TooLarge => None,
             WorkResult::Malformed(text) => {
                 Some(Err(AppendError::of_log(ErrorCode::InvalidRecord, text)))
             }
-            WorkResult::Unreadable | WorkResult::Record { .. } | WorkResult::Nothing => {
+            _ => {
                 let text = "the records are not what their compression says";
                 Some(Err(AppendError::of_log(ErrorCode::InvalidRecord, text)))
             }
@@ -143,6 +176,11 @@ impl Asks {
         };
         let epoch = appended.leader_epoch;
         self.waits.park(id, Watermark { epoch, offset }, (at, part));
+    }
+
+    /// A ledger has appended so many bytes: fetches may wait for them.
+    pub fn appended(&mut self, id: PartitionId, bytes: usize) {
+        self.interests.appended(id, bytes as u64);
     }
 
     /// A batch is not taken. What the log refuses is answered with its start, as Kafka does.

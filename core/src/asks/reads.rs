@@ -46,6 +46,10 @@ impl Asks {
             ReadFor::Fetch { offset, .. } if offset < replica.log().start() => {
                 self.read_failed(turn, row, ErrorCode::OffsetOutOfRange)
             }
+            // Or compaction has replaced it.
+            ReadFor::Fetch { .. } if !replica.log().lists(&file) && !turn.has_bug(542) => {
+                self.read_again(turn, row, replica)
+            }
             ReadFor::Time(lookup) if !replica.log().lists(&file) => {
                 self.look(turn, lookup, Some(replica))
             }
@@ -134,7 +138,7 @@ impl Asks {
                 whole,
                 by,
             } => {
-                let found = replica.committed().read(offset, limit, whole);
+                let found = replica.committed().fetch(offset, limit, whole);
                 ((ask, slot), offset, by, found)
             }
         };

@@ -1,4 +1,4 @@
-//! Building a batch: for the metadata ledger's records and for tests.
+//! Building a batch: for ledgers' records and for tests.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -31,21 +31,22 @@ impl BatchSpec {
 
 /// An uncompressed batch of (key, value) records at offset 0.
 pub fn build_batch(spec: BatchSpec, records: &[(Option<&[u8]>, &[u8])]) -> Bytes {
+    let records = records.iter().map(|(key, value)| (*key, Some(*value)));
+    build_nullable(spec, &Vec::from_iter(records))
+}
+
+/// The same with tombstones: records that have no value.
+pub fn build_nullable(spec: BatchSpec, records: &[(Option<&[u8]>, Option<&[u8]>)]) -> Bytes {
     let mut body = BytesMut::new();
     for (index, (key, value)) in records.iter().enumerate() {
         let mut record = BytesMut::new();
         record.put_i8(0);
         put_varint(&mut record, 0);
         put_varint(&mut record, index as i64);
-        match key {
-            Some(key) => {
-                put_varint(&mut record, key.len() as i64);
-                record.put_slice(key);
-            }
-            None => put_varint(&mut record, -1),
+        for field in [key, value] {
+            put_varint(&mut record, field.map_or(-1, |it| it.len() as i64));
+            record.put_slice(field.unwrap_or_default());
         }
-        put_varint(&mut record, value.len() as i64);
-        record.put_slice(value);
         put_varint(&mut record, 0);
         put_varint(&mut body, record.len() as i64);
         body.put_slice(&record);

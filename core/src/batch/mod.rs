@@ -7,10 +7,10 @@ mod build;
 mod crc;
 mod records;
 
-pub use build::{build_batch, BatchSpec};
+pub use build::{build_batch, build_nullable, BatchSpec};
 pub use records::{
-    check_records, get_varint, narrow, put_varint, take_record, Checked, Headers, RawRecord, Tally,
-    TimeBounds, NAMED_MAX,
+    check_records, get_varint, narrow, put_varint, take_record, Checked, Compression, Headers,
+    RawRecord, RecordRules, Tally, NAMED_MAX,
 };
 
 use bytes::{Bytes, BytesMut};
@@ -28,6 +28,8 @@ pub const ATTRIBUTE_LOG_APPEND_TIME: i16 = 0x08;
 pub const ATTRIBUTE_TRANSACTIONAL: i16 = 0x10;
 /// Attribute bit: a control batch.
 pub const ATTRIBUTE_CONTROL: i16 = 0x20;
+/// Attribute bit: the base timestamp says from when on compaction may take its tombstones (KIP-534).
+pub const ATTRIBUTE_DELETE_HORIZON: i16 = 0x40;
 
 /// The fields of a batch head (`DefaultRecordBatch.java`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -177,6 +179,17 @@ pub fn complete(batch: &mut [u8]) {
     batch[8..12].copy_from_slice(&length.to_be_bytes());
     let crc = crc32c::crc32c(&batch[CRC_START..]);
     batch[17..21].copy_from_slice(&crc.to_be_bytes());
+}
+
+/// A batch of these records behind this head, which takes its attributes, times and count from `head`.
+pub fn with_records(front: &[u8], head: &BatchHeader, records: &[u8]) -> Bytes {
+    let mut batch = [&front[..HEAD_LEN], records].concat();
+    batch[21..23].copy_from_slice(&head.attributes.to_be_bytes());
+    batch[27..35].copy_from_slice(&head.base_timestamp.to_be_bytes());
+    batch[35..43].copy_from_slice(&head.max_timestamp.to_be_bytes());
+    batch[57..61].copy_from_slice(&head.record_count.to_be_bytes());
+    complete(&mut batch);
+    batch.into()
 }
 
 /// What a batch in the log says of its time, where that is not what its producer said.

@@ -156,32 +156,55 @@ fn field<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
 /// are refused without a name, so that an answer stays small beside its request.
 pub const NAMED_MAX: usize = 1_000;
 
-/// The timestamps that records of a topic may have, ms (`message.timestamp.before.max.ms` and
-/// `message.timestamp.after.max.ms` about the broker's time).
+/// How the broker compresses what it writes anew.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct TimeBounds {
-    /// The oldest.
+pub struct Compression {
+    /// `compression.type`, as a batch's attributes name it; `None` for whatever the producer has chosen.
+    pub codec: Option<i16>,
+    /// `compression.gzip.level`; -1 for the codec's default.
+    pub gzip_level: i8,
+    /// `compression.zstd.level`.
+    pub zstd_level: i32,
+}
+
+impl Compression {
+    /// Kafka's defaults.
+    pub const DEFAULT: Compression = Compression {
+        codec: None,
+        gzip_level: -1,
+        zstd_level: 3,
+    };
+}
+
+/// What a topic asks of the records of a batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct RecordRules {
+    /// The oldest timestamp, ms (`message.timestamp.before.max.ms` before the broker's time).
     pub oldest: i64,
     /// The youngest.
     pub youngest: i64,
+    /// Each has a key: the topic is compacted.
+    pub keyed: bool,
 }
 
-impl TimeBounds {
-    /// Every timestamp will do.
-    pub const NONE: TimeBounds = TimeBounds {
+impl RecordRules {
+    /// Every record will do.
+    pub const NONE: RecordRules = RecordRules {
         oldest: i64::MIN,
         youngest: i64::MAX,
+        keyed: false,
     };
 
     /// No record of the batch will do, whatever its timestamp.
-    pub const NEVER: TimeBounds = TimeBounds {
+    pub const NEVER: RecordRules = RecordRules {
         oldest: i64::MAX,
         youngest: i64::MIN,
+        keyed: false,
     };
 
     /// May a record have this timestamp? -1 says that it has none (`LogValidator.java`).
     fn admit(&self, time: i64) -> bool {
-        let untimed = time == -1 && *self != TimeBounds::NEVER;
+        let untimed = time == -1 && *self != RecordRules::NEVER;
         untimed || (self.oldest..=self.youngest).contains(&time)
     }
 }
@@ -193,6 +216,8 @@ pub struct Checked {
     pub youngest: i64,
     /// Index and timestamp of those outside the bounds, in order, at most [`NAMED_MAX`].
     pub outside: Vec<(i32, i64)>,
+    /// Index of those that need a key and have none, in the same way.
+    pub keyless: Vec<i32>,
 }
 
 /// A walk through the records of a batch, one after the other.
@@ -201,13 +226,13 @@ pub struct Tally {
     base_timestamp: i64,
     count: i32,
     next: i32,
-    bounds: TimeBounds,
+    bounds: RecordRules,
     checked: Checked,
 }
 
 impl Tally {
     /// Before the first record of the batch with this head.
-    pub fn new(head: &BatchHeader, bounds: TimeBounds) -> Tally {
+    pub fn new(head: &BatchHeader, bounds: RecordRules) -> Tally {
         Tally {
             base_timestamp: head.base_timestamp,
             count: head.record_count,
@@ -216,6 +241,7 @@ impl Tally {
             checked: Checked {
                 youngest: -1,
                 outside: Vec::new(),
+                keyless: Vec::new(),
             },
         }
     }
@@ -233,7 +259,12 @@ impl Tally {
     /// format, and an uncompressed one it keeps as it is, so that readers see offsets of other batches.
     /// Here both are refused on purpose: what is kept is what was sent, to the byte but for its head,
     /// and no producer of this format is known to send such a batch.
-    pub fn note(&mut self, time_delta: i64, offset_delta: i64) -> Result<(), Malformed> {
+    pub fn note(
+        &mut self,
+        time_delta: i64,
+        offset_delta: i64,
+        has_key: bool,
+    ) -> Result<(), Malformed> {
         if offset_delta != i64::from(self.next) {
             return Err(Malformed("offsets do not go up by one"));
         }
@@ -244,6 +275,9 @@ impl Tally {
         if !self.bounds.admit(time) && checked.outside.len() < NAMED_MAX {
             checked.outside.push((self.next, time));
         }
+        if self.bounds.keyed && !has_key && checked.keyless.len() < NAMED_MAX {
+            checked.keyless.push(self.next);
+        }
         self.next += 1;
         Ok(())
     }
@@ -252,7 +286,7 @@ impl Tally {
     pub fn take(&mut self, mut body: &[u8]) -> Result<(), Malformed> {
         split(&mut body, 1)?;
         let (time_delta, offset_delta) = (varint(&mut body)?, narrow_varint(&mut body)?);
-        field(&mut body)?;
+        let has_key = field(&mut body)?.is_some();
         field(&mut body)?;
         let headers = narrow_varint(&mut body)?;
         if headers < 0 {
@@ -263,7 +297,7 @@ impl Tally {
             field(&mut body)?;
         }
         match body {
-            [] => self.note(time_delta, offset_delta),
+            [] => self.note(time_delta, offset_delta, has_key),
             _ => Err(Malformed("a record has bytes after its headers")),
         }
     }
@@ -279,7 +313,7 @@ impl Tally {
 pub fn check_records(
     head: &BatchHeader,
     mut records: &[u8],
-    bounds: TimeBounds,
+    bounds: RecordRules,
 ) -> Result<Checked, Malformed> {
     let mut tally = Tally::new(head, bounds);
     while tally.wants_more() {
@@ -323,7 +357,7 @@ mod tests {
     fn well_formed_records_pass_with_their_times() {
         let (head, mut records) = batch();
         let youngest = |head: &BatchHeader, records: &[u8]| {
-            let checked = check_records(head, records, TimeBounds::NONE).expect("well formed");
+            let checked = check_records(head, records, RecordRules::NONE).expect("well formed");
             assert_eq!(checked.outside, []);
             checked.youngest
         };
@@ -358,7 +392,11 @@ mod tests {
         let (head, mut records) = batch();
         records[2] = 5;
         let outside = |oldest, youngest| {
-            let bounds = TimeBounds { oldest, youngest };
+            let bounds = RecordRules {
+                oldest,
+                youngest,
+                keyed: false,
+            };
             check_records(&head, &records, bounds)
                 .expect("well formed")
                 .outside
@@ -372,8 +410,9 @@ mod tests {
             base_timestamp: 2,
             ..head
         };
-        let bounds = TimeBounds {
+        let bounds = RecordRules {
             oldest: 3,
+            keyed: false,
             youngest: 9,
         };
         assert_eq!(
@@ -410,19 +449,19 @@ mod tests {
             record_count: 3,
             ..head
         };
-        let checked = check_records(&head, &records, TimeBounds::NONE).expect("well formed");
+        let checked = check_records(&head, &records, RecordRules::NONE).expect("well formed");
         assert_eq!(checked.youngest, now);
         let beyond = BatchHeader {
             base_timestamp: i64::MAX - 2,
             ..head
         };
-        assert!(check_records(&beyond, &records, TimeBounds::NONE).is_err());
+        assert!(check_records(&beyond, &records, RecordRules::NONE).is_err());
     }
 
     #[test]
     fn any_length_or_offset_that_does_not_fit_is_seen() {
         let (head, records) = batch();
-        let refused = |records: &[u8]| check_records(&head, records, TimeBounds::NONE).is_err();
+        let refused = |records: &[u8]| check_records(&head, records, RecordRules::NONE).is_err();
         for cut in 0..records.len() {
             assert!(refused(&records[..cut]), "cut at {cut}");
         }

@@ -6,6 +6,10 @@ use super::form::Form;
 /// A version that no message reaches.
 pub const NEVER: i16 = i16::MAX;
 
+/// The tag of a field that Seedlog adds to one of Kafka's messages. Kafka counts its own up from 0, and its readers
+/// skip what they do not know.
+pub const OWN_TAG: i32 = 10_000;
+
 /// What a value is on the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Type {

@@ -18,7 +18,7 @@ mod schema;
 mod wire;
 mod writer;
 
-pub use description::{Field, Source, Type, NEVER};
+pub use description::{Field, Source, Type, NEVER, OWN_TAG};
 pub use form::{Form, Malformed};
 pub use reader::Reader;
 pub use wire::{Element, Nullable, Wire};

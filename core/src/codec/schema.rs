@@ -132,6 +132,10 @@ macro_rules! schema {
                 )*
                 writer.tagged(&tagged);
             }
+
+            fn heap_bytes(&self) -> u64 {
+                0 $(+ $crate::schema!(@heap self $path))*
+            }
         }
     };
     (@describe { $name:ident [$($path:ident)*] $type:ty, $default:tt [$($option:ident $value:tt)*] }) => {
@@ -148,6 +152,8 @@ macro_rules! schema {
     (@default $type:ty, [$default:expr]) => { $default };
     (@get $message:ident [] $type:ty, $default:tt) => { $crate::schema!(@default $type, $default) };
     (@get $message:ident [$($path:ident)+] $type:ty, $default:tt) => { $message$(.$path)+ };
+    (@heap $message:ident []) => { 0 };
+    (@heap $message:ident [$($path:ident)+]) => { $crate::codec::Wire::heap_bytes(&$message$(.$path)+) };
     (@set $message:ident [] $value:ident) => { let _ = (&mut $message, $value); };
     (@set $message:ident [$($path:ident)+] $value:ident) => { $message$(.$path)+ = $value; };
     ($($(#[$meta:meta])* $vis:vis struct $struct:ident { $($lines:tt)* })*) => {

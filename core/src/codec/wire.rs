@@ -28,6 +28,12 @@ pub trait Wire: Sized {
     /// Write it; what the writer's version lacks is left out.
     fn write(&self, writer: &mut Writer);
 
+    /// Bytes of memory that it holds beside its own size.
+    #[inline]
+    fn heap_bytes(&self) -> u64 {
+        0
+    }
+
     /// [`Wire::read`] where null is not allowed.
     #[inline]
     fn read_not_null(reader: &mut Reader) -> Result<Self, Malformed> {
@@ -163,6 +169,10 @@ macro_rules! not_null {
 
 impl Wire for String {
     not_null!(Type::Text, "a string is null");
+
+    fn heap_bytes(&self) -> u64 {
+        self.len() as u64
+    }
 }
 
 impl Element for String {}
@@ -179,6 +189,10 @@ impl Nullable for String {
 
 impl Wire for Bytes {
     not_null!(Type::Bytes, "bytes are null");
+
+    fn heap_bytes(&self) -> u64 {
+        self.len() as u64
+    }
 }
 
 impl Nullable for Bytes {
@@ -208,6 +222,10 @@ impl Wire for Vec<Bytes> {
 
 impl<T: Element> Wire for Vec<T> {
     not_null!(Type::Array(&T::TYPE), "an array is null");
+
+    fn heap_bytes(&self) -> u64 {
+        size_of_val(&self[..]) as u64 + self.iter().map(T::heap_bytes).sum::<u64>()
+    }
 }
 
 impl<T: Element> Nullable for Vec<T> {
@@ -229,6 +247,10 @@ impl<T: Nullable> Wire for Option<T> {
 
     fn write(&self, writer: &mut Writer) {
         T::write_or_null(self.as_ref(), writer);
+    }
+
+    fn heap_bytes(&self) -> u64 {
+        self.as_ref().map_or(0, T::heap_bytes)
     }
 
     fn read_not_null(reader: &mut Reader) -> Result<Self, Malformed> {

@@ -1,6 +1,7 @@
 //! What a shard is told at boot.
 
 use super::knobs::Knobs;
+use super::settings::Settings;
 use crate::ids::{NodeId, ShardId, Uuid};
 use crate::limits::Limits;
 
@@ -26,6 +27,10 @@ pub struct Config {
     pub auto_create_topics: bool,
     /// `num.partitions`.
     pub default_partitions: u32,
+    /// What else an operator may set.
+    pub settings: Settings,
+    /// The data folder, as administrators are told of it.
+    pub data_dir: String,
     /// What clients may make this shard hold: its part of the broker's bounds.
     pub limits: Limits,
     /// First size of the journal ring in bytes; a multiple of 4096.
@@ -84,6 +89,8 @@ impl Config {
             advertised: None,
             auto_create_topics: true,
             default_partitions: 1,
+            settings: Settings::DEFAULT,
+            data_dir: "/data".into(),
             limits: Limits::DEFAULT,
             journal_initial_bytes: 1 << 20,
             journal_max_bytes: 4 << 20,

@@ -2,6 +2,8 @@
 
 mod broker;
 mod knobs;
+mod settings;
 
 pub use broker::Config;
 pub use knobs::Knobs;
+pub use settings::{Setting, Settings};

@@ -1,9 +1,12 @@
 //! What shards of one broker tell each other.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use crate::api::*;
 use crate::disk::Path;
+use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId};
 use crate::log::checkpoint::Manifest;
 use crate::metadata::Record;
@@ -28,6 +31,11 @@ pub enum NeighbourMessage {
         token: u64,
         /// The outcome.
         answer: Answer,
+    },
+    /// A request about a group waits for other members, maybe for minutes.
+    Parked {
+        /// The asker's name for it.
+        token: u64,
     },
     /// A partition of a parked fetch moved.
     Wake {
@@ -119,7 +127,9 @@ pub enum Ask {
         interest: Option<u64>,
     },
     /// For the metadata ledger.
-    Admin(Request),
+    Admin(Box<Request>),
+    /// For the groups of this partition of `__consumer_offsets`. The asker keeps the request too.
+    Groups(PartitionId, Arc<Request>),
 }
 
 /// What to do to one partition.
@@ -135,6 +145,10 @@ pub enum PartitionRequest {
     Epoch(i32, i32),
     /// Move the log start; -1 for the high watermark.
     Delete(i64),
+    /// Tell its size.
+    Size,
+    /// Tell its producers.
+    Producers,
 }
 
 /// The outcome for one partition.
@@ -149,7 +163,11 @@ pub enum PartitionResult {
     /// Of an epoch query.
     Epoch(EpochEnd),
     /// Of a delete: (index, low watermark, outcome).
-    Deleted(i32, i64, crate::error_code::ErrorCode),
+    Deleted(i32, i64, ErrorCode),
+    /// Of a question about its size.
+    Size(Result<PartitionSize, ErrorCode>),
+    /// Of one about its producers.
+    Producers(PartitionProducers),
 }
 
 // One request may have 100,000 of them, in several places at once: 24 bytes more cost 13 MiB.
@@ -162,6 +180,8 @@ pub enum Answer {
     Partitions(Vec<(u32, PartitionResult)>),
     /// From the ledger.
     Admin(Response),
+    /// From the groups of the partition with this index: their answer, or the error that is all of it.
+    Groups(u32, Result<Response, ErrorCode>),
 }
 
 impl PartitionResult {
@@ -174,25 +194,22 @@ impl PartitionResult {
     }
 
     /// The outcome.
-    pub fn error(&self) -> crate::error_code::ErrorCode {
+    pub fn error(&self) -> ErrorCode {
         match self {
             PartitionResult::Produced(part) => part.error,
             PartitionResult::Fetched(part) => part.error,
             PartitionResult::Offset(part) => part.error,
             PartitionResult::Epoch(part) => part.error,
             PartitionResult::Deleted(_, _, error) => *error,
+            PartitionResult::Size(outcome) => outcome.err().unwrap_or_default(),
+            PartitionResult::Producers(part) => part.error,
         }
     }
 }
 
 impl PartitionRequest {
     /// The outcome that is this error and nothing else.
-    pub fn failed(
-        &self,
-        index: i32,
-        error: crate::error_code::ErrorCode,
-        text: Option<&str>,
-    ) -> PartitionResult {
+    pub fn failed(&self, index: i32, error: ErrorCode, text: Option<&str>) -> PartitionResult {
         match self {
             PartitionRequest::Produce(_) => PartitionResult::Produced(PartitionProduced {
                 index,
@@ -216,6 +233,12 @@ impl PartitionRequest {
                 end_offset: -1,
             }),
             PartitionRequest::Delete(_) => PartitionResult::Deleted(index, -1, error),
+            PartitionRequest::Size => PartitionResult::Size(Err(error)),
+            PartitionRequest::Producers => PartitionResult::Producers(PartitionProducers {
+                index,
+                error,
+                ..Default::default()
+            }),
         }
     }
 }

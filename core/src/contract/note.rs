@@ -41,6 +41,21 @@ pub enum Note {
         /// How many.
         segments: u64,
     },
+    /// Compaction has replaced some segments by one.
+    Compacted,
+    /// A compaction has failed, and changed nothing; it is tried again, and told once.
+    CannotCompact {
+        /// The partition's folder.
+        dir: String,
+        /// Why, for people.
+        why: String,
+    },
+    /// A partition of `__consumer_offsets` cannot be loaded, and its groups are not served; it is tried again, and told
+    /// once.
+    CannotLoad {
+        /// The file and the reason.
+        why: String,
+    },
     /// A duplicate batch was recognised and answered with its first offset.
     DuplicateSequence,
     /// Recovery cut a torn tail off the journal.

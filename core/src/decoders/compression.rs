@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 
 use super::Script;
-use crate::batch::{check_records, header_alone, BatchHeader, TimeBounds, HEAD_LEN};
+use crate::batch::{check_records, header_alone, BatchHeader, RecordRules, HEAD_LEN};
 use crate::work::{plain, run, WorkRequest, WorkResult};
 
 /// Bytes that may come out.
@@ -22,7 +22,7 @@ pub fn decompression(input: &[u8]) {
     let Some(head) = head(attributes, count) else {
         return;
     };
-    let bounds = TimeBounds::NONE;
+    let bounds = RecordRules::NONE;
     let unpacked = plain(attributes, &records, PLAIN_MAX).ok();
     if let Some(unpacked) = &unpacked {
         assert!(attributes == 0 || unpacked.len() as u64 <= PLAIN_MAX);

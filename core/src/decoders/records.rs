@@ -5,7 +5,7 @@ use bytes::{Bytes, BytesMut};
 use super::Script;
 use crate::batch::{
     check_records, complete, crc_holds, header_alone, parse_header, place, put_varint, take_record,
-    verify, BatchHeader, RawRecord, Stamp, TimeBounds, CRC_START, HEAD_LEN,
+    verify, BatchHeader, RawRecord, RecordRules, Stamp, CRC_START, HEAD_LEN,
 };
 use crate::codec::Malformed;
 
@@ -40,7 +40,8 @@ pub fn records(input: &[u8]) {
 
 /// What checks records and what reads them are of one mind, and nothing is read twice.
 fn walk(head: &BatchHeader, records: &[u8], time: i64) {
-    let bounds = TimeBounds {
+    let bounds = RecordRules {
+        keyed: false,
         oldest: time,
         youngest: time.saturating_add(1000),
     };

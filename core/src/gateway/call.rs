@@ -1,8 +1,11 @@
 //! A client's call while it is worked on.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use super::fetching::Fetching;
 use super::partial::PartialResponse;
-use crate::api::{MetadataRequest, Response};
+use crate::api::{FindCoordinatorRequest, MetadataRequest, Request, Response};
 use crate::ids::{CallId, ConnId};
 use crate::time::Instant;
 
@@ -21,10 +24,25 @@ pub enum Awaited {
     Admin { late: Option<Box<Response>> },
     /// The ledger's answer, then Metadata again.
     AutoCreate(MetadataRequest),
+    /// The ledger's answer, then FindCoordinator again.
+    Coordinators(FindCoordinatorRequest),
+    /// Answers from the coordinators of groups.
+    Groups(Box<GroupCall>),
     /// A block of producer ids.
     ProducerIds,
     /// The client has its answer already: what it sent is still being worked on.
     Answered,
+}
+
+/// A call about groups.
+#[derive(Clone, Debug)]
+pub struct GroupCall {
+    /// What the partitions of `__consumer_offsets` that have not answered were asked, by index.
+    pub(super) open: BTreeMap<u32, Arc<Request>>,
+    /// What the others have answered.
+    pub(super) joined: Response,
+    /// It waits for other members.
+    pub(super) is_parked: bool,
 }
 
 /// A request being worked on.

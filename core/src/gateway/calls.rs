@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::call::{Awaited, Call};
+use super::describing::no_users;
 use super::metadata::Cluster;
 use super::partial::Asks;
 use super::split::split;
@@ -11,13 +12,13 @@ use crate::api::*;
 use crate::contract::{Answer, Ask, CloseReason, NeighbourMessage};
 use crate::error_code::ErrorCode;
 use crate::ids::{CallId, ConnId, ShardId};
-use crate::metadata::shard_of;
+use crate::metadata::{describe_configs, list_config_resources, shard_of};
 use crate::time::Instant;
 use crate::turn::Turn;
 
 impl Gateway {
     /// When a call with this `timeout_ms` is answered REQUEST_TIMED_OUT.
-    fn timeout(&self, turn: &mut Turn, timeout_ms: i32) -> Option<Instant> {
+    pub fn timeout(&self, turn: &mut Turn, timeout_ms: i32) -> Option<Instant> {
         let wait = u64::try_from(timeout_ms).unwrap_or(0);
         let least = turn.config.limits.timeout_min_ms;
         Some(turn.now.mono.plus_millis(wait.max(least)))
@@ -41,32 +42,78 @@ impl Gateway {
             promised: 0,
             awaits: Awaited::Admin { late: None },
         };
-        match request {
-            Request::Metadata(request) => {
-                let deadline = self.timeout(turn, 0);
-                let awaits = Awaited::AutoCreate(request);
-                self.metadata(turn, call.of(awaits, deadline))
-            }
-            Request::FindCoordinator(request) => {
-                let response = no_coordinators(request);
-                self.finish(turn, call, Response::FindCoordinator(response));
-            }
-            Request::InitProducerId(request) => {
-                let deadline = self.timeout(turn, 0);
-                self.init_producer_id(turn, call.of(Awaited::ProducerIds, deadline), request)
-            }
-            Request::CreateTopics(_) | Request::DeleteTopics(_) | Request::CreatePartitions(_) => {
-                self.change_topics(turn, call, request)
-            }
-            Request::Fetch(request) => self.begin_fetch(turn, call, request),
-            request @ (Request::Produce(_)
-            | Request::ListOffsets(_)
-            | Request::OffsetForLeaderEpoch(_)
-            | Request::DeleteRecords(_)) => self.ask_partitions(turn, call, request),
-        }
+        self.route(turn, call, request);
     }
 
-    fn ask_partitions(&mut self, turn: &mut Turn, call: Call, request: Request) {
+    /// Pass the call on to who knows its answer, or answer it from the metadata in force.
+    fn route(&mut self, turn: &mut Turn, call: Call, request: Request) {
+        let cluster = Cluster::of(turn);
+        let response = match request {
+            Request::Metadata(request) => {
+                let deadline = self.timeout(turn, 0);
+                return self.metadata(turn, call.of(Awaited::AutoCreate(request), deadline));
+            }
+            Request::FindCoordinator(request) => return self.find_coordinator(turn, call, request),
+            Request::InitProducerId(request) => {
+                let deadline = self.timeout(turn, 0);
+                return self.init_producer_id(
+                    turn,
+                    call.of(Awaited::ProducerIds, deadline),
+                    request,
+                );
+            }
+            Request::CreateTopics(_)
+            | Request::DeleteTopics(_)
+            | Request::CreatePartitions(_)
+            | Request::AlterConfigs(_)
+            | Request::IncrementalAlterConfigs(_) => {
+                return self.change_metadata(turn, call, request)
+            }
+            Request::Fetch(request) => return self.begin_fetch(turn, call, request),
+            Request::Produce(_)
+            | Request::ListOffsets(_)
+            | Request::OffsetForLeaderEpoch(_)
+            | Request::DeleteRecords(_)
+            | Request::DescribeLogDirs(_)
+            | Request::DescribeProducers(_) => return self.ask_partitions(turn, call, request),
+            Request::JoinGroup(_)
+            | Request::SyncGroup(_)
+            | Request::Heartbeat(_)
+            | Request::LeaveGroup(_)
+            | Request::ConsumerGroupHeartbeat(_)
+            | Request::OffsetCommit(_)
+            | Request::OffsetFetch(_)
+            | Request::OffsetDelete(_)
+            | Request::DescribeGroups(_)
+            | Request::ConsumerGroupDescribe(_)
+            | Request::ListGroups(_)
+            | Request::DeleteGroups(_) => return self.ask_groups(turn, call, request),
+            Request::DescribeConfigs(it) => {
+                Response::DescribeConfigs(describe_configs(turn.image, turn.config, it))
+            }
+            Request::ListConfigResources(it) => {
+                Response::ListConfigResources(list_config_resources(turn.image, &it))
+            }
+            Request::DescribeCluster(it) => {
+                Response::DescribeCluster(cluster.describe_cluster(&it))
+            }
+            Request::DescribeTopicPartitions(it) => {
+                Response::DescribeTopicPartitions(cluster.describe_partitions(&it))
+            }
+            Request::DescribeClientQuotas(_) => Response::DescribeClientQuotas(Default::default()),
+            Request::DescribeUserScramCredentials(it) => {
+                Response::DescribeUserScramCredentials(no_users(it))
+            }
+        };
+        self.finish(turn, call, response);
+    }
+
+    fn ask_partitions(&mut self, turn: &mut Turn, call: Call, mut request: Request) {
+        if let Request::DescribeLogDirs(asked) = &mut request {
+            asked
+                .topics
+                .get_or_insert_with(|| Cluster::of(turn).all_partitions());
+        }
         let (silent, deadline) = match &request {
             Request::Produce(produce) => {
                 (produce.acks == 0, self.timeout(turn, produce.timeout_ms))
@@ -144,7 +191,12 @@ impl Gateway {
         }
     }
 
-    fn finish(&mut self, turn: &mut Turn, call: Call, response: Response) {
+    pub fn finish(&mut self, turn: &mut Turn, call: Call, mut response: Response) {
+        if let Response::DescribeLogDirs(told) = &mut response {
+            told.dirs
+                .iter_mut()
+                .for_each(|it| it.log_dir.clone_from(&turn.config.data_dir));
+        }
         self.request_pool(call.produce).give(call.held);
         self.hand_over(turn, call.conn, call.call, response);
         self.call_over(call.conn);
@@ -166,7 +218,11 @@ impl Gateway {
         }
         let wanted = match &call.awaits {
             Awaited::Partitions { silent, .. } => *silent && !turn.has_bug(228),
-            Awaited::Admin { .. } | Awaited::AutoCreate(_) | Awaited::ProducerIds => false,
+            Awaited::Admin { .. }
+            | Awaited::AutoCreate(_)
+            | Awaited::Coordinators(_)
+            | Awaited::ProducerIds => false,
+            Awaited::Groups(_) => return self.give_up(turn, token),
             Awaited::Fetch(_) | Awaited::Answered => true,
         };
         if !wanted {
@@ -184,8 +240,8 @@ impl Gateway {
         }
     }
 
-    /// CreateTopics, DeleteTopics, CreatePartitions: the ledger decides.
-    fn change_topics(&mut self, turn: &mut Turn, call: Call, request: Request) {
+    /// Topics or configs are to change: the ledger decides.
+    fn change_metadata(&mut self, turn: &mut Turn, call: Call, request: Request) {
         let timed_out = timed_out(&request);
         let deadline = timed_out
             .as_ref()
@@ -195,7 +251,7 @@ impl Gateway {
         self.ask_ledger(turn, call, request);
     }
 
-    fn ask_ledger(&mut self, turn: &mut Turn, call: Call, request: Request) {
+    pub fn ask_ledger(&mut self, turn: &mut Turn, call: Call, request: Request) {
         let promised = match &call.awaits {
             Awaited::AutoCreate(asked) => Cluster::of(turn).metadata_bytes(asked),
             _ => Cluster::of(turn).answer_bytes(&request),
@@ -206,7 +262,12 @@ impl Gateway {
             promised,
             ..call
         });
-        self.send_ask(turn, turn.config.quorum(), token, Ask::Admin(request));
+        self.send_ask(
+            turn,
+            turn.config.quorum(),
+            token,
+            Ask::Admin(request.into()),
+        );
     }
 
     fn metadata(&mut self, turn: &mut Turn, call: Call) {
@@ -218,22 +279,8 @@ impl Gateway {
             let response = Cluster::of(turn).describe(request);
             return self.finish(turn, call, Response::Metadata(response));
         }
-        let topics = missing
-            .into_iter()
-            .map(|name| NewTopic {
-                name,
-                partitions: -1,
-                replication_factor: -1,
-                assignments: Vec::new(),
-                configs: Vec::new(),
-            })
-            .collect();
-        let request = CreateTopicsRequest {
-            topics,
-            timeout_ms: 0,
-            validate_only: false,
-        };
-        self.ask_ledger(turn, call, Request::CreateTopics(request));
+        let request = Cluster::of(turn).creation(missing);
+        self.ask_ledger(turn, call, request);
     }
 
     fn init_producer_id(&mut self, turn: &mut Turn, call: Call, request: InitProducerIdRequest) {
@@ -295,7 +342,7 @@ impl Gateway {
         }
     }
 
-    fn send_ask(&mut self, turn: &mut Turn, to: ShardId, token: u64, ask: Ask) {
+    pub fn send_ask(&mut self, turn: &mut Turn, to: ShardId, token: u64, ask: Ask) {
         let Some(conn) = self.calls.get(&token).map(|call| call.conn) else {
             return;
         };
@@ -315,6 +362,7 @@ impl Gateway {
         call.pending -= 1;
         match answer {
             Answer::Admin(response) => self.ledger_answered(turn, token, response),
+            Answer::Groups(index, outcome) => self.groups_answered(turn, token, index, outcome),
             Answer::Partitions(parts) => {
                 let partial = match &mut call.awaits {
                     Awaited::Partitions { partial, .. } => Some(partial),
@@ -341,6 +389,10 @@ impl Gateway {
                 let response = Cluster::of(turn).describe(&request.clone());
                 self.reply(turn, token, Response::Metadata(response));
             }
+            (Awaited::Coordinators(request), _) => {
+                let response = Cluster::of(turn).coordinators(request);
+                self.reply(turn, token, Response::FindCoordinator(response));
+            }
             (Awaited::ProducerIds, Response::InitProducerId(block)) => {
                 let first = block.producer_id + i64::from(!turn.has_bug(122));
                 let end = block.producer_id + turn.config.limits.producer_id_block;
@@ -362,7 +414,7 @@ impl Gateway {
     }
 
     /// What was answered before is done now.
-    fn drop_answered(&mut self, turn: &mut Turn, token: u64) {
+    pub fn drop_answered(&mut self, turn: &mut Turn, token: u64) {
         if let Some(call) = self.end_call(turn, token) {
             self.request_pool(call.produce).give(call.held);
         }
@@ -390,7 +442,11 @@ impl Gateway {
             }
             Awaited::Fetch(_) => self.fetch_joined(turn, token),
             Awaited::Answered => self.drop_answered(turn, token),
-            Awaited::Admin { .. } | Awaited::AutoCreate(_) | Awaited::ProducerIds => {}
+            Awaited::Admin { .. }
+            | Awaited::AutoCreate(_)
+            | Awaited::Coordinators(_)
+            | Awaited::Groups(_)
+            | Awaited::ProducerIds => {}
         }
     }
 
@@ -424,6 +480,11 @@ impl Gateway {
             },
             // Nothing can be created: what there is already is told all the same.
             Awaited::AutoCreate(request) => Response::Metadata(Cluster::of(turn).describe(request)),
+            Awaited::Coordinators(request) => {
+                Response::FindCoordinator(Cluster::of(turn).coordinators(request))
+            }
+            // As Kafka after `offsets.commit.timeout.ms`.
+            Awaited::Groups(groups) => groups.give_up(),
             // Clients ask again (`RPCProducerIdManager.java`).
             Awaited::ProducerIds => Response::InitProducerId(InitProducerIdResponse {
                 error: ErrorCode::CoordinatorLoadInProgress,
@@ -443,36 +504,38 @@ impl Gateway {
     }
 }
 
-/// There is no coordinator for any key.
-fn no_coordinators(request: FindCoordinatorRequest) -> FindCoordinatorResponse {
-    let (error, why) = match request.key_type {
-        0 | 1 => (
-            ErrorCode::CoordinatorNotAvailable,
-            "this broker serves no groups or transactions yet",
-        ),
-        _ => (
-            ErrorCode::InvalidRequest,
-            "there are no coordinators of this type",
-        ),
-    };
-    let none = |key| Coordinator {
-        key,
-        error,
-        error_message: Some(why.to_string()),
-    };
-    FindCoordinatorResponse {
-        coordinators: request.keys.into_iter().map(none).collect(),
-        ..FindCoordinatorResponse::default()
-    }
-}
-
 /// How long a change of topics may take, and the answer if it takes longer (`KafkaApis.java`: the
 /// change may still come about).
 fn timed_out(request: &Request) -> Option<(i32, Response)> {
     let error = ErrorCode::RequestTimedOut;
     let why = "the request timed out; it may still take effect";
     let text = || Some(why.to_string());
+    let altered = |resource_type, name: &String| ResourceAltered {
+        error,
+        error_message: text(),
+        resource_type,
+        resource_name: name.clone(),
+    };
     Some(match request {
+        Request::AlterConfigs(request) => {
+            let results = request
+                .resources
+                .iter()
+                .map(|it| altered(it.resource_type, &it.resource_name))
+                .collect();
+            (0, Response::AlterConfigs(AlterConfigsResponse { results }))
+        }
+        Request::IncrementalAlterConfigs(request) => {
+            let results = request
+                .resources
+                .iter()
+                .map(|it| altered(it.resource_type, &it.resource_name))
+                .collect();
+            (
+                0,
+                Response::IncrementalAlterConfigs(IncrementalAlterConfigsResponse { results }),
+            )
+        }
         Request::CreateTopics(request) => {
             let topics = request.topics.iter().map(|topic| TopicCreated {
                 name: topic.name.clone(),

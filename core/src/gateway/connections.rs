@@ -179,6 +179,7 @@ impl Gateway {
             return;
         };
         row.gone = true;
+        self.sessions.close(conn);
         let (receiving, unsent) = (row.receiving, row.unsent);
         (row.receiving, row.unsent) = (0, [0; LANES]);
         let open = match turn.has_bug(115) {

@@ -12,6 +12,7 @@ use super::call::{Awaited, Call};
 use super::fetching::{wanted_bytes, Fetching};
 use super::metadata::Cluster;
 use super::partial::Asks;
+use super::sessions::InSession;
 use super::split::split;
 use super::Gateway;
 use crate::api::*;
@@ -29,21 +30,33 @@ const LEFT_ALONE: u64 = 4;
 const LARGE_ANSWER: usize = 4 << 20;
 
 impl Gateway {
-    pub fn begin_fetch(&mut self, turn: &mut Turn, call: Call, request: FetchRequest) {
-        // Every epoch but these two, also one below them, goes on with a session (`FetchMetadata`).
-        let session = !(-1..=0).contains(&request.session_epoch);
+    pub fn begin_fetch(&mut self, turn: &mut Turn, mut call: Call, mut request: FetchRequest) {
+        let session = match self.sessions.begin(turn, call.conn, &mut request) {
+            Ok(session) => session,
+            Err(error) => {
+                return self.finish(
+                    turn,
+                    call,
+                    Response::Fetch(FetchResponse {
+                        error,
+                        ..Default::default()
+                    }),
+                )
+            }
+        };
+        if session == InSession::Incremental {
+            // It holds all that its session has, as if it had named it.
+            self.pools.requests.give(call.held);
+            call.held += elements(&request.topics);
+            self.pools.requests.take(call.held);
+        }
         let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
         let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
         let max_bytes = max_bytes.min(turn.config.limits.fetch_max_bytes);
         // More than an answer may hold is not waited for (`KafkaApis.handleFetchRequest`).
         let min_bytes = min_bytes.min(max_bytes);
-        let (mut partial, mut asks) = split(turn.image, Request::Fetch(request));
-        if session {
-            // No session is ever granted, so none can be continued (KIP-227).
-            partial.refuse_session();
-            asks.clear();
-        }
+        let (partial, asks) = split(turn.image, Request::Fetch(request));
         let last = wait == 0 || asks.is_empty() || self.is_leaving(call.conn);
         let batches = self.largest_batches(turn, &asks);
         let fetch = Fetching {
@@ -59,6 +72,7 @@ impl Gateway {
             woken: false,
             last,
             gone: false,
+            session,
         };
         let deadline = Some(turn.now.mono.plus_millis(wait)).filter(|_| !last);
         let token = self.open_call(Call {
@@ -168,8 +182,11 @@ impl Gateway {
         let early = fetch.partial.any_ends_early() && !turn.has_bug(147);
         let enough = enough || (bytes > 0 && early);
         if enough || fetch.last {
-            let mut response = fetch.partial.take();
-            self.name_leaders(turn, &mut response);
+            let (mut response, conn, session) = (fetch.partial.take(), call.conn, fetch.session);
+            if let Response::Fetch(response) = &mut response {
+                self.name_leaders(turn, response);
+                self.sessions.finish(turn, conn, session, response);
+            }
             return self.reply(turn, token, response);
         }
         if std::mem::take(&mut fetch.woken) && !turn.has_bug(118) {
@@ -182,10 +199,7 @@ impl Gateway {
     }
 
     /// Who asked another leader, or of an older epoch, is told who leads and how it is reached (KIP-951).
-    fn name_leaders(&self, turn: &mut Turn, response: &mut Response) {
-        let Response::Fetch(fetch) = response else {
-            return;
-        };
+    fn name_leaders(&self, turn: &mut Turn, fetch: &mut FetchResponse) {
         for topic in &mut fetch.topics {
             let named = &topic.topic;
             let stale = [ErrorCode::FencedLeaderEpoch, ErrorCode::NotLeaderOrFollower];
@@ -227,14 +241,19 @@ impl Gateway {
     }
 
     /// Answer a parked fetch at once with what there is; one that still waits for parts answers when
-    /// they are in.
+    /// they are in. A member that waits for others is told to ask again.
     pub fn give_up(&mut self, turn: &mut Turn, token: u64) {
         let Some(call) = self.calls.get_mut(&token) else {
             return;
         };
         let pending = call.pending;
-        let Awaited::Fetch(fetch) = &mut call.awaits else {
-            return;
+        let fetch = match &mut call.awaits {
+            Awaited::Fetch(fetch) => fetch,
+            Awaited::Groups(groups) if groups.is_parked && !turn.has_bug(526) => {
+                let response = groups.give_up();
+                return self.reply(turn, token, response);
+            }
+            _ => return,
         };
         if pending > 0 && turn.has_bug(302) {
             return;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::partial::{Asks, PartialResponse};
+use super::sessions::InSession;
 use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::metadata::shard_of;
@@ -32,6 +33,7 @@ pub struct Fetching {
     pub last: bool,
     /// The client hung up.
     pub gone: bool,
+    pub session: InSession,
 }
 
 impl Fetching {

@@ -5,21 +5,27 @@ use std::collections::BTreeSet;
 
 use super::questions::is_internal;
 use crate::api::*;
+use crate::codec::Wire;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
-use crate::metadata::{decide_name, Image, TopicConfig, ADDED_MAX};
+use crate::metadata::{
+    decide_name, Image, ADDED_MAX, DESCRIBED_BYTES, LISTED_CONFIGS, OFFSETS_TOPIC,
+};
 use crate::turn::Turn;
 
 /// What a client may do with a topic and with the cluster where nobody is kept from anything: a bit for each
 /// operation that Kafka 4.3 has for them (`AclEntry.supportedOperations`).
-const TOPIC_OPERATIONS: i32 = READ_AND_WRITE | ON_BOTH | 1 << 6;
-const CLUSTER_OPERATIONS: i32 = ON_BOTH | 1 << 9 | 1 << 12;
+pub const TOPIC_OPERATIONS: i32 = READ_AND_WRITE | ON_BOTH | 1 << 6;
+pub const CLUSTER_OPERATIONS: i32 = ON_BOTH | 1 << 9 | 1 << 12;
 const READ_AND_WRITE: i32 = 1 << 3 | 1 << 4;
 /// To create, to alter and to describe it, and its configs.
 const ON_BOTH: i32 = 1 << 5 | 1 << 7 | 1 << 8 | 1 << 10 | 1 << 11;
 
 /// Partitions of the topics that one Metadata request may create.
 pub const AUTO_CREATED_PARTITIONS: usize = 1_000;
+
+/// What an answer is taken to hold of which only another shard knows the size: it is a large one.
+const UNKNOWN_BYTES: u64 = 256 << 10;
 
 /// A topic as it is told apart: by its id, whatever name came with it, if it has one.
 fn one_name(topic: &TopicRef) -> TopicRef {
@@ -68,6 +74,42 @@ impl<'a> Cluster<'a> {
         let partitions = self.config.default_partitions.max(1) as usize;
         names.truncate((AUTO_CREATED_PARTITIONS / partitions).max(1));
         names
+    }
+
+    /// The topic of groups is not there, and this asks for the coordinator of one.
+    pub fn needs_offsets_topic(&self, request: &FindCoordinatorRequest) -> bool {
+        request.key_type == 0
+            && !request.keys.is_empty()
+            && !self.image.names().contains_key(OFFSETS_TOPIC)
+    }
+
+    /// What creates topics of these names as the broker's settings have them.
+    pub fn creation(&self, names: impl IntoIterator<Item = String>) -> Request {
+        let settings = &self.config.settings;
+        let topics = names.into_iter().map(|name| {
+            let mut topic = NewTopic {
+                name,
+                partitions: -1,
+                replication_factor: -1,
+                ..NewTopic::default()
+            };
+            if topic.name == OFFSETS_TOPIC {
+                let bytes = settings.offsets_segment_bytes;
+                let size = if bytes < 1 << 20 {
+                    "internal.segment.bytes"
+                } else {
+                    "segment.bytes"
+                };
+                topic.partitions = settings.offsets_partitions as i32;
+                topic.configs = vec![NewConfig::new(size, &bytes.to_string())];
+            }
+            topic
+        });
+        Request::CreateTopics(CreateTopicsRequest {
+            topics: topics.collect(),
+            timeout_ms: 0,
+            validate_only: false,
+        })
     }
 
     /// Where this broker is reached.
@@ -203,7 +245,7 @@ impl<'a> Cluster<'a> {
                 let names: u64 = topics.map(|it| each(&it.name, 1) + set(it)).sum();
                 // No more than that are created, and only those are answered with their configs.
                 let created = request.topics.len().min(ADDED_MAX as usize);
-                names + ELEMENT_BYTES * (created * TopicConfig::LISTED) as u64
+                names + ELEMENT_BYTES * (created * LISTED_CONFIGS) as u64
             }
             Request::DeleteTopics(request) => {
                 let topics = request.topics.iter();
@@ -221,6 +263,22 @@ impl<'a> Cluster<'a> {
             Request::FindCoordinator(request) => request.keys.iter().map(|key| each(key, 2)).sum(),
             // A fetch holds what it may read in a pool of its own.
             Request::Fetch(_) | Request::InitProducerId(_) => 0,
+            Request::DescribeConfigs(request) => request.resources.len() as u64 * DESCRIBED_BYTES,
+            Request::OffsetFetch(request)
+                if request.groups.iter().all(|it| it.topics.is_some()) =>
+            {
+                16 * request.heap_bytes()
+            }
+            Request::OffsetFetch(_)
+            | Request::DescribeGroups(_)
+            | Request::ConsumerGroupDescribe(_)
+            | Request::ListGroups(_)
+            | Request::DescribeLogDirs(_)
+            | Request::DescribeProducers(_)
+            | Request::DescribeTopicPartitions(_)
+            | Request::ListConfigResources(_) => UNKNOWN_BYTES,
+            // No more than was sent, but for what the leader of a group is told, which a request of each member has brought.
+            other => 2 * other.heap_bytes(),
         }
     }
 

@@ -9,21 +9,25 @@
 //! - `call.rs`, `calls.rs` a call from its beginning to its answer; `hurry.rs` those that hold others up
 //! - `questions.rs`, `split.rs`, `partial.rs` a request over partitions, and its answer
 //! - `fetching.rs`, `fetch.rs`, `parked.rs`, `parking.rs` fetches, which may wait
-//! - `metadata.rs` what is told of topics
+//! - `sessions.rs` fetch sessions; `groups.rs` calls about groups
+//! - `metadata.rs`, `describing.rs` what is told of topics and of the cluster
 
 mod admission;
 mod call;
 mod calls;
 mod connection;
 mod connections;
+mod describing;
 mod fetch;
 mod fetching;
+mod groups;
 mod hurry;
 mod metadata;
 mod parked;
 mod parking;
 mod partial;
 mod questions;
+mod sessions;
 mod split;
 mod stalled;
 mod work_list;
@@ -33,6 +37,7 @@ use std::collections::BTreeMap;
 use call::Call;
 use connection::{is_produce, Conn};
 use parked::Parked;
+use sessions::Sessions;
 use work_list::WorkList;
 
 use crate::ids::ConnId;
@@ -53,8 +58,9 @@ pub(crate) struct Gateway {
     calls: BTreeMap<u64, Call>,
     call_deadlines: Timers<u64>,
     next_token: u64,
-    /// Fetches that wait for records.
+    /// Fetches that wait for records, and members that wait for others.
     parked: Parked,
+    sessions: Sessions,
     hurried: Hurried,
     /// Producer ids to be given out: the next, and the end of the block.
     producer_ids: (i64, i64),
@@ -109,6 +115,7 @@ impl Gateway {
             call_deadlines: Timers::default(),
             next_token: 0,
             parked: Parked::default(),
+            sessions: Sessions::default(),
             hurried: Hurried::default(),
             producer_ids: (0, 0),
         }
@@ -174,7 +181,7 @@ impl Gateway {
 
     /// What stands in tables that only work in progress fills. Every field is named, so that whoever adds a
     /// table decides whether a row that is left there is one too many.
-    pub fn rows(&self) -> [(&'static str, usize); 5] {
+    pub fn rows(&self) -> [(&'static str, usize); 6] {
         let Gateway {
             conns,
             work,
@@ -182,13 +189,19 @@ impl Gateway {
             calls,
             call_deadlines,
             parked,
+            sessions,
             pools: _,
             next_token: _,
             hurried: _,
             producer_ids: _,
         } = self;
         let strays = patience.deadlines.len().saturating_sub(conns.len());
+        let has_ended = |conn: &&ConnId| conns.get(conn).is_none_or(|row| row.gone);
         [
+            (
+                "sessions of no connection",
+                sessions.connections().filter(has_ended).count(),
+            ),
             ("parked calls", parked.len()),
             ("connections with calls", work.len()),
             ("deadlines of no connection", strays),

@@ -1,4 +1,4 @@
-//! Fetches that wait for records. They are many and may wait long, so they have a pool of their own: what
+//! Fetches that wait for records, and members of groups that wait for others. They are many and may wait long, so they have a pool of their own: what
 //! they hold must not keep requests out that could be answered now.
 
 use super::call::Awaited;
@@ -90,8 +90,12 @@ impl Gateway {
         let held: u64 = parked
             .map(|token| {
                 let call = &self.calls[token];
-                let Awaited::Fetch(fetch) = &call.awaits else {
-                    panic!("{call:?} is parked");
+                let fetch = match &call.awaits {
+                    Awaited::Fetch(fetch) => fetch,
+                    Awaited::Groups(groups) if groups.is_parked && !self.conns[&call.conn].gone => {
+                        return call.held
+                    }
+                    _ => panic!("{call:?} is parked"),
                 };
                 let is_set = |at| self.call_deadlines.contains(at, *token);
                 assert!(

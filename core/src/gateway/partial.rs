@@ -16,6 +16,8 @@ pub enum PartitionApi {
     Offsets,
     Epochs,
     Deletes,
+    Sizes,
+    Producers,
 }
 
 /// The shape of an answer: topics and slots in request order, and what has come in.
@@ -62,17 +64,12 @@ impl PartialResponse {
             PartitionApi::Offsets => PartitionRequest::Offset(PartitionOffsetQuery::default()),
             PartitionApi::Epochs => PartitionRequest::Epoch(-1, -1),
             PartitionApi::Deletes => PartitionRequest::Delete(0),
+            PartitionApi::Sizes => PartitionRequest::Size,
+            PartitionApi::Producers => PartitionRequest::Producers,
         };
         for (index, part) in &mut self.slots {
             part.get_or_insert_with(|| ask.failed(*index, error, None));
         }
-    }
-
-    /// The fetch session that is asked for is not known here.
-    pub fn refuse_session(&mut self) {
-        self.error = ErrorCode::FetchSessionIdNotFound;
-        self.topics.clear();
-        self.slots.clear();
     }
 
     fn gather<T: PerTopic>(
@@ -88,6 +85,23 @@ impl PartialResponse {
                 T::new(topic, slots.filter_map(|(_, part)| pick(part?)).collect())
             })
             .collect()
+    }
+
+    /// What is not there is left out.
+    fn take_sizes(&mut self) -> Response {
+        let mut topics: Vec<TopicSizes> = self.gather(|part| match part {
+            PartitionResult::Size(part) => part.ok(),
+            _ => None,
+        });
+        topics.retain(|it| !it.partitions.is_empty());
+        let dirs = vec![LogDir {
+            topics,
+            ..LogDir::default()
+        }];
+        Response::DescribeLogDirs(DescribeLogDirsResponse {
+            error: ErrorCode::None,
+            dirs,
+        })
     }
 
     /// The response; the layout is empty afterwards.
@@ -140,6 +154,14 @@ impl PartialResponse {
                     _ => None,
                 });
                 Response::DeleteRecords(DeleteRecordsResponse { topics })
+            }
+            PartitionApi::Sizes => self.take_sizes(),
+            PartitionApi::Producers => {
+                let topics = self.gather(|part| match part {
+                    PartitionResult::Producers(part) => Some(part),
+                    _ => None,
+                });
+                Response::DescribeProducers(DescribeProducersResponse { topics })
             }
         }
     }

@@ -79,6 +79,14 @@ fn questions(request: Request) -> Option<(PartitionApi, Topics)> {
             let ask = |part: NewLogStart| (part.index, PartitionRequest::Delete(part.offset));
             (PartitionApi::Deletes, each(request.topics, ask))
         }
+        Request::DescribeLogDirs(request) => (
+            PartitionApi::Sizes,
+            each(request.topics?, |index| (index, PartitionRequest::Size)),
+        ),
+        Request::DescribeProducers(request) => (
+            PartitionApi::Producers,
+            each(request.topics, |index| (index, PartitionRequest::Producers)),
+        ),
         _ => return None,
     })
 }

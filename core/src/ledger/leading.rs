@@ -2,20 +2,23 @@
 
 use bytes::Bytes;
 
+use super::clock::Clock;
 use super::loading::Fold;
-use super::rules::{Decision, Ledger, Reads};
-use crate::batch::{build_batch, BatchSpec};
+use super::rules::{Context, Decision, Ledger, Reads, Ticket};
+use crate::batch::{build_nullable, BatchSpec};
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// Batches that a ledger wants appended. Nothing has changed, so it may be dropped. Otherwise
-/// [`Ledgers::appended`](super::Ledgers::appended) follows before anything else is asked of that ledger.
+/// Batches that a ledger wants appended. [`Ledgers::appended`](super::Ledgers::appended),
+/// [`Ledgers::refused`](super::Ledgers::refused) or [`Ledgers::hold`](super::Ledgers::hold) follows before anything
+/// else is asked of that ledger; only a snapshot may be dropped.
 #[must_use]
+#[derive(Clone, Debug)]
 pub struct Proposal<L: Ledger> {
     batches: Vec<Bytes>,
-    records: Vec<L::Record>,
-    /// `None` for a snapshot.
-    decided: Option<(L::Request, L::Reply, Reads<L::Key>)>,
+    decision: Decision<L>,
+    /// The request that was decided; `None` for a snapshot.
+    ticket: Option<Ticket>,
 }
 
 impl<L: Ledger> Proposal<L> {
@@ -31,7 +34,14 @@ impl<L: Ledger> Proposal<L> {
 
     /// The log will start with them.
     pub fn is_snapshot(&self) -> bool {
-        self.decided.is_none()
+        self.ticket.is_none()
+    }
+
+    /// The request that was decided, if it has no answer yet.
+    pub(super) fn parks(&self) -> Option<Ticket> {
+        let replies = &self.decision.replies;
+        self.ticket
+            .filter(|own| replies.iter().all(|(to, _)| to != own))
     }
 }
 
@@ -40,10 +50,10 @@ fn batches<L: Ledger>(records: &[L::Record], enough: u64, turn: &Turn) -> Vec<By
     let encoded: Vec<_> = records.iter().map(L::encode).collect();
     let (mut batches, mut next, mut bytes) = (Vec::new(), Vec::new(), 0);
     for (nth, (key, value)) in encoded.iter().enumerate() {
-        next.push((key.as_deref(), &value[..]));
-        bytes += (key.as_ref().map_or(0, Bytes::len) + value.len()) as u64;
+        next.push((key.as_deref(), value.as_deref()));
+        bytes += key.iter().chain(value).map(Bytes::len).sum::<usize>() as u64;
         if bytes >= enough || nth + 1 == encoded.len() {
-            batches.push(build_batch(BatchSpec::plain(turn.now.wall_ms), &next));
+            batches.push(build_nullable(BatchSpec::plain(turn.now.wall_ms), &next));
             (next, bytes) = (Vec::new(), 0);
         }
     }
@@ -55,6 +65,7 @@ fn batches<L: Ledger>(records: &[L::Record], enough: u64, turn: &Turn) -> Vec<By
 pub struct Leading<L: Ledger> {
     fold: Fold<L>,
     soft: L::Soft,
+    clock: Clock,
     /// Bytes of the log from its start, or from its last snapshot, on.
     bytes: u64,
     /// It is not worth a snapshot before it has twice as many as these.
@@ -64,10 +75,13 @@ pub struct Leading<L: Ledger> {
 }
 
 impl<L: Ledger> Leading<L> {
-    pub fn new(fold: Fold<L>, soft: L::Soft, bytes: u64) -> Self {
+    pub fn new(fold: Fold<L>, soft: L::Soft, bytes: u64, now: Instant) -> Self {
+        let mut clock = Clock::new(now);
+        clock.note(fold.awaited(&Reads::All).is_some(), false);
         Leading {
             fold,
             soft,
+            clock,
             bytes,
             snapshot_bytes: 0,
             snapshot: None,
@@ -78,25 +92,55 @@ impl<L: Ledger> Leading<L> {
         &self.fold
     }
 
-    pub fn timer(&self) -> Option<(Instant, L::Request)> {
-        L::timer(&self.soft)
+    /// See [`Ledger::bytes`].
+    pub fn memory(&self) -> u64 {
+        L::bytes(self.fold.hard(), &self.soft)
     }
 
-    pub fn decide(&self, turn: &Turn, request: L::Request) -> Proposal<L> {
-        let Decision {
-            records,
-            reply,
-            reads,
-        } = L::decide(self.fold.hard(), &self.soft, turn, &request);
-        let reads = if records.is_empty() {
-            reads
-        } else {
-            Reads::All
-        };
+    /// See [`Clock::read`]: before anything else is done in a turn.
+    pub fn read_clock(&mut self, turn: &Turn, held_until: Instant) {
+        let has_sessions = L::has_sessions(&self.soft) && !turn.has_bug(500);
+        self.clock.read(turn.now.mono, held_until, has_sessions);
+    }
+
+    /// When a turn is needed for its timers.
+    pub fn wake_at(&self) -> Option<Instant> {
+        let has_sessions = L::has_sessions(&self.soft);
+        L::deadline(&self.soft).map(|at| self.clock.wake_at(at, has_sessions))
+    }
+
+    /// Take a timer that is due.
+    pub fn timer(&mut self) -> Option<L::Request> {
+        L::deadline(&self.soft).filter(|at| *at <= self.clock.time())?;
+        L::timer(&mut self.soft)
+    }
+
+    fn context<'a>(&self, turn: &'a Turn<'a>, ticket: Ticket, bytes: u64) -> Context<'a> {
+        Context {
+            turn,
+            now: self.clock.time(),
+            ticket,
+            bytes,
+        }
+    }
+
+    /// `bytes`: see [`Context::bytes`].
+    pub fn decide(
+        &mut self,
+        turn: &Turn,
+        ticket: Ticket,
+        bytes: u64,
+        request: L::Request,
+    ) -> Proposal<L> {
+        let context = self.context(turn, ticket, bytes);
+        let mut decision = L::decide(self.fold.hard(), &mut self.soft, &context, request);
+        if !decision.records.is_empty() {
+            decision.reads = Reads::All;
+        }
         Proposal {
-            batches: batches::<L>(&records, u64::MAX, turn),
-            records,
-            decided: Some((request, reply, reads)),
+            batches: batches::<L>(&decision.records, u64::MAX, turn),
+            decision,
+            ticket: Some(ticket),
         }
     }
 
@@ -110,41 +154,61 @@ impl<L: Ledger> Leading<L> {
         let records = L::snapshot(self.fold.hard(), turn);
         let proposal = Proposal {
             batches: batches::<L>(&records, least / 4, turn),
-            records,
-            decided: None,
+            decision: Decision {
+                records,
+                replies: Vec::new(),
+                reads: Reads::All,
+            },
+            ticket: None,
         };
         let bytes = proposal.bytes() as u64;
         self.snapshot_bytes = bytes.max(self.bytes / 2);
         (bytes > 0 && is_worth(bytes)).then_some(proposal)
     }
 
-    /// The log has these batches. Returns the answer, and the offset that it waits for if it does.
-    pub fn appended(
-        &mut self,
-        now: Instant,
-        proposal: Proposal<L>,
-    ) -> Option<(L::Reply, Option<i64>)> {
+    /// The log has these batches. Returns the answers, and the offset that they wait for if they do.
+    pub fn appended(&mut self, proposal: Proposal<L>) -> (Vec<(Ticket, L::Reply)>, Option<i64>) {
         let (from, bytes) = (self.fold.end(), proposal.bytes() as u64);
-        let end = from + proposal.records.len() as i64;
+        let (news, decision) = (!proposal.is_snapshot(), proposal.decision);
+        let end = from + decision.records.len() as i64;
         if end > from {
-            self.fold.apply(
-                (from..).zip(proposal.records).collect(),
-                end,
-                proposal.decided.is_some(),
-            );
+            self.fold
+                .apply((from..).zip(decision.records).collect(), end, news);
+            self.clock.note(true, false);
         }
-        let Some((request, reply, reads)) = proposal.decided else {
-            (self.bytes, self.snapshot_bytes, self.snapshot) = (bytes, bytes, Some((from, end)));
-            return None;
+        match news {
+            true => self.bytes += bytes,
+            false => {
+                (self.bytes, self.snapshot_bytes, self.snapshot) = (bytes, bytes, Some((from, end)))
+            }
+        }
+        (decision.replies, self.fold.awaited(&decision.reads))
+    }
+
+    /// The log does not take these batches. Returns the requests that end without an answer.
+    pub fn refused(&mut self, turn: &Turn, proposal: Proposal<L>) -> Vec<Ticket> {
+        let Some(own) = proposal.ticket else {
+            return Vec::new();
         };
-        self.bytes += bytes;
-        L::decided(&mut self.soft, now, &request);
-        Some((reply, self.fold.awaited(&reads)))
+        let (context, decision) = (self.context(turn, own, 0), proposal.decision);
+        let mut ended = L::refused(
+            self.fold.hard(),
+            &mut self.soft,
+            &context,
+            &decision.records,
+        );
+        ended.extend(decision.replies.iter().map(|(to, _)| *to).chain([own]));
+        ended
     }
 
     /// See [`Fold::commit`].
     pub fn commit(&mut self, high_watermark: i64) -> Option<(i64, Vec<L::Record>)> {
-        self.fold.commit(high_watermark)
+        let committed = self.fold.commit(high_watermark);
+        self.clock.note(
+            self.fold.awaited(&Reads::All).is_some(),
+            committed.is_some(),
+        );
+        committed
     }
 
     /// Where the log may start, once all of a snapshot is below this high watermark.

@@ -107,6 +107,8 @@ pub struct Loading<L: Ledger> {
     fold: Fold<L>,
     bytes: u64,
     failures: u8,
+    /// [`Log::swaps`] when it began.
+    swaps: Option<u64>,
 }
 
 impl<L: Ledger> Loading<L> {
@@ -115,6 +117,17 @@ impl<L: Ledger> Loading<L> {
             fold: Fold::from(log.start()),
             bytes: 0,
             failures: 0,
+            swaps: Some(log.swaps()),
+        }
+    }
+
+    /// One that begins wherever the log starts at its first step.
+    pub fn anew() -> Self {
+        Loading {
+            fold: Fold::from(0),
+            bytes: 0,
+            failures: 0,
+            swaps: None,
         }
     }
 
@@ -126,8 +139,9 @@ impl<L: Ledger> Loading<L> {
     /// Go on, up to the log's end: what an earlier leader has left uncommitted, this one commits.
     pub fn step(&mut self, replica: &Replica) -> Result<Progress, String> {
         let log = replica.log();
-        // The log start has moved to a snapshot meanwhile.
-        if self.fold.end < log.start() {
+        // The log start has moved to a snapshot meanwhile, or compaction may have taken the tombstone of a record
+        // that is folded.
+        if self.fold.end < log.start() || self.swaps != Some(log.swaps()) {
             *self = Loading::new(log);
         }
         let end = if log.knobs().has(416) {
@@ -137,6 +151,10 @@ impl<L: Ledger> Loading<L> {
         };
         match log.below(end).read(self.fold.end, PIECE_BYTES, true) {
             Ok(ReadPlan::Empty) => {
+                self.fold.end = log.end();
+                Ok(Progress::Over)
+            }
+            Ok(ReadPlan::Records(_)) if log.knobs().has(68) && self.bytes > 0 => {
                 self.fold.end = log.end();
                 Ok(Progress::Over)
             }
@@ -159,6 +177,7 @@ impl<L: Ledger> Loading<L> {
         now: Instant,
     ) -> Result<(), String> {
         match (read, &result) {
+            _ if !replica.log().lists(read.file()) => return Ok(()),
             (ColdRead::Rows { page, wanted, .. }, Ok(DiskDone::Data(bytes)))
                 if replica.log_mut().rows_loaded(page, *wanted, bytes, now) =>
             {
@@ -218,7 +237,7 @@ impl<L: Ledger> Loading<L> {
             let raw = take_record(&mut plain).ok()?;
             Some((
                 head.base_offset + raw.offset_delta,
-                L::decode(raw.key, raw.value?)?,
+                L::decode(raw.key, raw.value)?,
             ))
         });
         Some((records.collect::<Option<_>>()?, head.next_offset()))

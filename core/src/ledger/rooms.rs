@@ -5,16 +5,17 @@
 //! | | this broker leads in an epoch | loading |
 //! | loading | the log is folded up to its end | leading |
 //! | loading | a record cannot be read | failed |
+//! | failed | some seconds have passed | loading |
 //! | any | the epoch ends | unloading |
 //!
-//! Unloading takes no time: hard and soft state are dropped, every parked answer ends as a "maybe", and a read that is
-//! still out finds nobody.
+//! Unloading takes no time: hard and soft state are dropped, every request that has no answer yet ends as a "maybe",
+//! and a read that is still out finds nobody.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::leading::{Leading, Proposal};
 use super::loading::{Loading, Progress};
-use super::rules::{Ledger, Reads};
+use super::rules::{Ledger, Reads, Ticket};
 use crate::disk::DiskResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, PartitionId};
@@ -22,22 +23,30 @@ use crate::log::ColdRead;
 use crate::partition::{Outcome, Replica, Waiters, Watermark};
 use crate::seed::Stream;
 use crate::time::Instant;
+use crate::timers::Timers;
 use crate::turn::Turn;
+
+/// A load that failed is tried again after so long, ms, and after twice as long each time up to 64 times that.
+const RETRY_MS: u64 = 2_000;
 
 /// What has become of a partition's ledger, in order. `C` names who asked.
 #[derive(Clone, Debug)]
 pub enum Event<L: Ledger, C> {
     /// It takes requests.
     Loaded,
-    /// It cannot be loaded: the text names the file and the reason.
+    /// It cannot be loaded: the text names the file and the reason. Told once in an epoch.
     Failed(String),
     /// Its log is committed up to this offset, and with it these records.
     Committed(i64, Vec<L::Record>),
     /// Its log may start at this offset.
     Snapshot(i64),
+    /// The request waits for others, or for a timer.
+    Parked(C),
     /// An answer may go out.
     Reply(C, L::Reply),
-    /// The leadership ended before it could: what was asked may take effect or not.
+    /// The request ends with this error, and nothing was appended for it.
+    Refused(C, ErrorCode),
+    /// The leadership ended before it was answered: what was asked may take effect or not.
     Maybe(C),
 }
 
@@ -46,24 +55,53 @@ enum State<L: Ledger> {
     /// With the read that is out.
     Loading(Loading<L>, Option<(OpId, ColdRead)>),
     Leading(Leading<L>),
-    Failed,
+    /// It is loaded anew then.
+    Failed(Instant),
+}
+
+#[derive(Clone, Debug)]
+struct Room<L: Ledger, C> {
+    epoch: i32,
+    state: State<L>,
+    /// Who waits for an answer that is not decided yet.
+    callers: BTreeMap<Ticket, C>,
+    failures: u32,
+    /// As [`Ledgers::index`] last found them.
+    wake_at: Option<Instant>,
+    bytes: u64,
 }
 
 /// All ledgers of one kind that a shard hosts.
 #[derive(Clone, Debug)]
 pub struct Ledgers<L: Ledger, C> {
-    /// Each with its leader epoch.
-    rooms: BTreeMap<PartitionId, (i32, State<L>)>,
+    rooms: BTreeMap<PartitionId, Room<L, C>>,
+    /// What follows from the rooms, so that a turn need not look at each.
+    wakes: Timers<PartitionId>,
+    loading: BTreeSet<PartitionId>,
+    bytes: u64,
+    /// Requests that are not decided yet, in order.
+    asked: VecDeque<(PartitionId, L::Request, C)>,
+    /// A proposal that waits for room in the journal, which all rooms share: none decides meanwhile.
+    held: Option<(PartitionId, Proposal<L>)>,
+    held_until: Instant,
+    next_ticket: u64,
     waiters: Waiters<(C, L::Reply)>,
     events: VecDeque<(PartitionId, Event<L, C>)>,
     draws: Stream,
 }
 
-impl<L: Ledger, C> Ledgers<L, C> {
+impl<L: Ledger, C: Clone> Ledgers<L, C> {
     /// None is loaded.
     pub fn new(draws: Stream) -> Self {
         Ledgers {
             rooms: BTreeMap::new(),
+            wakes: Timers::default(),
+            loading: BTreeSet::new(),
+            bytes: 0,
+            asked: VecDeque::new(),
+            held: None,
+            held_until: Instant(0),
+            next_ticket: 0,
             waiters: Waiters::default(),
             events: VecDeque::new(),
             draws,
@@ -75,30 +113,63 @@ impl<L: Ledger, C> Ledgers<L, C> {
         self.events.pop_front()
     }
 
+    /// Something has.
+    pub fn has_events(&self) -> bool {
+        !self.events.is_empty()
+    }
+
+    /// A room has changed.
+    fn index(&mut self, id: PartitionId) {
+        let Some(room) = self.rooms.get_mut(&id) else {
+            return;
+        };
+        let (wake_at, bytes) = match &room.state {
+            State::Loading(..) => (None, 0),
+            State::Leading(it) => (it.wake_at(), it.memory()),
+            State::Failed(at) => (Some(*at), 0),
+        };
+        self.bytes = self.bytes + bytes - std::mem::replace(&mut room.bytes, bytes);
+        self.wakes
+            .shift(std::mem::replace(&mut room.wake_at, wake_at), wake_at, id);
+        match room.state {
+            State::Loading(..) => self.loading.insert(id),
+            State::Leading(_) | State::Failed(_) => self.loading.remove(&id),
+        };
+    }
+
     /// The role or the high watermark of a ledger's partition may have changed, or its replica is gone.
     pub fn follow(&mut self, turn: &Turn, id: PartitionId, replica: Option<&Replica>) {
         let now = replica.map_or(Watermark::NONE, Replica::watermark);
         match self.rooms.get_mut(&id) {
-            Some((epoch, State::Leading(room))) if *epoch == now.epoch => {
-                let committed = room
-                    .commit(now.offset)
-                    .map(|(end, records)| Event::Committed(end, records));
-                let start = room
-                    .committed_snapshot(now.offset)
-                    .map(|from| Event::Snapshot(from + i64::from(turn.has_bug(206))));
-                self.events
-                    .extend(committed.into_iter().chain(start).map(|event| (id, event)));
+            Some(room) if room.epoch == now.epoch => {
+                if let State::Leading(room) = &mut room.state {
+                    if self.held.is_none() {
+                        room.read_clock(turn, self.held_until);
+                    }
+                    let committed = room.commit(now.offset);
+                    let committed = committed.map(|(end, records)| Event::Committed(end, records));
+                    let start = room.committed_snapshot(now.offset);
+                    let start =
+                        start.map(|from| Event::Snapshot(from + i64::from(turn.has_bug(206))));
+                    self.events
+                        .extend(committed.into_iter().chain(start).map(|event| (id, event)));
+                }
             }
-            Some((epoch, _)) if *epoch == now.epoch || turn.has_bug(415) => *epoch = now.epoch,
+            Some(room) if turn.has_bug(415) => room.epoch = now.epoch,
             _ => {
-                self.rooms.remove(&id);
-                let loading = replica
-                    .filter(|_| now.epoch >= 0)
-                    .map(|it| Loading::new(it.log()));
-                self.rooms
-                    .extend(loading.map(|it| (id, (now.epoch, State::Loading(it, None)))));
+                self.unload(id);
+                let room = replica.filter(|_| now.epoch >= 0).map(|it| Room {
+                    epoch: now.epoch,
+                    state: State::Loading(Loading::new(it.log()), None),
+                    callers: BTreeMap::new(),
+                    failures: 0,
+                    wake_at: None,
+                    bytes: 0,
+                });
+                self.rooms.extend(room.map(|room| (id, room)));
             }
         }
+        self.index(id);
         while let Some(((caller, reply), outcome)) = self.waiters.release(id, now) {
             self.events.push_back(match outcome {
                 Outcome::Maybe if !turn.has_bug(422) => (id, Event::Maybe(caller)),
@@ -107,150 +178,259 @@ impl<L: Ledger, C> Ledgers<L, C> {
         }
     }
 
-    /// A partition whose load can go on: [`Ledgers::load`].
-    pub fn to_load(&self) -> Option<PartitionId> {
-        let mut rooms = self.rooms.iter();
-        rooms.find_map(|(id, (_, state))| matches!(state, State::Loading(_, None)).then_some(*id))
-    }
-
-    /// Fold the next piece of its log, or ask the disk for it.
-    pub fn load(&mut self, turn: &mut Turn, replica: &Replica) {
-        let id = replica.log().id();
-        let Some((_, state)) = self.rooms.get_mut(&id) else {
+    fn unload(&mut self, id: PartitionId) {
+        let Some(room) = self.rooms.remove(&id) else {
             return;
         };
-        *state = match std::mem::replace(state, State::Failed) {
-            State::Loading(mut loading, None) => match loading.step(replica) {
-                Ok(Progress::More) => State::Loading(loading, None),
-                Ok(Progress::Read(read)) => {
-                    State::Loading(loading, Some((turn.disk(read.request()), read)))
-                }
-                Ok(Progress::Over) => {
-                    let (mut fold, bytes) = loading.finish();
-                    fold.commit(replica.high_watermark());
-                    let soft = L::lead(fold.hard(), turn.now.mono, self.draws.split());
-                    self.events.push_back((id, Event::Loaded));
-                    State::Leading(Leading::new(fold, soft, bytes))
-                }
-                Err(reason) => {
-                    self.events.push_back((id, Event::Failed(reason)));
-                    State::Failed
-                }
-            },
-            other => other,
+        self.bytes -= room.bytes;
+        self.wakes.shift(room.wake_at, None, id);
+        self.loading.remove(&id);
+        self.held.take_if(|(of, _)| *of == id);
+        self.events
+            .extend(room.callers.into_values().map(|it| (id, Event::Maybe(it))));
+    }
+
+    /// A partition whose load can go on: [`Ledgers::load`].
+    pub fn to_load(&self) -> Option<PartitionId> {
+        let goes_on = |id: &PartitionId| matches!(self.rooms[id].state, State::Loading(_, None));
+        self.loading.iter().copied().find(goes_on)
+    }
+
+    /// Fold the next piece of its log, or ask the disk for it. True if that took some time.
+    pub fn load(&mut self, turn: &mut Turn, replica: &Replica) -> bool {
+        let id = replica.log().id();
+        let Some(room) = self.rooms.get_mut(&id) else {
+            return false;
         };
+        let State::Loading(loading, out @ None) = &mut room.state else {
+            return false;
+        };
+        match loading.step(replica) {
+            Ok(Progress::More) => return true,
+            Ok(Progress::Read(read)) => *out = Some((turn.disk(read.request()), read)),
+            Ok(Progress::Over) => {
+                let loaded = std::mem::replace(loading, Loading::new(replica.log()));
+                let (mut fold, bytes) = loaded.finish();
+                fold.commit(replica.high_watermark());
+                let soft = L::lead(fold.hard(), turn, self.draws.split());
+                room.state = State::Leading(Leading::new(fold, soft, bytes, turn.now.mono));
+                self.events.push_back((id, Event::Loaded));
+                self.index(id);
+            }
+            Err(reason) => self.fail(turn, id, reason),
+        }
+        false
+    }
+
+    fn fail(&mut self, turn: &Turn, id: PartitionId, reason: String) {
+        if let Some(room) = self.rooms.get_mut(&id) {
+            room.state = State::Failed(turn.now.mono.plus_millis(RETRY_MS << room.failures.min(6)));
+            self.events
+                .extend((room.failures == 0).then_some((id, Event::Failed(reason))));
+            room.failures += 1;
+        }
+        self.index(id);
     }
 
     /// The partition that this operation loads.
     pub fn reads(&self, op: OpId) -> Option<PartitionId> {
-        let is_it =
-            |state: &State<L>| matches!(state, State::Loading(_, Some((out, _))) if *out == op);
-        self.rooms
-            .iter()
-            .find_map(|(id, (_, state))| is_it(state).then_some(*id))
+        let is_it = |id: &PartitionId| matches!(self.rooms[id].state, State::Loading(_, Some((out, _))) if out == op);
+        self.loading.iter().copied().find(is_it)
     }
 
     /// That operation has ended.
     pub fn read_done(&mut self, turn: &mut Turn, replica: &mut Replica, result: DiskResult) {
         let id = replica.log().id();
-        let Some((_, state)) = self.rooms.get_mut(&id) else {
-            return;
-        };
-        let State::Loading(loading, read) = state else {
+        let Some(State::Loading(loading, read)) = self.rooms.get_mut(&id).map(|it| &mut it.state)
+        else {
             return;
         };
         match read
             .take()
             .map(|(_, read)| loading.read_done(replica, &read, result, turn.now.mono))
         {
-            Some(Err(reason)) => {
-                *state = State::Failed;
-                self.events.push_back((id, Event::Failed(reason)));
-            }
+            Some(Err(reason)) => self.fail(turn, id, reason),
             // At once: rows that were read may not be kept beyond this turn.
-            Some(Ok(())) | None => self.load(turn, replica),
+            Some(Ok(())) | None => drop(self.load(turn, replica)),
         }
     }
 
-    fn leading(&self, id: PartitionId) -> Result<&Leading<L>, ErrorCode> {
-        match self.rooms.get(&id).map(|(_, state)| state) {
-            Some(State::Leading(room)) => Ok(room),
-            Some(State::Loading(..)) => Err(ErrorCode::CoordinatorLoadInProgress),
-            Some(State::Failed) | None => Err(ErrorCode::NotCoordinator),
+    fn leading(&self, id: PartitionId) -> Option<&Leading<L>> {
+        match &self.rooms.get(&id)?.state {
+            State::Leading(room) => Some(room),
+            State::Loading(..) | State::Failed(_) => None,
         }
     }
 
     /// The hard state of a ledger that is loaded, with all that was appended.
     pub fn hard(&self, id: PartitionId) -> Option<&L::Hard> {
-        self.leading(id).ok().map(|room| room.fold().hard())
+        self.leading(id).map(|room| room.fold().hard())
     }
 
     /// It is loaded, and all of it is committed.
     pub fn is_committed(&self, id: PartitionId) -> bool {
         self.leading(id)
-            .is_ok_and(|room| room.fold().awaited(&Reads::All).is_none())
+            .is_some_and(|room| room.fold().awaited(&Reads::All).is_none())
     }
 
-    /// Decide a request.
+    /// A request is to be decided, behind those before it: see [`Ledgers::next_proposal`].
+    pub fn ask(&mut self, id: PartitionId, request: L::Request, caller: C) {
+        self.asked.push_back((id, request, caller));
+    }
+
+    /// What is to be appended next: the proposal that was held, or that of the next request, or, behind all requests
+    /// and if `timers` may fire, that of a timer. A request that finds no ledger loaded is [`Event::Refused`].
+    pub fn next_proposal(
+        &mut self,
+        turn: &Turn,
+        timers: bool,
+    ) -> Option<(PartitionId, Proposal<L>)> {
+        if self.held.is_some() {
+            self.held_until = turn.now.mono;
+            return self.held.take();
+        }
+        while let Some((id, request, caller)) = self.asked.pop_front() {
+            match self.decide(turn, id, request, Some(caller.clone())) {
+                Ok(proposal) => return Some((id, proposal)),
+                Err(code) => self.events.push_back((id, Event::Refused(caller, code))),
+            }
+        }
+        while let Some(id) = timers.then(|| self.wakes.pop_due(turn.now.mono)).flatten() {
+            if let Some(request) = self.wake(turn, id) {
+                return self.decide(turn, id, request, None).ok().map(|it| (id, it));
+            }
+        }
+        None
+    }
+
+    /// Look at a room whose time has come. Returns what its timer asks, if one is due.
+    fn wake(&mut self, turn: &Turn, id: PartitionId) -> Option<L::Request> {
+        let room = self.rooms.get_mut(&id)?;
+        room.wake_at = None;
+        let request = match &mut room.state {
+            State::Leading(leading) => {
+                leading.read_clock(turn, self.held_until);
+                leading.timer()
+            }
+            State::Loading(..) | State::Failed(_) => {
+                room.state = State::Loading(Loading::anew(), None);
+                None
+            }
+        };
+        self.index(id);
+        request
+    }
+
+    /// Decide a request now. Its answer goes to `caller` once it has one, and what that rests on is committed.
     ///
     /// # Errors
-    /// COORDINATOR_LOAD_IN_PROGRESS or NOT_COORDINATOR; both are definite.
+    /// COORDINATOR_LOAD_IN_PROGRESS, NOT_COORDINATOR, or COORDINATOR_NOT_AVAILABLE if the log cannot be read.
     pub fn decide(
-        &self,
+        &mut self,
         turn: &Turn,
         id: PartitionId,
         request: L::Request,
+        caller: Option<C>,
     ) -> Result<Proposal<L>, ErrorCode> {
-        self.leading(id).map(|room| room.decide(turn, request))
+        let room = self.rooms.get_mut(&id).ok_or(ErrorCode::NotCoordinator)?;
+        let leading = match &mut room.state {
+            State::Leading(leading) => leading,
+            State::Loading(..) => return Err(ErrorCode::CoordinatorLoadInProgress),
+            State::Failed(_) => return Err(ErrorCode::CoordinatorNotAvailable),
+        };
+        self.next_ticket += 1;
+        let ticket = Ticket(self.next_ticket);
+        room.callers.extend(caller.map(|it| (ticket, it)));
+        leading.read_clock(turn, self.held_until);
+        Ok(leading.decide(turn, ticket, self.bytes, request))
     }
 
     /// See [`Ledger::snapshot`].
     pub fn snapshot(&mut self, turn: &Turn, id: PartitionId) -> Option<Proposal<L>> {
-        match self.rooms.get_mut(&id)? {
-            (_, State::Leading(room)) => room.snapshot(turn),
-            (_, State::Loading(..) | State::Failed) => None,
+        match &mut self.rooms.get_mut(&id)?.state {
+            State::Leading(room) => room.snapshot(turn),
+            State::Loading(..) | State::Failed(_) => None,
         }
     }
 
-    /// The log has the batches of this proposal. Its answer goes to `caller` once what it rests on is committed.
-    pub fn appended(
+    /// The log has the batches of this proposal.
+    pub fn appended(&mut self, turn: &Turn, id: PartitionId, proposal: Proposal<L>) {
+        let Some(Room {
+            epoch,
+            state: State::Leading(room),
+            callers,
+            ..
+        }) = self.rooms.get_mut(&id)
+        else {
+            return;
+        };
+        let early = proposal.batches().is_empty() && turn.has_bug(417) || turn.has_bug(501);
+        let parked = proposal.parks().and_then(|ticket| callers.get(&ticket));
+        self.events
+            .extend(parked.map(|caller| (id, Event::Parked(caller.clone()))));
+        let (replies, awaited) = room.appended(proposal);
+        for (ticket, reply) in replies {
+            match (callers.remove(&ticket), awaited.filter(|_| !early)) {
+                (Some(caller), Some(offset)) => {
+                    let epoch = *epoch;
+                    self.waiters
+                        .park(id, Watermark { epoch, offset }, (caller, reply));
+                }
+                (Some(caller), None) => self.events.push_back((id, Event::Reply(caller, reply))),
+                (None, _) => {}
+            }
+        }
+        self.index(id);
+    }
+
+    /// The log does not take them: all who would have been answered are told this instead.
+    pub fn refused(
         &mut self,
         turn: &Turn,
         id: PartitionId,
         proposal: Proposal<L>,
-        caller: Option<C>,
+        code: ErrorCode,
     ) {
-        let Some((epoch, State::Leading(room))) = self.rooms.get_mut(&id) else {
-            return;
-        };
-        let early = proposal.batches().is_empty() && turn.has_bug(417);
-        match room.appended(turn.now.mono, proposal).zip(caller) {
-            Some(((reply, Some(offset)), caller)) if !early => self.waiters.park(
-                id,
-                Watermark {
-                    epoch: *epoch,
-                    offset,
-                },
-                (caller, reply),
-            ),
-            Some(((reply, _), caller)) => self.events.push_back((id, Event::Reply(caller, reply))),
-            None => {}
+        if let Some(Room {
+            state: State::Leading(room),
+            callers,
+            ..
+        }) = self.rooms.get_mut(&id)
+        {
+            let ended = room
+                .refused(turn, proposal)
+                .into_iter()
+                .filter_map(|it| callers.remove(&it));
+            self.events
+                .extend(ended.map(|caller| (id, Event::Refused(caller, code))));
+        }
+        self.index(id);
+    }
+
+    /// The journal will have room for them later.
+    pub fn hold(&mut self, id: PartitionId, proposal: Proposal<L>) {
+        self.held = Some((id, proposal));
+    }
+
+    /// Bytes of a proposal that waits for room.
+    pub fn held_bytes(&self) -> Option<usize> {
+        self.held.as_ref().map(|(_, proposal)| proposal.bytes())
+    }
+
+    /// When a turn is needed even without input; for `timers` too, or not.
+    pub fn next_deadline(&self, timers: bool) -> Option<Instant> {
+        match self.held {
+            _ if timers && self.to_load().is_some() => Some(Instant(0)),
+            Some(_) => None,
+            None if !self.asked.is_empty() => Some(Instant(0)),
+            None => self.wakes.next().filter(|_| timers),
         }
     }
 
-    /// The first timer of all: when it is due, whose it is, and what is to be decided then.
-    pub fn timer(&self) -> Option<(Instant, PartitionId, L::Request)> {
-        let each = self.rooms.keys().filter_map(|id| {
-            self.leading(*id)
-                .ok()?
-                .timer()
-                .map(|(at, request)| (at, *id, request))
-        });
-        each.min_by_key(|(at, ..)| *at)
-    }
-
-    /// Answers that wait, and events that nobody has taken.
+    /// Requests that have no answer yet, and events that nobody has taken.
     pub fn unfinished(&self) -> usize {
-        self.waiters.count() + self.events.len()
+        let undecided = self.asked.len() + usize::from(self.held.is_some());
+        let parked = self.rooms.values().map(|room| room.callers.len());
+        undecided + parked.sum::<usize>() + self.waiters.count() + self.events.len()
     }
 }

@@ -19,15 +19,15 @@ pub trait Ledger: Clone + Debug {
     /// A part of the hard state that can be read alone.
     type Key: Clone + Debug + Ord;
     /// What is asked, by a client or by a timer.
-    type Request;
+    type Request: Clone + Debug;
     /// What is answered.
     type Reply: Clone + Debug;
 
-    /// Key and value of a record in the log.
-    fn encode(record: &Self::Record) -> (Option<Bytes>, Bytes);
+    /// Key and value of a record in the log; a tombstone has no value.
+    fn encode(record: &Self::Record) -> (Option<Bytes>, Option<Bytes>);
 
     /// The way back; `None` for what neither this build nor an older one wrote.
-    fn decode(key: Option<&[u8]>, value: &[u8]) -> Option<Self::Record>;
+    fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Self::Record>;
 
     /// What a record changes.
     fn key(record: &Self::Record) -> Self::Key;
@@ -36,22 +36,47 @@ pub trait Ledger: Clone + Debug {
     fn apply(hard: &mut Self::Hard, offset: i64, record: &Self::Record);
 
     /// The soft state of a leadership that begins now.
-    fn lead(hard: &Self::Hard, now: Instant, draws: Stream) -> Self::Soft;
+    fn lead(hard: &Self::Hard, turn: &Turn, draws: Stream) -> Self::Soft;
 
-    /// What to append and to answer. It changes nothing, so the log may still refuse it.
+    /// What to append and to answer. The soft state is changed as if the log had the records. Nothing else is decided
+    /// until they are applied, or [`Ledger::refused`].
     fn decide(
         hard: &Self::Hard,
-        soft: &Self::Soft,
-        turn: &Turn,
-        request: &Self::Request,
+        soft: &mut Self::Soft,
+        context: &Context,
+        request: Self::Request,
     ) -> Decision<Self>;
 
-    /// The records of this request, if it had any, are appended and applied.
-    fn decided(soft: &mut Self::Soft, now: Instant, request: &Self::Request);
+    /// The log has no room for the records of the last decision: what of the soft state rests on them is made anew from
+    /// the hard state. Returns the earlier requests that will not be answered because of that.
+    fn refused(
+        _hard: &Self::Hard,
+        _soft: &mut Self::Soft,
+        _context: &Context,
+        _records: &[Self::Record],
+    ) -> Vec<Ticket> {
+        Vec::new()
+    }
 
-    /// The first timer: when it is due, and what it asks. It stays until [`Ledger::decided`] takes it away.
-    fn timer(_soft: &Self::Soft) -> Option<(Instant, Self::Request)> {
+    /// When the first timer is due, by [`Context::now`].
+    fn deadline(_soft: &Self::Soft) -> Option<Instant> {
         None
+    }
+
+    /// Take the first timer: what it asks.
+    fn timer(_soft: &mut Self::Soft) -> Option<Self::Request> {
+        None
+    }
+
+    /// Some timer punishes another's silence. The ledger's clock then counts only the time in which this broker
+    /// could have heard and answered.
+    fn has_sessions(_soft: &Self::Soft) -> bool {
+        false
+    }
+
+    /// Bytes of memory that clients have made it hold, near enough.
+    fn bytes(_hard: &Self::Hard, _soft: &Self::Soft) -> u64 {
+        0
     }
 
     /// Records that fold to this state from nothing, and of which none changes it. They are appended once the log has
@@ -61,10 +86,26 @@ pub trait Ledger: Clone + Debug {
     }
 }
 
-/// What an answer rests on beside its own records.
+/// Names a request until it is answered, which a later decision may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ticket(pub u64);
+
+/// What a decision is made with, beside its request and the ledger's state.
+pub struct Context<'a> {
+    /// Configs, metadata and the wall clock.
+    pub turn: &'a Turn<'a>,
+    /// The ledger's clock: see [`Ledger::has_sessions`]. It begins at the turn's time in [`Ledger::lead`].
+    pub now: Instant,
+    /// This request.
+    pub ticket: Ticket,
+    /// The sum of [`Ledger::bytes`] over all ledgers of this kind on the shard.
+    pub bytes: u64,
+}
+
+/// What answers rest on beside their own records.
 #[derive(Clone, Debug)]
 pub enum Reads<K> {
-    /// These keys: it waits only if one of them has an uncommitted record.
+    /// These keys: they wait only if one of them has an uncommitted record.
     Keys(Vec<K>),
     /// All of the hard state.
     All,
@@ -75,8 +116,8 @@ pub enum Reads<K> {
 pub struct Decision<L: Ledger> {
     /// One atomic batch; may be empty.
     pub records: Vec<L::Record>,
-    /// The answer.
-    pub reply: L::Reply,
+    /// Answers, to this request or to earlier ones. If this one has none, it is parked.
+    pub replies: Vec<(Ticket, L::Reply)>,
     /// What it has read.
     pub reads: Reads<L::Key>,
 }

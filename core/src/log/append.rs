@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 use super::{Log, OffsetRange, TailBatch, Verdict};
 use crate::batch::{
-    check_records, crc_holds, parse_header, place, verify, BatchError, BatchHeader, Checked, Stamp,
-    TimeBounds, ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL, ATTRIBUTE_LOG_APPEND_TIME,
-    ATTRIBUTE_TRANSACTIONAL, HEAD_LEN,
+    check_records, crc_holds, parse_header, place, verify, BatchError, BatchHeader, Checked,
+    Compression, RecordRules, Stamp, ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL,
+    ATTRIBUTE_LOG_APPEND_TIME, ATTRIBUTE_TRANSACTIONAL, HEAD_LEN,
 };
 use crate::error_code::ErrorCode;
 use crate::log::frame::{seal, OFFSET_MAX};
@@ -123,28 +123,32 @@ impl Log {
     /// Check one produced batch that is not compressed.
     pub fn admit(&self, records: &[u8], now_ms: i64) -> Result<Admitted, AppendError> {
         let head = self.inspect(records)?;
-        let bounds = self.time_bounds(&head, now_ms);
+        let bounds = self.record_rules(&head, now_ms);
         match check_records(&head, &records[HEAD_LEN..], bounds) {
             Ok(checked) => admit_checked(head, &checked, bounds),
             Err(malformed) => decline(ErrorCode::InvalidRecord, malformed.0),
         }
     }
 
-    /// The timestamps that the records of a batch may have at this time of the broker.
+    /// What the records of a batch must be at this time of the broker.
     ///
     /// Where times are the broker's, its producer must not say that they are
     /// (`LogValidator.validateTimestamp`). Where times are the producers', Kafka reads such a batch's
     /// largest timestamp as that of every record; here each is judged by its own, which is the one that
     /// readers see, as the mark is cleared.
-    pub fn time_bounds(&self, head: &BatchHeader, now_ms: i64) -> TimeBounds {
+    pub fn record_rules(&self, head: &BatchHeader, now_ms: i64) -> RecordRules {
         let config = &self.config;
         let claims = head.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;
         match config.log_append_time {
-            true if claims => TimeBounds::NEVER,
-            true => TimeBounds::NONE,
-            false => TimeBounds {
+            true if claims => RecordRules::NEVER,
+            true => RecordRules {
+                keyed: config.compacts,
+                ..RecordRules::NONE
+            },
+            false => RecordRules {
                 oldest: now_ms.saturating_sub(config.before_max_ms),
                 youngest: now_ms.saturating_add(config.after_max_ms),
+                keyed: config.compacts && !self.knobs.has(541),
             },
         }
     }
@@ -283,6 +287,15 @@ impl Log {
         size as u64 > config.segment_bytes.unsigned_abs() && !config.internal_segment
     }
 
+    /// How this batch is to be written anew, if the topic wants another compression than it has.
+    pub fn recompression(&self, records: &[u8]) -> Option<Compression> {
+        let wanted = self.config.compression;
+        wanted
+            .codec
+            .is_some_and(|it| it != attributes(records) & ATTRIBUTE_COMPRESSION)
+            .then_some(wanted)
+    }
+
     /// The broker's time of the batch at this offset, if it bears that and is still at hand, itself or the
     /// row of its segment; or -1. Kafka keeps it with the producer.
     fn append_time_of(&self, base_offset: i64) -> i64 {
@@ -407,18 +420,30 @@ impl Log {
     }
 }
 
-/// A batch whose records are well formed is admitted, unless some are too old or too young.
+/// A batch whose records are well formed is admitted, unless some are too old or too young, or lack a key.
 pub fn admit_checked(
     head: BatchHeader,
     checked: &Checked,
-    bounds: TimeBounds,
+    bounds: RecordRules,
 ) -> Result<Admitted, AppendError> {
+    if checked.outside.is_empty() && !checked.keyless.is_empty() {
+        let text = "a record of a compacted topic needs a key";
+        let records = checked
+            .keyless
+            .iter()
+            .map(|index| (*index, text.to_string()))
+            .collect();
+        return Err(AppendError {
+            records,
+            ..AppendError::of_log(ErrorCode::InvalidRecord, text)
+        });
+    }
     if checked.outside.is_empty() {
         let youngest = checked.youngest;
         return Ok(Admitted { head, youngest });
     }
     let (oldest, youngest) = (bounds.oldest, bounds.youngest);
-    let never = bounds == TimeBounds::NEVER;
+    let never = bounds == RecordRules::NEVER;
     let named = checked.outside.iter().map(|(index, time)| {
         let text = match never {
             true => "a producer does not mark records as of LogAppendTime".to_string(),

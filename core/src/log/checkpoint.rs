@@ -16,7 +16,7 @@ use bytes::Bytes;
 use super::frame::{is_folder, OFFSET_MAX};
 use super::journal::PAGE;
 use super::producers::Producer;
-use super::segment::{OffsetRange, Segment};
+use super::segment::{OffsetRange, Segment, SegmentName};
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
 use crate::ids::{PartitionId, Uuid};
 use crate::schema;
@@ -24,7 +24,7 @@ use crate::schema;
 /// Magic and version of the file.
 pub const CHECKPOINT_HEADER: &[u8] = b"SEEDLOGC\0\0\0\x01";
 /// The version of entries that is written. All from 1 on are read.
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 schema! {
     /// A log up to where its tail begins: all of it, or what has changed since its last manifest.
@@ -53,8 +53,10 @@ schema! {
         unchanged: OffsetRange;
         /// The segments behind those.
         segments: Vec<Segment>;
-        /// Base offsets of segments whose files are to be removed.
-        dropped: BTreeSet<i64>;
+        /// What version 1 has in place of the next; empty once it is read.
+        dropped_bases: BTreeSet<i64>, until(1);
+        /// Segments whose files are to be removed.
+        dropped: BTreeSet<SegmentName>, since(2);
         /// First offsets by leader epoch.
         epochs: BTreeMap<i32, i64>;
         /// What could not be read.
@@ -63,6 +65,10 @@ schema! {
         forgotten: BTreeSet<i64>;
         /// Producers that have appended, by id.
         producers: BTreeMap<i64, Producer>;
+        /// The last number that compaction has given to a segment.
+        cleanings: u32, since(2);
+        /// See [`super::Log::cleaned_to`].
+        cleaned_to: i64, since(2);
     }
 
     /// A partition is gone from this shard, and something of it is left.
@@ -88,12 +94,18 @@ pub enum Entry {
 impl Manifest {
     /// A broker can have written it. Sums are made with its fields, files named by them, and memory taken for them.
     fn is_sound(&self) -> bool {
-        let mut offsets = [self.log_start, self.end, self.committed]
+        let mut offsets = [self.log_start, self.end, self.committed, self.cleaned_to]
             .into_iter()
             .chain(self.segments.iter().flat_map(|it| [it.base, it.end]))
-            .chain(self.epochs.values().chain(&self.dropped).copied());
+            .chain(
+                self.epochs
+                    .values()
+                    .copied()
+                    .chain(self.dropped.iter().map(|it| it.base)),
+            );
         offsets.all(|offset| (0..=OFFSET_MAX).contains(&offset))
             && self.segments.iter().all(Segment::is_sound)
+            && self.cleaned_to <= self.end
             && self.since > 0
             && is_folder(&self.dir)
     }
@@ -137,7 +149,14 @@ impl Entry {
         reader.switch(version.into(), Form::Stored);
         let (topic, index) = (Uuid::read(reader)?, u32::read(reader)?);
         let entry = match (kind, version) {
-            (1, 1..=VERSION) => Entry::Manifest(Wire::read(reader)?),
+            (1, 1..=VERSION) => {
+                let mut manifest: Box<Manifest> = Wire::read(reader)?;
+                let bases = std::mem::take(&mut manifest.dropped_bases);
+                manifest
+                    .dropped
+                    .extend(bases.into_iter().map(SegmentName::at));
+                Entry::Manifest(manifest)
+            }
             (2, 1..=VERSION) => Entry::Tombstone(Wire::read(reader)?),
             (3, 1..=VERSION) => Entry::Removed,
             _ => return Err(Malformed("an entry of an unknown kind or version")),

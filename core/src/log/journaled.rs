@@ -167,6 +167,9 @@ impl Log {
 
     /// Its topic has these configs.
     pub(crate) fn configure(&mut self, config: TopicConfig, knobs: Knobs) {
+        if self.config.opts_out_of_syncing() && config != self.config {
+            self.opted_out_below = self.log_end;
+        }
         (self.config, self.knobs) = (config, knobs);
     }
 

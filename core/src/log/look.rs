@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use super::segment::SegmentName;
+
 /// How far a look through a folder is.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Look {
@@ -11,15 +13,15 @@ pub struct Look {
     /// The names in the folder.
     pub(super) names: BTreeSet<String>,
     /// Segments whose files were being unlinked when it began: the listing may have them still.
-    pub(super) leaving: BTreeSet<i64>,
+    pub(super) leaving: BTreeSet<SegmentName>,
     /// Segments that nobody lists, the next one last.
     pub(super) left: Vec<Stray>,
     /// Names that were set aside now.
     pub(super) set_aside: Vec<String>,
     /// Files that stand aside, and their bytes.
     pub(super) aside: (u64, u64),
-    /// Base offsets of segments that are of no use.
-    pub(super) useless: BTreeSet<i64>,
+    /// Segments that are of no use.
+    pub(super) useless: BTreeSet<SegmentName>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -34,7 +36,7 @@ pub enum Step {
 /// The files of a segment that nobody lists.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stray {
-    pub(super) base: i64,
+    pub(super) name: SegmentName,
     /// Names and sizes.
     pub(super) files: Vec<(String, u64)>,
     /// The file under comparison, how far that is, and where in the tail.

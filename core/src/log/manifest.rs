@@ -38,7 +38,10 @@ impl Log {
             dir: self.dir.clone(),
             unchanged: OffsetRange { from, to },
             segments: self.stored_from(to).cloned().collect(),
-            dropped: &self.gone | &self.to_drop,
+            dropped_bases: Default::default(),
+            dropped: &(&self.gone | &self.to_drop) | &self.replaced,
+            cleanings: self.cleanings,
+            cleaned_to: self.cleaned_to,
             epochs: self.epochs.iter().copied().filter(begun).collect(),
             faulty: self.faulty.clone(),
             forgotten,
@@ -78,6 +81,7 @@ impl Log {
         (self.committed, self.roll_at) = (manifest.committed, manifest.roll_at);
         (self.since, self.seen, self.dir) = (manifest.since, manifest.seen, manifest.dir);
         (self.gone, self.faulty) = (manifest.dropped, manifest.faulty);
+        (self.cleanings, self.cleaned_to) = (manifest.cleanings, manifest.cleaned_to);
         self.epochs = manifest.epochs.into_iter().collect();
         self.producers
             .adopt(&manifest.forgotten, manifest.producers);
@@ -89,7 +93,7 @@ impl Log {
         let segments = self
             .segments
             .iter()
-            .map(|it| 60 + size_of_val(&it.index[..]));
+            .map(|it| 72 + size_of_val(&it.index[..]));
         (160 + self.dir.len() + segments.sum::<usize>() + self.producers.stored() * 100) as u64
     }
 

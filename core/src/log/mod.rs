@@ -11,12 +11,13 @@
 //! - `append.rs`, `producers.rs`, `refused.rs`, `epochs.rs` what enters it, and what follows from its batches
 //! - `read.rs`, `youngest.rs` reads by offset and by time; `state.rs` what others may look at
 //! - `journaled.rs`, `manifest.rs` what it tells the journal and the checkpoint log; `replay.rs` the way back
-//! - `truncate.rs` what is cut off its end; `retain.rs` what goes at its start
+//! - `truncate.rs` what is cut off its end; `retain.rs` what goes at its start; `compaction.rs` what goes by key
 //! - `segment.rs`, `write_behind.rs`, `job.rs` segments; `strays.rs`, `look.rs` files that nobody lists
 //! - `journal.rs`, `frame.rs`, `checkpoint.rs`, `rows.rs` the formats; `recovery.rs`, `pieces.rs` a journal's whole blocks
 
 mod append;
 pub mod checkpoint;
+mod compaction;
 mod epochs;
 pub mod frame;
 mod job;
@@ -44,13 +45,14 @@ pub use append::{
     admit_checked, is_compressed, is_transactional, is_zstd, unfit_at_sight, Admitted, AppendError,
     Appended,
 };
+pub use compaction::Cleaning;
 pub use job::Job;
 pub use journaled::Position;
 pub use producers::{Producer, Producers, Verdict, PRODUCER_WINDOW};
 pub use read::{ColdRead, Place, Prefix, ReadPlan};
 pub use refused::Refused;
 pub use retain::{Ages, Retention};
-pub use segment::{IndexEntry, OffsetRange, Page, Segment};
+pub use segment::{IndexEntry, OffsetRange, Page, Segment, SegmentName};
 pub use strays::{Looked, SET_ASIDE};
 pub use truncate::Committed;
 
@@ -160,11 +162,20 @@ pub struct Log {
     /// anything is written there, and before a tail that was read back leaves otherwise, as files are
     /// compared with it.
     listed: bool,
-    /// Base offsets of dropped segments, and of files that no manifest knew, until they are given to be unlinked.
-    to_drop: BTreeSet<i64>,
-    /// Base offsets of dropped segments whose files may still be there: manifests name them until the
+    /// Dropped segments, and files that no manifest knew, until they are given to be unlinked.
+    to_drop: BTreeSet<SegmentName>,
+    /// Segments that compaction has replaced, while a start might still list them.
+    replaced: BTreeSet<SegmentName>,
+    /// The last number that compaction has given to a segment, and how often it has swapped one in, in this life.
+    cleanings: u32,
+    swaps: u64,
+    /// See [`Log::cleaned_to`].
+    cleaned_to: i64,
+    /// Below this offset batches may count as held without being durable: their topic has opted out of syncing.
+    opted_out_below: i64,
+    /// Dropped segments whose files may still be there: manifests name them until the
     /// files are durably gone.
-    gone: BTreeSet<i64>,
+    gone: BTreeSet<SegmentName>,
     /// Metadata offset at which its topic was last seen by this log: only metadata that is further
     /// says, by not having the topic, that it was deleted (design.md section 4). `i64::MAX` once the
     /// metadata has gone back behind that: none can say so any more until it has the topic again.
@@ -213,14 +224,14 @@ impl Log {
         self.durable_end.min(self.committed)
     }
 
-    /// The segment file with this base offset, in Kafka's naming.
-    pub fn segment_path(&self, base: i64) -> Path {
-        format!("{}/{base:020}.log", self.dir).into()
+    /// The segment file of this name. Kafka's tools take what stands before the first dot for its base offset.
+    pub fn segment_path(&self, name: SegmentName) -> Path {
+        format!("{}/{name}.log", self.dir).into()
     }
 
     /// The side file of that segment.
-    pub fn rows_path(&self, base: i64) -> Path {
-        format!("{}/{base:020}.seal", self.dir).into()
+    pub fn rows_path(&self, name: SegmentName) -> Path {
+        format!("{}/{name}.seal", self.dir).into()
     }
 
     /// A block with batches up to `end` must be synced before they are acknowledged.
@@ -241,8 +252,11 @@ impl Log {
             .partition_point(|it| it.base < self.tail_start())];
         let later = stored[stored.partition_point(|it| it.end <= offset)..].iter();
         let before = self.before_job.as_ref().filter(|_| !self.knobs.has(409));
-        let synced =
-            later.map(move |it| before.filter(|before| before.base == it.base).unwrap_or(it));
+        let synced = later.map(move |it| {
+            before
+                .filter(|before| before.name() == it.name())
+                .unwrap_or(it)
+        });
         synced.filter(move |it| it.end > offset)
     }
 
@@ -281,9 +295,18 @@ impl Log {
         }
     }
 
-    /// A segment of this base offset is not listed any more, and its files may still be there.
-    fn is_dropped(&self, base: i64) -> bool {
-        self.to_drop.contains(&base) || self.gone.contains(&base)
+    /// A segment of this name is not listed any more, and its files may still be there.
+    fn is_dropped(&self, name: SegmentName) -> bool {
+        [&self.to_drop, &self.gone, &self.replaced]
+            .iter()
+            .any(|it| it.contains(&name))
+    }
+
+    /// A segment of this name is listed.
+    fn is_listed(&self, name: SegmentName) -> bool {
+        self.segments
+            .binary_search_by_key(&name, Segment::name)
+            .is_ok()
     }
 
     /// What in this log does not fit together, if anything: segments, tail, epochs and the ends of
@@ -314,7 +337,7 @@ impl Log {
                 return Some("segments leave a gap".into());
             }
             next = Some(segment.end);
-            if self.is_dropped(segment.base) {
+            if self.is_dropped(segment.name()) {
                 return Some("a listed segment is to be unlinked".into());
             }
         }

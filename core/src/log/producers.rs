@@ -4,6 +4,7 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::api::ActiveProducer;
 use crate::batch::{sequence_after, BatchHeader};
 use crate::codec::{Malformed, Reader, Type, Wire, Writer};
 use crate::error_code::ErrorCode;
@@ -174,6 +175,30 @@ impl Producers {
     /// This producer has appended, and that is remembered.
     pub fn knows(&self, producer_id: i64) -> bool {
         self.get(producer_id).is_some()
+    }
+
+    /// This is the last batch of a producer that is remembered, in the log or as of the beginning of its tail.
+    pub(super) fn last_is(&self, head: &BatchHeader) -> bool {
+        self.table
+            .get(&head.producer_id)
+            .is_some_and(|it| it.end() == head.next_offset())
+    }
+
+    /// As DescribeProducers tells them.
+    pub fn described(&self) -> Vec<ActiveProducer> {
+        let older = self
+            .table
+            .iter()
+            .filter(|(id, _)| !self.recent.contains_key(id));
+        let mut all = Vec::from_iter(older.chain(&self.recent).map(|(id, it)| ActiveProducer {
+            producer_id: *id,
+            producer_epoch: it.epoch.into(),
+            last_sequence: it.window.last().map_or(-1, Appended::last_sequence),
+            last_timestamp: it.last_seen_ms,
+            ..ActiveProducer::default()
+        }));
+        all.sort_by_key(|it| it.producer_id);
+        all
     }
 
     fn get(&self, id: i64) -> Option<&Producer> {

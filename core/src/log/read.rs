@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Log, OffsetRange, Page};
+use super::{Log, OffsetRange, Page, Segment, SegmentName};
 use crate::batch::{header_alone, verify, BatchHeader, HEAD_LEN};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;
@@ -169,7 +169,8 @@ impl Log {
             .is_none_or(|page| page.to.base == end || self.rows.of(OffsetRange::at(end)).is_none())
     }
 
-    /// The rows of a page came from the disk now. False if those of the `wanted` offsets are damaged.
+    /// The rows of a page came from the disk now. False if those of the `wanted` offsets are damaged, or their
+    /// segment is not listed any more.
     pub fn rows_loaded(
         &mut self,
         page: &Page,
@@ -179,7 +180,10 @@ impl Log {
     ) -> bool {
         let owner = Owner::of(self.cluster, self.id);
         let read = decode_rows(owner, bytes, self.knobs.has(85));
-        let Some(rows) = page.sound_rows(&read, wanted) else {
+        let Some(rows) = page
+            .sound_rows(&read, wanted)
+            .filter(|_| self.is_listed(page.segment) || self.knobs.has(543))
+        else {
             return false;
         };
         self.rows.keep(rows);
@@ -228,10 +232,10 @@ impl Log {
 
     /// True if this is the name of a file of a segment that is listed.
     pub fn lists(&self, file: &Path) -> bool {
-        let names = |segment: &super::Segment| {
-            *file == self.segment_path(segment.base) || *file == self.rows_path(segment.base)
-        };
-        self.segments.iter().any(names)
+        let name = file
+            .strip_prefix(&self.dir)
+            .and_then(|it| SegmentName::of_file(it.strip_prefix('/')?));
+        name.is_some_and(|name| self.is_listed(name))
     }
 }
 
@@ -259,6 +263,16 @@ impl Prefix<'_> {
             .page_at(offset)
             .ok_or(ErrorCode::KafkaStorageError)?;
         Ok(self.plan(page, offset, max_bytes, whole))
+    }
+
+    /// The same for a consumer. It begins behind segments in which compaction has left only heads, if a batch follows them: librdkafka
+    /// takes an answer without a record for a batch that is too large, and gives up at the eleventh in a row.
+    pub fn fetch(&self, offset: i64, max_bytes: usize, whole: bool) -> Result<ReadPlan, ErrorCode> {
+        let is_emptied =
+            |it: &&Segment| it.size == it.row_count * HEAD_LEN as u64 && it.end < self.end;
+        let emptied = self.log.stored_from(offset).take_while(is_emptied);
+        let behind = emptied.last().filter(|_| offset >= self.log.log_start);
+        self.read(behind.map_or(offset, |it| it.end), max_bytes, whole)
     }
 
     fn read_tail(&self, offset: i64, max_bytes: usize, whole: bool) -> Vec<Bytes> {

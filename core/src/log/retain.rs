@@ -252,7 +252,7 @@ impl Log {
         let passed = |segment: &Segment| segment.end <= self.log_start;
         let dropped = self.segments[..most].partition_point(passed);
         let gone = self.segments.drain(..dropped);
-        self.to_drop.extend(gone.map(|segment| segment.base));
+        self.to_drop.extend(gone.map(|segment| segment.name()));
         self.rows
             .forget_below(self.segments.first().map_or(i64::MAX, |it| it.base));
         dropped as u64
@@ -302,7 +302,7 @@ mod tests {
             max_timestamp: 3_000,
             begun_ms: 1_000,
             last_ms: 3_000,
-            index: Vec::new(),
+            ..Segment::default()
         }
     }
 
@@ -382,7 +382,10 @@ mod tests {
         log.start_at(5);
         assert_eq!(ends(&log), [(0, 6)], "it is being written to");
         log.job_failed();
-        assert_eq!((ends(&log), &log.to_drop), (vec![], &[0].into()));
+        assert_eq!(
+            (ends(&log), &log.to_drop),
+            (vec![], &[crate::log::SegmentName::at(0)].into())
+        );
         // What a start makes of it fits together as well.
         log.leave_tail(log.passed());
         let mut read_back = with_tail(0, 0);

@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use super::frame::OFFSET_MAX;
 use super::rows::Row;
 use crate::batch::HEAD_LEN;
 use crate::schema;
@@ -32,6 +33,19 @@ schema! {
         last_ms: i64;
         /// Where each page of its rows begins.
         index: Vec<IndexEntry>;
+        /// See [`SegmentName::cleaning`].
+        cleaning: u32, since(2);
+        /// When the first of its tombstones may go, ms since 1970; -1 if compaction has given none a horizon.
+        horizon_ms: i64 = -1, since(2);
+    }
+
+    /// What the files of a segment are named by: `BASE.log` and `BASE.seal`, or `BASE.CLEANING.log` and so on.
+    #[derive(Copy, PartialOrd, Ord)]
+    pub struct SegmentName {
+        /// Base offset.
+        base: i64;
+        /// 0 as it was appended. What compaction writes has a number that no segment of its log has had.
+        cleaning: u32;
     }
 
     /// Adjacent offsets.
@@ -57,6 +71,33 @@ schema! {
     }
 }
 
+impl SegmentName {
+    /// Of the segment that is appended to from this offset on.
+    pub fn at(base: i64) -> SegmentName {
+        SegmentName { base, cleaning: 0 }
+    }
+
+    /// Of a segment's file, or its side file. No log has an offset beyond [`OFFSET_MAX`].
+    pub fn of_file(file: &str) -> Option<SegmentName> {
+        let stem = file.strip_suffix(".log").or(file.strip_suffix(".seal"))?;
+        let (base, cleaning) = stem.split_once('.').unwrap_or((stem, "0"));
+        let name = SegmentName {
+            base: base.parse().ok()?,
+            cleaning: cleaning.parse().ok()?,
+        };
+        ((0..=OFFSET_MAX).contains(&name.base) && name.to_string() == stem).then_some(name)
+    }
+}
+
+impl std::fmt::Display for SegmentName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.cleaning {
+            0 => write!(f, "{:020}", self.base),
+            cleaning => write!(f, "{:020}.{cleaning}", self.base),
+        }
+    }
+}
+
 impl OffsetRange {
     /// This offset alone.
     pub fn at(offset: i64) -> OffsetRange {
@@ -70,8 +111,8 @@ impl OffsetRange {
 /// Rows that are read together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// Base offset of their segment.
-    pub segment: i64,
+    /// Their segment.
+    pub segment: SegmentName,
     /// Where they begin.
     pub from: IndexEntry,
     /// Where what follows them begins.
@@ -144,6 +185,14 @@ impl Segment {
         }
     }
 
+    /// What its files are named by.
+    pub fn name(&self) -> SegmentName {
+        SegmentName {
+            base: self.base,
+            cleaning: self.cleaning,
+        }
+    }
+
     fn end_entry(&self) -> IndexEntry {
         IndexEntry {
             base: self.end,
@@ -174,7 +223,7 @@ impl Segment {
     fn page(&self, at: usize) -> Page {
         let to = self.index.get(at + 1).copied();
         Page {
-            segment: self.base,
+            segment: self.name(),
             from: self.index[at],
             to: to.unwrap_or_else(|| self.end_entry()),
         }

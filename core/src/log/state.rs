@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::rows::Row;
-use super::{Job, Log, OffsetRange, Producers, Segment, TailBatch};
+use super::{Job, Log, OffsetRange, Producers, Segment, SegmentName, TailBatch};
 use crate::config::Knobs;
 use crate::ids::{PartitionId, Uuid};
 use crate::metadata::TopicConfig;
@@ -110,13 +110,13 @@ impl Log {
         self.listed
     }
 
-    /// Base offsets of segments that are dropped, and not given to be unlinked yet.
-    pub fn to_drop(&self) -> &BTreeSet<i64> {
+    /// Segments that are dropped, and not given to be unlinked yet.
+    pub fn to_drop(&self) -> &BTreeSet<SegmentName> {
         &self.to_drop
     }
 
-    /// Base offsets of segments that are durably dropped, and whose files may still be there.
-    pub fn gone(&self) -> &BTreeSet<i64> {
+    /// Segments that are durably dropped, and whose files may still be there.
+    pub fn gone(&self) -> &BTreeSet<SegmentName> {
         &self.gone
     }
 
@@ -153,6 +153,16 @@ impl Log {
     /// It has never had a record, and expects none that was refused.
     pub fn is_unused(&self) -> bool {
         self.log_end == 0 && self.refused.is_empty()
+    }
+
+    /// Bytes of its batches, in segments or in the journal.
+    pub fn size(&self) -> u64 {
+        self.stored_from(0).map(|it| it.size).sum::<u64>() + self.tail_bytes
+    }
+
+    /// Below this offset batches may count as held without being durable, as an earlier config of its topic allowed.
+    pub fn opted_out_below(&self) -> i64 {
+        self.opted_out_below
     }
 
     /// Planted bugs.

@@ -8,6 +8,8 @@
 //! no use: what is in it, where that was read and the journal holds all of it. Every other file, one that
 //! cannot be read too, gets another name, which no segment ever has, and is kept until an operator decides.
 //!
+//! What a compaction had begun is of no use where all that it was made of is still there: in listed segments.
+//!
 //! A name below the end of what is listed proves nothing: where a look failed, the journal may have come to
 //! that end without the folder having been looked through. A name that a manifest gives as to be unlinked
 //! proves nothing at or above that end: a write-behind that failed had begun it, and one that did not fail
@@ -19,10 +21,9 @@ use bytes::BytesMut;
 
 use super::job::Job;
 use super::look::{Look, Place, Step, Stray, Verdict};
-use super::Log;
+use super::{Log, SegmentName};
 use crate::contract::Aside;
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult, Path};
-use crate::log::frame::OFFSET_MAX;
 use crate::log::rows::{Owner, Row, ROW_LEN};
 
 /// What a file's name that was set aside ends with; a number follows where one of that name is there.
@@ -48,17 +49,9 @@ pub enum Looked {
     },
 }
 
-/// The base offset that a segment's file, or its side file, is named by. No log has one beyond [`OFFSET_MAX`].
-fn segment_base(name: &str) -> Option<i64> {
-    let digits = name.strip_suffix(".log").or(name.strip_suffix(".seal"))?;
-    let all = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
-    let base = digits.parse().ok().filter(|_| all);
-    base.filter(|base| *base <= OFFSET_MAX)
-}
-
 /// A segment's file, or its side file, that was set aside.
 fn is_aside(name: &str) -> bool {
-    let of_segment = |(name, _): (&str, &str)| segment_base(name).is_some();
+    let of_segment = |(name, _): (&str, &str)| SegmentName::of_file(name).is_some();
     name.rsplit_once(SET_ASIDE).is_some_and(of_segment)
 }
 
@@ -77,7 +70,7 @@ impl Log {
         let listed_to = first.unwrap_or(self.log_end);
         self.listed = self.knobs.has(141) && self.tail.is_empty();
         let trusts = self.knobs.has(142);
-        self.gone.retain(|base| *base < listed_to || trusts);
+        self.gone.retain(|it| it.base < listed_to || trusts);
     }
 
     /// Begin to look through the folder, before the tail is written behind if it is `to_write`.
@@ -135,15 +128,23 @@ impl Log {
         }
     }
 
-    fn begin_comparing(&self, look: &mut Look, files: Vec<(String, u64)>) {
+    fn begin_comparing(&mut self, look: &mut Look, files: Vec<(String, u64)>) {
+        let is_whole = self.segments.iter().all(|it| {
+            let found = files.binary_search_by(|(name, _)| name.cmp(&format!("{}.log", it.name())));
+            found.is_ok_and(|at| files[at].1 >= it.size)
+        });
         for (name, size) in files {
             let aside = is_aside(&name);
             look.aside.0 += u64::from(aside);
             look.aside.1 += size * u64::from(aside);
-            if let Some(base) = segment_base(&name)
-                .filter(|base| !self.knows_files_of(*base) && !look.leaving.contains(base))
-            {
-                look.add_file(base, name.clone(), size);
+            if let Some(segment) = SegmentName::of_file(&name) {
+                self.cleanings = self.cleanings.max(segment.cleaning);
+                if !self.is_listed(segment)
+                    && !self.is_dropped(segment)
+                    && !look.leaving.contains(&segment)
+                {
+                    look.add_file(segment, name.clone(), size);
+                }
             }
             look.names.insert(name);
         }
@@ -155,22 +156,18 @@ impl Log {
         let bases: Vec<i64> = durable.map(|batch| batch.row.base).collect();
         for stray in &mut look.left {
             let empty = stray.files.iter().all(|(_, size)| *size == 0);
-            if empty || self.knobs.has(140) {
+            let is_compacted = stray.name.cleaning > 0;
+            let is_needless = is_compacted && is_whole && stray.name.base < self.tail_start();
+            if empty || is_needless || self.knobs.has(140) {
                 stray.verdict = Verdict::Useless;
                 continue;
             }
-            match bases.binary_search(&stray.base) {
-                Ok(index) => (stray.first, stray.place.index) = (index, index),
-                Err(_) => stray.verdict = Verdict::Unknown,
+            match bases.binary_search(&stray.name.base) {
+                Ok(index) if !is_compacted => (stray.first, stray.place.index) = (index, index),
+                _ => stray.verdict = Verdict::Unknown,
             }
         }
         look.left.reverse();
-    }
-
-    /// A segment of this base offset is listed, or its files are on their way to be unlinked.
-    fn knows_files_of(&self, base: i64) -> bool {
-        let listed = self.segments.binary_search_by_key(&base, |it| it.base);
-        listed.is_ok() || self.is_dropped(base)
     }
 
     fn compare(&self, look: &mut Look, found: &[u8]) {
@@ -231,7 +228,7 @@ impl Log {
         let path = |name: &str| -> Path { format!("{}/{name}", self.dir).into() };
         while let Some(stray) = look.left.last_mut() {
             if stray.verdict == Verdict::Useless {
-                look.useless.insert(stray.base);
+                look.useless.insert(stray.name);
                 look.left.pop();
                 continue;
             }
@@ -285,13 +282,13 @@ impl Log {
 }
 
 impl Look {
-    fn add_file(&mut self, base: i64, name: String, size: u64) {
+    fn add_file(&mut self, segment: SegmentName, name: String, size: u64) {
         // A listing is sorted by name: the files of a segment follow each other.
-        if let Some(stray) = self.left.last_mut().filter(|stray| stray.base == base) {
+        if let Some(stray) = self.left.last_mut().filter(|stray| stray.name == segment) {
             return stray.files.push((name, size));
         }
         self.left.push(Stray {
-            base,
+            name: segment,
             files: vec![(name, size)],
             file: 0,
             at: 0,

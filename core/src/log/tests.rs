@@ -283,7 +283,7 @@ fn rows_of_another_page_are_damage() {
 impl Stored {
     /// A bit of this row of the first segment flips.
     fn rot_row(&mut self, row: usize) {
-        let file = self.files.get_mut(&self.log.rows_path(0));
+        let file = self.files.get_mut(&self.log.rows_path(SegmentName::at(0)));
         file.expect("written")[row * rows::ROW_LEN + 20] ^= 1;
     }
 }
@@ -488,7 +488,7 @@ fn a_manifest_has_only_the_segments_that_may_have_changed() {
     let mut replayed = stored.replayed();
     assert_eq!(
         (&replayed.segments, &replayed.gone),
-        (&stored.log.segments, &[0].into())
+        (&stored.log.segments, &[SegmentName::at(0)].into())
     );
     assert!(replayed.is_listed_by(&stored.log.manifest(true)));
     replayed.start_at(4);
@@ -535,7 +535,7 @@ fn a_manifest_that_no_broker_wrote_is_refused() {
         |it| it.segments[0].row_count = 3,
         |it| it.segments[0].row_count = 0,
         |it| it.segments[0].index.clear(),
-        |it| it.dropped = [0].into(),
+        |it| it.dropped = [SegmentName::at(0)].into(),
         |it| it.epochs = [(2, 0), (1, 5)].into(),
         |it| it.epochs = [(1, 5), (2, 5)].into(),
         |it| it.since = 0,
@@ -611,7 +611,7 @@ fn a_manifest_that_is_on_disks_keeps_its_meaning() {
     );
     assert_eq!(
         (it.dropped, it.epochs, it.forgotten),
-        ([4].into(), [(6, 12)].into(), [99].into())
+        ([SegmentName::at(4)].into(), [(6, 12)].into(), [99].into())
     );
     let it = &it.segments[0];
     assert_eq!((it.base, it.end, it.size, it.row_count), (10, 20, 500, 2));
@@ -623,6 +623,38 @@ fn a_manifest_that_is_on_disks_keeps_its_meaning() {
             it.index[0].max_timestamp
         ],
         [77, 55, 66, 76]
+    );
+}
+
+#[test]
+fn a_manifest_of_version_2_keeps_what_compaction_has_done() {
+    let longs = |all: &[i64]| Vec::from_iter(all.iter().flat_map(|it| it.to_be_bytes()));
+    let ints = |all: &[i32]| Vec::from_iter(all.iter().flat_map(|it| it.to_be_bytes()));
+    let head = [&[1, 2][..], &[7; 16], &ints(&[2]), &[1], &longs(&[8, 20])];
+    let offsets = [ints(&[1, 2]), longs(&[11, 19, 21, 3])];
+    let dir = [&b"\0\0\0\x0atopics/b-0"[..], &longs(&[5, 9])];
+    let segment = [ints(&[1]), longs(&[10, 20, 500, 2, 77, 55, 66])];
+    let index = [ints(&[1]), longs(&[10, 0, 0, 76]), ints(&[6]), longs(&[88])];
+    let dropped = [ints(&[1]), longs(&[4]), ints(&[5])];
+    let rest = [ints(&[0, 0, 0, 0, 7]), longs(&[18])];
+    let stored = [
+        head.concat(),
+        offsets.concat(),
+        dir.concat(),
+        segment.concat(),
+        index.concat(),
+        dropped.concat(),
+        rest.concat(),
+    ];
+    let Ok(Some((_, Entry::Manifest(it)))) = Entry::read(&mut reader(stored.concat())) else {
+        panic!("no manifest")
+    };
+    assert_eq!((it.cleanings, it.cleaned_to), (7, 18));
+    assert_eq!(it.segments[0].horizon_ms, 88);
+    let names = [it.segments[0].name()].into_iter().chain(it.dropped);
+    assert_eq!(
+        Vec::from_iter(names.map(|it| it.to_string())),
+        ["00000000000000000010.6", "00000000000000000004.5"]
     );
 }
 

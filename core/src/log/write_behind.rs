@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::{Bytes, BytesMut};
 
 use super::job::Job;
-use super::{Log, Segment, TailBatch};
+use super::{Log, Segment, SegmentName, TailBatch};
 use crate::config::Knobs;
 use crate::disk::{DiskRequest, Path};
 use crate::log::rows::{Owner, Row, ROW_LEN};
@@ -100,17 +100,18 @@ impl Log {
     }
 
     fn start_segment(&mut self, base: i64, at_ms: i64, requests: &mut Vec<DiskRequest>) {
+        let name = SegmentName::at(base);
         // A write-behind that failed may have left a file of this name. What was there before this life is
         // gone or has another name since the folder was looked through.
         requests.push(DiskRequest::Unlink {
-            file: self.segment_path(base),
+            file: self.segment_path(name),
         });
         requests.push(DiskRequest::Unlink {
-            file: self.rows_path(base),
+            file: self.rows_path(name),
         });
         // The name is in use again: an older file of it is unlinked now, not later.
-        self.to_drop.remove(&base);
-        self.gone.remove(&base);
+        self.to_drop.remove(&name);
+        self.gone.remove(&name);
         self.roll_next = false;
         self.segments.push(Segment::empty(base, at_ms));
     }
@@ -126,8 +127,8 @@ impl Log {
         };
         let (data, rows, at, row) = std::mem::take(pieces);
         let (file, side) = (
-            self.segment_path(segment.base),
-            self.rows_path(segment.base),
+            self.segment_path(segment.name()),
+            self.rows_path(segment.name()),
         );
         files.extend([file.clone(), side.clone()]);
         requests.push(DiskRequest::Write {
@@ -262,15 +263,15 @@ impl Log {
 
     /// The segments that were dropped since the last call: their files may go. No start lists them again, as a durable
     /// log start has passed them or no manifest ever had them.
-    pub(crate) fn release_dropped(&mut self) -> BTreeSet<i64> {
+    pub(crate) fn release_dropped(&mut self) -> BTreeSet<SegmentName> {
         self.gone.extend(&self.to_drop);
         std::mem::take(&mut self.to_drop)
     }
 
     /// The files of these dropped segments are durably gone: no manifest names them any more.
-    pub(crate) fn unlinked(&mut self, bases: &[i64]) {
-        for base in bases {
-            self.gone.remove(base);
+    pub(crate) fn unlinked(&mut self, names: &[SegmentName]) {
+        for name in names {
+            self.gone.remove(name);
         }
     }
 
@@ -303,8 +304,8 @@ impl Log {
         };
         self.roll_next = true;
         // Files that were begun go, unless the next try begins them anew.
-        let begun = self.segments.iter().map(|segment| segment.base);
-        self.to_drop.extend(begun.filter(|base| *base >= first));
+        let begun = self.segments.iter().map(Segment::name);
+        self.to_drop.extend(begun.filter(|it| it.base >= first));
         self.segments.retain(|segment| segment.base < first);
         if let (Some(last), Some(before)) = (self.segments.last_mut(), self.before_job.take()) {
             if last.end > first && last.base == before.base && !self.knobs.has(308) {

@@ -1,6 +1,14 @@
 //! Topic configs: Kafka's names, defaults and bounds (`TopicConfig.java`).
 
+use super::keys::Key;
 use super::quote::Quote;
+use super::record::{ConfigEntry, TopicRecord};
+use crate::batch::Compression;
+
+/// The topic that groups are kept in.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The values of `compression.type` but for `producer`, by the number of their codec.
+const CODECS: [&str; 5] = ["uncompressed", "gzip", "snappy", "lz4", "zstd"];
 
 /// A topic's effective configs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -9,14 +17,26 @@ pub struct TopicConfig {
     pub retention_ms: i64,
     /// `retention.bytes` per partition; negative without bound.
     pub retention_bytes: i64,
-    /// `cleanup.policy` is empty: nothing is removed for its age or for the log's size.
+    /// `cleanup.policy` lacks `delete`: nothing is removed for its age or for the log's size.
     pub keeps_all: bool,
+    /// `cleanup.policy` has `compact`.
+    pub compacts: bool,
+    /// `delete.retention.ms`.
+    pub tombstone_ms: i64,
+    /// `min.compaction.lag.ms`.
+    pub min_lag_ms: i64,
+    /// `max.compaction.lag.ms`.
+    pub max_lag_ms: i64,
+    /// `min.cleanable.dirty.ratio`, in millionths.
+    pub dirty_millionths: u32,
+    /// `compression.type` and the levels.
+    pub compression: Compression,
     /// `segment.bytes`, or Kafka's `internal.segment.bytes` where that is set.
     pub segment_bytes: i64,
     /// `internal.segment.bytes` is set: it goes before `segment.bytes` and has no lower bound to speak
     /// of. It is there for tests, as in Kafka (`LogConfig.INTERNAL_SEGMENT_BYTES_CONFIG`).
     pub internal_segment: bool,
-    /// `segment.ms`.
+    /// `segment.ms`; of a compacted topic no more than `max.compaction.lag.ms` (KIP-354).
     pub segment_ms: i64,
     /// `max.message.bytes`: largest batch.
     pub max_message_bytes: i64,
@@ -42,6 +62,12 @@ impl Default for TopicConfig {
             retention_ms: 604_800_000,
             retention_bytes: -1,
             keeps_all: false,
+            compacts: false,
+            tombstone_ms: 86_400_000,
+            min_lag_ms: 0,
+            max_lag_ms: i64::MAX,
+            dirty_millionths: 500_000,
+            compression: Compression::DEFAULT,
             segment_bytes: 1 << 30,
             internal_segment: false,
             segment_ms: 604_800_000,
@@ -56,8 +82,32 @@ impl Default for TopicConfig {
 }
 
 impl TopicConfig {
-    /// How many configs a topic has, with those it does not act on.
-    pub const LISTED: usize = 33;
+    /// Of this topic, where these are set for all brokers. All was checked when it was set, and at each start
+    /// ([`super::Image::fault`]).
+    pub(super) fn of(topic: &TopicRecord, for_all: &[ConfigEntry]) -> TopicConfig {
+        let defaults = for_all
+            .iter()
+            .filter_map(|it| Some((Key::of_broker(&it.key)?.name, &it.value)));
+        let mut config = TopicConfig::default();
+        for (name, value) in defaults.chain(topic.configs.iter().map(|it| (&it.key[..], &it.value)))
+        {
+            let _ = config.set(name, value);
+        }
+        // Whatever the defaults are, and whatever an older build has let a client make of this name.
+        if topic.name == OFFSETS_TOPIC {
+            (config.compacts, config.keeps_all, config.flush_messages) = (true, true, 1);
+        }
+        if config.compacts {
+            config.segment_ms = config.segment_ms.min(config.max_lag_ms);
+        }
+        config
+    }
+
+    /// This broker config gives topics a default that this build knows.
+    pub(super) fn is_default(entry: &ConfigEntry) -> bool {
+        Key::of_broker(&entry.key)
+            .is_some_and(|key| TopicConfig::default().set(key.name, &entry.value).is_ok())
+    }
 
     /// Some records of the topic may be acknowledged before they are synced.
     pub fn opts_out_of_syncing(&self) -> bool {
@@ -123,152 +173,81 @@ impl TopicConfig {
                     _ => return Err(one_of(name, "CreateTime or LogAppendTime", value)),
                 }
             }
-            "cleanup.policy" => self.keeps_all = cleanup_policy(value)?,
-            _ => inert(name, value)?,
+            "cleanup.policy" => (self.keeps_all, self.compacts) = cleanup_policy(value)?,
+            "delete.retention.ms" => self.tombstone_ms = long(0)?,
+            "min.compaction.lag.ms" => self.min_lag_ms = long(0)?,
+            "max.compaction.lag.ms" => self.max_lag_ms = long(1)?,
+            "min.cleanable.dirty.ratio" => {
+                let share = millionths(value.trim());
+                self.dirty_millionths =
+                    share.ok_or_else(|| one_of(name, "a number from 0 to 1", value))?
+            }
+            "compression.type" => {
+                self.compression.codec = match CODECS.iter().position(|it| *it == value.trim()) {
+                    None if value.trim().eq_ignore_ascii_case("producer") => None,
+                    None => {
+                        return Err(one_of(
+                            name,
+                            "producer, uncompressed, gzip, snappy, lz4 or zstd",
+                            value,
+                        ))
+                    }
+                    Some(codec) => Some(codec as i16),
+                }
+            }
+            "compression.gzip.level" => {
+                self.compression.gzip_level = number(name, value, -1, 9)? as i8
+            }
+            "compression.zstd.level" => {
+                self.compression.zstd_level = number(name, value, -131_072, 22)? as i32
+            }
+            // They tune what this broker does in another way. Kafka Streams, Connect and Terraform send some of
+            // them with every topic.
+            "compression.lz4.level" => drop(number(name, value, 1, 17)?),
+            "file.delete.delay.ms" => drop(long(0)?),
+            "index.interval.bytes" => drop(int(0)?),
+            "segment.index.bytes" => drop(int(4)?),
+            _ => only_default(name, value)?,
         }
         Ok(())
-    }
-
-    /// Name and value of every config of Kafka 4.3, sorted. [`INERT`] ones have their default, unless
-    /// a user has set another.
-    pub fn list(&self) -> Vec<(&'static str, String)> {
-        let time = if self.log_append_time {
-            "LogAppendTime"
-        } else {
-            "CreateTime"
-        };
-        let mut all = vec![
-            (
-                "cleanup.policy",
-                if self.keeps_all { "" } else { "delete" }.into(),
-            ),
-            ("flush.messages", self.flush_messages.to_string()),
-            ("flush.ms", self.flush_ms.to_string()),
-            ("max.message.bytes", self.max_message_bytes.to_string()),
-            (
-                "message.timestamp.after.max.ms",
-                self.after_max_ms.to_string(),
-            ),
-            (
-                "message.timestamp.before.max.ms",
-                self.before_max_ms.to_string(),
-            ),
-            ("message.timestamp.type", time.into()),
-            ("retention.bytes", self.retention_bytes.to_string()),
-            ("retention.ms", self.retention_ms.to_string()),
-            ("segment.bytes", self.segment_bytes.to_string()),
-            ("segment.ms", self.segment_ms.to_string()),
-        ];
-        all.extend(
-            INERT
-                .iter()
-                .map(|(name, value, _)| (*name, value.to_string())),
-        );
-        all.sort();
-        all
     }
 }
 
 /// Kafka 4's lower bound of `segment.bytes` (KIP-1030).
 const SMALLEST_SEGMENT: i64 = 1 << 20;
 
-/// What a value of an inert config may be.
-#[derive(Clone, Copy, Debug)]
-enum Allowed {
-    /// The default only: another value asks for something that this broker does not do yet.
-    Default,
-    /// A number of these bounds; it tunes what this broker does in another way or not at all.
-    Number(i64, i64),
-    /// A share from 0 to 1.
-    Share,
-}
-
-/// Configs of Kafka 4.3 that change nothing here: name, default, and the values taken. Kafka Streams,
-/// Connect and Terraform send some of them with every topic.
-const INERT: [(&str, &str, Allowed); 22] = [
-    ("compression.gzip.level", "-1", Allowed::Number(-1, 9)),
-    ("compression.lz4.level", "9", Allowed::Number(1, 17)),
-    ("compression.type", "producer", Allowed::Default),
-    ("compression.zstd.level", "3", Allowed::Number(-131_072, 22)),
-    (
-        "delete.retention.ms",
-        "86400000",
-        Allowed::Number(0, i64::MAX),
-    ),
-    (
-        "file.delete.delay.ms",
-        "60000",
-        Allowed::Number(0, i64::MAX),
-    ),
-    (
-        "follower.replication.throttled.replicas",
-        "",
-        Allowed::Default,
-    ),
-    (
-        "index.interval.bytes",
-        "4096",
-        Allowed::Number(0, i32::MAX as i64),
-    ),
-    (
-        "leader.replication.throttled.replicas",
-        "",
-        Allowed::Default,
-    ),
-    ("local.retention.bytes", "-2", Allowed::Default),
-    ("local.retention.ms", "-2", Allowed::Default),
-    (
-        "max.compaction.lag.ms",
-        "9223372036854775807",
-        Allowed::Number(1, i64::MAX),
-    ),
-    ("min.cleanable.dirty.ratio", "0.5", Allowed::Share),
-    ("min.compaction.lag.ms", "0", Allowed::Number(0, i64::MAX)),
-    ("min.insync.replicas", "1", Allowed::Default),
-    ("preallocate", "false", Allowed::Default),
-    ("remote.log.copy.disable", "false", Allowed::Default),
-    ("remote.log.delete.on.disable", "false", Allowed::Default),
-    ("remote.storage.enable", "false", Allowed::Default),
-    (
-        "segment.index.bytes",
-        "10485760",
-        Allowed::Number(4, i32::MAX as i64),
-    ),
-    ("segment.jitter.ms", "0", Allowed::Default),
-    ("unclean.leader.election.enable", "false", Allowed::Default),
-];
-
-fn inert(name: &str, value: &str) -> Result<(), String> {
-    let known = INERT.iter().find(|(known, _, _)| *known == name);
-    let (_, default, allowed) =
-        known.ok_or_else(|| format!("{} is no topic config", Quote(name)))?;
-    match allowed {
-        Allowed::Number(low, high) => number(name, value, *low, *high).map(drop),
-        Allowed::Share if is_share(value.trim()) => Ok(()),
-        Allowed::Share => Err(one_of(name, "a number from 0 to 1", value)),
-        Allowed::Default if value.trim().eq_ignore_ascii_case(default) => Ok(()),
-        Allowed::Default => Err(format!(
+/// Another value would ask for something that this broker does not do yet.
+fn only_default(name: &str, value: &str) -> Result<(), String> {
+    let default = Key::of_topic(name)
+        .ok_or_else(|| format!("{} is no topic config", Quote(name)))?
+        .default;
+    match value.trim().eq_ignore_ascii_case(default) {
+        true => Ok(()),
+        false => Err(format!(
             "{name} can only be '{default}' on this broker, not '{}'",
             Quote(value)
         )),
     }
 }
 
-/// Whether no policy removes anything: Kafka 4.3 takes an empty list.
-fn cleanup_policy(value: &str) -> Result<bool, String> {
-    let name = "cleanup.policy";
-    if value.trim().is_empty() {
-        return Ok(true);
-    }
-    let policies: Vec<&str> = value.split(',').map(str::trim).collect();
-    if policies.contains(&"compact") {
-        return Err(format!(
-            "{name}: compaction is not served yet, only 'delete' is"
-        ));
-    }
-    match policies.iter().all(|policy| *policy == "delete") {
-        true => Ok(false),
-        false => Err(one_of(name, "'delete'", value)),
+/// Whether it lacks `delete`, and whether it has `compact`. Kafka 4.3 takes an empty list.
+fn cleanup_policy(value: &str) -> Result<(bool, bool), String> {
+    let policies = Vec::from_iter(
+        value
+            .split(',')
+            .map(str::trim)
+            .filter(|_| !value.trim().is_empty()),
+    );
+    match policies
+        .iter()
+        .all(|policy| ["compact", "delete"].contains(policy))
+    {
+        true => Ok((!policies.contains(&"delete"), policies.contains(&"compact"))),
+        false => Err(one_of(
+            "cleanup.policy",
+            "'compact', 'delete' or both",
+            value,
+        )),
     }
 }
 
@@ -283,27 +262,30 @@ fn number(name: &str, value: &str, low: i64, high: i64) -> Result<i64, String> {
 /// 0 to 1 in what `Double.parseDouble` takes as decimal: a point anywhere, an exponent, the suffix of a
 /// float. No float takes part in a decision, so it is judged by its digits. Java's hexadecimal numbers
 /// and NaN, which Kafka takes for being in any bounds, are not taken.
-fn is_share(value: &str) -> bool {
+fn millionths(value: &str) -> Option<u32> {
     let value = value.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(value);
     let (mantissa, exponent) = value.split_once(['e', 'E']).unwrap_or((value, "0"));
-    let Some(exponent) = exponent_of(exponent) else {
-        return false;
-    };
+    let exponent = exponent_of(exponent)?;
     let negative = mantissa.starts_with('-');
     let digits = mantissa.strip_prefix(['+', '-']).unwrap_or(mantissa);
     let (whole, rest) = digits.split_once('.').unwrap_or((digits, ""));
     let digits = || whole.bytes().chain(rest.bytes());
     if digits().next().is_none() || !digits().all(|digit| digit.is_ascii_digit()) {
-        return false;
+        return None;
     }
     let Some(first) = digits().position(|digit| digit != b'0') else {
-        return true;
+        return Some(0);
     };
     // The number is 0.d1d2... times ten to this power, d1 not being 0.
     let power = exponent.saturating_add(whole.len() as i64 - first as i64);
-    let mut digits = digits().skip(first);
-    let is_one = digits.next() == Some(b'1') && digits.all(|digit| digit == b'0');
-    !negative && (power < 1 || power == 1 && is_one)
+    let mut rest = digits().skip(first);
+    let is_one = rest.next() == Some(b'1') && rest.all(|digit| digit == b'0');
+    let places = digits()
+        .skip(first)
+        .chain([b'0'; 7])
+        .take((power.clamp(-6, 1) + 6) as usize);
+    let is_share = !negative && (power < 1 || power == 1 && is_one);
+    is_share.then(|| places.fold(0, |number, digit| number * 10 + u32::from(digit - b'0')))
 }
 
 /// The number after the `e`: a sign and at least one digit. What is far out is held within bounds.
@@ -330,17 +312,24 @@ mod tests {
     #[test]
     fn configs_are_taken_and_refused_as_kafka_does() {
         let taken = |name: &str, value: &str| TopicConfig::default().set_new(name, value).is_ok();
-        for (name, value) in TopicConfig::default().list() {
-            assert!(taken(name, &value), "{name}={value} is the default");
+        for key in crate::metadata::keys::KEYS {
+            let mut config = TopicConfig::default();
+            assert_eq!(config.set_new(key.name, key.default), Ok(()));
+            assert_eq!(
+                config,
+                TopicConfig::default(),
+                "{} is told with another default",
+                key.name
+            );
         }
-        let listed = TopicConfig::default().list().len();
-        assert_eq!((listed, TopicConfig::LISTED), (33, 33), "as in Kafka 4.3");
+        assert_eq!(crate::metadata::keys::LISTED_CONFIGS, 33, "as in Kafka 4.3");
         for (name, value) in [
             ("segment.bytes", "1048576"),
             ("internal.segment.bytes", "1000"),
             ("retention.ms", " 5 "),
             ("cleanup.policy", "delete,delete"),
             ("cleanup.policy", ""),
+            ("cleanup.policy", "compact, delete"),
             ("min.cleanable.dirty.ratio", "0.01"),
             ("retention.bytes", "-2"),
             ("compression.gzip.level", "-1"),
@@ -358,7 +347,7 @@ mod tests {
             ("retention.ms", "-2"),
             ("retention.ms", ""),
             ("cleanup.policy", "purge"),
-            ("cleanup.policy", "compact,delete"),
+            ("compression.type", "none"),
             ("min.cleanable.dirty.ratio", "1.01"),
             ("compression.gzip.level", "0"),
             ("compression.gzip.level", "00"),
@@ -377,26 +366,26 @@ mod tests {
 
     #[test]
     fn a_share_is_written_as_java_reads_it() {
-        for taken in [
-            ".5",
-            "0.",
-            "1.",
-            "00.5",
-            "1e-1",
-            "5E-1",
-            "0.05e1",
-            "10e-1",
-            "1e0",
-            "+.5",
-            "-0.0",
-            "0e99",
-            "0.5f",
-            ".5D",
-            "1e-99999999999999999999",
-            "100e-2",
-            "1.00",
+        for (taken, wanted) in [
+            (".5", 500_000),
+            ("0.", 0),
+            ("1.", 1_000_000),
+            ("00.5", 500_000),
+            ("1e-1", 100_000),
+            ("5E-1", 500_000),
+            ("0.05e1", 500_000),
+            ("10e-1", 1_000_000),
+            ("1e0", 1_000_000),
+            ("+.5", 500_000),
+            ("-0.0", 0),
+            ("0e99", 0),
+            ("0.5f", 500_000),
+            (".5D", 500_000),
+            ("1e-99999999999999999999", 0),
+            ("100e-2", 1_000_000),
+            ("1.00", 1_000_000),
         ] {
-            assert!(is_share(taken), "{taken}");
+            assert_eq!(millionths(taken), Some(wanted), "{taken}");
         }
         for refused in [
             "",
@@ -421,7 +410,7 @@ mod tests {
             "NaN",
             "Infinity",
         ] {
-            assert!(!is_share(refused), "{refused}");
+            assert_eq!(millionths(refused), None, "{refused}");
         }
     }
 
@@ -441,7 +430,8 @@ mod tests {
         assert_eq!(config.retention(), (5, 7));
         config.set("cleanup.policy", " ").expect("taken");
         assert_eq!(config.retention(), (-1, -1));
-        assert!(config.list().contains(&("cleanup.policy", String::new())));
+        config.set("cleanup.policy", "compact").expect("taken");
+        assert_eq!((config.retention(), config.compacts), ((-1, -1), true));
         config.set("cleanup.policy", "delete").expect("taken");
         assert_eq!(config.retention(), (5, 7));
     }

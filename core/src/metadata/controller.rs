@@ -5,9 +5,8 @@ use bytes::Bytes;
 use super::{decide, decode_records, encode_records, Image, Record, RegisterBrokerRecord, Space};
 use crate::api::{Request, Response};
 use crate::ids::{PartitionId, Uuid};
-use crate::ledger::{Decision, Ledger, Reads};
+use crate::ledger::{Context, Decision, Ledger, Reads};
 use crate::seed::Stream;
-use crate::time::Instant;
 use crate::turn::Turn;
 
 /// The partition of the metadata log: Kafka's `Uuid.METADATA_TOPIC_ID`.
@@ -22,7 +21,7 @@ pub(crate) enum Command {
     /// A broker has started.
     Register(RegisterBrokerRecord),
     /// A client's request, and what there is room for.
-    Admin(Request, Space),
+    Admin(Box<Request>, Space),
 }
 
 /// The rules of the metadata ledger.
@@ -39,12 +38,12 @@ impl Ledger for Controller {
     type Request = Command;
     type Reply = Response;
 
-    fn encode(record: &Record) -> (Option<Bytes>, Bytes) {
-        (None, encode_records(std::slice::from_ref(record)))
+    fn encode(record: &Record) -> (Option<Bytes>, Option<Bytes>) {
+        (None, Some(encode_records(std::slice::from_ref(record))))
     }
 
-    fn decode(_key: Option<&[u8]>, value: &[u8]) -> Option<Record> {
-        let [record] = decode_records(Bytes::copy_from_slice(value))?
+    fn decode(_key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Record> {
+        let [record] = decode_records(Bytes::copy_from_slice(value?))?
             .try_into()
             .ok()?;
         Some(record)
@@ -56,13 +55,18 @@ impl Ledger for Controller {
         image.apply(std::slice::from_ref(record), offset + 1);
     }
 
-    fn lead(_image: &Image, _now: Instant, draws: Stream) -> Stream {
+    fn lead(_image: &Image, _turn: &Turn, draws: Stream) -> Stream {
         draws
     }
 
-    fn decide(image: &Image, draws: &Stream, turn: &Turn, command: &Command) -> Decision<Self> {
-        let mut ids = draws.clone().split();
-        let (records, reply) = match command {
+    fn decide(
+        image: &Image,
+        draws: &mut Stream,
+        context: &Context,
+        command: Command,
+    ) -> Decision<Self> {
+        let (turn, mut ids) = (context.turn, draws.split());
+        let (records, reply) = match &command {
             Command::Register(broker) => (
                 vec![Record::RegisterBroker(broker.clone())],
                 Response::Nothing,
@@ -81,13 +85,9 @@ impl Ledger for Controller {
         };
         Decision {
             records,
-            reply,
+            replies: vec![(context.ticket, reply)],
             reads,
         }
-    }
-
-    fn decided(draws: &mut Stream, _now: Instant, _command: &Command) {
-        draws.split();
     }
 
     fn snapshot(image: &Image, turn: &Turn) -> Vec<Record> {

@@ -1,11 +1,16 @@
 //! Decisions about topics: pure functions of the metadata as appended so far.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use super::alter::{alter, as_changes, check_topic, entries, Set};
+use super::configs::OFFSETS_TOPIC;
+use super::describe::of_topic;
+use super::keys::LISTED_CONFIGS;
 use super::quote::Quote;
+use super::space::{check_name, doubled, Refusal, Room, Space};
 use super::{
     fold_name, ConfigEntry, Image, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
-    RemoveTopicRecord, TopicConfig, TopicRecord,
+    RemoveTopicRecord, TopicRecord,
 };
 use crate::api::*;
 use crate::config::Config;
@@ -16,14 +21,6 @@ use crate::ids::Uuid;
 /// (`ReplicationControlManager`), answered POLICY_VIOLATION as there.
 pub const ADDED_MAX: u64 = 10_000;
 
-/// Most partitions of the broker. Each is a replica in memory, an entry of every checkpoint, and a
-/// folder; Kafka has no limit and advises some thousands a broker. Where the journal is small there are
-/// fewer: the frames that create or drop them, of so many bytes at most, fit into an eighth of it.
-const MAX_PARTITIONS: u64 = 100_000;
-const FRAME_BYTES: u64 = 256;
-
-/// Bytes of a record of new partitions in its batch, and of the frame of a topic's record.
-const PARTITIONS_BYTES: u64 = 80;
 /// Kafka's own log of metadata: not a topic that a client may have.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
 
@@ -34,23 +31,6 @@ pub struct Decision {
     pub records: Vec<Record>,
     /// The answer.
     pub response: Response,
-}
-
-type Refusal = (ErrorCode, String);
-
-/// What new topics need beside their place in the metadata.
-#[derive(Clone, Copy, Debug)]
-pub struct Space {
-    /// Partitions of deleted topics whose folders are still there.
-    pub removing: u64,
-    /// Bytes that the journal has room for now.
-    pub journal_bytes: u64,
-}
-
-/// Most partitions of a broker with this config.
-pub fn partitions_max(config: &Config) -> u64 {
-    let journals = config.journal_max_bytes * u64::from(config.shards);
-    MAX_PARTITIONS.min(journals / 8 / FRAME_BYTES)
 }
 
 /// Decide an admin request; `ids` gives fresh topic ids. `None` if the request is not for the ledger.
@@ -65,6 +45,30 @@ pub fn decide(
         Request::CreateTopics(request) => create_topics(image, space, config, request, ids),
         Request::DeleteTopics(request) => delete_topics(image, request),
         Request::CreatePartitions(request) => create_partitions(image, space, config, request),
+        Request::AlterConfigs(request) => {
+            let resources = Vec::from_iter(request.resources.iter().map(as_changes));
+            let (mut records, results) = alter(
+                Room::new(image, space, config),
+                (image, config),
+                &resources,
+                true,
+            );
+            records.retain(|_| !request.validate_only);
+            let response = Response::AlterConfigs(AlterConfigsResponse { results });
+            Decision { records, response }
+        }
+        Request::IncrementalAlterConfigs(request) => {
+            let (mut records, results) = alter(
+                Room::new(image, space, config),
+                (image, config),
+                &request.resources,
+                false,
+            );
+            records.retain(|_| !request.validate_only);
+            let response =
+                Response::IncrementalAlterConfigs(IncrementalAlterConfigsResponse { results });
+            Decision { records, response }
+        }
         Request::InitProducerId(_) => {
             let first = image.next_producer_id();
             let size = config.limits.producer_id_block;
@@ -86,76 +90,6 @@ pub fn decide(
         }
         _ => return None,
     })
-}
-
-/// What a request may still add, over all its topics.
-struct Room<'a> {
-    image: &'a Image,
-    config: &'a Config,
-    space: Space,
-    partitions: u64,
-    bytes: u64,
-    topics: u64,
-}
-
-impl<'a> Room<'a> {
-    fn new(image: &'a Image, space: Space, config: &'a Config) -> Room<'a> {
-        Room {
-            image,
-            config,
-            space,
-            partitions: 0,
-            bytes: 0,
-            topics: 0,
-        }
-    }
-
-    /// Take room for partitions and for bytes of metadata. All topics are written into the journal
-    /// as one snapshot, so their names and configs may fill a sixteenth of it.
-    fn take(&mut self, partitions: u32, bytes: u64) -> Result<(), Refusal> {
-        let all = self.image.partitions() + self.partitions + u64::from(partitions);
-        let most = partitions_max(self.config);
-        if all > most {
-            let text = format!("the broker has room for {most} partitions in all");
-            return Err((ErrorCode::PolicyViolation, text));
-        }
-        // Each of those takes memory and the journal too. Kafka answers so where its controller is asked
-        // for more changes than it is to make (KIP-599), and clients try again.
-        let removing = self.space.removing;
-        if all + removing > most {
-            let text = format!("{removing} partitions of deleted topics are still being removed");
-            return Err((ErrorCode::ThrottlingQuotaExceeded, text));
-        }
-        let all = self.image.topic_bytes() + self.bytes + bytes;
-        if all > self.config.topic_bytes_max() {
-            let text = "the broker has no room for the metadata of more topics";
-            return Err((ErrorCode::PolicyViolation, text.to_string()));
-        }
-        // The records of one request are one batch.
-        let batch = self.bytes + bytes + self.topics * PARTITIONS_BYTES;
-        if batch > self.space.journal_bytes {
-            let text = "the journal has no room for so large a topic now";
-            return Err((ErrorCode::ThrottlingQuotaExceeded, text.to_string()));
-        }
-        self.partitions += u64::from(partitions);
-        self.bytes += bytes;
-        self.topics += 1;
-        Ok(())
-    }
-}
-
-/// Values that occur more than once.
-fn doubled<T: Ord>(values: impl Iterator<Item = T>) -> BTreeSet<T> {
-    let mut seen = BTreeSet::new();
-    let mut twice = BTreeSet::new();
-    for value in values {
-        if seen.contains(&value) {
-            twice.insert(value);
-        } else {
-            seen.insert(value);
-        }
-    }
-    twice
 }
 
 fn create_topics(
@@ -189,19 +123,19 @@ fn create_topics(
             Err((ErrorCode::InvalidRequest, text))
         } else {
             check_new_topic(image, config, topic, &taken).and_then(|checked| {
-                room.take(checked.0, topic_bytes(topic))?;
+                room.take(checked.0, ConfigEntry::bytes(&topic.name, &checked.1))?;
                 Ok(checked)
             })
         };
         topics.push(match outcome {
-            Ok((partitions, effective)) => {
+            Ok((partitions, configs)) => {
                 let id = ids();
                 taken.insert(fold_name(&topic.name));
                 if !request.validate_only {
-                    records.push(topic_record(config, topic, id));
+                    records.push(topic_record(config, topic, id, configs.clone()));
                     records.push(new_partitions(image, config, id, partitions));
                 }
-                created(topic, id, partitions, &effective)
+                created(topic, id, partitions, of_topic(image, &configs))
             }
             Err((error, text)) => TopicCreated {
                 name: topic.name.clone(),
@@ -218,14 +152,15 @@ fn create_topics(
     }
 }
 
-fn topic_record(config: &Config, topic: &NewTopic, id: Uuid) -> Record {
-    let mut set = set_configs(topic);
-    set.retain(|name, _| *name != "retention.bytes" || !config.knobs.has(224));
-    Record::Topic(TopicRecord {
-        id,
-        name: topic.name.clone(),
-        configs: owned(set),
-    })
+fn topic_record(
+    config: &Config,
+    topic: &NewTopic,
+    id: Uuid,
+    mut configs: Vec<ConfigEntry>,
+) -> Record {
+    configs.retain(|it| it.key != "retention.bytes" || !config.knobs.has(224));
+    let name = topic.name.clone();
+    Record::Topic(TopicRecord { id, name, configs })
 }
 
 /// The partitions that a topic lacks of `total`. Their epoch begins at the leader's incarnation and not at 0: a client
@@ -253,48 +188,19 @@ fn wanted_partitions(config: &Config, topic: &NewTopic) -> u64 {
     }
 }
 
-/// Bytes of the topic's record, to within a few.
-fn topic_bytes(topic: &NewTopic) -> u64 {
-    let configs = set_configs(topic).into_iter();
-    let configs: usize = configs.map(|(k, v)| 8 + k.len() + v.len()).sum();
-    (30 + topic.name.len() + configs) as u64
-}
-
-/// What is set: of a key that is named twice, the last.
-fn set_configs(topic: &NewTopic) -> BTreeMap<&str, &str> {
-    let set = topic.configs.iter();
-    set.filter_map(|it| Some((&it.name[..], it.value.as_deref()?)))
-        .collect()
-}
-
-fn owned(set: BTreeMap<&str, &str>) -> Vec<ConfigEntry> {
-    let set = set.into_iter();
-    set.map(|(key, value)| ConfigEntry {
-        key: key.to_string(),
-        value: value.to_string(),
-    })
-    .collect()
-}
-
-fn created(topic: &NewTopic, id: Uuid, partitions: u32, effective: &TopicConfig) -> TopicCreated {
-    let set = set_configs(topic);
-    let configs = effective
-        .list()
-        .into_iter()
-        .map(|(name, value)| {
-            let value = set.get(name).map_or(value, |set| set.to_string());
-            let source = if set.contains_key(name) {
-                SOURCE_TOPIC
-            } else {
-                SOURCE_DEFAULT
-            };
-            EffectiveConfig {
-                name: name.to_string(),
-                value: Some(value),
-                source,
-            }
-        })
-        .collect();
+fn created(
+    topic: &NewTopic,
+    id: Uuid,
+    partitions: u32,
+    configs: Vec<DescribedConfig>,
+) -> TopicCreated {
+    let told = |it: DescribedConfig| EffectiveConfig {
+        name: it.name,
+        value: it.value,
+        source: it.source,
+    };
+    let mut configs = Vec::from_iter(configs.into_iter().take(LISTED_CONFIGS).map(told));
+    configs.shrink_to_fit();
     TopicCreated {
         name: topic.name.clone(),
         id,
@@ -306,29 +212,12 @@ fn created(topic: &NewTopic, id: Uuid, partitions: u32, effective: &TopicConfig)
     }
 }
 
-/// Kafka's rules for topic names (`Topic.java`).
-pub fn check_name(name: &str) -> Result<(), String> {
-    let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    if name.is_empty()
-        || name == "."
-        || name == ".."
-        || name.len() > 249
-        || !name.chars().all(legal)
-    {
-        return Err(format!(
-            "topic name '{}' is illegal: 1 to 249 ASCII letters, digits, '.', '_' or '-'",
-            Quote(name)
-        ));
-    }
-    Ok(())
-}
-
 fn check_new_topic(
     image: &Image,
     config: &Config,
     topic: &NewTopic,
     taken: &BTreeSet<String>,
-) -> Result<(u32, TopicConfig), Refusal> {
+) -> Result<(u32, Vec<ConfigEntry>), Refusal> {
     check_name(&topic.name).map_err(|text| (ErrorCode::InvalidTopic, text))?;
     if topic.name == CLUSTER_METADATA {
         let text = "this is the name of the cluster's own metadata".to_string();
@@ -349,34 +238,27 @@ fn check_new_topic(
         return Err((ErrorCode::InvalidTopic, text));
     }
     // Configs go before counts (`ReplicationControlManager.createTopics`).
-    let effective = check_configs(config, topic)?;
+    let configs = check_configs(config, topic)?;
     let partitions = match topic.assignments.is_empty() {
         true => check_counts(config, topic)?,
         false => check_assignments(config, topic)?,
     };
-    Ok((partitions, effective))
+    Ok((partitions, configs))
 }
 
 /// Of a key that is named twice the last value counts, but none may be null: as in Kafka 4.3.
-fn check_configs(config: &Config, topic: &NewTopic) -> Result<TopicConfig, Refusal> {
+fn check_configs(config: &Config, topic: &NewTopic) -> Result<Vec<ConfigEntry>, Refusal> {
     let invalid = |text| (ErrorCode::InvalidConfig, text);
     if let Some(NewConfig { name, .. }) = topic.configs.iter().find(|it| it.value.is_none()) {
         return Err(invalid(format!("{} has no value", Quote(name))));
     }
-    let mut effective = TopicConfig::default();
-    let set = set_configs(topic);
-    for (name, value) in &set {
-        effective.set_new(name, value).map_err(invalid)?;
-    }
-    TopicConfig::fit_together(|name| set.get(name).copied()).map_err(invalid)?;
-    let most = config.batch_bytes_max();
-    let is_set = set.contains_key("max.message.bytes");
-    if is_set && effective.max_message_bytes as u64 > most {
-        let name = "max.message.bytes";
-        let text = format!("{name} is at most {most} here: the journal holds no larger batch");
-        return Err(invalid(text));
-    }
-    Ok(effective)
+    let set = topic
+        .configs
+        .iter()
+        .filter_map(|it| Some((&it.name[..], it.value.as_deref()?)));
+    let mut set: Set = set.collect();
+    check_topic(config, &topic.name, &mut set)?;
+    Ok(entries(&set))
 }
 
 /// Partitions, as `ReplicationControlManager.createTopic` judges the counts: a replication factor that
@@ -551,7 +433,7 @@ fn create_partitions(
         } else {
             check_growth(image, config, name, *total, assignment.as_deref()).and_then(
                 |(id, added)| {
-                    if room.partitions + u64::from(added) > ADDED_MAX {
+                    if room.partitions() + u64::from(added) > ADDED_MAX {
                         let text = format!("a request may add {ADDED_MAX} partitions in all");
                         return Err((ErrorCode::PolicyViolation, text));
                     }
@@ -595,6 +477,11 @@ fn check_growth(
         let text = "no such topic".to_string();
         return Err((ErrorCode::UnknownTopicOrPartition, text));
     };
+    // Kafka lets it grow, and finds no offsets after its next start.
+    if name == OFFSETS_TOPIC {
+        let text = "the number of its partitions says where each group is kept".to_string();
+        return Err((ErrorCode::InvalidPartitions, text));
+    }
     let now = topic.partitions();
     let added = u32::try_from(total).unwrap_or(0).saturating_sub(now);
     if added == 0 {

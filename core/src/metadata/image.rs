@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::{
-    ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord,
-    TopicConfig, TopicRecord,
+    ConfigEntry, ConfigsRecord, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
+    RegisterBrokerRecord, TopicConfig, TopicRecord,
 };
+use crate::api::{RESOURCE_BROKER, RESOURCE_GROUP};
 use crate::ids::{NodeId, PartitionId, Uuid};
 
 /// Partitions that metadata may have which is read back: a log is made for each. Ten times what may be
@@ -30,6 +31,8 @@ pub struct Image {
     topics: BTreeMap<Uuid, Topic>,
     names: BTreeMap<String, Uuid>,
     folded: BTreeMap<String, String>,
+    cluster_configs: Vec<ConfigEntry>,
+    group_configs: BTreeMap<String, Vec<ConfigEntry>>,
     partitions: u64,
     topic_bytes: u64,
 }
@@ -61,6 +64,11 @@ impl Topic {
         self.ranges.last().map_or(0, PartitionsRecord::end)
     }
 
+    /// One of them has this index.
+    pub fn has(&self, index: i32) -> bool {
+        u32::try_from(index).is_ok_and(|index| index < self.partitions())
+    }
+
     /// Each of them, with its index.
     pub fn states(&self) -> impl Iterator<Item = (u32, &PartitionState)> {
         self.ranges
@@ -70,12 +78,7 @@ impl Topic {
 
     /// Bytes of its record, to within a few.
     fn bytes(&self) -> u64 {
-        let configs: usize = self
-            .configs()
-            .iter()
-            .map(|it| 8 + it.key.len() + it.value.len())
-            .sum();
-        (30 + self.name().len() + configs) as u64
+        ConfigEntry::bytes(self.name(), self.configs())
     }
 
     fn set(&mut self, new: &PartitionsRecord) {
@@ -122,6 +125,8 @@ impl Image {
         topics: BTreeMap::new(),
         names: BTreeMap::new(),
         folded: BTreeMap::new(),
+        cluster_configs: Vec::new(),
+        group_configs: BTreeMap::new(),
         partitions: 0,
         topic_bytes: 0,
     };
@@ -151,6 +156,22 @@ impl Image {
         &self.names
     }
 
+    /// The topic of this name, and its id.
+    pub fn named(&self, name: &str) -> Option<(Uuid, &Topic)> {
+        let id = self.names.get(name)?;
+        Some((*id, self.topics.get(id)?))
+    }
+
+    /// What is set for all brokers.
+    pub fn cluster_configs(&self) -> &[ConfigEntry] {
+        &self.cluster_configs
+    }
+
+    /// What is set on groups, by their ids.
+    pub fn group_configs(&self) -> &BTreeMap<String, Vec<ConfigEntry>> {
+        &self.group_configs
+    }
+
     /// Names by what they look like: see [`fold_name`].
     pub fn folded(&self) -> &BTreeMap<String, String> {
         &self.folded
@@ -161,7 +182,7 @@ impl Image {
         self.partitions
     }
 
-    /// Bytes of all topics' names and configs, as their records have them.
+    /// Bytes of all names and configs, as their records have them.
     pub fn topic_bytes(&self) -> u64 {
         self.topic_bytes
     }
@@ -199,6 +220,7 @@ impl Image {
                     }
                 }
                 Record::RemoveTopic(topic) => drop(self.remove_topic(topic.id)),
+                Record::Configs(record) => self.set_configs(record),
             }
         }
     }
@@ -221,21 +243,46 @@ impl Image {
 
     fn set_topic(&mut self, record: &TopicRecord) {
         let ranges = self.remove_topic(record.id).map(|before| before.ranges);
-        let mut topic = Topic {
+        let topic = Topic {
             record: record.clone(),
-            effective: TopicConfig::default(),
+            effective: TopicConfig::of(record, &self.cluster_configs),
             ranges: ranges.unwrap_or_default(),
         };
-        for ConfigEntry { key, value } in &record.configs {
-            // Checked when the topic was created, and at each start (`Image::fault`).
-            let _ = topic.effective.set(key, value);
-        }
         self.names.insert(record.name.clone(), record.id);
         self.folded
             .insert(fold_name(&record.name), record.name.clone());
         self.partitions += u64::from(topic.partitions());
         self.topic_bytes += topic.bytes();
         self.topics.insert(record.id, topic);
+    }
+
+    fn set_configs(&mut self, record: &ConfigsRecord) {
+        let configs = record.configs.clone();
+        let (name, before) = match record.resource_type {
+            RESOURCE_BROKER => {
+                for topic in self.topics.values_mut() {
+                    topic.effective = TopicConfig::of(&topic.record, &configs);
+                }
+                (
+                    "",
+                    Some(std::mem::replace(&mut self.cluster_configs, configs)),
+                )
+            }
+            _ if configs.is_empty() => (&record.name[..], self.group_configs.remove(&record.name)),
+            _ => (
+                &record.name[..],
+                self.group_configs.insert(record.name.clone(), configs),
+            ),
+        };
+        let bytes = |configs: &[ConfigEntry]| {
+            if configs.is_empty() {
+                0
+            } else {
+                ConfigEntry::bytes(name, configs)
+            }
+        };
+        self.topic_bytes =
+            self.topic_bytes + bytes(&record.configs) - bytes(&before.unwrap_or_default());
     }
 
     fn remove_topic(&mut self, id: Uuid) -> Option<Topic> {
@@ -265,6 +312,15 @@ impl Image {
         let named = |(id, topic): (&Uuid, &Topic)| self.names.get(topic.name()) == Some(id);
         if self.names.len() != self.topics.len() || !self.topics.iter().all(named) {
             return Some("a name has two topics, or a topic two names".into());
+        }
+        if let Some(ConfigEntry { key, value }) = self
+            .cluster_configs
+            .iter()
+            .find(|it| !TopicConfig::is_default(it))
+        {
+            return Some(format!(
+                "the config {key}={value} of all brokers is unknown to this build"
+            ));
         }
         let mut configs = self
             .topics
@@ -307,6 +363,20 @@ impl Image {
             .collect();
         let next = self.next_producer_id;
         records.push(Record::ProducerIds(ProducerIdsRecord { next }));
+        let of_groups = self
+            .group_configs
+            .iter()
+            .map(|(id, set)| (RESOURCE_GROUP, &id[..], set));
+        let all = of_groups
+            .chain([(RESOURCE_BROKER, "", &self.cluster_configs)])
+            .filter(|it| !it.2.is_empty());
+        records.extend(all.map(|(resource_type, name, set)| {
+            Record::Configs(ConfigsRecord {
+                resource_type,
+                name: name.into(),
+                configs: set.clone(),
+            })
+        }));
         for topic in self.topics.values() {
             records.push(Record::Topic(topic.record.clone()));
             records.extend(topic.ranges.iter().cloned().map(Record::Partitions));

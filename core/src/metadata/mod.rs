@@ -1,27 +1,39 @@
 //! The cluster's metadata, the first ledger: `record.rs` folds to `image.rs`, `decide.rs` looks at that and proposes
 //! records, `controller.rs` makes a ledger of the three, and `publisher.rs` tells the shards what is committed.
 //!
+//! Configs: `keys.rs` lists those of topics, `configs.rs` and `group_config.rs` parse them, `alter.rs` changes them
+//! and `describe.rs` tells them. `space.rs` bounds what all decisions may add.
+//!
 //! It holds nothing that concerns one node alone, and touches no log. What is refused, and with which error, follows
 //! Kafka's `ReplicationControlManager` and `ControllerApis`.
 
+mod alter;
 mod configs;
 mod controller;
 mod decide;
+mod describe;
+mod group_config;
 mod image;
+mod keys;
 mod publisher;
 mod quote;
 mod record;
+mod space;
 
-pub use configs::TopicConfig;
+pub use configs::{TopicConfig, OFFSETS_TOPIC};
 pub use controller::METADATA;
 pub(crate) use controller::{Command, Controller};
-pub use decide::{check_name as decide_name, decide, partitions_max, Decision, Space, ADDED_MAX};
+pub use decide::{decide, Decision, ADDED_MAX};
+pub(crate) use describe::{describe_configs, list_config_resources, DESCRIBED_BYTES};
+pub use group_config::GroupConfig;
 pub use image::{fold_name, Image, Topic};
+pub use keys::LISTED_CONFIGS;
 pub(crate) use publisher::Publisher;
 pub use record::{
-    decode_records, encode_records, ConfigEntry, PartitionState, PartitionsRecord,
+    decode_records, encode_records, ConfigEntry, ConfigsRecord, PartitionState, PartitionsRecord,
     ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
 };
+pub use space::{check_name as decide_name, partitions_max, Space};
 
 use crate::ids::PartitionId;
 

@@ -36,7 +36,17 @@ schema! {
         configs: Vec<ConfigEntry>;
     }
 
-    /// A config that was set on a topic.
+    /// All brokers, or a group, have other configs.
+    pub struct ConfigsRecord {
+        /// [`crate::api::RESOURCE_BROKER`] or [`crate::api::RESOURCE_GROUP`].
+        resource_type: i8;
+        /// The group's id.
+        name: String;
+        /// All that is set.
+        configs: Vec<ConfigEntry>;
+    }
+
+    /// A config that was set.
     pub struct ConfigEntry {
         /// Name.
         key: String;
@@ -78,6 +88,25 @@ schema! {
         /// Topic.
         id: Uuid;
     }
+}
+
+impl ConfigEntry {
+    /// Bytes of the record that sets these on something of this name, to within a few.
+    pub fn bytes(name: &str, configs: &[ConfigEntry]) -> u64 {
+        let configs: usize = configs
+            .iter()
+            .map(|it| 8 + it.key.len() + it.value.len())
+            .sum();
+        (30 + name.len() + configs) as u64
+    }
+}
+
+/// The value of this key, if it is set.
+pub fn value_of<'a>(configs: &'a [ConfigEntry], key: &str) -> Option<&'a str> {
+    configs
+        .iter()
+        .find(|it| it.key == key)
+        .map(|it| &it.value[..])
 }
 
 impl PartitionsRecord {
@@ -137,6 +166,7 @@ records! {
     Topic(TopicRecord) = 3, version(1);
     Partitions(PartitionsRecord) = 4, version(1);
     RemoveTopic(RemoveTopicRecord) = 5, version(1);
+    Configs(ConfigsRecord) = 6, version(1);
 }
 
 /// The bytes of records that take effect together.
@@ -167,13 +197,14 @@ mod tests {
         let numbers = [7, 8, 1, 1, 1, 2, 1, 3, 4, 5, 6]
             .map(i32::to_be_bytes)
             .concat();
-        let stored: [&[u8]; 6] = [
+        let stored: [&[u8]; 7] = [
             b"\x01\x01\0\0\0\x030123456789abcdef\0\0\0\x02",
             b"\x02\x01\0\0\0\0\0\0\0\x09",
             b"\x03\x010123456789abcdef\0\0\0\x01a\0\0\0\x01\0\0\0\x01k\0\0\0\x01v",
             b"\x04\x010123456789abcdef",
             &numbers,
             b"\x05\x010123456789abcdef",
+            b"\x06\x01\x20\0\0\0\x01g\0\0\0\x01\0\0\0\x01k\0\0\0\x01v",
         ];
         let [replicas, isr, elr] = [1, 2, 3].map(|node| vec![NodeId(node)]);
         let state = PartitionState {
@@ -198,7 +229,7 @@ mod tests {
             Record::Topic(TopicRecord {
                 id,
                 name: "a".into(),
-                configs,
+                configs: configs.clone(),
             }),
             Record::Partitions(PartitionsRecord {
                 topic: id,
@@ -207,6 +238,11 @@ mod tests {
                 state,
             }),
             Record::RemoveTopic(RemoveTopicRecord { id }),
+            Record::Configs(ConfigsRecord {
+                resource_type: 32,
+                name: "g".into(),
+                configs,
+            }),
         ];
         let bytes = Bytes::from(stored.concat());
         assert_eq!(decode_records(bytes.slice(..bytes.len() - 1)), None);

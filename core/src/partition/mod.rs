@@ -174,7 +174,7 @@ impl Replica {
             false => 0,
         };
         assert!(
-            unsynced <= allowed,
+            unsynced <= allowed || high_watermark <= log.opted_out_below(),
             "{id:?}: {unsynced} records below the watermark are not durable"
         );
         log.check();

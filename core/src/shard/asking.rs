@@ -1,12 +1,13 @@
 //! What is asked of partitions hosted here: from `asks` to `storage` and back.
 
 use super::{turn, Shard};
-use crate::api::Response;
+use crate::api::{PartitionProducers, PartitionSize, Response};
 use crate::asks::{given_up, Asks, AwaitsMetadata, Batch, CallOf, Stalled};
 use crate::contract::{Answer, Ask, Effects, NeighbourMessage, PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
 use crate::metadata::{Command, Space};
+use crate::storage::Storage;
 use crate::time::Now;
 use crate::work::WorkResult;
 
@@ -30,7 +31,11 @@ impl Shard {
             });
         }
         match ask {
-            Ask::Admin(request) => self.stall_or_go(now, Stalled::Admin(call, request), out),
+            Ask::Admin(request) => self.stall_or_go(now, Stalled::Admin(call, *request), out),
+            Ask::Groups(id, request) => {
+                self.groups
+                    .ask(id, crate::group::Command::Client(request), call)
+            }
             Ask::Partitions {
                 parts,
                 max_bytes,
@@ -65,7 +70,7 @@ impl Shard {
         let Some(replica) = self.storage.replica(id) else {
             return self.asks.unknown(turn, at, id, &what);
         };
-        if replica.leader_epoch() < 0 {
+        if replica.leader_epoch() < 0 && what != PartitionRequest::Size {
             let part = what.failed(id.index as i32, ErrorCode::NotLeaderOrFollower, None);
             return self.asks.done(turn, at, part);
         }
@@ -88,6 +93,22 @@ impl Shard {
             }
             PartitionRequest::Fetch(fetch) => self.asks.fetch(turn, at, fetch, replica),
             PartitionRequest::Offset(query) => self.asks.find_offset(turn, at, replica, query),
+            PartitionRequest::Size => {
+                let size = PartitionSize {
+                    index: id.index as i32,
+                    size: replica.log().size() as i64,
+                };
+                self.asks.done(turn, at, PartitionResult::Size(Ok(size)));
+            }
+            PartitionRequest::Producers => {
+                let (index, producers) = (id.index as i32, replica.log().producers().described());
+                let part = PartitionProducers {
+                    index,
+                    producers,
+                    ..Default::default()
+                };
+                self.asks.done(turn, at, PartitionResult::Producers(part));
+            }
             PartitionRequest::Epoch(current, asked) => {
                 let part = Asks::epoch_end(replica, current, asked);
                 self.asks.done(turn, at, part);
@@ -112,12 +133,13 @@ impl Shard {
     ) {
         let turn = turn!(self, now, out);
         match self.asks.looked_into(id) {
+            _ if Storage::is_own(id) => self.storage.work_done(turn, id, result),
             Some(partition) => {
                 let replica = self.storage.replica(partition);
                 self.asks.lookup_done(turn, id, result, replica);
             }
             None => {
-                let checked = self.asks.batch_checked(id, result);
+                let checked = self.asks.batch_checked(turn, id, result);
                 let blocking = checked.map(|checked| self.asks.blocking_others(turn, checked));
                 for ask in blocking.into_iter().flatten() {
                     self.leave_batches(now, ask, false, out);
@@ -163,13 +185,9 @@ impl Shard {
         }
     }
 
-    /// A full disk, and a batch that no ring would hold, are told at once.
     fn lacks_room(&self, batch: &Batch, large: bool) -> bool {
-        let bytes = batch.records.len();
-        let fits_never = bytes as u64 > self.config.batch_bytes_max();
-        let room = self.storage.has_room_for(bytes, large);
-        let waits = !room || (large && self.storage.has_enough_staged());
-        waits && !fits_never && !self.storage.is_disk_full()
+        self.storage
+            .must_wait(&self.config, batch.records.len(), large)
     }
 
     fn stall_or_go(&mut self, now: Now, what: Stalled, out: &mut Effects) {
@@ -201,7 +219,9 @@ impl Shard {
     pub fn waits_for_room(&self) -> bool {
         let lacks =
             |(large, batch): (bool, &Batch)| !self.storage.has_room_for(batch.records.len(), large);
-        self.asks.first_stalled().next().is_some() || self.asks.first_batches().any(lacks)
+        self.asks.first_stalled().next().is_some()
+            || self.asks.first_batches().any(lacks)
+            || self.groups_wait()
     }
 
     /// There is room for what is first in one of its queues, and for the next batch of a connection that asks for
@@ -230,7 +250,12 @@ impl Shard {
                     removing: self.publisher.removing(),
                     journal_bytes: self.storage.admin_room(false).unwrap_or(0),
                 };
-                self.command(now, Some(call), Command::Admin(request, space), out);
+                self.command(
+                    now,
+                    Some(call),
+                    Command::Admin(Box::new(request), space),
+                    out,
+                );
             }
             Stalled::Batch(batch) => {
                 let Batch { id, records, .. } = &batch;
@@ -266,6 +291,13 @@ impl Shard {
                 .asks
                 .unknown(turn, at, id, &PartitionRequest::Delete(offset));
         };
+        if replica.log().config().compacts && replica.log().config().keeps_all {
+            return self.asks.done(
+                turn,
+                at,
+                PartitionResult::Deleted(index, -1, ErrorCode::PolicyViolation),
+            );
+        }
         let target = match offset {
             -1 if turn.has_bug(229) => replica.log().start(),
             -1 => replica.high_watermark(),

@@ -2,6 +2,7 @@
 
 use super::Shard;
 use crate::contract::Appetite;
+use crate::group::Groups;
 use crate::ids::PartitionId;
 use crate::metadata::{Image, METADATA};
 use crate::partition::Replica;
@@ -50,6 +51,13 @@ impl Shard {
             .filter(|_| self.controller.is_committed(METADATA))
     }
 
+    /// The groups of this partition, if they are loaded here and all of them is durable.
+    pub fn durable_groups(&self, id: PartitionId) -> Option<&Groups> {
+        self.groups
+            .hard(id)
+            .filter(|_| self.groups.is_committed(id))
+    }
+
     /// Assert all invariants, after `settle`.
     pub fn check(&self) {
         self.check_turn();
@@ -92,6 +100,7 @@ impl Shard {
         let hosted = self.asks.rows().into_iter().chain(self.storage.rows());
         let own = [
             ("messages to itself", self.mailbox.len()),
+            ("requests about groups", self.groups.unfinished()),
             (
                 "answers of the controller",
                 self.controller.unfinished() + self.publisher.unfinished(),

@@ -8,7 +8,7 @@ use crate::disk::DiskResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, ShardId};
 
-use crate::metadata::{Record, METADATA};
+use crate::metadata::{Record, METADATA, OFFSETS_TOPIC};
 use crate::storage::Released;
 use crate::time::Now;
 
@@ -61,7 +61,8 @@ impl Shard {
     /// `parts`: of so many partitions something that was asked may begin. If that is none, no lookup begins
     /// either: there may be many inputs in a turn.
     pub(super) fn run_pending(&mut self, now: Now, mut parts: usize, out: &mut Effects) {
-        let mut calls = 0;
+        // Timers come behind all that was heard in this turn.
+        let (mut calls, timers) = (0, parts > 0 && !self.stopping.is_asked());
         let mut batches = if parts > 0 { BATCHES_IN_TURN } else { 0 };
         loop {
             let part = (parts > 0).then(|| self.asks.next_part()).flatten();
@@ -72,6 +73,8 @@ impl Shard {
                 self.released(now, released, out);
             } else if let Some((_, event)) = self.controller.next_event() {
                 self.controller_event(now, event, out);
+            } else if let Some((id, event)) = self.groups.next_event() {
+                self.groups_event(now, id, event, out);
             } else if let Some(message) = self.mailbox.pop_front() {
                 self.neighbour(now, self.config.shard, message, out);
             } else if let Some(lookup) = (batches > 0).then(|| self.next_lookup()).flatten() {
@@ -79,7 +82,9 @@ impl Shard {
                 let listed = replica.map_or(0, |it| it.log().listed_batches());
                 batches = batches.saturating_sub(1 + listed);
                 self.asks.look(turn!(self, now, out), lookup, replica);
-            } else if calls < CALLS_AT_ONCE && self.begin_call(now, out) {
+            } else if calls < CALLS_AT_ONCE
+                && (self.coordinate(now, timers, out) || self.begin_call(now, out))
+            {
                 calls += 1;
             } else {
                 return;
@@ -115,6 +120,12 @@ impl Shard {
             .and_then(|id| self.storage.replica_mut(id))
         {
             self.controller.read_done(turn, replica, result);
+        } else if let Some(replica) = self
+            .groups
+            .reads(op)
+            .and_then(|id| self.storage.replica_mut(id))
+        {
+            self.groups.read_done(turn, replica, result);
         } else if self.startup.running() != Some(op) {
             self.storage.disk_done(turn, op, result);
         } else if let Some(reason) = self.startup.disk_done(turn, result) {
@@ -134,6 +145,7 @@ impl Shard {
             NeighbourMessage::Answer { token, answer } => {
                 self.gateway.answered(turn, token, answer)
             }
+            NeighbourMessage::Parked { token } => self.gateway.parked_at_group(turn, token),
             NeighbourMessage::Wake { token } => self.gateway.woken(turn, token),
             NeighbourMessage::Cancel { token } => {
                 self.asks.cancelled((from, token));
@@ -179,7 +191,12 @@ impl Shard {
                 id,
                 watermark,
                 moved,
-            } => self.asks.visible(turn, id, watermark, moved),
+            } => {
+                if Some(id.topic) == self.offsets_topic {
+                    self.groups.follow(turn, id, self.storage.replica(id));
+                }
+                self.asks.visible(turn, id, watermark, moved)
+            }
             Released::Start { id, ask, start } => {
                 let error = match start {
                     Some(_) => ErrorCode::None,
@@ -188,7 +205,10 @@ impl Shard {
                 let part = PartitionResult::Deleted(id.index as i32, start.unwrap_or(-1), error);
                 self.asks.done(turn, ask, part);
             }
-            Released::Gone(id) => self.asks.gone(turn, id),
+            Released::Gone(id) => {
+                self.groups.follow(turn, id, None);
+                self.asks.gone(turn, id)
+            }
         }
     }
 
@@ -202,6 +222,7 @@ impl Shard {
     ) {
         let mut image = self.image.take().filter(|_| !first).unwrap_or_default();
         image.apply(records, offset);
+        self.offsets_topic = image.names().get(OFFSETS_TOPIC).copied();
         let turn = turn!(self, now, out);
         if !self.config.is_quorum() {
             self.storage.follow(turn, &image, (first, offset), records);

@@ -5,12 +5,12 @@
 //!
 //! The rooms know nothing of each other. Clients are at the `gateway`, which asks partitions in messages, also
 //! those of its own shard; `asks` keeps what is asked until it is answered; `storage` has the logs and knows
-//! what is durable; the last shard has the metadata `ledger` and no client; `broker` leads starts and stops.
-//! Each takes what it
-//! needs and a [`crate::turn::Turn`], and says what came of it.
+//! what is durable; a `ledger` has the groups whose partitions are here; the last shard has the metadata `ledger` and
+//! no client; `broker` leads starts and stops. Each takes what it needs and a [`crate::turn::Turn`], and says what came of it.
 
 mod asking;
 mod check;
+mod coordinating;
 mod dispatch;
 mod quorum;
 mod settle;
@@ -25,6 +25,8 @@ use crate::broker::{Startup, Stopping};
 use crate::config::Config;
 use crate::contract::{Effects, NeighbourMessage};
 use crate::gateway::Gateway;
+use crate::group::GroupCoordinator;
+use crate::ids::Uuid;
 use crate::ledger::Ledgers;
 use crate::metadata::{Controller, Image, Publisher};
 use crate::seed::{Key, Seed};
@@ -44,6 +46,9 @@ pub struct Shard {
     asks: Asks,
     storage: Storage,
     stopping: Stopping,
+    groups: Ledgers<GroupCoordinator, CallOf>,
+    /// The id of `__consumer_offsets`, if there is that topic.
+    offsets_topic: Option<Uuid>,
     /// These three are at work on the quorum's shard alone.
     startup: Startup,
     controller: Ledgers<Controller, CallOf>,
@@ -78,6 +83,8 @@ impl Shard {
             asks: Asks::default(),
             storage: Storage::new(&config, now, seed.stream(Key::Storage)),
             controller: Ledgers::new(seed.stream(Key::Ledger)),
+            groups: Ledgers::new(seed.stream(Key::Groups)),
+            offsets_topic: None,
             publisher: Publisher::default(),
             startup: Startup::default(),
             stopping: Stopping::default(),

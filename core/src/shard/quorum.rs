@@ -60,36 +60,31 @@ impl Shard {
     ) {
         let before = self.controller.hard(METADATA).map_or(0, Image::partitions);
         let turn = turn!(self, now, out);
-        let decided = self.controller.decide(turn, METADATA, command);
-        let appended = decided.is_ok_and(|proposal| self.append(now, call, proposal, out));
-        let turn = turn!(self, now, out);
-        if let Some(call) = call.filter(|_| !appended) {
-            self.publisher.answer(turn, call, Response::Nothing);
+        match (self.controller.decide(turn, METADATA, command, call), call) {
+            (Ok(proposal), _) => self.append(now, proposal, out),
+            (Err(_), Some(call)) => self.publisher.answer(turn, call, Response::Nothing),
+            (Err(_), None) => {}
         }
+        let turn = turn!(self, now, out);
         if let Some(image) = self.controller.hard(METADATA) {
             self.publisher
                 .deleting(image.offset(), before.saturating_sub(image.partitions()));
         }
         let snapshot = self.controller.snapshot(turn, METADATA);
         if let Some(snapshot) = snapshot.filter(|it| self.storage.has_room_for(it.bytes(), true)) {
-            self.append(now, None, snapshot, out);
+            self.append(now, snapshot, out);
         }
     }
 
-    fn append(
-        &mut self,
-        now: Now,
-        call: Option<CallOf>,
-        proposal: Proposal<Controller>,
-        out: &mut Effects,
-    ) -> bool {
+    fn append(&mut self, now: Now, proposal: Proposal<Controller>, out: &mut Effects) {
         let turn = turn!(self, now, out);
-        let appended =
-            self.storage
-                .append_own(turn, METADATA, proposal.batches(), proposal.is_snapshot());
-        appended
-            .map(|()| self.controller.appended(turn, METADATA, proposal, call))
-            .is_ok()
+        match self
+            .storage
+            .append_own(turn, METADATA, proposal.batches(), proposal.is_snapshot())
+        {
+            Ok(()) => self.controller.appended(turn, METADATA, proposal),
+            Err(code) => self.controller.refused(turn, METADATA, proposal, code),
+        }
     }
 
     pub(super) fn controller_event(
@@ -101,7 +96,7 @@ impl Shard {
         let turn = turn!(self, now, out);
         match event {
             // The start finds it so at the end of this turn.
-            Event::Loaded => {}
+            Event::Loaded | Event::Parked(_) => {}
             Event::Failed(reason) => self.storage.halt(turn, reason),
             Event::Committed(offset, records) => {
                 if let Some(image) = self.controller.hard(METADATA) {
@@ -110,7 +105,9 @@ impl Shard {
             }
             Event::Snapshot(start) => self.storage.stage_log_start(METADATA, start, None),
             Event::Reply(call, response) => self.publisher.answer(turn, call, response),
-            Event::Maybe(call) => self.publisher.answer(turn, call, Response::Nothing),
+            Event::Refused(call, _) | Event::Maybe(call) => {
+                self.publisher.answer(turn, call, Response::Nothing)
+            }
         }
     }
 }

@@ -23,6 +23,7 @@ impl Shard {
         if self.config.is_quorum() && !self.stopping.is_asked() {
             self.start_on(now, out);
         }
+        self.load_groups(now, out);
         self.gateway.due_calls(turn!(self, now, out));
         self.gateway.due_conns(turn!(self, now, out));
         self.run_pending(now, PARTS_IN_TURN, out);
@@ -60,7 +61,11 @@ impl Shard {
         let drains = self.stopping.is_asked() && !self.stopping.is_drained();
         let clients = self.gateway.next_deadline(&self.config.limits, drains);
         let storage = self.storage.next_deadline(self.image.is_some());
-        clients.into_iter().chain(storage).min()
+        let resumes = self.groups.held_bytes().is_some() && !self.groups_wait();
+        let groups = resumes
+            .then_some(Instant(0))
+            .or(self.groups.next_deadline(!self.stopping.is_asked()));
+        [clients, storage, groups].into_iter().flatten().min()
     }
 
     /// Parked calls are answered; once none is left, all shards are told.

@@ -108,6 +108,24 @@ impl CheckpointLog {
         self.needed_seq = self.needed_seq.into_iter().chain(needed_seq).min();
     }
 
+    /// Where the write begins that the next entry goes out with: file and byte.
+    pub fn next_place(&self) -> (u32, u64) {
+        let last = self.write.as_ref().map_or(self.synced, |it| it.proof);
+        (
+            self.file,
+            if last.file == self.file {
+                last.newer.len
+            } else {
+                0
+            },
+        )
+    }
+
+    /// A start would find the write that began there.
+    pub fn has_proved(&self, place: (u32, u64)) -> bool {
+        (self.proved.file, self.proved.newer.len) > place
+    }
+
     /// Entries that can wait do so.
     pub fn has_enough_staged(&self, config: &Config) -> bool {
         self.staged.len() as u64 >= STAGED_MAX.min(config.journal_max_bytes / 128)

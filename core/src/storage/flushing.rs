@@ -67,7 +67,13 @@ impl Storage {
             return;
         };
         self.unsynced.insert(id, end);
-        if let Ok(wait) = u64::try_from(log.config().flush_ms) {
+        // Its topic may have stopped opting out while the block was under way.
+        let flush_ms = if log.config().opts_out_of_syncing() {
+            log.config().flush_ms
+        } else {
+            0
+        };
+        if let Ok(wait) = u64::try_from(flush_ms) {
             let at = Instant(
                 turn.now
                     .mono

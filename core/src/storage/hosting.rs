@@ -67,13 +67,12 @@ impl Storage {
     fn host_new(&mut self, turn: &mut Turn, image: &Image, first: bool, records: &[Record]) {
         let named = records.iter().filter_map(|record| match record {
             Record::Partitions(it) => Some((it.topic, it.first..it.end())),
+            Record::Topic(it) if !turn.has_bug(544) => {
+                Some((it.id, 0..image.topics().get(&it.id)?.partitions()))
+            }
             _ => None,
         });
-        let ranges: Vec<_> = match first
-            || records
-                .iter()
-                .any(|it| matches!(it, Record::RegisterBroker(_)))
-        {
+        let ranges: Vec<_> = match first || records.iter().any(concerns_all) {
             true => image
                 .topics()
                 .iter()
@@ -150,6 +149,10 @@ impl Storage {
             .filter(|_| !known || !turn.has_bug(150))
         {
             log.configure(config, turn.config.knobs);
+            // What was acknowledged under laxer rules does not wait for a sync by those.
+            if log.counted_end() > log.durable_end() {
+                self.flush_at = Some(turn.now.mono);
+            }
         }
     }
 
@@ -199,6 +202,14 @@ impl Storage {
         self.to_create.remove(&id);
         self.stage_drop(turn, replica.log(), false);
         self.released.push_back(Released::Gone(id));
+    }
+}
+
+/// It changes the leader epochs, or the configs, of all partitions.
+fn concerns_all(record: &Record) -> bool {
+    match record {
+        Record::Configs(it) => it.resource_type == crate::api::RESOURCE_BROKER,
+        other => matches!(other, Record::RegisterBroker(_)),
     }
 }
 

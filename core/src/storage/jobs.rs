@@ -205,6 +205,10 @@ impl Storage {
         match log.job() {
             Some(&Job::Synced { end }) => {
                 log.job_done(end);
+                // A segment may have been closed: a fast writer would be seconds ahead of retention's next look.
+                if log.config().compacts {
+                    self.cleaner.push(id, turn.now.mono);
+                }
                 self.jobs -= 1;
                 self.failing.remove(&id);
                 self.set_disk_full(turn, false);

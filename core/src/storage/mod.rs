@@ -10,6 +10,7 @@
 //! - `hosting.rs`, `hosted.rs` partitions come and go with the metadata; `changes.rs` roles, truncation, log start
 //! - `producing.rs` a batch goes into its log; `flushing.rs` topics that opt out of syncing
 //! - `retention.rs`, `steady.rs` what may go, and when; `unlinked.rs`, `unlinking.rs` its files
+//! - `cleaner.rs`, `cleaning.rs`, `pass.rs` compaction
 //! - `dropped.rs`, `removal.rs` partitions that are gone, and their folders
 //! - `moves.rs`, `rehoming.rs` another number of shards
 
@@ -18,6 +19,8 @@ mod carry_forward;
 mod changes;
 mod checkpoint_log;
 mod checkpoints;
+mod cleaner;
+mod cleaning;
 mod dropped;
 mod flushing;
 mod hosted;
@@ -26,12 +29,14 @@ mod jobs;
 mod journal;
 mod journal_file;
 mod moves;
+mod pass;
 mod producing;
 mod recovery;
 mod rehoming;
 mod removal;
 mod retention;
 mod steady;
+mod tasks;
 mod unlinked;
 mod unlinking;
 
@@ -42,11 +47,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
 use checkpoint_log::CheckpointLog;
+use cleaner::Cleaner;
 use dropped::Dropping;
 use hosted::Hosted;
 use journal::{Change, Journal};
 use moves::{Leaving, Rehoming};
 use steady::SteadyClock;
+use tasks::DiskTask;
 use unlinked::Unlinking;
 
 use crate::config::Config;
@@ -54,9 +61,7 @@ use crate::contract::{Halt, Note};
 use crate::disk::{DiskRequest, DiskResult, Path};
 use crate::ids::{OpId, PartitionId, ShardId};
 use crate::log::checkpoint::Manifest;
-use crate::log::journal::{Extent, Proof, Ring};
-use crate::log::pieces::Pieces;
-use crate::log::recovery::Recovered;
+use crate::log::journal::{Proof, Ring};
 use crate::log::rows::Row;
 use crate::log::{Log, Position};
 use crate::partition::{Replica, Watermark};
@@ -84,39 +89,6 @@ enum Stage {
     Ready,
     /// Over.
     Halted,
-}
-
-/// What a disk operation was for.
-#[derive(Clone, Debug)]
-enum DiskTask {
-    ListJournal,
-    /// The next piece of a journal of this size.
-    ReadJournal(Pieces, u64),
-    /// So much of the checkpoint file of this number, before that journal is replayed.
-    ReadCheckpoints(Box<Recovered>, (u32, Extent)),
-    Checkpoint(u32),
-    Format,
-    Open,
-    Block,
-    Grow(u64),
-    /// A copy of the journal's header, which names so many pages; these are left.
-    Header {
-        left: Vec<u64>,
-        pages: u64,
-    },
-    Job(PartitionId, u64),
-    /// A folder that may hold files nobody lists.
-    Strays(PartitionId, u64),
-    /// A file of a shard that does not run.
-    Leftover(Path),
-    SyncJobs(Vec<(PartitionId, u64)>),
-
-    Leave,
-    /// The folder of a partition that is gone.
-    Remove(PartitionId),
-    SyncRemoved(Vec<PartitionId>),
-    /// Files of dropped segments.
-    Unlink(PartitionId),
 }
 
 /// What others are told, in the order in which it came about.
@@ -193,6 +165,7 @@ pub struct Storage {
     /// The wall time of retention's last round, and the partitions that are left of it.
     retained_ms: i64,
     to_retain: Vec<PartitionId>,
+    cleaner: Cleaner,
     unlinking: Unlinking,
     dropping: Dropping,
     leftovers: Vec<Path>,
@@ -239,6 +212,7 @@ impl Storage {
             retention_at: now.mono.plus_millis(RETENTION_EVERY_MS),
             retained_ms: i64::MIN,
             to_retain: Vec::new(),
+            cleaner: Cleaner::default(),
             unlinking: Unlinking::default(),
             dropping: Dropping::default(),
             leftovers: Vec::new(),
@@ -319,6 +293,7 @@ impl Storage {
             DiskTask::Remove(id) => self.removal_step(turn, id, result),
             DiskTask::SyncRemoved(ids) => self.removed_synced(turn, ids, result),
             DiskTask::Unlink(id) => self.unlink_step(turn, id, result),
+            DiskTask::Clean(_, number, what) => self.clean_step(turn, number, what, result),
         }
     }
 
@@ -360,6 +335,7 @@ impl Storage {
             self.tell_opened(turn, false);
         }
         self.retain_when_due(turn);
+        self.clean(turn);
         self.move_on(turn);
         self.remove_folders(turn);
         self.unlink_gone(turn);
@@ -477,6 +453,7 @@ impl Storage {
             arrivals,
             moving_in,
             leaving,
+            cleaner,
             unlinking,
             released,
             to_create,
@@ -525,7 +502,7 @@ impl Storage {
             ),
             (
                 "partitions to look at or remove",
-                to_retain.len() + dropping.count() as usize,
+                to_retain.len() + cleaner.len() + dropping.count() as usize,
             ),
             ("files to unlink", unlinking.len() + leftovers.len()),
             ("things to tell", released.len()),

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::journal::Change;
 use super::Storage;
 use crate::batch::parse_header;
+use crate::config::Config;
 use crate::contract::Note;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
@@ -113,17 +114,6 @@ impl Storage {
             Err(error) => return Some(Appending::Refused(error, replica.log().start())),
         };
         let until = appended.next_offset;
-        let every_ms = match self
-            .journal
-            .is_much_to_carry(replica.log().tail_bytes() / 2)
-        {
-            true => LARGE_TRIED_EVERY_MS,
-            false => TRIED_EVERY_MS,
-        };
-        let tried_until = replica.log().written_behind_at().plus_millis(every_ms);
-        let untried =
-            tried_until <= turn.now.mono || replica.log().written_behind_at() == Instant(0);
-        let untried = untried && self.journal.is_much_to_carry(replica.log().tail_bytes());
         let known = appended.frames.is_none() && turn.has_bug(95);
         let told = Appended {
             base_offset: appended.base_offset,
@@ -141,11 +131,59 @@ impl Storage {
             }
             None => turn.out.notes.push(Note::DuplicateSequence),
         }
-        // If its files cannot be written, that shows while its tail can still be carried.
+        self.try_folder(turn, id);
+        Some(Appending::Appended(told))
+    }
+
+    /// If a log's files cannot be written, that shows while its tail can still be carried.
+    fn try_folder(&mut self, turn: &mut Turn, id: PartitionId) {
+        let Some(log) = self
+            .replicas
+            .log(&id)
+            .filter(|it| self.journal.is_much_to_carry(it.tail_bytes()))
+        else {
+            return;
+        };
+        let every_ms = match self.journal.is_much_to_carry(log.tail_bytes() / 2) {
+            true => LARGE_TRIED_EVERY_MS,
+            false => TRIED_EVERY_MS,
+        };
+        let tried_at = log.written_behind_at();
+        let untried = tried_at.plus_millis(every_ms) <= turn.now.mono || tried_at == Instant(0);
         if untried && self.may_start_job(turn) {
             self.start_job(turn, id);
         }
-        Some(Appending::Appended(told))
+    }
+
+    /// A batch of so many bytes is to wait: the ring grows or is freed soon. A full disk, and a batch that no ring
+    /// would hold, are told at once.
+    pub fn must_wait(&self, config: &Config, bytes: usize, large: bool) -> bool {
+        let waits = !self.has_room_for(bytes, large) || (large && self.has_enough_staged());
+        waits && bytes as u64 <= config.batch_bytes_max() && !self.disk_full
+    }
+
+    /// Append what a ledger has decided, as a client's batch would be: it takes nothing of the journal's reserve.
+    ///
+    /// # Errors
+    /// COORDINATOR_NOT_AVAILABLE if there is no room for it, or NOT_COORDINATOR; nothing is appended.
+    pub fn append_decided(
+        &mut self,
+        turn: &mut Turn,
+        id: PartitionId,
+        batches: &[Bytes],
+    ) -> Result<(), ErrorCode> {
+        let bytes: usize = batches.iter().map(Bytes::len).sum();
+        if bytes == 0 {
+            return Ok(());
+        }
+        let fits = bytes as u64 <= turn.config.batch_bytes_max() && self.has_room_for(bytes, false);
+        if !fits || self.is_too_much_to_carry(turn, id, bytes) {
+            return Err(ErrorCode::CoordinatorNotAvailable);
+        }
+        self.append_own(turn, id, batches, false)
+            .or(Err(ErrorCode::NotCoordinator))?;
+        self.try_folder(turn, id);
+        Ok(())
     }
 
     /// Nobody has looked into this batch in time: it is refused, and its producer may send it again.
@@ -169,11 +207,6 @@ impl Storage {
     /// where it `frees_room`.
     pub fn admin_room(&self, frees_room: bool) -> Option<u64> {
         self.journal.admin_room(frees_room)
-    }
-
-    /// The disk is full: no room will come soon.
-    pub fn is_disk_full(&self) -> bool {
-        self.disk_full
     }
 }
 

@@ -64,6 +64,11 @@ impl Storage {
         let oldest = log.expire_producers(now_ms.saturating_sub(expiration));
         let mut due = replica.retention(&ages);
         due.again_by(oldest.map(|seen| seen.saturating_add(expiration)));
+        let cleaning = replica.log().cleaning(now_ms);
+        due.again_by(cleaning.again_ms);
+        if cleaning.to.is_some() && !replica.is_quarantined() {
+            self.cleaner.push(id, turn.now.mono);
+        }
         // What cannot begin now is tried next time.
         due.again_by(due.write_behind.then_some(now_ms));
         let start = due

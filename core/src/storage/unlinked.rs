@@ -1,4 +1,4 @@
-//! Files of segments that retention dropped, or that a write-behind began and did not end: unlinked
+//! Files of segments that retention dropped or compaction replaced, or that a write-behind began and did not end: unlinked
 //! until they are durably gone.
 //!
 //! A manifest names them until then, so that a start after a crash, or after a clean stop, goes on.
@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::PartitionId;
+use crate::log::SegmentName;
 use crate::time::Instant;
 use crate::timers::Timers;
 
@@ -17,7 +18,7 @@ pub const ACTIVE_MAX: usize = 8;
 /// A partition whose files are being unlinked.
 #[derive(Clone, Debug)]
 pub struct Row {
-    pub(super) bases: Vec<i64>,
+    pub(super) names: Vec<SegmentName>,
     /// Operations still out.
     pub(super) left: usize,
     pub(super) failed: bool,
@@ -32,7 +33,7 @@ pub struct Unlinking {
     pub(super) active: BTreeMap<PartitionId, Row>,
     /// Some of its files could not be removed, which an operator was told. The next try begins behind this one: a
     /// file that never goes must not keep the others.
-    pub(super) failing: BTreeMap<PartitionId, i64>,
+    pub(super) failing: BTreeMap<PartitionId, SegmentName>,
 }
 
 impl Unlinking {
@@ -49,9 +50,9 @@ impl Unlinking {
 
     /// These may go from now on, maybe once more: a write-behind that failed had begun them anew since an
     /// unlink of theirs was asked for, so that its end says nothing of them.
-    pub(super) fn go_again(&mut self, id: PartitionId, bases: &BTreeSet<i64>) {
+    pub(super) fn go_again(&mut self, id: PartitionId, names: &BTreeSet<SegmentName>) {
         if let Some(row) = self.active.get_mut(&id) {
-            row.bases.retain(|base| !bases.contains(base));
+            row.names.retain(|name| !names.contains(name));
         }
     }
 }

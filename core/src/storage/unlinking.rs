@@ -7,6 +7,7 @@ use super::{DiskTask, Stage, Storage};
 use crate::contract::Note;
 use crate::disk::{DiskRequest, DiskResult, Path};
 use crate::ids::PartitionId;
+use crate::log::SegmentName;
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -44,21 +45,26 @@ impl Storage {
         let Some(log) = self.replicas.log(&id).filter(|it| !it.gone().is_empty()) else {
             return;
         };
-        let behind = self.unlinking.failing.get(&id).copied().unwrap_or(i64::MIN);
+        let behind = self
+            .unlinking
+            .failing
+            .get(&id)
+            .copied()
+            .unwrap_or(SegmentName::at(i64::MIN));
         let next = log.gone().range((Excluded(behind), Unbounded));
-        let bases: Vec<i64> = next.copied().take(SEGMENTS_MAX).collect();
-        if bases.is_empty() {
+        let names: Vec<SegmentName> = next.copied().take(SEGMENTS_MAX).collect();
+        if names.is_empty() {
             // All were tried: those that failed are tried again later.
-            self.unlinking.failing.insert(id, i64::MIN);
+            self.unlinking.failing.insert(id, SegmentName::at(i64::MIN));
             let at = turn.now.mono.plus_millis(RETRY_AFTER_MS);
             return self.unlinking.waiting.set(at, id);
         }
-        let paths = |base: &i64| [log.segment_path(*base), log.rows_path(*base)];
-        let files = bases.iter().flat_map(paths);
+        let paths = |name: &SegmentName| [log.segment_path(*name), log.rows_path(*name)];
+        let files = names.iter().flat_map(paths);
         let rows = |file: &Path| file.ends_with(".seal") && turn.has_bug(209);
         let files: Vec<Path> = files.filter(|file| !rows(file)).collect();
         let row = Row {
-            bases,
+            names,
             left: files.len(),
             failed: false,
             syncing: false,
@@ -88,13 +94,17 @@ impl Storage {
                 return self.disk(turn, DiskRequest::SyncDir { dir }, DiskTask::Unlink(id));
             }
             Some(log) if !failed => {
-                log.unlinked(&row.bases);
+                log.unlinked(&row.names);
                 if log.gone().is_empty() {
                     self.unlinking.failing.remove(&id);
                 }
             }
             Some(log) => {
-                let last = row.bases.last().copied().unwrap_or(i64::MAX);
+                let last = row
+                    .names
+                    .last()
+                    .copied()
+                    .unwrap_or(SegmentName::at(i64::MAX));
                 if self.unlinking.failing.insert(id, last).is_none() {
                     let dir = log.dir().to_string();
                     turn.out.notes.push(Note::CannotRemove { dir });

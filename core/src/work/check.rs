@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Read};
 
 use super::compression::open;
 use super::WorkResult;
-use crate::batch::{narrow, BatchHeader, Tally, TimeBounds};
+use crate::batch::{narrow, BatchHeader, RecordRules, Tally};
 use crate::codec::Malformed;
 
 /// Records up to this size are looked at where they stand in the buffer, larger ones piece by piece.
@@ -15,7 +15,7 @@ const BUFFER: usize = 64 << 10;
 pub(super) fn check_batch(
     head: &BatchHeader,
     records: &[u8],
-    bounds: TimeBounds,
+    bounds: RecordRules,
     plain_max: u64,
 ) -> WorkResult {
     let plain = match open(head.attributes, records, plain_max) {
@@ -183,7 +183,7 @@ impl<R: Read> Walk<R> {
         let mut record = Large { walk: self, left };
         record.skip(1)?;
         let (time_delta, offset_delta) = (record.varint()?, record.narrow_varint()?);
-        record.field()?;
+        let has_key = record.field()?;
         record.field()?;
         let headers = record.narrow_varint()?;
         if headers < 0 {
@@ -198,7 +198,7 @@ impl<R: Read> Walk<R> {
         if record.left > 0 {
             return Err(Malformed("a record has bytes after its headers").into());
         }
-        Ok(tally.note(time_delta, offset_delta)?)
+        Ok(tally.note(time_delta, offset_delta, has_key)?)
     }
 }
 
@@ -290,11 +290,15 @@ mod tests {
 
     fn youngest(youngest: i64) -> WorkResult {
         let outside = Vec::new();
-        WorkResult::Checked(Checked { youngest, outside })
+        WorkResult::Checked(Checked {
+            youngest,
+            outside,
+            keyless: Default::default(),
+        })
     }
 
     fn check(attributes: i16, count: i32, records: &[u8]) -> WorkResult {
-        check_batch(&head(attributes, count), records, TimeBounds::NONE, PLENTY)
+        check_batch(&head(attributes, count), records, RecordRules::NONE, PLENTY)
     }
 
     #[test]
@@ -314,14 +318,22 @@ mod tests {
         for (attributes, compress) in KINDS {
             let bytes = compress(&plain);
             assert_eq!(check(attributes, 4, &bytes), youngest(1700), "{attributes}");
-            let bounds = TimeBounds {
+            let bounds = RecordRules {
                 oldest: 1000,
+                keyed: false,
                 youngest: 1100,
             };
             let told = check_batch(&head(attributes, 4), &bytes, bounds, PLENTY);
             let outside = vec![(1, 1700), (2, 996)];
             let youngest = 1700;
-            assert_eq!(told, WorkResult::Checked(Checked { youngest, outside }));
+            assert_eq!(
+                told,
+                WorkResult::Checked(Checked {
+                    youngest,
+                    outside,
+                    keyless: Default::default()
+                })
+            );
         }
     }
 
@@ -421,7 +433,7 @@ mod tests {
         let plain = records(&[record(0, 0, &vec![0; 300_000], &[0])]);
         for (attributes, compress) in KINDS {
             let bytes = compress(&plain);
-            let told = |max| check_batch(&head(attributes, 1), &bytes, TimeBounds::NONE, max);
+            let told = |max| check_batch(&head(attributes, 1), &bytes, RecordRules::NONE, max);
             let size = plain.len() as u64;
             assert_eq!(told(size), youngest(1000), "{attributes}");
             assert_eq!(told(size - 1), WorkResult::TooLarge, "{attributes}");
@@ -452,7 +464,7 @@ mod tests {
         let head = head(0, 40);
         for buffer in [1, 2, 9, 30, 64, 100, 1 << 16] {
             let walk = |plain: &[u8]| {
-                let mut tally = Tally::new(&head, TimeBounds::NONE);
+                let mut tally = Tally::new(&head, RecordRules::NONE);
                 let walked = Walk::new(plain, PLENTY, buffer).all(&mut tally);
                 walked.ok().map(|()| tally.done().youngest)
             };
@@ -460,7 +472,7 @@ mod tests {
             for at in 0..plain.len() {
                 let mut bad = plain.clone();
                 bad[at] ^= 1;
-                let here = crate::batch::check_records(&head, &bad, TimeBounds::NONE);
+                let here = crate::batch::check_records(&head, &bad, RecordRules::NONE);
                 assert_eq!(
                     walk(&bad),
                     here.ok().map(|checked| checked.youngest),

@@ -3,14 +3,14 @@
 //! Records are read through, never unpacked as a whole, and what comes out is bounded: a small batch
 //! may claim to hold any number of bytes.
 
-use std::io::{self, Cursor, Read};
+use std::io::{self, Cursor, Read, Write};
 
 use bytes::Bytes;
 use flate2::bufread::GzDecoder;
 
 use super::lz4::Lz4;
 use super::{bad, PLAIN_LOGGED_MAX};
-use crate::batch::ATTRIBUTE_COMPRESSION;
+use crate::batch::{Compression, ATTRIBUTE_COMPRESSION};
 
 /// A snappy block grows to at most so many times its size: a copy of 64 bytes takes three.
 const SNAPPY_GROWTH_MAX: usize = 32;
@@ -69,6 +69,45 @@ pub fn plain(attributes: i16, records: &Bytes, limit: u64) -> Result<Bytes, BadC
     match read {
         Ok(size) if size as u64 <= limit => Ok(out.into()),
         _ => Err(BadCompression),
+    }
+}
+
+/// Records in this codec, as Kafka's own client frames them.
+///
+/// # Errors
+/// If there is no such codec.
+pub fn compress(codec: i16, levels: &Compression, records: &[u8]) -> io::Result<Vec<u8>> {
+    match codec {
+        0 => Ok(records.to_vec()),
+        1 => {
+            let level = u32::try_from(levels.gzip_level)
+                .map_or_else(|_| Default::default(), flate2::Compression::new);
+            let mut packer = flate2::write::GzEncoder::new(Vec::new(), level);
+            packer.write_all(records).and_then(|()| packer.finish())
+        }
+        2 => {
+            let (mut packed, mut packer) = (
+                [XERIAL_MAGIC, &[0, 0, 0, 1, 0, 0, 0, 1]].concat(),
+                snap::raw::Encoder::new(),
+            );
+            for block in records.chunks(32 << 10) {
+                let block = packer.compress_vec(block)?;
+                packed.extend((block.len() as u32).to_be_bytes().into_iter().chain(block));
+            }
+            Ok(packed)
+        }
+        3 => {
+            use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
+            let mut packer = FrameEncoder::with_frame_info(
+                FrameInfo::new().block_size(BlockSize::Max64KB),
+                Vec::new(),
+            );
+            packer
+                .write_all(records)
+                .and_then(|()| Ok(packer.finish()?))
+        }
+        4 => zstd::bulk::compress(records, levels.zstd_level),
+        _ => Err(bad()),
     }
 }
 

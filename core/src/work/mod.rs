@@ -4,7 +4,10 @@
 #[cfg(feature = "work")]
 mod check;
 #[cfg(feature = "work")]
+mod compact;
+#[cfg(feature = "work")]
 mod compression;
+pub mod keys;
 #[cfg(feature = "work")]
 mod lz4;
 #[cfg(feature = "work")]
@@ -13,14 +16,15 @@ mod records;
 mod samples;
 
 #[cfg(feature = "work")]
-pub use compression::{plain, BadCompression};
+pub use compression::{compress, plain, BadCompression};
 #[cfg(feature = "work")]
 pub use records::run;
 
 use bytes::Bytes;
 
-use crate::batch::{BatchHeader, Checked, TimeBounds};
+use crate::batch::{BatchHeader, Checked, Compression, RecordRules};
 use crate::ids::WorkId;
+use keys::{KeyMap, Run};
 
 /// What compressed bytes that make no sense are refused with.
 #[cfg(feature = "work")]
@@ -96,10 +100,58 @@ pub enum WorkRequest {
         /// What follows the head: compressed records.
         records: Bytes,
         /// The timestamps that they may have.
-        bounds: TimeBounds,
+        bounds: RecordRules,
         /// Bytes that may come out of the compression, at most [`PLAIN_BATCH_MAX`].
         plain_max: u64,
     },
+    /// The same for a topic that wants another compression, and then write the batch anew in that.
+    Recompress {
+        /// The whole batch.
+        batch: Bytes,
+        /// What its records must be.
+        bounds: RecordRules,
+        /// As before.
+        plain_max: u64,
+        /// How it is written.
+        compression: Compression,
+    },
+    /// Find the keys of batches of a log.
+    IndexKeys {
+        /// Whole, verified batches.
+        batches: Vec<Bytes>,
+        /// How keys are hashed, and from where on they are wanted; without its leaves.
+        map: KeyMap,
+        /// Entries at most.
+        room: usize,
+    },
+    /// See [`keys::merge`].
+    MergeKeys {
+        /// A leaf, and what was found since it was made.
+        runs: Vec<Run>,
+        /// The first and the last entry that the leaf is for.
+        span: (u128, u128),
+        /// Entries of a new leaf at most.
+        leaf_max: usize,
+    },
+    /// Write batches of a log anew, without the records that are replaced.
+    Filter(Box<Filter>),
+}
+
+/// See [`WorkRequest::Filter`].
+#[derive(Clone, Debug, PartialEq, Hash)]
+pub struct Filter {
+    /// Whole, verified batches, and whether the head of each stays where none of its records does.
+    pub batches: Vec<(Bytes, bool)>,
+    /// What replaces records.
+    pub map: KeyMap,
+    /// Tombstones go whose horizon is no later than this wall time, ms.
+    pub now_ms: i64,
+    /// The horizon of those that have none yet.
+    pub horizon_ms: i64,
+    /// The levels of codecs; each batch keeps its own codec.
+    pub levels: Compression,
+    /// On only for M537.
+    pub drops_tombstones_at_once: bool,
 }
 
 /// The outcome of a job.
@@ -118,6 +170,26 @@ pub enum WorkResult {
     Unreadable,
     /// The records of a batch are well formed, and this is what they say.
     Checked(Checked),
+    /// The same, and the batch as it is written anew.
+    Recompressed(Checked, Bytes),
+    /// The keys of batches.
+    Keys {
+        /// Their entries.
+        entries: Run,
+        /// The offset up to which all are there.
+        end: i64,
+        /// That is not the end of the batches.
+        is_full: bool,
+    },
+    /// The leaves in place of one.
+    Merged(Vec<Run>),
+    /// What stays of batches.
+    Filtered {
+        /// Whole batches.
+        batches: Vec<Bytes>,
+        /// When the first of their tombstones may go, ms since 1970.
+        horizon_ms: Option<i64>,
+    },
     /// They are not well formed: what is wrong, for people.
     Malformed(&'static str),
     /// More comes out of them than may.

@@ -3,9 +3,11 @@
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 
 use super::check::check_batch;
-use super::compression::open;
+use super::compact::index;
+use super::compression::{compress, open, plain};
+use super::keys::merge;
 use super::{WorkRequest, WorkResult};
-use crate::batch::{get_varint, BatchHeader, ATTRIBUTE_LOG_APPEND_TIME};
+use crate::batch::*;
 
 /// Run a job.
 pub fn run(request: &WorkRequest) -> WorkResult {
@@ -31,7 +33,47 @@ pub fn run(request: &WorkRequest) -> WorkResult {
             bounds,
             plain_max,
         } => check_batch(head, records, *bounds, *plain_max),
+        WorkRequest::Recompress {
+            batch,
+            bounds,
+            plain_max,
+            compression,
+        } => recompress(batch, *bounds, *plain_max, compression).unwrap_or(WorkResult::Unreadable),
+        WorkRequest::IndexKeys { batches, map, room } => {
+            index(batches, map, *room).unwrap_or(WorkResult::Unreadable)
+        }
+        WorkRequest::MergeKeys {
+            runs,
+            span,
+            leaf_max,
+        } => WorkResult::Merged(merge(runs, *span, *leaf_max)),
+        WorkRequest::Filter(filter) => filter.run().unwrap_or(WorkResult::Unreadable),
     }
+}
+
+/// The records stay as they are, to the byte; only what they are packed in changes.
+fn recompress(
+    batch: &bytes::Bytes,
+    rules: RecordRules,
+    plain_max: u64,
+    wanted: &Compression,
+) -> Option<WorkResult> {
+    let (head, records) = (parse_header(batch).ok()?, batch.slice(HEAD_LEN..));
+    let checked = match check_batch(&head, &records, rules, plain_max) {
+        WorkResult::Checked(checked) => checked,
+        refusal => return Some(refusal),
+    };
+    let packed = compress(
+        wanted.codec?,
+        wanted,
+        &plain(head.attributes, &records, plain_max).ok()?,
+    )
+    .ok()?;
+    let attributes = head.attributes & !ATTRIBUTE_COMPRESSION | wanted.codec?;
+    Some(WorkResult::Recompressed(
+        checked,
+        with_records(batch, &BatchHeader { attributes, ..head }, &packed),
+    ))
 }
 
 /// Reads no more than `left` bytes: the next one is an error.
@@ -56,8 +98,9 @@ fn find_timestamp(
     (from, timestamp, youngest): (i64, i64, bool),
     plain_max: u64,
 ) -> io::Result<WorkResult> {
-    if head.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0 {
-        // All its records have the batch's time.
+    let by_broker = head.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;
+    if by_broker && i64::from(head.record_count) == head.next_offset() - head.base_offset {
+        // All its records have the batch's time, and compaction has taken none.
         let offset = head.base_offset.max(from);
         return Ok(match offset <= head.last_offset() {
             true if head.max_timestamp >= timestamp => WorkResult::Record {
@@ -74,7 +117,11 @@ fn find_timestamp(
     let (mut wanted, mut found) = (timestamp, WorkResult::Nothing);
     for _ in 0..head.record_count {
         let (time_delta, offset_delta) = next_record(&mut plain)?;
-        let time = head.base_timestamp.saturating_add(time_delta);
+        let time = if by_broker {
+            head.max_timestamp
+        } else {
+            head.base_timestamp.saturating_add(time_delta)
+        };
         let offset = head.base_offset.saturating_add(offset_delta);
         if time < wanted || offset < from {
             continue;
@@ -107,7 +154,6 @@ fn next_record(plain: &mut impl BufRead) -> io::Result<(i64, i64)> {
 mod tests {
     use super::*;
     use crate::batch::{build_batch, header_alone, BatchSpec, HEAD_LEN};
-    use crate::work::plain;
     use crate::work::samples::KINDS;
     use bytes::Bytes;
 

@@ -330,6 +330,7 @@ fn fetch(topic: &str, partitions: &[i32], max_bytes: i32, max_wait_ms: i32) -> F
         max_bytes: 1 << 20,
     };
     FetchRequest {
+        forgotten: Vec::new(),
         max_wait_ms,
         min_bytes: 1,
         max_bytes,

@@ -13,6 +13,7 @@ use seedlog_core::contract::{Effects, Halt, Input, Note};
 use seedlog_core::ids::{CallId, ConnId, Uuid};
 use seedlog_core::limits::Limits;
 use seedlog_core::log::rows::{Owner, Row};
+use seedlog_core::log::SegmentName;
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::{shards_to_run, Shard};
 use seedlog_core::time::{Instant, Now};
@@ -457,8 +458,11 @@ impl Broker {
             log.extend(batch.pieces.concat());
         }
         let mut files = [
-            (replica.log().segment_path(base), log),
-            (replica.log().rows_path(base), rows.to_vec()),
+            (replica.log().segment_path(SegmentName::at(base)), log),
+            (
+                replica.log().rows_path(SegmentName::at(base)),
+                rows.to_vec(),
+            ),
         ];
         drop(replicas);
         for (path, bytes) in &mut files {
@@ -638,6 +642,7 @@ impl Broker {
             replica_id: -1,
             replica_state: Default::default(),
             isolation: 0,
+            forgotten: Vec::new(),
             topics: vec![TopicFetch {
                 topic,
                 partitions: vec![partition],

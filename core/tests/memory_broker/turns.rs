@@ -97,6 +97,8 @@ pub fn config(shard: u16, shards: u16) -> Config {
         advertised: None,
         auto_create_topics: true,
         default_partitions: 1,
+        settings: seedlog_core::config::Settings::DEFAULT,
+        data_dir: "/data".into(),
         limits: Limits::DEFAULT,
         journal_initial_bytes: 1 << 20,
         journal_max_bytes: 4 << 20,

@@ -107,7 +107,13 @@ fn a_client_says_what_it_is_in_letters_digits_dots_and_hyphens() {
                 row
             });
             assert_eq!(answer.i32(), 0, "no throttling");
-            answer.tags(true);
+            // Features: what is finalized and since when, and from version 4 on what is supported.
+            let tags = Vec::from_iter(answer.tagged().into_iter().map(|(tag, _)| tag));
+            match (error, version) {
+                (0, 3) => assert_eq!(tags, [1, 2]),
+                (0, _) => assert_eq!(tags, [0, 1, 2]),
+                _ => assert_eq!(tags, []),
+            }
             answer.end();
             assert_eq!(keys.is_empty(), error != 0);
             error

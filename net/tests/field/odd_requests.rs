@@ -80,10 +80,15 @@ fn fetch_rest(out: Out, topics: &[(&str, &[i32])]) -> Out {
 
 /// Read the answer to a Fetch v11 that brings no records: its error, and its rows. `committed` if it asked
 /// for what is committed.
-fn fetched_nothing(mut answer: In, committed: bool) -> (i16, Rows) {
+fn fetched_nothing(answer: In, committed: bool) -> (i16, Rows) {
+    fetched_nothing_in(answer, committed, false)
+}
+
+/// The same where a session is granted, or none.
+fn fetched_nothing_in(mut answer: In, committed: bool, granted: bool) -> (i16, Rows) {
     assert_eq!(answer.i32(), 0, "no throttling");
     let error = answer.i16();
-    assert_eq!(answer.i32(), 0, "no session");
+    assert_eq!(answer.i32() != 0, granted, "a session");
     let topics = answer.list(false, |answer| {
         let name = answer.str().expect("a name");
         let parts = answer.list(false, |answer| {
@@ -219,7 +224,8 @@ fn a_fetch_goes_on_with_a_session_at_every_epoch_but_two() {
         let request = fetch_rest(fetch_head(-1, 0, session), &[("a", &[0])]);
         let answer = broker.ask(conn, &request);
         let wanted = rows(&[("a", &[(0, 0)])]);
-        assert_eq!(fetched_nothing(answer, false), (0, wanted), "{session:?}");
+        let told = fetched_nothing_in(answer, false, session.1 == 0);
+        assert_eq!(told, (0, wanted), "{session:?}");
     }
 }
 
@@ -366,14 +372,18 @@ fn a_producer_that_asks_for_an_id_says_all_or_nothing_of_its_own() {
 #[test]
 fn only_groups_and_transactions_are_asked_for_a_coordinator() {
     let (mut broker, conn) = start();
-    for (key_type, error) in [(0, 15), (1, 15), (2, 42), (9, 42), (0xff, 42)] {
+    for (key_type, error) in [(0, 0), (1, 15), (2, 42), (9, 42), (0xff, 42)] {
+        let (node, host, port) = match error {
+            0 => (0, "localhost", 9092),
+            _ => (-1, "", -1),
+        };
         for version in 1..=2 {
             let request = Out::request(10, version).str(Some("g:x:0")).u8(key_type);
             let mut answer = broker.ask(conn, &request);
             assert_eq!((answer.i32(), answer.i16()), (0, error), "{key_type}");
-            assert!(answer.str().is_some(), "why");
-            assert_eq!((answer.i32(), answer.str()), (-1, Some(String::new())));
-            assert_eq!(answer.i32(), -1);
+            assert_eq!(answer.str().is_some(), error != 0, "why");
+            assert_eq!((answer.i32(), answer.str()), (node, Some(host.into())));
+            assert_eq!(answer.i32(), port);
             answer.end();
         }
         let request = Out::flexible(10, 4).u8(key_type).varint(3);
@@ -383,10 +393,10 @@ fn only_groups_and_transactions_are_asked_for_a_coordinator() {
         assert_eq!(answer.i32(), 0, "no throttling");
         let told = answer.list(true, |answer| {
             let key = answer.compact().expect("a key");
-            assert_eq!((answer.i32(), answer.compact()), (-1, Some(String::new())));
-            assert_eq!(answer.i32(), -1);
+            assert_eq!((answer.i32(), answer.compact()), (node, Some(host.into())));
+            assert_eq!(answer.i32(), port);
             let error = answer.i16();
-            assert!(answer.compact().is_some(), "why");
+            assert_eq!(answer.compact().is_some(), error != 0, "why");
             answer.tags(true);
             (key, error)
         });

@@ -1,6 +1,7 @@
 //! Where every request has arrays, and the smallest elements that may stand in them.
 
 use seedlog_core::api::table::Api;
+use seedlog_core::codec::{Field, Type};
 
 /// A request's bytes around one of its arrays, and the smallest element of that. `nested` elements have
 /// one element in an array of their own.
@@ -107,7 +108,7 @@ fn topics(form: Form, head: &[u8], name: &[u8], part: &[u8], foot: &[u8]) -> Vec
     ]
 }
 
-/// The arrays of a request of this API. One that is added to the table needs them here.
+/// The arrays of a request of this API: by hand, or else from its description.
 pub fn shapes(api: &Api, version: i16) -> Vec<Shape> {
     let form = Form::of(api, version);
     let (text, tags) = (form.text(), form.tags());
@@ -133,7 +134,6 @@ pub fn shapes(api: &Api, version: i16) -> Vec<Shape> {
             vec![shape("topics", &[], &[&name, &tags], &[&foot])]
         }
         10 if version >= 4 => vec![shape("keys", &[&[0]], &[&text], &[&tags])],
-        10 | 17 | 18 | 22 | 36 => Vec::new(),
         19 => create_topics(form),
         20 => {
             let name = match version {
@@ -148,7 +148,73 @@ pub fn shapes(api: &Api, version: i16) -> Vec<Shape> {
         }
         23 => topics(form, &form.since(3, 4), &text, &[0; 12], &tags),
         37 => create_partitions(form),
-        key => panic!("{} ({key}) has no shapes here", api.name),
+        _ => described(form, api.name, &api.request),
+    }
+}
+
+fn in_line(form: Form, fields: &[Field]) -> Vec<&Field> {
+    let there = fields.iter().filter(|it| it.is_in_line(form.version));
+    there.collect()
+}
+
+/// The smallest value of a type whose arrays have so many elements each, and how many those are in all.
+fn smallest(form: Form, of: &Type, each: usize) -> (Vec<u8>, usize) {
+    match of {
+        Type::Bool => (vec![0], 0),
+        Type::Error => (vec![0; 2], 0),
+        Type::Int(bytes) | Type::Other(bytes) => (vec![0; *bytes], 0),
+        Type::Uuid => (vec![7; 16], 0),
+        Type::Text => (form.text(), 0),
+        Type::Bytes => (form.count(0), 0),
+        Type::Array(element) => {
+            let (bytes, items) = smallest(form, element, each);
+            let all = [form.count(each), bytes.repeat(each)].concat();
+            (all, each * (1 + items))
+        }
+        Type::Nullable(Type::Struct(_)) => (vec![0xff], 0),
+        Type::Nullable(inner) => smallest(form, inner, each),
+        Type::Struct(fields) => {
+            let fields = in_line(form, fields).into_iter();
+            let (bytes, items): (Vec<_>, Vec<_>) =
+                fields.map(|it| smallest(form, &it.of, each)).unzip();
+            ([bytes.concat(), form.tags()].concat(), items.iter().sum())
+        }
+    }
+}
+
+/// Every array in a value of this type: of the smallest elements, and of those with one in each of their own.
+fn described(form: Form, what: &'static str, of: &Type) -> Vec<Shape> {
+    let within = |before: &[u8], inner: Shape, after: &[u8]| Shape {
+        before: [before, &inner.before].concat(),
+        after: [&inner.after, after].concat(),
+        ..inner
+    };
+    match of {
+        Type::Nullable(inner @ Type::Array(_)) => described(form, what, inner),
+        Type::Array(element) => {
+            let mut elements = Vec::from([0, 1].map(|each| smallest(form, element, each)));
+            elements.dedup();
+            let own = elements.into_iter().map(|(bytes, items)| Shape {
+                items: 1 + items,
+                ..shape(what, &[], &[&bytes], &[])
+            });
+            let inner = described(form, what, element).into_iter();
+            own.chain(inner.map(|it| within(&form.count(1), it, &[])))
+                .collect()
+        }
+        Type::Struct(fields) => {
+            let fields = in_line(form, fields);
+            let empty = Vec::from_iter(fields.iter().map(|it| smallest(form, &it.of, 0).0));
+            let mut all = Vec::new();
+            for (at, field) in fields.iter().enumerate() {
+                let before = empty[..at].concat();
+                let after = [empty[at + 1..].concat(), form.tags()].concat();
+                let inner = described(form, field.name, &field.of).into_iter();
+                all.extend(inner.map(|it| within(&before, it, &after)));
+            }
+            all
+        }
+        _ => Vec::new(),
     }
 }
 

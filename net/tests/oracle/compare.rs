@@ -3,7 +3,7 @@
 
 use std::fmt::Debug;
 
-use seedlog_core::codec::{Field, Source, Type};
+use seedlog_core::codec::{Field, Source, Type, OWN_TAG};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 
@@ -14,6 +14,18 @@ const OTHER_DEFAULTS: [(&str, &str, &str); 2] = [
     // FindCoordinator: nothing went wrong that anybody has put into words.
     ("error_message", "\"\"", "None"),
 ];
+
+/// Fields of Kafka 4.3 that the crate, which is made from 4.1, does not have.
+const NEWER_FIELDS: [&str; 1] = ["is_cordoned"];
+
+/// The other codec can have this field.
+fn is_theirs(field: &Field) -> bool {
+    match field.source {
+        Source::Version => false,
+        Source::Tag(tag) => tag < OWN_TAG,
+        Source::InLine => !NEWER_FIELDS.contains(&field.name),
+    }
+}
 
 /// What a reader must find in an unused field, so that it means nothing.
 fn neutral(name: &str) -> &'static [&'static str] {
@@ -84,7 +96,7 @@ impl Comparison {
             _ if theirs.text == "None" => same(&ours.text, "None"),
             Type::Nullable(inner) if ours.text != "None" => self.of(inner, ours, theirs),
             Type::Struct(fields) => {
-                let stated = fields.iter().filter(|it| it.source != Source::Version);
+                let stated = fields.iter().filter(|it| is_theirs(it));
                 let each = stated.map(|it| (it.name, self.field(it, ours, theirs)));
                 each.map(|(name, told)| told.map_err(|why| format!("{name}: {why}")))
                     .sum()
@@ -120,7 +132,12 @@ impl Comparison {
     }
 
     fn field(&self, field: &Field, ours: &Tree, theirs: &Tree) -> Result<usize, String> {
-        let (theirs, is_in) = (theirs.field(field.name)?, field.is_in(self.version));
+        let is_in = field.is_in(self.version);
+        let theirs = match theirs.field(field.name) {
+            // One struct of ours stands for several of Kafka's, of which some never name a topic by id.
+            Err(_) if !is_in && field.name == "topic_id" => return Ok(0),
+            found => found?,
+        };
         if field.path.is_empty() {
             let is_neutral = neutral(field.name).contains(&&*theirs.text);
             return match self.written_by_us && is_in && !is_neutral {

@@ -7,6 +7,8 @@ use seedlog_core::codec::{Field, Type};
 /// The case of a message that a broker would take: small positive numbers, short names, one element in each
 /// array, every stated tag and no null. All other cases have anything that the format allows.
 pub const PLAIN: u64 = 0;
+/// The same without an error.
+pub const FAULTLESS: u64 = u64::MAX;
 
 /// Each API at each of its versions.
 pub fn versions(apis: &[Api]) -> impl Iterator<Item = (&Api, i16)> {
@@ -45,9 +47,14 @@ pub fn request(api: &Api, version: i16) -> Bytes {
 
 /// The frame of a plain response to it.
 pub fn response(api: &Api, version: i16) -> Bytes {
+    response_in(api, version, PLAIN)
+}
+
+/// The same in another case.
+pub fn response_in(api: &Api, version: i16, case: u64) -> Bytes {
     let flexible = version >= api.flexible;
     let header = &[0; 5][..4 + usize::from(flexible && api.tagged_response_header)];
-    framed(&[header, &body(api.response, version, flexible, PLAIN)])
+    framed(&[header, &body(api.response, version, flexible, case)])
 }
 
 struct Generator {
@@ -68,7 +75,7 @@ impl Generator {
     /// The first one in the plain case.
     fn one_of<T: Copy>(&mut self, all: &[T]) -> T {
         match self.case {
-            PLAIN => all[0],
+            PLAIN | FAULTLESS => all[0],
             _ => all[self.draw() as usize % all.len()],
         }
     }
@@ -103,6 +110,7 @@ impl Generator {
                 self.out.push(byte);
             }
             Type::Int(bytes) => self.number(*bytes),
+            Type::Error if self.case == FAULTLESS => self.out.put_i16(0),
             Type::Error => {
                 let code = self.one_of(&[3, 0, -1, 42, 56, 100]);
                 self.out.put_i16(code);
@@ -148,6 +156,7 @@ impl Generator {
             .filter_map(|it| Some((it.tag_in(version)?, it.of, true)));
         let unknown = [100, 16_384].map(|tag| (tag, Type::Text, false));
         let mut tagged: Vec<_> = stated.chain(unknown).collect();
+        tagged.sort_by_key(|(tag, ..)| *tag);
         tagged.retain(|(.., usual)| self.one_of(&[*usual, *usual, !usual]));
         self.varint(tagged.len() as u64);
         for (tag, of, _) in tagged {

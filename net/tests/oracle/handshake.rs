@@ -28,7 +28,7 @@ fn named(name: &'static str, version: &'static str) -> ApiVersionsRequest {
 }
 
 #[test]
-fn the_table_is_advertised_by_rising_keys_and_nothing_else_is_said() {
+fn the_table_is_advertised_by_rising_keys_and_beside_it_only_the_version_of_groups() {
     assert!(APIS.is_sorted_by_key(|api| api.key));
     for version in 0..=4 {
         let answer = ask(version, &named("oracle", "1"));
@@ -37,10 +37,24 @@ fn the_table_is_advertised_by_rising_keys_and_nothing_else_is_said() {
             .iter()
             .map(|it| (it.api_key, it.min_version, it.max_version));
         assert!(told.eq(APIS.map(|api| (api.key, api.advertised_min, api.max))));
-        assert_eq!(
-            answer.with_api_keys(Vec::new()),
-            ApiVersionsResponse::default()
-        );
+        let mut rest = ApiVersionsResponse::default();
+        if version >= 3 {
+            let finalized = api_versions_response::FinalizedFeatureKey::default()
+                .with_name("group.version".into())
+                .with_min_version_level(1)
+                .with_max_version_level(1);
+            rest = rest
+                .with_finalized_features_epoch(0)
+                .with_finalized_features(vec![finalized]);
+        }
+        // Earlier clients cannot read a range that begins at 0 (KAFKA-17011).
+        if version >= 4 {
+            let supported = api_versions_response::SupportedFeatureKey::default()
+                .with_name("group.version".into())
+                .with_max_version(1);
+            rest = rest.with_supported_features(vec![supported]);
+        }
+        assert_eq!(answer.with_api_keys(Vec::new()), rest);
     }
 }
 
@@ -104,7 +118,7 @@ fn a_version_that_was_served_once_is_still_served() {
         (ApiKey::Fetch, 4, 18),
         (ApiKey::ListOffsets, 1, 11),
         (ApiKey::Metadata, 0, 13),
-        (ApiKey::FindCoordinator, 0, 5),
+        (ApiKey::FindCoordinator, 0, 6),
         (ApiKey::SaslHandshake, 0, 1),
         (ApiKey::ApiVersions, 0, 4),
         (ApiKey::CreateTopics, 2, 7),
@@ -114,6 +128,28 @@ fn a_version_that_was_served_once_is_still_served() {
         (ApiKey::OffsetForLeaderEpoch, 2, 4),
         (ApiKey::SaslAuthenticate, 0, 2),
         (ApiKey::CreatePartitions, 0, 3),
+        (ApiKey::OffsetCommit, 2, 10),
+        (ApiKey::OffsetFetch, 1, 10),
+        (ApiKey::JoinGroup, 0, 9),
+        (ApiKey::Heartbeat, 0, 4),
+        (ApiKey::LeaveGroup, 0, 5),
+        (ApiKey::SyncGroup, 0, 5),
+        (ApiKey::DescribeGroups, 0, 6),
+        (ApiKey::ListGroups, 0, 5),
+        (ApiKey::DescribeConfigs, 1, 4),
+        (ApiKey::AlterConfigs, 0, 2),
+        (ApiKey::DescribeLogDirs, 1, 5),
+        (ApiKey::DeleteGroups, 0, 2),
+        (ApiKey::IncrementalAlterConfigs, 0, 1),
+        (ApiKey::OffsetDelete, 0, 0),
+        (ApiKey::DescribeClientQuotas, 0, 1),
+        (ApiKey::DescribeUserScramCredentials, 0, 0),
+        (ApiKey::DescribeCluster, 0, 2),
+        (ApiKey::DescribeProducers, 0, 0),
+        (ApiKey::ConsumerGroupHeartbeat, 0, 1),
+        (ApiKey::ConsumerGroupDescribe, 0, 1),
+        (ApiKey::ListConfigResources, 0, 1),
+        (ApiKey::DescribeTopicPartitions, 0, 0),
     ] {
         let api = told.iter().find(|it| it.api_key == key as i16);
         let covers = api.is_some_and(|it| it.min_version <= min && max <= it.max_version);

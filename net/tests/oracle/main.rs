@@ -7,6 +7,7 @@
 mod compare;
 mod generated;
 mod handshake;
+mod newer;
 
 use std::fmt::Debug;
 
@@ -14,13 +15,13 @@ use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{self as theirs, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{self, Decodable, Encodable, HeaderVersion};
 use seedlog_core::api::table::{Api, ApiRequest, APIS, CORE_APIS};
-use seedlog_core::codec::{Form, Reader, Wire, Writer};
+use seedlog_core::codec::{Form, Reader, Type, Wire, Writer};
 use seedlog_core::limits::Limits;
 use seedlog_core::{api as ours, schema, with_apis};
 use seedlog_net::{client, peer, server};
 
 use compare::{Comparison, Tree};
-use generated::{body, framed, versions, PLAIN};
+use generated::{body, framed, versions, FAULTLESS, PLAIN};
 
 /// Messages per API, direction and version.
 const CASES: u64 = 48;
@@ -29,9 +30,24 @@ fn server() -> server::Connection {
     server::Connection::new("h".into(), 9, Limits::DEFAULT)
 }
 
-/// The version in which the crate reads this one. It ends at ListOffsets 10; 11 has the same fields.
-fn their_version(api: &Api, version: i16) -> i16 {
-    version - i16::from((api.name, version) == ("ListOffsets", 11))
+/// Messages and versions that the crate, which is made from Kafka 4.1, cannot read, and the version in which it reads
+/// the same fields if there is one. The others are written out by hand in `newer.rs`.
+const NEWER: [(&str, i16, Option<i16>); 6] = [
+    ("ListOffsetsRequest", 11, Some(10)),
+    ("ListOffsetsResponse", 11, Some(10)),
+    ("DescribeLogDirsRequest", 5, Some(4)),
+    ("DescribeLogDirsResponse", 5, None),
+    ("OffsetCommitRequest", 10, None),
+    ("OffsetFetchRequest", 10, None),
+];
+
+/// The version in which the crate reads this one of its message.
+fn their_version<M>(version: i16) -> Option<i16> {
+    let name = std::any::type_name::<M>().rsplit("::").next();
+    let newer = NEWER
+        .iter()
+        .find(|it| (Some(it.0), it.1) == (name, version));
+    newer.map_or(Some(version), |it| it.2)
 }
 
 fn read_theirs<M: Decodable>(mut bytes: Bytes, version: i16) -> Result<M, String> {
@@ -57,8 +73,11 @@ fn compare<Ours: Wire + Debug, Theirs: Decodable + Debug>(
 ) -> Result<usize, String> {
     let bytes = body(Ours::TYPE, version, version >= api.flexible, case);
     let ours: Ours = read_ours(bytes.clone(), version, api.form(version));
+    let Some(their_version) = their_version::<Theirs>(version) else {
+        return Ok(0);
+    };
     let both = [(bytes, false), (write(&ours), true)].map(|(bytes, written_by_us)| {
-        let theirs: Theirs = read_theirs(bytes, their_version(api, version))?;
+        let theirs: Theirs = read_theirs(bytes, their_version)?;
         Comparison {
             version,
             written_by_us,
@@ -79,8 +98,11 @@ fn agree<Ours: Wire + Debug, Theirs: Decodable + Debug>(api: Api) -> Result<(), 
             compared += compare::<Ours, Theirs>((api, version), case, write)?;
         }
     }
+    // Of a message of which nothing is kept there is only its layout to agree on.
+    let is_unused =
+        matches!(Ours::TYPE, Type::Struct(all) if all.iter().all(|it| it.path.is_empty()));
     assert!(
-        compared >= 2 * CASES as usize,
+        is_unused || compared >= 2 * CASES as usize,
         "{compared} values were compared"
     );
     Ok(())
@@ -110,9 +132,9 @@ fn answer_body<R: protocol::Request>(server: &mut server::Connection, version: i
     frame
 }
 
-/// A plain request through our server and then our client, and a plain response the other way, as through a proxy.
+/// A plain request through our server and then our client, and this response the other way, as through a proxy.
 /// Returns both bodies as they come out.
-fn relayed<R: protocol::Request>(api: &Api, version: i16) -> (Bytes, Bytes) {
+fn relayed<R: protocol::Request>(api: &Api, version: i16, response: Bytes) -> (Bytes, Bytes) {
     let (mut server, mut client) = (server(), client::Connection::new("тест"));
     let asked = body(api.request, version, version >= api.flexible, PLAIN);
     server
@@ -132,9 +154,7 @@ fn relayed<R: protocol::Request>(api: &Api, version: i16) -> (Bytes, Bytes) {
         (told, header.client_id),
         ((R::KEY, version, correlation), Some("тест".into()))
     );
-    let mut answers = client
-        .receive(generated::response(api, version))
-        .expect("understood");
+    let mut answers = client.receive(response).expect("understood");
     server.reply(call.call, answers.remove(0).1);
     (frame, answer_body::<R>(&mut server, version))
 }
@@ -148,9 +168,15 @@ where
     agree::<Ours, Theirs>(Ours::API)?;
     agree::<Ours::Response, Theirs::Response>(Ours::API)?;
     for (api, version) in versions(&CORE_APIS).filter(|(api, _)| api.key == Theirs::KEY) {
-        let (request, response) = relayed::<Theirs>(api, version);
+        // A group that has an error loses its partitions on the way, which has a test of its own.
+        let case = match api.name {
+            "OffsetFetch" => FAULTLESS,
+            _ => PLAIN,
+        };
+        let response = generated::response_in(api, version, case);
+        let (request, response) = relayed::<Theirs>(api, version, response);
         compare::<Ours, Theirs>((api, version), PLAIN, |_| request.clone())?;
-        compare::<Ours::Response, Theirs::Response>((api, version), PLAIN, |_| response.clone())?;
+        compare::<Ours::Response, Theirs::Response>((api, version), case, |_| response.clone())?;
     }
     Ok(())
 }
@@ -164,14 +190,31 @@ macro_rules! tests {
         fn $name() {
             assert_eq!(check::<ours::$request, theirs::$request>(), Ok(()));
             let api = ours::$request::API;
-            let is_served = stringify!($section) != "unserved";
-            assert_eq!(APIS.contains(&api), is_served);
-            assert_eq!(server().receive(generated::request(&api, api.max)).is_ok(), is_served);
+            assert!(APIS.contains(&api));
+            assert_eq!(server().receive(generated::request(&api, api.max)), Ok(()));
         }
     )*)*};
 }
 
 with_apis!(tests);
+
+#[test]
+fn only_in_version_1_the_error_of_a_group_comes_with_its_partitions() {
+    for (api, version) in versions(&[ours::OffsetFetchRequest::API]) {
+        let failed = generated::response(api, version);
+        let (_, body) = relayed::<theirs::OffsetFetchRequest>(api, version, failed);
+        let told: theirs::OffsetFetchResponse = read_theirs(body, version).expect("readable");
+        let told = match told.groups.first() {
+            Some(group) => (group.error_code, group.topics.len()),
+            None => (told.error_code, told.topics.len()),
+        };
+        assert_eq!(
+            told,
+            if version == 1 { (0, 1) } else { (3, 0) },
+            "v{version}"
+        );
+    }
+}
 
 /// What the comparison says of a wrong statement of one of the crate's messages.
 macro_rules! verdict {

@@ -3,6 +3,16 @@
 
 use super::*;
 use crate::ids::NodeId;
+use crate::metadata::space::{MAX_PARTITIONS, PARTITIONS_BYTES};
+
+/// Bytes of the record of this topic.
+fn topic_bytes(topic: &NewTopic) -> u64 {
+    let configs = topic.configs.iter().map(|it| ConfigEntry {
+        key: it.name.clone(),
+        value: it.value.clone().unwrap_or_default(),
+    });
+    ConfigEntry::bytes(&topic.name, &Vec::from_iter(configs))
+}
 
 fn config() -> Config {
     Config {

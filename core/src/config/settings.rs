@@ -1,0 +1,111 @@
+//! What an operator may set when a broker starts, under Kafka's names and with its defaults
+//! (`GroupCoordinatorConfig.java`).
+
+/// One setting, as DescribeConfigs tells it.
+#[derive(Clone, Copy, Debug)]
+pub struct Setting {
+    /// Kafka's name.
+    pub name: &'static str,
+    /// Its value on this broker.
+    pub value: u64,
+    /// Its default.
+    pub default: u64,
+    /// It has 64 bits in Kafka, and not 32.
+    pub is_long: bool,
+    /// What it means.
+    pub documentation: &'static str,
+}
+
+const INT: u64 = i32::MAX as u64;
+const LONG: u64 = i64::MAX as u64;
+
+macro_rules! settings {
+    ($(#[doc = $doc:literal] $field:ident = $name:literal, $default:expr, $range:expr;)*) => {
+        /// The settings of groups.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub struct Settings {
+            $(#[doc = concat!("`", $name, "`.", $doc)] pub $field: u64,)*
+        }
+
+        impl Settings {
+            /// Kafka's defaults.
+            pub const DEFAULT: Settings = Settings { $($field: $default,)* };
+
+            /// All of them.
+            pub fn list(&self) -> Vec<Setting> {
+                vec![$(Setting {
+                    name: $name,
+                    value: self.$field,
+                    default: $default,
+                    is_long: *$range.end() > INT,
+                    documentation: $doc.trim_start(),
+                }),*]
+            }
+
+            /// These, with one of them set by its name.
+            ///
+            /// # Errors
+            /// If there is none of that name, or it cannot have that value: the text says so.
+            pub fn with(self, name: &str, value: &str) -> Result<Settings, String> {
+                match name {
+                    $($name => Ok(Settings { $field: number(name, value, $range)?, ..self }),)*
+                    _ => Err(format!("{name} is no setting of this broker")),
+                }
+            }
+        }
+    };
+}
+
+settings! {
+    /// How long the first rebalance of an empty classic group waits for more members, ms.
+    initial_rebalance_delay_ms = "group.initial.rebalance.delay.ms", 3_000, 0..=INT;
+    /// The shortest session timeout that a classic member may ask for, ms.
+    min_session_ms = "group.min.session.timeout.ms", 6_000, 1..=INT;
+    /// The longest session timeout that a classic member may ask for, ms.
+    max_session_ms = "group.max.session.timeout.ms", 1_800_000, 1..=INT;
+    /// Members of a classic group at most.
+    max_size = "group.max.size", INT, 1..=INT;
+    /// Members of a consumer group at most.
+    consumer_max_size = "group.consumer.max.size", INT, 1..=INT;
+    /// A member of a consumer group is removed after so long without a heartbeat, ms.
+    consumer_session_ms = "group.consumer.session.timeout.ms", 45_000, 1..=INT;
+    /// The least that a group's consumer.session.timeout.ms may be set to.
+    consumer_min_session_ms = "group.consumer.min.session.timeout.ms", 45_000, 1..=INT;
+    /// The most that a group's consumer.session.timeout.ms may be set to.
+    consumer_max_session_ms = "group.consumer.max.session.timeout.ms", 60_000, 1..=INT;
+    /// How often members of a consumer group are told to send a heartbeat, ms.
+    consumer_heartbeat_ms = "group.consumer.heartbeat.interval.ms", 5_000, 1..=INT;
+    /// The least that a group's consumer.heartbeat.interval.ms may be set to.
+    consumer_min_heartbeat_ms = "group.consumer.min.heartbeat.interval.ms", 5_000, 1..=INT;
+    /// The most that a group's consumer.heartbeat.interval.ms may be set to.
+    consumer_max_heartbeat_ms = "group.consumer.max.heartbeat.interval.ms", 15_000, 1..=INT;
+    /// Bytes that a client may commit beside an offset.
+    metadata_max_bytes = "offset.metadata.max.bytes", 4_096, 0..=INT;
+    /// How long offsets are kept once their group is empty, or reads their topic no more.
+    offsets_retention_minutes = "offsets.retention.minutes", 10_080, 1..=INT;
+    /// How often expired offsets and groups are looked for, ms.
+    offsets_check_ms = "offsets.retention.check.interval.ms", 600_000, 1..=LONG;
+    /// Partitions of __consumer_offsets when it is created. They never change.
+    offsets_partitions = "offsets.topic.num.partitions", 50, 1..=10_000;
+    /// The segment.bytes of __consumer_offsets when it is created. A start reads about so much of each partition.
+    offsets_segment_bytes = "offsets.topic.segment.bytes", 100 << 20, 1_024..=INT;
+}
+
+fn number(name: &str, value: &str, range: std::ops::RangeInclusive<u64>) -> Result<u64, String> {
+    let number = value.trim().parse().ok().filter(|it| range.contains(it));
+    let (low, high) = range.into_inner();
+    number.ok_or_else(|| format!("{name} is a number from {low} to {high}, not '{value}'"))
+}
+
+impl Settings {
+    /// What is wrong with them together, if anything.
+    pub fn fault(&self) -> Option<&'static str> {
+        if self.min_session_ms > self.max_session_ms {
+            return Some("group.min.session.timeout.ms is above group.max.session.timeout.ms");
+        }
+        let beats_in_time = self.consumer_heartbeat_ms < self.consumer_session_ms;
+        (!beats_in_time).then_some(
+            "group.consumer.heartbeat.interval.ms must be below group.consumer.session.timeout.ms",
+        )
+    }
+}

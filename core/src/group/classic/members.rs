@@ -1,0 +1,288 @@
+//! A classic group and its members, to and from their record.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::api::*;
+use crate::codec::Wire;
+use crate::config::Settings;
+use crate::error_code::ErrorCode;
+use crate::group::record::{Change, ClassicMember, ClassicValue};
+use crate::group::state::KEY_BYTES;
+use crate::group::step::{millis, Due, Step};
+use crate::ledger::Ticket;
+use crate::time::Instant;
+
+/// Protocols that a member may offer: clients have a handful, and each is looked for among those of the others.
+const PROTOCOLS_MAX: usize = 64;
+
+/// Bytes of memory that a member takes beside its texts: its rows and its timer.
+pub(super) const MEMBER_BYTES: u64 = 4 * KEY_BYTES;
+
+/// Kafka's states of a classic group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Phase {
+    #[default]
+    Empty,
+    PreparingRebalance,
+    CompletingRebalance,
+    Stable,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Member {
+    /// All that its record has, but for the subscription.
+    pub(in crate::group) saved: ClassicMember,
+    /// Each name once. After a load only the chosen one is known.
+    pub(in crate::group) protocols: Vec<Protocol>,
+    /// Its JoinGroup or SyncGroup that is parked.
+    pub(super) joining: Option<Ticket>,
+    pub(super) syncing: Option<Ticket>,
+}
+
+impl Member {
+    /// What it offers with this protocol.
+    pub fn metadata(&self, protocol: Option<&str>) -> Bytes {
+        let offered = self
+            .protocols
+            .iter()
+            .find(|it| Some(&it.name[..]) == protocol);
+        offered.map(|it| it.metadata.clone()).unwrap_or_default()
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        MEMBER_BYTES + 2 * self.saved.heap_bytes() + 2 * self.protocols.heap_bytes()
+    }
+}
+
+/// A classic group while it has members, or has given out ids for some.
+#[derive(Clone, Debug, Default)]
+pub struct ClassicGroup {
+    pub(in crate::group) phase: Phase,
+    pub(in crate::group) generation: i32,
+    pub(in crate::group) protocol_type: String,
+    pub(in crate::group) protocol: Option<String>,
+    pub(in crate::group) members: BTreeMap<String, Member>,
+    pub(super) leader: Option<String>,
+    /// Since when it waits for members to join, or to sync.
+    pub(super) since: Instant,
+    /// Member ids by instance id.
+    pub(super) instances: BTreeMap<String, String>,
+    /// Ids that were given out, and with which nobody has joined yet (KIP-394).
+    pub(super) pending: BTreeSet<String>,
+    /// How many members offer each protocol, and how many have a JoinGroup parked.
+    offered: BTreeMap<String, usize>,
+    pub(super) joined: usize,
+    /// Members that have not synced in this generation.
+    pub(super) unsynced: BTreeSet<String>,
+    /// While the first rebalance waits for more members: whether one has come since it last looked.
+    pub(super) gathers: Option<bool>,
+    /// A static member has an id that the record does not have.
+    pub(super) has_unsaved_id: bool,
+    pub(super) bytes: u64,
+}
+
+impl ClassicGroup {
+    /// As its record has it, with full timeouts.
+    pub fn load(step: &mut Step, value: &ClassicValue) -> ClassicGroup {
+        let mut group = ClassicGroup {
+            generation: if step.has_bug(502) {
+                0
+            } else {
+                value.generation
+            },
+            protocol_type: value.protocol_type.clone(),
+            protocol: value.protocol.clone(),
+            leader: value.leader.clone(),
+            ..ClassicGroup::default()
+        };
+        for saved in &value.members {
+            let chosen = Protocol {
+                name: value.protocol.clone().unwrap_or_default(),
+                metadata: saved.subscription.clone(),
+            };
+            let saved = ClassicMember {
+                subscription: Bytes::new(),
+                ..saved.clone()
+            };
+            if !step.has_bug(503) {
+                step.set(
+                    Due::Session(saved.member_id.clone()),
+                    millis(saved.session_ms),
+                );
+            }
+            group.insert(Member {
+                saved,
+                protocols: vec![chosen],
+                ..Member::default()
+            });
+            group.phase = Phase::Stable;
+        }
+        if group.phase == Phase::Stable && group.leader.is_none() {
+            group.begin_waiting(step, Phase::PreparingRebalance);
+        }
+        group
+    }
+
+    /// Write its record. Unless it is stable, a load will not go on with its assignment.
+    pub(super) fn save(&mut self, step: &mut Step) {
+        let members = self.members.values().map(|member| ClassicMember {
+            subscription: member.metadata(self.protocol.as_deref()),
+            ..member.saved.clone()
+        });
+        step.write(Change::Classic(Some(Arc::new(ClassicValue {
+            protocol_type: self.protocol_type.clone(),
+            generation: self.generation,
+            protocol: self.protocol.clone(),
+            leader: self.leader.clone().filter(|_| self.phase == Phase::Stable),
+            since_ms: step.wall_ms(),
+            members: members.collect(),
+        }))));
+        self.has_unsaved_id = false;
+    }
+
+    /// It waits for its members to join or to sync, for as long as the slowest has asked for.
+    pub(super) fn begin_waiting(&mut self, step: &mut Step, phase: Phase) {
+        (self.phase, self.since) = (phase, step.context.now);
+        step.set(Due::Rebalance, self.rebalance_ms());
+    }
+
+    pub(super) fn rebalance_ms(&self) -> u64 {
+        let each = self
+            .members
+            .values()
+            .map(|it| millis(it.saved.rebalance_ms));
+        each.max().unwrap_or(0)
+    }
+
+    pub(super) fn insert(&mut self, member: Member) {
+        let id = member.saved.member_id.clone();
+        for protocol in &member.protocols {
+            *self.offered.entry(protocol.name.clone()).or_default() += 1;
+        }
+        self.instances
+            .extend(member.saved.instance_id.clone().map(|it| (it, id.clone())));
+        self.joined += usize::from(member.joining.is_some());
+        self.bytes += member.bytes();
+        self.members.insert(id, member);
+    }
+
+    pub(super) fn take(&mut self, id: &str) -> Option<Member> {
+        let member = self.members.remove(id)?;
+        for protocol in &member.protocols {
+            match self.offered.get_mut(&protocol.name) {
+                Some(count @ 2..) => *count -= 1,
+                _ => drop(self.offered.remove(&protocol.name)),
+            }
+        }
+        member
+            .saved
+            .instance_id
+            .as_ref()
+            .map(|it| self.instances.remove(it));
+        self.joined -= usize::from(member.joining.is_some());
+        self.bytes -= member.bytes();
+        Some(member)
+    }
+
+    /// All members offer it.
+    pub(super) fn all_offer(&self, protocol: &str) -> bool {
+        self.offered.get(protocol).copied().unwrap_or(0) == self.members.len()
+    }
+
+    /// Of the protocols that all offer, the one that most prefer.
+    pub(super) fn vote(&self) -> Option<String> {
+        let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
+        for member in self.members.values() {
+            let first = member.protocols.iter().find(|it| self.all_offer(&it.name));
+            first
+                .into_iter()
+                .for_each(|it| *votes.entry(&it.name).or_default() += 1);
+        }
+        votes
+            .into_iter()
+            .max_by_key(|(_, votes)| *votes)
+            .map(|(name, _)| name.into())
+    }
+
+    /// This is a member, and the one that has this instance id.
+    pub fn check_member(&self, id: &str, instance_id: Option<&str>) -> Result<&Member, ErrorCode> {
+        match instance_id.map(|it| self.instances.get(it)) {
+            Some(None) => Err(ErrorCode::UnknownMemberId),
+            Some(Some(known)) if known != id => Err(ErrorCode::FencedInstanceId),
+            _ => self.members.get(id).ok_or(ErrorCode::UnknownMemberId),
+        }
+    }
+
+    /// The member was heard, or answered: its session begins anew.
+    pub fn refresh(&self, step: &mut Step, id: &str) {
+        if let Some(member) = self.members.get(id) {
+            step.set(Due::Session(id.into()), millis(member.saved.session_ms));
+        }
+    }
+
+    /// Nothing is left of it that its record does not say.
+    pub fn is_over(&self) -> bool {
+        self.phase == Phase::Empty && self.pending.is_empty()
+    }
+
+    /// Bytes of memory, near enough.
+    pub fn memory(&self) -> u64 {
+        let names = self.protocol_type.len() + self.protocol.as_ref().map_or(0, String::len);
+        4 * MEMBER_BYTES + self.bytes + names as u64
+    }
+
+    /// The requests that are parked, and whether each is a JoinGroup.
+    pub fn parked(&self) -> impl Iterator<Item = (Ticket, bool)> + '_ {
+        let each = self
+            .members
+            .values()
+            .flat_map(|it| [it.joining.zip(Some(true)), it.syncing.zip(Some(false))]);
+        each.flatten()
+    }
+
+    /// What this member keeps the group waiting for; empty if nothing.
+    pub fn why(&self, member: &Member, now: Instant) -> String {
+        let what = match self.phase {
+            Phase::PreparingRebalance if member.joining.is_none() => "joined",
+            _ if self.unsynced.contains(&member.saved.member_id) => "synced",
+            _ => return String::new(),
+        };
+        format!("has not {what} for {} ms", now.millis_since(self.since))
+    }
+}
+
+/// What is wrong with a JoinGroup, whatever its group is.
+pub fn check_join(settings: &Settings, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
+    if !(settings.min_session_ms..=settings.max_session_ms)
+        .contains(&millis(request.session_timeout_ms))
+    {
+        return Err(ErrorCode::InvalidSessionTimeout);
+    }
+    match request.protocol_type.is_empty()
+        || !(1..=PROTOCOLS_MAX).contains(&request.protocols.len())
+    {
+        true => Err(ErrorCode::InconsistentGroupProtocol),
+        false => Ok(()),
+    }
+}
+
+/// The answer to a JoinGroup that fails.
+pub fn joined_with(error: ErrorCode, member_id: &str) -> Response {
+    let member_id = member_id.into();
+    Response::JoinGroup(JoinGroupResponse {
+        error,
+        member_id,
+        ..JoinGroupResponse::default()
+    })
+}
+
+/// The answer to a SyncGroup that fails.
+pub fn synced_with(error: ErrorCode) -> Response {
+    Response::SyncGroup(SyncGroupResponse {
+        error,
+        ..SyncGroupResponse::default()
+    })
+}

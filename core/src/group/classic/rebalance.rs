@@ -1,0 +1,185 @@
+//! How a classic group goes from one phase to the next, and its timers.
+
+use super::members::{joined_with, synced_with, ClassicGroup, Member, Phase, MEMBER_BYTES};
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::group::step::{Due, Step};
+
+impl ClassicGroup {
+    /// Members have come, gone or changed: a rebalance begins, or may be complete now.
+    pub(super) fn rebalance(&mut self, step: &mut Step) {
+        match self.phase {
+            Phase::Empty if self.members.is_empty() => return,
+            Phase::Empty => {
+                self.begin_waiting(step, Phase::PreparingRebalance);
+                let delay_ms = step.settings().initial_rebalance_delay_ms;
+                if delay_ms > 0 {
+                    self.gathers = Some(false);
+                    step.set(Due::Rebalance, delay_ms);
+                }
+            }
+            Phase::PreparingRebalance => {}
+            Phase::CompletingRebalance | Phase::Stable => {
+                self.answer_syncs(step, |_, _| synced_with(ErrorCode::RebalanceInProgress));
+                self.unsynced.clear();
+                self.begin_waiting(step, Phase::PreparingRebalance);
+            }
+        }
+        self.complete_if_joined(step);
+    }
+
+    pub(super) fn complete_if_joined(&mut self, step: &mut Step) {
+        let all = self.joined == self.members.len() || (step.has_bug(504) && self.joined > 1);
+        let waits = !self.pending.is_empty() || self.gathers.is_some();
+        if self.phase == Phase::PreparingRebalance && all && !waits {
+            self.complete_join(step);
+        }
+    }
+
+    /// A generation begins with those who have joined. Static members stay until their sessions end.
+    fn complete_join(&mut self, step: &mut Step) {
+        self.gathers = None;
+        let is_late = |it: &&Member| it.joining.is_none() && it.saved.instance_id.is_none();
+        for id in Vec::from_iter(
+            self.members
+                .values()
+                .filter(is_late)
+                .map(|it| it.saved.member_id.clone()),
+        ) {
+            self.remove(step, &id, ErrorCode::UnknownMemberId);
+        }
+        let leader = self.leader.iter().filter_map(|id| self.members.get(id));
+        let leader = leader
+            .chain(self.members.values())
+            .find(|it| it.joining.is_some());
+        self.leader = leader.map(|it| it.saved.member_id.clone());
+        if self.leader.is_none() && !self.members.is_empty() {
+            // Nobody could assign. The first to join ends the wait as any other.
+            return step.set(Due::Rebalance, self.rebalance_ms().max(1_000));
+        }
+        self.generation = self.generation.checked_add(1).unwrap_or(1);
+        self.protocol = self.vote();
+        if self.members.is_empty() {
+            self.phase = Phase::Empty;
+            step.cancel(Due::Rebalance);
+            return self.save(step);
+        }
+        self.begin_waiting(step, Phase::CompletingRebalance);
+        self.unsynced = self.members.keys().cloned().collect();
+        // Kafka waits with the record until the leader has synced. A coordinator that loads the old id before that
+        // answers the new one FENCED_INSTANCE_ID, which ends its client.
+        if self.has_unsaved_id && !step.has_bug(505) {
+            self.save(step);
+        }
+        self.joined = 0;
+        let joining = self
+            .members
+            .iter_mut()
+            .filter_map(|(id, it)| Some((id.clone(), it.joining.take()?)));
+        for (id, ticket) in Vec::from_iter(joining) {
+            step.reply(ticket, Response::JoinGroup(self.generation_for(&id)));
+            self.refresh(step, &id);
+        }
+    }
+
+    /// The generation as this member is told of it.
+    pub(super) fn generation_for(&self, id: &str) -> JoinGroupResponse {
+        let leads = self.leader.as_deref() == Some(id);
+        let members = self
+            .members
+            .values()
+            .take_while(|_| leads)
+            .map(|it| JoinedMember {
+                member_id: it.saved.member_id.clone(),
+                group_instance_id: it.saved.instance_id.clone(),
+                metadata: it.metadata(self.protocol.as_deref()),
+            });
+        JoinGroupResponse {
+            generation_id: self.generation,
+            protocol_type: Some(self.protocol_type.clone()),
+            protocol_name: self.protocol.clone(),
+            leader: self.leader.clone().unwrap_or_default(),
+            member_id: id.into(),
+            members: members.collect(),
+            ..JoinGroupResponse::default()
+        }
+    }
+
+    pub(super) fn answer_syncs(
+        &mut self,
+        step: &mut Step,
+        answer: impl Fn(&ClassicGroup, &str) -> Response,
+    ) {
+        let syncing = self
+            .members
+            .iter_mut()
+            .filter_map(|(id, it)| Some((id.clone(), it.syncing.take()?)));
+        for (id, ticket) in Vec::from_iter(syncing) {
+            step.reply(ticket, answer(self, &id));
+            self.refresh(step, &id);
+        }
+    }
+
+    /// Take a member out. What it has parked is answered with this error.
+    pub(super) fn remove(&mut self, step: &mut Step, id: &str, error: ErrorCode) -> Option<Member> {
+        let mut member = self.take(id)?;
+        if let Some(ticket) = member.joining.take() {
+            step.reply(ticket, joined_with(error, id));
+        }
+        if let Some(ticket) = member.syncing.take() {
+            step.reply(ticket, synced_with(error));
+        }
+        self.unsynced.remove(id);
+        step.cancel(Due::Session(id.into()));
+        Some(member)
+    }
+
+    /// Nobody joins with this id any more. False if it was not given out.
+    pub(super) fn forget_pending(&mut self, step: &mut Step, id: &str) -> bool {
+        let was = self.pending.remove(id);
+        if was {
+            self.bytes -= MEMBER_BYTES + 3 * id.len() as u64;
+            step.cancel(Due::Session(id.into()));
+        }
+        was
+    }
+
+    /// One of its timers is due.
+    pub fn due(&mut self, step: &mut Step, due: Due) {
+        match due {
+            Due::Session(id) if self.forget_pending(step, &id) => self.complete_if_joined(step),
+            Due::Session(id) => {
+                // It cannot send a heartbeat while it waits for an answer.
+                let waits = |it: &Member| it.joining.or(it.syncing).is_some() && !step.has_bug(506);
+                if self.members.get(&id).is_some_and(waits) {
+                    self.refresh(step, &id);
+                } else if self.remove(step, &id, ErrorCode::UnknownMemberId).is_some() {
+                    self.rebalance(step);
+                }
+            }
+            Due::Rebalance if self.phase == Phase::PreparingRebalance => self.stop_waiting(step),
+            Due::Rebalance if !self.unsynced.is_empty() && !step.has_bug(73) => {
+                for id in std::mem::take(&mut self.unsynced) {
+                    self.remove(step, &id, ErrorCode::UnknownMemberId);
+                }
+                self.rebalance(step);
+            }
+            Due::Rebalance | Due::Revocation(_) | Due::Patterns => {}
+        }
+    }
+
+    /// The initial delay begins anew while members keep coming, within the rebalance timeout (KIP-134).
+    fn stop_waiting(&mut self, step: &mut Step) {
+        let left_ms = self
+            .rebalance_ms()
+            .saturating_sub(step.context.now.millis_since(self.since));
+        if self.gathers != Some(true) || left_ms == 0 {
+            return self.complete_join(step);
+        }
+        self.gathers = Some(false);
+        step.set(
+            Due::Rebalance,
+            left_ms.min(step.settings().initial_rebalance_delay_ms),
+        );
+    }
+}

@@ -1,0 +1,319 @@
+//! What members ask of a classic group. An error that is returned has changed nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use super::members::{joined_with, synced_with, ClassicGroup, Member, Phase, MEMBER_BYTES};
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::group::record::ClassicMember;
+use crate::group::step::{millis, Due, Step};
+
+/// A member as this request states it. Its bytes are copied: a slice would keep the whole frame.
+fn stated(request: &JoinGroupRequest, member_id: String) -> Member {
+    let mut names = BTreeSet::new();
+    let protocols = request.protocols.iter().filter(|it| names.insert(&it.name));
+    let protocols = protocols.map(|it| Protocol {
+        name: it.name.clone(),
+        metadata: Bytes::copy_from_slice(&it.metadata),
+    });
+    let saved = ClassicMember {
+        member_id,
+        ..ClassicMember::of(request)
+    };
+    Member {
+        saved,
+        protocols: protocols.collect(),
+        ..Member::default()
+    }
+}
+
+impl ClassicGroup {
+    /// JoinGroup.
+    pub fn join(&mut self, step: &mut Step, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
+        let (id, instance) = (&request.member_id, request.group_instance_id.as_deref());
+        let shares = request.protocols.iter().any(|it| self.all_offer(&it.name));
+        if !self.members.is_empty() && (self.protocol_type != request.protocol_type || !shares) {
+            return Err(ErrorCode::InconsistentGroupProtocol);
+        }
+        let replaced = instance.and_then(|it| self.instances.get(it)).cloned();
+        let is_pending = self.pending.contains(id) && replaced.is_none();
+        let before = match id.is_empty() || is_pending {
+            true => replaced.as_ref().and_then(|it| self.members.get(it)),
+            false => Some(self.check_member(id, instance)?),
+        };
+        let member = stated(
+            request,
+            match id.is_empty() {
+                true => step.new_member_id(instance.unwrap_or(&request.client.id)),
+                false => id.clone(),
+            },
+        );
+        let more = member
+            .bytes()
+            .saturating_sub(before.map_or(0, Member::bytes));
+        let is_full = before.is_none() && self.members.len() as u64 >= step.settings().max_size;
+        if is_full || !step.has_room(self.bytes, more) {
+            return Err(ErrorCode::GroupMaxSizeReached);
+        }
+        match (before.is_some(), replaced) {
+            (_, Some(old)) if id.is_empty() => {
+                self.replace(step, &old, member, request.may_skip_assignment)
+            }
+            (true, _) => self.rejoin(step, member),
+            _ if id.is_empty() && instance.is_none() && request.takes_member_id => {
+                self.give_id(step, member)
+            }
+            _ => {
+                self.forget_pending(step, id);
+                self.protocol_type.clone_from(&request.protocol_type);
+                self.gathers = self.gathers.map(|_| true);
+                self.park_join(step, member);
+            }
+        }
+        Ok(())
+    }
+
+    /// A client that asks again and again for want of an answer must not become as many members (KIP-394).
+    fn give_id(&mut self, step: &mut Step, Member { saved, .. }: Member) {
+        step.answer(joined_with(ErrorCode::MemberIdRequired, &saved.member_id));
+        step.set(
+            Due::Session(saved.member_id.clone()),
+            millis(saved.session_ms),
+        );
+        self.bytes += MEMBER_BYTES + 3 * saved.member_id.len() as u64;
+        self.pending.insert(saved.member_id);
+    }
+
+    fn park_join(&mut self, step: &mut Step, mut member: Member) {
+        let id = member.saved.member_id.clone();
+        if let Some(earlier) = member.joining.replace(step.context.ticket) {
+            step.reply(earlier, joined_with(ErrorCode::RebalanceInProgress, &id));
+        }
+        self.insert(member);
+        self.refresh(step, &id);
+        self.rebalance(step);
+    }
+
+    /// A member that has lost the answer gets it again. The leader of a stable group joins to have it rebalance, as
+    /// when a topic has got more partitions.
+    fn rejoin(&mut self, step: &mut Step, mut member: Member) {
+        let id = member.saved.member_id.clone();
+        let is_same = self
+            .members
+            .get(&id)
+            .is_some_and(|it| it.protocols == member.protocols);
+        let goes_on = match self.phase {
+            Phase::CompletingRebalance => is_same,
+            Phase::Stable => is_same && self.leader.as_ref() != Some(&id),
+            Phase::Empty | Phase::PreparingRebalance => false,
+        };
+        if goes_on {
+            self.refresh(step, &id);
+            return step.answer(Response::JoinGroup(self.generation_for(&id)));
+        }
+        if let Some(before) = self.take(&id) {
+            (member.joining, member.syncing) = (before.joining, before.syncing);
+            (member.saved.assignment, member.saved.instance_id) =
+                (before.saved.assignment, before.saved.instance_id);
+        }
+        self.park_join(step, member);
+    }
+
+    /// A static member is back, and gets a new id: whoever still uses the old one is fenced. A stable group that would
+    /// choose the same protocol does not rebalance (KIP-345).
+    fn replace(&mut self, step: &mut Step, old: &str, mut member: Member, may_skip: bool) {
+        let id = member.saved.member_id.clone();
+        let before = self.remove(step, old, ErrorCode::FencedInstanceId);
+        member.saved.assignment = before
+            .filter(|_| !step.has_bug(507))
+            .unwrap_or_default()
+            .saved
+            .assignment;
+        let leads = self.leader.as_deref() == Some(old);
+        if leads {
+            self.leader = Some(id.clone());
+        }
+        self.has_unsaved_id = true;
+        self.insert(member);
+        if self.phase != Phase::Stable || self.vote() != self.protocol {
+            return self
+                .take(&id)
+                .into_iter()
+                .for_each(|member| self.park_join(step, member));
+        }
+        self.save(step);
+        self.refresh(step, &id);
+        let mut told = self.generation_for(&id);
+        match (leads, may_skip) {
+            (true, true) => told.skip_assignment = true,
+            // What it assigned would be dropped, so it is not told that it leads.
+            (true, false) => (told.leader, told.members) = (old.into(), Vec::new()),
+            (false, _) => {}
+        }
+        step.answer(Response::JoinGroup(told));
+    }
+
+    fn check_generation(
+        &self,
+        id: &str,
+        instance_id: Option<&str>,
+        generation: i32,
+    ) -> Result<(), ErrorCode> {
+        self.check_member(id, instance_id)?;
+        match generation == self.generation {
+            true => Ok(()),
+            false => Err(ErrorCode::IllegalGeneration),
+        }
+    }
+
+    /// SyncGroup.
+    pub fn sync(&mut self, step: &mut Step, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
+        let id = &request.member_id;
+        self.check_generation(
+            id,
+            request.group_instance_id.as_deref(),
+            request.generation_id,
+        )?;
+        let other_type = request
+            .protocol_type
+            .as_ref()
+            .is_some_and(|it| *it != self.protocol_type);
+        if other_type || (request.protocol_name.is_some() && request.protocol_name != self.protocol)
+        {
+            return Err(ErrorCode::InconsistentGroupProtocol);
+        }
+        if self.phase == Phase::PreparingRebalance {
+            return Err(ErrorCode::RebalanceInProgress);
+        }
+        if self.phase == Phase::CompletingRebalance && self.leader.as_ref() == Some(id) {
+            self.assign(step, &request.assignments)?;
+        }
+        self.unsynced.remove(id);
+        self.refresh(step, id);
+        if self.phase == Phase::Stable {
+            step.answer(self.assignment_for(id));
+        } else if let Some(earlier) = self
+            .members
+            .get_mut(id)
+            .and_then(|it| it.syncing.replace(step.context.ticket))
+        {
+            step.reply(earlier, synced_with(ErrorCode::RebalanceInProgress));
+        }
+        Ok(())
+    }
+
+    /// Members that the leader does not name get nothing; whom else it names is dropped.
+    fn assign(
+        &mut self,
+        step: &mut Step,
+        assignments: &[MemberAssignment],
+    ) -> Result<(), ErrorCode> {
+        let given: BTreeMap<&String, &Bytes> = assignments
+            .iter()
+            .map(|it| (&it.member_id, &it.assignment))
+            .collect();
+        let of = |id: &String| given.get(id).map_or(&[][..], |it| &it[..]);
+        let before: usize = self
+            .members
+            .values()
+            .map(|it| it.saved.assignment.len())
+            .sum();
+        let after: usize = self.members.keys().map(|id| of(id).len()).sum();
+        if !step.has_room(self.bytes, 2 * after.saturating_sub(before) as u64) {
+            // As Kafka answers an assignment that is too large for a batch.
+            return Err(ErrorCode::UnknownServerError);
+        }
+        self.bytes = self.bytes + 2 * after as u64 - 2 * before as u64;
+        for (id, member) in &mut self.members {
+            member.saved.assignment = Bytes::copy_from_slice(of(id));
+        }
+        self.phase = Phase::Stable;
+        if !step.has_bug(508) {
+            self.save(step);
+        }
+        self.answer_syncs(step, ClassicGroup::assignment_for);
+        Ok(())
+    }
+
+    fn assignment_for(&self, id: &str) -> Response {
+        Response::SyncGroup(SyncGroupResponse {
+            error: ErrorCode::None,
+            protocol_type: Some(self.protocol_type.clone()),
+            protocol_name: self.protocol.clone(),
+            assignment: self
+                .members
+                .get(id)
+                .map(|it| it.saved.assignment.clone())
+                .unwrap_or_default(),
+        })
+    }
+
+    /// Heartbeat. REBALANCE_IN_PROGRESS too keeps the session.
+    pub fn heartbeat(&self, step: &mut Step, request: &HeartbeatRequest) -> Result<(), ErrorCode> {
+        self.check_generation(
+            &request.member_id,
+            request.group_instance_id.as_deref(),
+            request.generation_id,
+        )?;
+        if !step.has_bug(509) {
+            self.refresh(step, &request.member_id);
+        }
+        let error = match self.phase {
+            Phase::PreparingRebalance => ErrorCode::RebalanceInProgress,
+            _ => ErrorCode::None,
+        };
+        step.answer(Response::Heartbeat(HeartbeatResponse { error }));
+        Ok(())
+    }
+
+    /// LeaveGroup: the outcome for each of these.
+    pub fn leave(&mut self, step: &mut Step, members: &[LeavingMember]) -> Vec<ErrorCode> {
+        let before = self.members.len();
+        let outcomes = members
+            .iter()
+            .map(|it| self.leave_one(step, it).err().unwrap_or_default())
+            .collect();
+        match self.members.len() < before && !step.has_bug(510) {
+            true => self.rebalance(step),
+            false => self.complete_if_joined(step),
+        }
+        outcomes
+    }
+
+    fn leave_one(&mut self, step: &mut Step, leaving: &LeavingMember) -> Result<(), ErrorCode> {
+        let instance = leaving.group_instance_id.as_deref();
+        let id = match instance.and_then(|it| self.instances.get(it)) {
+            Some(known) if leaving.member_id.is_empty() => known.clone(),
+            _ => leaving.member_id.clone(),
+        };
+        if !self.forget_pending(step, &id) {
+            self.check_member(&id, instance)?;
+            self.remove(step, &id, ErrorCode::UnknownMemberId);
+        }
+        Ok(())
+    }
+
+    /// Whether this may be committed: by a member in its generation, also while it is to join again, or by anybody
+    /// while the group is empty.
+    pub fn check_commit(
+        &self,
+        step: &mut Step,
+        request: &OffsetCommitRequest,
+    ) -> Result<(), ErrorCode> {
+        if (request.epoch < 0 && self.phase == Phase::Empty) || step.has_bug(71) {
+            return Ok(());
+        }
+        self.check_generation(
+            &request.member_id,
+            request.group_instance_id.as_deref(),
+            request.epoch,
+        )?;
+        if self.phase == Phase::CompletingRebalance {
+            return Err(ErrorCode::RebalanceInProgress);
+        }
+        self.refresh(step, &request.member_id);
+        Ok(())
+    }
+}

@@ -1,0 +1,208 @@
+//! Who is to have which partition: the two assignors that Kafka's brokers have. Members are known by their place.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::group::assignment::Partitions;
+use crate::ids::Uuid;
+
+/// Their names; the first is the default.
+pub const ASSIGNORS: [&str; 2] = ["uniform", "range"];
+/// Where members read different topics, the uniform assignor goes through all of them so often at most.
+const ROUNDS_MAX: usize = 16;
+
+/// The topics that are read: how many partitions each has, and who reads it, rising.
+pub type Topics = BTreeMap<Uuid, (u32, Vec<usize>)>;
+
+/// Every topic is cut into adjacent ranges, so that those who read the same topics have the same indexes of them.
+pub fn range(topics: &Topics, members: usize) -> Vec<Partitions> {
+    let mut targets = vec![Partitions::new(); members];
+    for (id, (count, readers)) in topics {
+        let mut indexes = 0..*count as i32;
+        for (nth, member) in readers.iter().enumerate() {
+            let share = indexes.len().div_ceil(readers.len() - nth);
+            targets[*member].extend(indexes.by_ref().take(share).map(|index| (*id, index)));
+        }
+    }
+    targets
+}
+
+/// Members have as many partitions as each other, as far as their subscriptions allow, and keep what they can of what
+/// they had `before`.
+pub fn uniform(topics: &Topics, before: &[&Partitions]) -> Vec<Partitions> {
+    let mut loads = vec![0; before.len()];
+    let unowned = topics
+        .iter()
+        .map(|(id, (count, _))| (*id, vec![None; *count as usize]));
+    let mut owners: BTreeMap<Uuid, Vec<Option<usize>>> = unowned.collect();
+    for (member, partitions) in before.iter().enumerate() {
+        for (id, index) in partitions.iter() {
+            let reads = topics
+                .get(id)
+                .is_some_and(|(_, readers)| readers.binary_search(&member).is_ok());
+            let owner = owners
+                .get_mut(id)
+                .and_then(|it| it.get_mut(*index as usize));
+            if let Some(owner @ None) = owner.filter(|_| reads) {
+                *owner = Some(member);
+                loads[member] += 1;
+            }
+        }
+    }
+    // Topics that few can take go first, while those few have room.
+    let mut order = Vec::from_iter(
+        owners
+            .iter_mut()
+            .map(|(id, owners)| (&topics[id].1, owners)),
+    );
+    order.sort_by_key(|(readers, _)| readers.len());
+    for (readers, owners) in &mut order {
+        give_out(readers, owners, &mut loads);
+    }
+    for _ in 0..ROUNDS_MAX {
+        let moved = order
+            .iter_mut()
+            .map(|(readers, owners)| level(readers, owners, &mut loads));
+        if moved.sum::<usize>() == 0 {
+            break;
+        }
+    }
+    let mut targets = vec![Partitions::new(); before.len()];
+    for (id, owners) in owners {
+        for (index, member) in (0..)
+            .zip(owners)
+            .filter_map(|(index, owner)| Some((index, owner?)))
+        {
+            targets[member].insert((id, index));
+        }
+    }
+    targets
+}
+
+/// Each partition of a topic that nobody has goes to the reader who has least.
+fn give_out(readers: &[usize], owners: &mut [Option<usize>], loads: &mut [usize]) {
+    if !owners.contains(&None) {
+        return;
+    }
+    let mut by_load: BTreeSet<(usize, usize)> =
+        readers.iter().map(|it| (loads[*it], *it)).collect();
+    for owner in owners.iter_mut().filter(|it| it.is_none()) {
+        if let Some((load, member)) = by_load.pop_first() {
+            (*owner, loads[member]) = (Some(member), load + 1);
+            by_load.insert((load + 1, member));
+        }
+    }
+}
+
+/// Partitions of a topic go from the owner who has most to the reader who has least, while they are two apart. Returns
+/// how many moved.
+fn level(readers: &[usize], owners: &mut [Option<usize>], loads: &mut [usize]) -> usize {
+    let least = readers.iter().map(|it| loads[*it]).min().unwrap_or(0);
+    if owners.iter().flatten().all(|it| loads[*it] <= least + 1) {
+        return 0;
+    }
+    let mut owned: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+    for (index, member) in owners
+        .iter()
+        .enumerate()
+        .filter_map(|(index, it)| Some((index, (*it)?)))
+    {
+        owned.entry(member).or_default().push(index);
+    }
+    let mut givers: BTreeSet<(usize, usize)> = owned.keys().map(|it| (loads[*it], *it)).collect();
+    let mut takers: BTreeSet<(usize, usize)> = readers.iter().map(|it| (loads[*it], *it)).collect();
+    let mut moved = 0;
+    while let (Some((most, giver)), Some(&(least, taker))) = (givers.pop_last(), takers.first()) {
+        let Some(index) = owned
+            .get_mut(&giver)
+            .and_then(Vec::pop)
+            .filter(|_| most > least + 1)
+        else {
+            continue;
+        };
+        (owners[index], loads[giver], loads[taker]) = (Some(taker), most - 1, least + 1);
+        takers.pop_first();
+        takers.remove(&(most, giver));
+        takers.extend([(most - 1, giver), (least + 1, taker)]);
+        givers.remove(&(least, taker));
+        givers.insert((most - 1, giver));
+        moved += 1;
+    }
+    moved
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn topics(counts: &[u32], reads: impl Fn(usize, usize) -> bool, members: usize) -> Topics {
+        let each = counts.iter().enumerate().map(|(nth, count)| {
+            let readers = Vec::from_iter((0..members).filter(|member| reads(nth, *member)));
+            (Uuid([nth as u8; 16]), (*count, readers))
+        });
+        each.filter(|(_, (_, readers))| !readers.is_empty())
+            .collect()
+    }
+
+    fn again(topics: &Topics, before: &[Partitions], members: usize) -> Vec<Partitions> {
+        let none = Partitions::new();
+        uniform(
+            topics,
+            &Vec::from_iter((0..members).map(|it| before.get(it).unwrap_or(&none))),
+        )
+    }
+
+    fn assert_each_once_to_a_reader(topics: &Topics, targets: &[Partitions]) {
+        let mut all = Vec::from_iter(targets.iter().flatten().copied());
+        all.sort();
+        let there = topics
+            .iter()
+            .flat_map(|(id, (count, _))| (0..*count as i32).map(|index| (*id, index)));
+        assert_eq!(all, Vec::from_iter(there));
+        for (member, target) in targets.iter().enumerate() {
+            assert!(target.iter().all(|(id, _)| topics[id].1.contains(&member)));
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn whatever_is_read_nobody_has_two_more_than_one_who_could_take_it(
+            counts in vec(1..20u32, 1..6), members in 1..8usize, earlier in any::<u64>(), now in any::<u64>(),
+        ) {
+            let by = |bits: u64| topics(&counts, |topic, member| bits >> (topic * 8 + member) & 1 == 1, members);
+            let targets = again(&by(now), &again(&by(earlier), &[], members), members);
+            assert_each_once_to_a_reader(&by(now), &targets);
+            assert_each_once_to_a_reader(&by(now), &range(&by(now), members));
+            for target in &targets {
+                for reader in target.iter().flat_map(|(id, _)| by(now)[id].1.clone()) {
+                    prop_assert!(target.len() <= targets[reader].len() + 1);
+                }
+            }
+        }
+
+        #[test]
+        fn one_who_comes_or_goes_moves_no_more_than_it_must(counts in vec(1..40u32, 1..4), members in 1..9usize) {
+            let all = |members| topics(&counts, |_, _| true, members);
+            let few = again(&all(members), &[], members);
+            prop_assert_eq!(&again(&all(members), &few, members), &few);
+            let more = again(&all(members + 1), &few, members + 1);
+            let taken: usize = few.iter().zip(&more).map(|(few, more)| few.difference(more).count()).sum();
+            prop_assert!(taken <= more[members].len() + counts.len() * members / 2, "{taken}");
+            let fewer = again(&all(members), &more, members);
+            prop_assert!(more.iter().zip(&fewer).all(|(more, fewer)| more.is_subset(fewer)));
+        }
+    }
+
+    #[test]
+    fn ranges_of_topics_of_one_size_have_the_same_indexes() {
+        let targets = range(&topics(&[5, 5], |_, _| true, 3), 3);
+        let indexes = Vec::from_iter(
+            targets
+                .iter()
+                .map(|it| Vec::from_iter(it.iter().map(|it| it.1))),
+        );
+        assert_eq!(indexes, [&[0, 1, 0, 1][..], &[2, 3, 2, 3], &[4, 4]]);
+    }
+}

@@ -1,0 +1,308 @@
+//! A consumer group while a decision changes it: members come and go, the epoch rises, a target assignment is made,
+//! and one member takes a step towards it.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use super::assignor::{range, uniform, Topics, ASSIGNORS};
+use super::topics::Subscribed;
+use crate::codec::Wire;
+use crate::group::assignment::{by_topic, Current, Held, Partitions, Progress};
+use crate::group::record::{Change, EpochValue, MemberValue, TargetEpochValue, TargetValue};
+use crate::group::state::{ConsumerGroup, KEY_BYTES};
+use crate::group::step::{millis, Due, Step};
+use crate::metadata::GroupConfig;
+
+/// The epoch of the empty assignment that a group begins with: a member that is told 0 would take itself for new.
+const FIRST_EPOCH: i32 = 1;
+/// After a target assignment the next waits a millisecond for so many partitions and subscriptions that it had: a large
+/// group that changes all the time leaves the shard to others (Kafka waits a second, KIP-1263).
+const WORK_PER_MS: usize = 100;
+
+/// The assignor that most members prefer.
+pub fn preferred_assignor(group: &ConsumerGroup) -> &'static str {
+    let votes = |name: &&str| {
+        group
+            .members
+            .values()
+            .filter(|it| it.assignor.as_deref() == Some(name))
+            .count()
+    };
+    ASSIGNORS
+        .into_iter()
+        .rev()
+        .max_by_key(votes)
+        .unwrap_or_default()
+}
+
+/// The hard state is copied when the decision first changes something that it reads again. A heartbeat that only moves
+/// its own member does not.
+pub struct Draft<'a> {
+    pub(super) group: Cow<'a, ConsumerGroup>,
+    subscribed: &'a mut Subscribed,
+    /// Members or their subscriptions have changed.
+    changed: bool,
+}
+
+impl<'a> Draft<'a> {
+    pub fn new(group: Option<&'a ConsumerGroup>, subscribed: &'a mut Subscribed) -> Draft<'a> {
+        let group = group.map_or(Cow::Owned(ConsumerGroup::default()), Cow::Borrowed);
+        Draft {
+            group,
+            subscribed,
+            changed: false,
+        }
+    }
+
+    pub(super) fn write(&mut self, step: &mut Step, change: Change) {
+        self.group.to_mut().apply(&change);
+        step.write(change);
+    }
+
+    /// Its timers begin anew.
+    pub fn load(&self, step: &mut Step) {
+        for (id, member) in &self.group.members {
+            self.refresh(step, id);
+            if self.group.current_of(id).progress == Progress::Unrevoked && !step.has_bug(512) {
+                step.set(Due::Revocation(id.clone()), millis(member.rebalance_ms));
+            }
+        }
+    }
+
+    /// The member was heard: its session begins anew.
+    pub(super) fn refresh(&self, step: &mut Step, id: &str) {
+        let own = self
+            .group
+            .members
+            .get(id)
+            .and_then(|it| it.classic.as_ref());
+        let of_group = || GroupConfig::of(step.image(), step.settings(), &step.group).session_ms;
+        step.set(
+            Due::Session(id.into()),
+            own.map_or_else(of_group, |it| millis(it.session_ms)),
+        );
+    }
+
+    /// There is room for this member, in place of that one or as one more.
+    pub(super) fn has_room(
+        &self,
+        step: &Step,
+        member: (&str, &MemberValue),
+        before: Option<&str>,
+    ) -> bool {
+        let bytes = |id: &str, it: &MemberValue| {
+            3 * (KEY_BYTES + (step.group.len() + id.len()) as u64) + it.heap_bytes()
+        };
+        let before = before.and_then(|id| Some(bytes(id, self.group.members.get(id)?)));
+        let is_full = before.is_none()
+            && self.group.members.len() as u64 >= step.settings().consumer_max_size;
+        !is_full
+            && step.has_room(
+                step.stored,
+                bytes(member.0, member.1).saturating_sub(before.unwrap_or(0)),
+            )
+    }
+
+    /// A member is new, or has said something else of itself.
+    pub(super) fn set_member(&mut self, step: &mut Step, id: &str, member: MemberValue) {
+        let before = self.group.members.get(id);
+        if before.is_some_and(|it| **it == member) {
+            return;
+        }
+        let same_topics = |it: &MemberValue| {
+            it.topic_names == member.topic_names && it.topic_regex == member.topic_regex
+        };
+        let is_same = before.is_some_and(|it| {
+            (same_topics(it) || step.has_bug(513)) && it.assignor == member.assignor
+        });
+        self.changed |= !is_same;
+        self.write(step, Change::Member(id.into(), Some(Arc::new(member))));
+    }
+
+    /// Write the tombstones of a member.
+    pub(super) fn forget(&mut self, step: &mut Step, id: &str) {
+        self.write(step, Change::Current(id.into(), None));
+        self.write(step, Change::Target(id.into(), None));
+        self.write(step, Change::Member(id.into(), None));
+        step.cancel(Due::Session(id.into()));
+        step.cancel(Due::Revocation(id.into()));
+    }
+
+    /// A member has left, or is fenced.
+    pub(super) fn remove(&mut self, step: &mut Step, id: &str) {
+        self.forget(step, id);
+        self.changed = true;
+    }
+
+    /// A static member is back under a new id, and has what it had.
+    pub(super) fn replace(&mut self, step: &mut Step, old: &str, new: &str) {
+        let (member, target) = (
+            self.group.members.get(old).cloned(),
+            self.group.target_of(old),
+        );
+        let assigned = self
+            .group
+            .current_of(old)
+            .owned()
+            .map(|it| (*it, 0))
+            .collect();
+        let current = Current {
+            assigned,
+            ..Current::default()
+        };
+        self.forget(step, old);
+        self.write(step, Change::Member(new.into(), member));
+        self.write(
+            step,
+            Change::Target(
+                new.into(),
+                Some(TargetValue {
+                    topics: by_topic(&*target),
+                }),
+            ),
+        );
+        self.write(step, Change::Current(new.into(), Some(current.value())));
+    }
+
+    /// One of its timers is due.
+    pub fn due(&mut self, step: &mut Step, due: Due) {
+        match due {
+            Due::Session(id) | Due::Revocation(id) if self.group.members.contains_key(&id) => {
+                self.remove(step, &id)
+            }
+            Due::Session(_) | Due::Revocation(_) | Due::Rebalance | Due::Patterns => {}
+        }
+        self.update(step);
+    }
+
+    /// Raise the epoch if something has changed, and make a target assignment for it if it is time.
+    pub(super) fn update(&mut self, step: &mut Step) {
+        let (image, changed) = (step.image(), std::mem::take(&mut self.changed));
+        let resolved = self.subscribed.resolve(step, &self.group);
+        if changed || self.subscribed.checked != Some((image.offset(), self.group.epoch())) {
+            let before = self.group.epoch.unwrap_or_default();
+            let topics_hash = match resolved && !step.has_bug(514) {
+                true => self.subscribed.hash(image, &self.group),
+                false => before.topics_hash,
+            };
+            if changed || topics_hash != before.topics_hash {
+                let epoch = before.epoch.max(FIRST_EPOCH).saturating_add(1);
+                self.write(step, Change::Epoch(Some(EpochValue { epoch, topics_hash })));
+            }
+            self.subscribed.checked = Some((image.offset(), self.group.epoch()));
+        }
+        let may = resolved && self.subscribed.assigns_at <= step.context.now;
+        if self.group.target_epoch() < self.group.epoch() && (may || self.group.members.is_empty())
+        {
+            self.assign(step);
+        }
+    }
+
+    fn assign(&mut self, step: &mut Step) {
+        // By instance ids first, so that static members keep their ranges when they are back.
+        let mut members = Vec::from_iter(&self.group.members);
+        members.sort_by_key(|(_, it)| (it.instance_id.is_none(), &it.instance_id));
+        let mut topics = Topics::new();
+        for (nth, (_, member)) in members.iter().enumerate() {
+            for (id, count) in self.subscribed.of_member(step.image(), member) {
+                topics.entry(id).or_insert((count, Vec::new())).1.push(nth);
+            }
+        }
+        let before = Vec::from_iter(members.iter().map(|(id, _)| self.group.target_of(id)));
+        let targets = match preferred_assignor(&self.group) {
+            "range" => range(&topics, members.len()),
+            _ => uniform(&topics, &Vec::from_iter(before.iter().map(|it| &**it))),
+        };
+        let changed = members
+            .iter()
+            .zip(before)
+            .zip(targets)
+            .filter(|((_, before), target)| **before != *target);
+        let changed = changed.map(|(((id, _), _), target)| {
+            Change::Target(
+                id.to_string(),
+                Some(TargetValue {
+                    topics: by_topic(&target),
+                }),
+            )
+        });
+        let work: usize = topics
+            .values()
+            .map(|(count, readers)| *count as usize + readers.len())
+            .sum();
+        self.subscribed.assigns_at = step.context.now.plus_millis((work / WORK_PER_MS) as u64);
+        let made = TargetEpochValue {
+            epoch: self.group.epoch(),
+            made_ms: step.wall_ms(),
+        };
+        for change in Vec::from_iter(changed.chain([Change::TargetEpoch(Some(made))])) {
+            self.write(step, change);
+        }
+    }
+
+    /// The member, which has said that it has these partitions or has not said which, takes its next step. This is the
+    /// last thing that a decision does: the draft does not learn of it. Returns what the member has then.
+    pub(super) fn reconcile(
+        &self,
+        step: &mut Step,
+        id: &str,
+        owned: Option<&Partitions>,
+    ) -> Arc<Current> {
+        let (before, epoch) = (
+            self.group.current_of(id),
+            self.group.target_epoch().max(FIRST_EPOCH),
+        );
+        let has_some = |held: &Held| {
+            !held.is_empty() && owned.is_none_or(|it| held.keys().any(|one| it.contains(one)))
+        };
+        let stays = match before.progress {
+            Progress::Stable => before.epoch == epoch,
+            Progress::Unrevoked => has_some(&before.revoking) && !step.has_bug(515),
+            Progress::Unreleased => false,
+        };
+        if stays {
+            return before;
+        }
+        let target = self.group.target_of(id);
+        let (assigned, revoking): (Held, Held) = before
+            .assigned
+            .iter()
+            .partition(|(it, _)| target.contains(it));
+        let mut next = Current {
+            progress: Progress::Unrevoked,
+            assigned,
+            revoking,
+            ..Current::default()
+        };
+        if !has_some(&next.revoking) {
+            (next.progress, next.revoking) = (Progress::Stable, Held::new());
+            for partition in target.iter().filter(|it| !before.assigned.contains_key(it)) {
+                let others = self.group.owners.get(partition).copied().unwrap_or(0);
+                match others == u32::from(before.revoking.contains_key(partition))
+                    || step.has_bug(72)
+                {
+                    true => drop(next.assigned.insert(*partition, epoch)),
+                    false => next.progress = Progress::Unreleased,
+                }
+            }
+        }
+        (next.epoch, next.previous_epoch) =
+            match next.progress == Progress::Unrevoked || epoch == before.epoch {
+                true => (before.epoch, before.previous_epoch),
+                false => (epoch, before.epoch),
+            };
+        if next != *before {
+            step.write(Change::Current(id.into(), Some(next.value())));
+            match self
+                .group
+                .members
+                .get(id)
+                .filter(|_| next.progress == Progress::Unrevoked)
+            {
+                Some(member) => step.set(Due::Revocation(id.into()), millis(member.rebalance_ms)),
+                None => step.cancel(Due::Revocation(id.into())),
+            }
+        }
+        Arc::new(next)
+    }
+}

@@ -1,0 +1,328 @@
+//! ConsumerGroupHeartbeat: a member joins, goes on or leaves. A refusal has changed nothing.
+
+use super::assignor::ASSIGNORS;
+use super::draft::Draft;
+use super::topics::compile;
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::group::assignment::{by_topic, partitions_of, Current, Held, Partitions, Progress};
+use crate::group::record::{Change, MemberValue};
+use crate::group::step::{Due, Step};
+use crate::metadata::GroupConfig;
+
+/// An error, and why.
+pub type Refusal = (ErrorCode, &'static str);
+
+const UNKNOWN: Refusal = (ErrorCode::UnknownMemberId, "the group has no such member");
+
+/// What is wrong with a heartbeat, whatever its group is (`GroupCoordinatorService.java`).
+pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Refusal> {
+    let is_blank = |text: &Option<String>| text.as_ref().is_some_and(|it| it.trim().is_empty());
+    let (epoch, joins) = (request.member_epoch, request.member_epoch == 0);
+    let faults = [
+        (request.group_id.trim().is_empty(), "the group id is empty"),
+        (
+            request.member_id.trim().is_empty() && (request.names_itself || !joins),
+            "the member id is empty",
+        ),
+        (
+            is_blank(&request.instance_id) || is_blank(&request.rack_id),
+            "the instance id or the rack is empty",
+        ),
+        (epoch < LEAVES_FOR_NOW, "no member has such an epoch"),
+        (
+            epoch == LEAVES_FOR_NOW && request.instance_id.is_none(),
+            "only a static member leaves for a while",
+        ),
+        (
+            joins && request.rebalance_timeout_ms < 0,
+            "who joins names a rebalance timeout",
+        ),
+        (
+            joins && request.owned.as_ref().is_none_or(|it| !it.is_empty()),
+            "who joins has an empty list of partitions",
+        ),
+        (
+            joins && request.topic_names.is_none() && request.topic_regex.is_none(),
+            "who joins names what it reads",
+        ),
+    ];
+    if let Some((_, why)) = faults.into_iter().find(|(is_so, _)| *is_so) {
+        return Err((ErrorCode::InvalidRequest, why));
+    }
+    if request
+        .server_assignor
+        .as_deref()
+        .is_some_and(|it| !ASSIGNORS.contains(&it))
+    {
+        return Err((
+            ErrorCode::UnsupportedAssignor,
+            "the assignors are uniform and range",
+        ));
+    }
+    match request
+        .topic_regex
+        .as_deref()
+        .is_some_and(|it| !it.is_empty() && compile(it).is_none())
+    {
+        true => Err((
+            ErrorCode::InvalidRegularExpression,
+            "it is no regular expression, or too large a one",
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Names of topics as a record has them.
+pub(super) fn rising(names: &[String]) -> Vec<String> {
+    let mut names = names.to_vec();
+    names.sort();
+    names.dedup();
+    names
+}
+
+/// The member with what this heartbeat says of it; `None` if that is nothing new.
+fn restated(
+    before: Option<&MemberValue>,
+    request: &ConsumerGroupHeartbeatRequest,
+) -> Option<MemberValue> {
+    let texts = [
+        &request.rack_id,
+        &request.topic_regex,
+        &request.server_assignor,
+    ];
+    let is_plain = texts.iter().all(|it| it.is_none()) && request.topic_names.is_none();
+    if is_plain && request.rebalance_timeout_ms < 0 && before.is_some_and(|it| it.classic.is_none())
+    {
+        return None;
+    }
+    let before = before.cloned().unwrap_or_default();
+    Some(MemberValue {
+        instance_id: request.instance_id.clone().or(before.instance_id),
+        rack_id: request.rack_id.clone().or(before.rack_id),
+        client_id: request.client.id.clone(),
+        client_host: request.client.host.clone(),
+        topic_names: request
+            .topic_names
+            .as_deref()
+            .map_or(before.topic_names, rising),
+        topic_regex: request
+            .topic_regex
+            .clone()
+            .or(before.topic_regex)
+            .filter(|it| !it.is_empty()),
+        rebalance_ms: Some(request.rebalance_timeout_ms)
+            .filter(|it| *it >= 0)
+            .unwrap_or(before.rebalance_ms),
+        assignor: request.server_assignor.clone().or(before.assignor),
+        classic: None,
+    })
+}
+
+/// The member's epoch is this one; or it has lost the answer that told it so, and has nothing that is not its own.
+fn check_epoch(current: &Current, epoch: i32, owned: Option<&Partitions>) -> Result<(), Refusal> {
+    let has_only_its_own =
+        || owned.is_some_and(|it| it.iter().all(|one| current.assigned.contains_key(one)));
+    match epoch == current.epoch
+        || (epoch == current.previous_epoch && epoch < current.epoch && has_only_its_own())
+    {
+        true => Ok(()),
+        false => Err((
+            ErrorCode::FencedMemberEpoch,
+            "the member is to give up its partitions and join again",
+        )),
+    }
+}
+
+impl Draft<'_> {
+    /// This is a member, and the one that has this instance id.
+    pub(super) fn check_member(
+        &self,
+        id: &str,
+        instance_id: Option<&str>,
+    ) -> Result<&MemberValue, Refusal> {
+        match instance_id.map(|it| self.group.instance(it)) {
+            Some(None) => Err(UNKNOWN),
+            Some(Some(known)) if known != id => Err((
+                ErrorCode::FencedInstanceId,
+                "another member has this instance id",
+            )),
+            _ => self.group.members.get(id).map(|it| &**it).ok_or(UNKNOWN),
+        }
+    }
+
+    /// The member that one who joins takes the place of, if any.
+    fn predecessor(&self, id: &str, instance_id: Option<&str>) -> Result<Option<String>, Refusal> {
+        let Some(known) = instance_id.and_then(|it| self.group.instance(it)) else {
+            return Ok(None);
+        };
+        let has_left = self.group.current_of(known).epoch == LEAVES_FOR_NOW;
+        // A classic member does not say that it leaves.
+        match has_left || known == id || self.group.members[known].classic.is_some() {
+            true => Ok(Some(known.into())),
+            false => Err((
+                ErrorCode::UnreleasedInstanceId,
+                "the member that has this instance id has not left",
+            )),
+        }
+    }
+
+    /// A heartbeat that [`check_heartbeat`] has passed.
+    pub fn heartbeat(
+        &mut self,
+        step: &mut Step,
+        request: &ConsumerGroupHeartbeatRequest,
+    ) -> Result<(), Refusal> {
+        if request.member_epoch < 0 {
+            return self.leave(step, request);
+        }
+        let (instance_id, owned) = (
+            request.instance_id.as_deref(),
+            request.owned.as_deref().map(partitions_of),
+        );
+        let id = match request.member_id.is_empty() {
+            true => step.draws.uuid().to_base64(),
+            false => request.member_id.clone(),
+        };
+        let mut old = None;
+        if request.member_epoch == 0 {
+            old = self.predecessor(&id, instance_id)?;
+        } else {
+            self.check_member(&id, instance_id)?;
+            check_epoch(
+                &self.group.current_of(&id),
+                request.member_epoch,
+                owned.as_ref(),
+            )?;
+        }
+        let was = old.as_deref().unwrap_or(&id);
+        let member = restated(self.group.members.get(was).map(|it| &**it), request);
+        if member
+            .as_ref()
+            .is_some_and(|it| !self.has_room(step, (&id, it), Some(was)))
+        {
+            return Err((
+                ErrorCode::GroupMaxSizeReached,
+                "the group, or the memory for groups, is full",
+            ));
+        }
+        old.iter().for_each(|old| self.replace(step, old, &id));
+        member
+            .into_iter()
+            .for_each(|member| self.set_member(step, &id, member));
+        self.update(step);
+        let (before, current) = (
+            self.group.current_of(&id),
+            self.reconcile(step, &id, owned.as_ref()),
+        );
+        self.refresh(step, &id);
+        // After any error a client says all of itself again, and is told all.
+        let names_topics = request.topic_names.is_some() || request.topic_regex.is_some();
+        let is_full = request.rebalance_timeout_ms >= 0
+            && names_topics
+            && owned.is_some()
+            && !step.has_bug(516);
+        let tells =
+            is_full || request.member_epoch != current.epoch || before.assigned != current.assigned;
+        step.answer(Response::ConsumerGroupHeartbeat(
+            ConsumerGroupHeartbeatResponse {
+                member_id: Some(id),
+                member_epoch: current.epoch,
+                heartbeat_interval_ms: GroupConfig::of(step.image(), step.settings(), &step.group)
+                    .heartbeat_ms as i32,
+                assignment: tells.then(|| Assigned {
+                    topics: by_topic(current.assigned.keys()),
+                }),
+                ..ConsumerGroupHeartbeatResponse::default()
+            },
+        ));
+        Ok(())
+    }
+
+    /// A static member that will be back keeps its partitions until its session ends.
+    fn leave(
+        &mut self,
+        step: &mut Step,
+        request: &ConsumerGroupHeartbeatRequest,
+    ) -> Result<(), Refusal> {
+        let id = &request.member_id;
+        self.check_member(id, request.instance_id.as_deref())?;
+        if request.member_epoch == LEAVES {
+            self.remove(step, id);
+            self.update(step);
+        } else {
+            let current = Current {
+                epoch: LEAVES_FOR_NOW,
+                progress: Progress::Stable,
+                revoking: Held::new(),
+                ..Current::clone(&self.group.current_of(id))
+            };
+            step.write(Change::Current(id.clone(), Some(current.value())));
+            step.cancel(Due::Revocation(id.clone()));
+        }
+        step.answer(Response::ConsumerGroupHeartbeat(
+            ConsumerGroupHeartbeatResponse {
+                member_id: Some(id.clone()),
+                member_epoch: request.member_epoch,
+                ..ConsumerGroupHeartbeatResponse::default()
+            },
+        ));
+        Ok(())
+    }
+
+    /// Whether this may be committed: by a member in its epoch; in an earlier one for partitions that it has had ever
+    /// since (KIP-1251); or by anybody while the group is empty.
+    pub fn check_commit(
+        &self,
+        step: &Step,
+        request: &OffsetCommitRequest,
+    ) -> Result<(), ErrorCode> {
+        if request.epoch < 0 && self.group.members.is_empty() {
+            return Ok(());
+        }
+        let member = self
+            .check_member(&request.member_id, None)
+            .map_err(|(code, _)| code)?;
+        if member.classic.is_none() && !request.knows_epochs {
+            return Err(ErrorCode::UnsupportedVersion);
+        }
+        let current = self.group.current_of(&request.member_id);
+        let has_had = |it: &TopicCommit| {
+            let id = *step
+                .image()
+                .names()
+                .get(&it.topic.name)
+                .unwrap_or(&it.topic.id);
+            it.partitions.iter().all(|part| {
+                let since = current
+                    .assigned
+                    .get(&(id, part.index))
+                    .or(current.revoking.get(&(id, part.index)));
+                since.is_some_and(|since| *since <= request.epoch) || step.has_bug(517)
+            })
+        };
+        match &member.classic {
+            _ if request.epoch == current.epoch => Ok(()),
+            _ if request.epoch < current.epoch && request.topics.iter().all(has_had) => Ok(()),
+            Some(_) => Err(ErrorCode::IllegalGeneration),
+            None => Err(ErrorCode::StaleMemberEpoch),
+        }
+    }
+
+    /// Whether offsets are told to one who names itself a member.
+    pub fn check_fetch(&self, query: &GroupOffsetQuery) -> Result<(), ErrorCode> {
+        let id = query.member_id.as_deref().unwrap_or_default();
+        if id.is_empty() && query.member_epoch < 0 {
+            return Ok(());
+        }
+        match &self
+            .check_member(id, None)
+            .map_err(|(code, _)| code)?
+            .classic
+        {
+            _ if query.member_epoch == self.group.current_of(id).epoch => Ok(()),
+            Some(_) => Err(ErrorCode::IllegalGeneration),
+            None => Err(ErrorCode::StaleMemberEpoch),
+        }
+    }
+}

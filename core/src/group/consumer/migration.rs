@@ -1,0 +1,340 @@
+//! From one protocol to the other while members read on (KIP-848, "Supporting Online Consumer Group Upgrade").
+//!
+//! A classic group of consumers becomes a consumer group when the first member of that protocol joins, and a classic
+//! one again when the last has left. In between its classic members are answered in their own terms: their epoch is
+//! their generation, nobody leads, and each is told to join again whenever it has a step to take.
+
+use std::sync::Arc;
+
+use super::draft::Draft;
+use super::heartbeat::{rising, Refusal};
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::group::assignment::{by_topic, Current, Progress};
+use crate::group::classic::{joined_with, ClassicGroup};
+use crate::group::embedded::{self, by_id, Assignment, Subscription, CONSUMER};
+use crate::group::record::*;
+use crate::group::state::KEY_BYTES;
+use crate::group::step::{millis, Due, Step};
+
+/// A classic member that offers these protocols, and what it says that it has.
+fn stated(saved: &ClassicMember, protocols: &[Protocol]) -> Option<(MemberValue, Subscription)> {
+    let subscription: Subscription = embedded::read(&protocols.first()?.metadata)?;
+    let protocols = protocols.iter().map(|it| Protocol {
+        name: it.name.clone(),
+        metadata: it.metadata.to_vec().into(),
+    });
+    let member = MemberValue {
+        instance_id: saved.instance_id.clone(),
+        rack_id: subscription.rack_id.clone().filter(|it| !it.is_empty()),
+        client_id: saved.client_id.clone(),
+        client_host: saved.client_host.clone(),
+        topic_names: rising(&subscription.topics),
+        rebalance_ms: saved.rebalance_ms,
+        classic: Some(ClassicSpeaker {
+            session_ms: saved.session_ms,
+            protocols: protocols.collect(),
+        }),
+        ..MemberValue::default()
+    };
+    Some((member, subscription))
+}
+
+fn offers(member: &MemberValue, protocol: &str) -> Option<bytes::Bytes> {
+    let offered = member
+        .classic
+        .as_ref()?
+        .protocols
+        .iter()
+        .find(|it| it.name == protocol);
+    offered.map(|it| it.metadata.clone())
+}
+
+impl Draft<'_> {
+    /// Write what makes this classic group a consumer group. Its timers are the caller's.
+    pub fn upgrade(&mut self, step: &mut Step, classic: &ClassicGroup) -> Result<(), Refusal> {
+        let unfit = (
+            ErrorCode::GroupIdNotFound,
+            "this is a classic group whose assignment the broker cannot take over",
+        );
+        // Each member becomes three records, and each of those names the group.
+        let keys = classic
+            .members
+            .keys()
+            .map(|id| 3 * (KEY_BYTES + (step.group.len() + id.len()) as u64));
+        if !step.has_room(step.stored, keys.sum()) {
+            return Err((
+                ErrorCode::GroupMaxSizeReached,
+                "this classic group is too large to become a consumer group",
+            ));
+        }
+        let (epoch, mut changes) = (classic.generation, vec![Change::Classic(None)]);
+        for (id, member) in &classic.members {
+            let assignment = match member.saved.assignment.is_empty() {
+                true => Some(Assignment::default()),
+                false => embedded::read(&member.saved.assignment),
+            };
+            // An assignor that keeps data of its own there would not get it back.
+            let assignment = assignment
+                .filter(|it: &Assignment| it.user_data.as_ref().is_none_or(|it| it.is_empty()));
+            let both = stated(&member.saved, &member.protocols).zip(assignment);
+            let ((member, _), assignment) = both
+                .filter(|_| classic.protocol_type == CONSUMER)
+                .ok_or(unfit)?;
+            let partitions = by_id(
+                step.image(),
+                if step.has_bug(518) {
+                    &[]
+                } else {
+                    &assignment.topics
+                },
+            );
+            let assigned = partitions.iter().map(|it| (*it, epoch)).collect();
+            let current = Current {
+                epoch,
+                previous_epoch: epoch,
+                assigned,
+                ..Current::default()
+            };
+            changes.push(Change::Member(id.clone(), Some(Arc::new(member))));
+            changes.push(Change::Target(
+                id.clone(),
+                Some(TargetValue {
+                    topics: by_topic(&partitions),
+                }),
+            ));
+            changes.push(Change::Current(id.clone(), Some(current.value())));
+        }
+        changes.push(Change::Epoch(Some(EpochValue {
+            epoch,
+            topics_hash: 0,
+        })));
+        changes.push(Change::TargetEpoch(Some(TargetEpochValue {
+            epoch,
+            made_ms: step.wall_ms(),
+        })));
+        changes
+            .into_iter()
+            .for_each(|change| self.write(step, change));
+        Ok(())
+    }
+
+    /// It has members, and none of them speaks the consumer protocol.
+    pub fn is_all_classic(&self) -> bool {
+        self.group.classic_members > 0 && self.group.classic_members == self.group.members.len()
+    }
+
+    /// Write what makes it a classic group, which begins with a rebalance. It has only classic members, or none.
+    pub fn downgrade(&mut self, step: &mut Step) -> Arc<ClassicValue> {
+        let group = &self.group;
+        let first = group
+            .members
+            .values()
+            .next()
+            .and_then(|it| it.classic.as_ref());
+        let mut names = first.iter().flat_map(|it| &it.protocols).map(|it| &it.name);
+        let protocol = names
+            .find(|name| group.members.values().all(|it| offers(it, name).is_some()))
+            .cloned();
+        let members = group.members.iter().map(|(id, member)| ClassicMember {
+            member_id: id.clone(),
+            instance_id: member.instance_id.clone(),
+            client_id: member.client_id.clone(),
+            client_host: member.client_host.clone(),
+            rebalance_ms: member.rebalance_ms,
+            session_ms: member.classic.as_ref().map_or(0, |it| it.session_ms),
+            subscription: protocol
+                .as_ref()
+                .and_then(|name| offers(member, name))
+                .unwrap_or_default(),
+            assignment: embedded::assignment(step.image(), group.current_of(id).assigned.keys()),
+        });
+        let value = Arc::new(ClassicValue {
+            protocol_type: CONSUMER.into(),
+            // Most members are in the newest epoch that any has, and can commit before they join again.
+            generation: group
+                .current
+                .values()
+                .map(|it| it.epoch)
+                .max()
+                .unwrap_or(group.epoch()),
+            members: members.collect(),
+            protocol,
+            leader: None,
+            since_ms: step.wall_ms(),
+        });
+        for member in &value.members {
+            self.forget(step, &member.member_id);
+        }
+        for change in [
+            Change::TargetEpoch(None),
+            Change::Epoch(None),
+            Change::Classic(Some(value.clone())),
+        ] {
+            self.write(step, change);
+        }
+        value
+    }
+
+    /// JoinGroup: as a heartbeat that says all. The member is to sync next.
+    pub fn join(&mut self, step: &mut Step, request: &JoinGroupRequest) -> Result<(), ErrorCode> {
+        let saved = ClassicMember::of(request);
+        let classic = || {
+            self.group
+                .members
+                .values()
+                .filter(|it| it.classic.is_some())
+        };
+        let shares = request
+            .protocols
+            .iter()
+            .any(|one| classic().all(|it| offers(it, &one.name).is_some()));
+        let stated = stated(&saved, &request.protocols)
+            .filter(|_| shares && request.protocol_type == CONSUMER);
+        let (member, subscription) = stated.ok_or(ErrorCode::InconsistentGroupProtocol)?;
+        let (mut id, instance, mut old) = (
+            request.member_id.clone(),
+            saved.instance_id.as_deref(),
+            None,
+        );
+        if id.is_empty() {
+            id = step.new_member_id(instance.unwrap_or(&saved.client_id));
+            old = instance
+                .and_then(|it| self.group.instance(it))
+                .map(str::to_string);
+            if instance.is_none() && request.takes_member_id {
+                step.answer(joined_with(ErrorCode::MemberIdRequired, &id));
+                return Ok(());
+            }
+        } else if instance.is_some() {
+            self.check_member(&id, instance).map_err(|(code, _)| code)?;
+        }
+        if !self.has_room(step, (&id, &member), Some(old.as_deref().unwrap_or(&id))) {
+            return Err(ErrorCode::GroupMaxSizeReached);
+        }
+        old.iter().for_each(|old| self.replace(step, old, &id));
+        self.set_member(step, &id, member);
+        self.update(step);
+        let current = self.reconcile(step, &id, Some(&by_id(step.image(), &subscription.owned)));
+        self.refresh(step, &id);
+        step.set(Due::Revocation(id.clone()), millis(saved.rebalance_ms));
+        step.answer(Response::JoinGroup(JoinGroupResponse {
+            generation_id: current.epoch,
+            protocol_type: Some(CONSUMER.into()),
+            protocol_name: request.protocols.first().map(|it| it.name.clone()),
+            member_id: id,
+            ..JoinGroupResponse::default()
+        }));
+        Ok(())
+    }
+
+    /// This is a classic member in this generation.
+    fn check_speaker(
+        &self,
+        id: &str,
+        instance_id: Option<&str>,
+        generation: i32,
+    ) -> Result<&MemberValue, ErrorCode> {
+        match self
+            .check_member(id, instance_id)
+            .map_err(|(code, _)| code)?
+        {
+            MemberValue { classic: None, .. } => Err(ErrorCode::UnknownMemberId),
+            _ if self.group.current_of(id).epoch != generation => Err(ErrorCode::IllegalGeneration),
+            member => Ok(member),
+        }
+    }
+
+    /// SyncGroup: what the member may have now.
+    pub fn sync(&self, step: &mut Step, request: &SyncGroupRequest) -> Result<(), ErrorCode> {
+        let id = &request.member_id;
+        let member = self.check_speaker(
+            id,
+            request.group_instance_id.as_deref(),
+            request.generation_id,
+        )?;
+        let protocol_name = member
+            .classic
+            .iter()
+            .flat_map(|it| &it.protocols)
+            .next()
+            .map(|it| it.name.clone());
+        let other_type = request
+            .protocol_type
+            .as_ref()
+            .is_some_and(|it| it != CONSUMER);
+        if other_type || (request.protocol_name.is_some() && request.protocol_name != protocol_name)
+        {
+            return Err(ErrorCode::InconsistentGroupProtocol);
+        }
+        step.cancel(Due::Revocation(id.clone()));
+        self.refresh(step, id);
+        step.answer(Response::SyncGroup(SyncGroupResponse {
+            error: ErrorCode::None,
+            protocol_type: Some(CONSUMER.into()),
+            protocol_name,
+            assignment: embedded::assignment(
+                step.image(),
+                self.group.current_of(id).assigned.keys(),
+            ),
+        }));
+        Ok(())
+    }
+
+    /// Heartbeat of the classic protocol.
+    pub fn classic_heartbeat(
+        &mut self,
+        step: &mut Step,
+        request: &HeartbeatRequest,
+    ) -> Result<(), ErrorCode> {
+        let id = &request.member_id;
+        let rebalance_ms = self
+            .check_speaker(
+                id,
+                request.group_instance_id.as_deref(),
+                request.generation_id,
+            )?
+            .rebalance_ms;
+        self.update(step);
+        self.refresh(step, id);
+        let (current, target) = (self.group.current_of(id), self.group.target_of(id));
+        let has_step = match current.progress {
+            _ if current.epoch < self.group.target_epoch() => true,
+            Progress::Stable => false,
+            Progress::Unrevoked => true,
+            Progress::Unreleased => target.iter().any(|it| !self.group.owners.contains_key(it)),
+        };
+        if has_step && step.left_ms(Due::Revocation(id.clone())).is_none() {
+            step.set(Due::Revocation(id.clone()), millis(rebalance_ms));
+        }
+        let error = if has_step {
+            ErrorCode::RebalanceInProgress
+        } else {
+            ErrorCode::None
+        };
+        step.answer(Response::Heartbeat(HeartbeatResponse { error }));
+        Ok(())
+    }
+
+    /// LeaveGroup: the outcome for each of these. An administrator removes members of either protocol with it.
+    pub fn classic_leave(&mut self, step: &mut Step, members: &[LeavingMember]) -> Vec<ErrorCode> {
+        let outcomes = members.iter().map(|leaving| {
+            let instance = leaving.group_instance_id.as_deref();
+            let known = instance
+                .and_then(|it| self.group.instance(it))
+                .filter(|_| leaving.member_id.is_empty());
+            let id = known.unwrap_or(&leaving.member_id).to_string();
+            let refusal = self.check_member(&id, instance).err();
+            refusal.map_or_else(
+                || {
+                    self.remove(step, &id);
+                    ErrorCode::None
+                },
+                |(code, _)| code,
+            )
+        });
+        let outcomes = outcomes.collect();
+        self.update(step);
+        outcomes
+    }
+}

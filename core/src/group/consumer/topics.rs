@@ -1,0 +1,205 @@
+//! Which topics the members of a consumer group read: those that they name, and those that their regular expressions
+//! match. A client chooses the expression and there may be many topics, so they are gone through a piece at a time.
+//!
+//! Kafka writes what an expression matches into the log. Here it is found again after a load, and the assignment stays
+//! as it is until then.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::Hasher;
+use std::ops::Bound::{Excluded, Unbounded};
+
+use regex_lite::{Regex, RegexBuilder};
+use siphasher::sip::SipHasher13;
+
+use crate::group::record::MemberValue;
+use crate::group::state::{ConsumerGroup, KEY_BYTES};
+use crate::group::step::{Due, Step};
+use crate::ids::Uuid;
+use crate::metadata::Image;
+use crate::time::Instant;
+
+/// Sizes that a compiled expression may have: matching a byte takes as long as it is large, at worst.
+const SIZES: [usize; 2] = [4 << 10, 64 << 10];
+/// Capturing brackets of an expression at most: a search keeps room for each of them in every state.
+const BRACKETS_MAX: usize = 32;
+/// One decision matches so many bytes of names times that size: some 10 ms at worst.
+const WORK_MAX: usize = 64 << 20;
+
+/// The expression that matches whole names as this one does, and the size that it has at most.
+pub fn compile(pattern: &str) -> Option<(Regex, usize)> {
+    SIZES.into_iter().find_map(|size| {
+        let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(size).build().ok();
+        // Alone first: `a)|(b` is none, and would be one in brackets.
+        build(pattern)
+            .and_then(|_| build(&format!("^(?:{pattern})$")))
+            .filter(|it| it.captures_len() <= 1 + BRACKETS_MAX)
+            .zip(Some(size))
+    })
+}
+
+/// What one expression matches.
+#[derive(Clone, Debug, Default)]
+struct Matches {
+    /// Topics, and the metadata offset at which the search for them began.
+    known: Option<(BTreeSet<Uuid>, i64)>,
+    /// The same of a search that goes on, and the last name that it has tried.
+    search: Option<(BTreeSet<Uuid>, i64, String)>,
+}
+
+impl Matches {
+    /// Search on while there is `work` left. True if the search is over.
+    fn search_on(&mut self, image: &Image, pattern: &str, work: &mut usize) -> bool {
+        let (mut found, offset, mut last) =
+            self.search
+                .take()
+                .unwrap_or((BTreeSet::new(), image.offset(), String::new()));
+        let compiled = compile(pattern);
+        *work = work.saturating_sub(WORK_MAX / 64);
+        for (name, id) in image.names().range((Excluded(last.clone()), Unbounded)) {
+            let Some((regex, size)) = &compiled else {
+                break;
+            };
+            if *work == 0 {
+                self.search = Some((found, offset, last));
+                return false;
+            }
+            *work = work.saturating_sub(size * name.len());
+            found.extend(regex.is_match(name).then_some(*id));
+            last.clone_from(name);
+        }
+        self.known = Some((found, offset));
+        true
+    }
+}
+
+/// The soft state of a consumer group.
+#[derive(Clone, Debug, Default)]
+pub struct Subscribed {
+    patterns: BTreeMap<String, Matches>,
+    /// The metadata offset and group epoch at which the group's topics were last held against its record.
+    pub(super) checked: Option<(i64, i32)>,
+    /// No target assignment is made before.
+    pub(super) assigns_at: Instant,
+}
+
+impl Subscribed {
+    /// Search on for what the group's expressions match. True if that is known of each, if not of the newest metadata.
+    pub(in crate::group) fn resolve(&mut self, step: &mut Step, group: &ConsumerGroup) -> bool {
+        let (image, mut work) = (step.image(), WORK_MAX);
+        self.patterns
+            .retain(|pattern, _| group.patterns.contains_key(pattern));
+        for pattern in group.patterns.keys() {
+            let known = self.patterns.get(pattern).and_then(|it| it.known.as_ref());
+            if known.is_some_and(|(_, offset)| *offset == image.offset() || step.has_bug(511)) {
+                continue;
+            }
+            if work == 0
+                || !self
+                    .patterns
+                    .entry(pattern.clone())
+                    .or_default()
+                    .search_on(image, pattern, &mut work)
+            {
+                step.set(Due::Patterns, 1);
+                break;
+            }
+            self.checked = None;
+        }
+        group
+            .patterns
+            .keys()
+            .all(|pattern| self.matched(pattern).is_some())
+    }
+
+    fn matched(&self, pattern: &str) -> Option<&BTreeSet<Uuid>> {
+        self.patterns
+            .get(pattern)?
+            .known
+            .as_ref()
+            .map(|(topics, _)| topics)
+    }
+
+    /// The topics of these names and expressions that there are, each with its number of partitions.
+    fn topics<'a>(
+        &self,
+        image: &Image,
+        names: impl IntoIterator<Item = &'a String>,
+        patterns: impl IntoIterator<Item = &'a String>,
+    ) -> BTreeMap<Uuid, u32> {
+        let named = names.into_iter().filter_map(|name| image.names().get(name));
+        let matched = patterns
+            .into_iter()
+            .filter_map(|it| self.matched(it))
+            .flatten();
+        named
+            .chain(matched)
+            .filter_map(|id| Some((*id, image.topics().get(id)?.partitions())))
+            .collect()
+    }
+
+    /// What this member reads.
+    pub(super) fn of_member(&self, image: &Image, member: &MemberValue) -> BTreeMap<Uuid, u32> {
+        self.topics(image, &member.topic_names, &member.topic_regex)
+    }
+
+    /// Changes when a topic that the group reads comes, goes or grows.
+    pub(super) fn hash(&self, image: &Image, group: &ConsumerGroup) -> i64 {
+        let mut hasher = SipHasher13::new();
+        for (id, partitions) in self.topics(image, group.topics.keys(), group.patterns.keys()) {
+            hasher.write(&id.0);
+            hasher.write(&partitions.to_be_bytes());
+        }
+        hasher.finish() as i64
+    }
+
+    /// Some member reads this topic, or may for all that is known yet.
+    pub fn reads(&self, image: &Image, group: &ConsumerGroup, name: &str) -> bool {
+        let matches = |pattern: &String| {
+            let id = image.names().get(name);
+            self.matched(pattern)
+                .is_none_or(|topics| id.is_some_and(|id| topics.contains(id)))
+        };
+        group.topics.contains_key(name) || group.patterns.keys().any(matches)
+    }
+
+    /// There is something to be kept.
+    pub fn is_used(&self) -> bool {
+        self.checked.is_some() || !self.patterns.is_empty()
+    }
+
+    /// Bytes of memory, near enough.
+    pub fn memory(&self) -> u64 {
+        let known = self.patterns.values().filter_map(|it| it.known.as_ref());
+        known
+            .map(|(topics, _)| KEY_BYTES + 64 * topics.len() as u64)
+            .sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_expression_matches_whole_names_and_is_bounded() {
+        let matches = |pattern, name| compile(pattern).map(|(regex, _)| regex.is_match(name));
+        assert_eq!(matches("(^a.*)|b", "ab"), Some(true));
+        assert_eq!(matches("a|b", "ab"), Some(false));
+        assert_eq!(matches("a)|(b", "ab"), None);
+        assert_eq!(matches("(.{100}){100}", "ab"), None);
+    }
+
+    #[test]
+    fn many_topics_are_gone_through_in_pieces() {
+        let mut image = Image::default();
+        for number in 0..5_000u128 {
+            image.add_topic(Uuid(number.to_be_bytes()), &format!("topic-{number}"), 1);
+        }
+        let mut matches = Matches::default();
+        let pieces = (1..).find(|_| matches.search_on(&image, "topic-.*7", &mut WORK_MAX.clone()));
+        assert_eq!(
+            (pieces, matches.known.map(|it| it.0.len())),
+            (Some(4), Some(500))
+        );
+    }
+}

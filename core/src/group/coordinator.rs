@@ -1,0 +1,421 @@
+//! Groups as a ledger: which group a request is about, and what its answer rests on.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{self, Excluded, Unbounded};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::record::{Change, Record};
+use super::routing::{group_of, refusal, unfetched};
+use super::standing::{Live, Standing};
+use super::state::Groups;
+use super::step::{Deadlines, Due, Step};
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::ledger::{Context, Decision, Ledger, Reads, Ticket};
+use crate::seed::Stream;
+use crate::time::{Instant, Now};
+use crate::turn::Turn;
+
+/// Bytes of groups that one decision looks through for what has expired, nearly.
+const SWEPT_AT_ONCE: u64 = 1 << 20;
+
+/// What a coordinator is asked.
+#[derive(Clone, Debug)]
+pub enum Command {
+    /// A client's request, as far as it is about groups of this partition.
+    Client(Arc<Request>),
+    /// A timer of a group.
+    Due(Arc<str>, Due),
+    /// Look for what has expired.
+    Sweep,
+}
+
+/// The search for what has expired.
+#[derive(Clone, Debug)]
+struct Sweep {
+    at: Instant,
+    /// Where it goes on.
+    from: Bound<Arc<str>>,
+    /// When the last one ended. A wall clock that has jumped ahead since is not believed before the next.
+    last: Now,
+}
+
+/// The soft state of the groups of one partition.
+#[derive(Clone, Debug)]
+pub struct Sessions {
+    groups: BTreeMap<Arc<str>, Live>,
+    bytes: u64,
+    deadlines: Deadlines,
+    sweep: Sweep,
+    /// The partition has a group: without one nothing is swept, and an idle broker sleeps.
+    has_groups: bool,
+    draws: Stream,
+}
+
+/// The rules of the ledger of groups.
+#[derive(Clone, Debug)]
+pub struct GroupCoordinator;
+
+/// One decision, which may be about several groups.
+struct Deciding<'a> {
+    hard: &'a Groups,
+    soft: &'a mut Sessions,
+    context: &'a Context<'a>,
+    records: Vec<Record>,
+    replies: Vec<(Ticket, Response)>,
+    reads: Vec<(Arc<str>, bool)>,
+}
+
+impl<'a> Deciding<'a> {
+    fn new(hard: &'a Groups, soft: &'a mut Sessions, context: &'a Context<'a>) -> Deciding<'a> {
+        let (records, replies, reads) = Default::default();
+        Deciding {
+            hard,
+            soft,
+            context,
+            records,
+            replies,
+            reads,
+        }
+    }
+
+    /// Do something with the group of this id. The answer rests on its members, and if so on its `offsets`.
+    fn with<T>(
+        &mut self,
+        id: &str,
+        offsets: bool,
+        act: impl FnOnce(&mut Standing, &mut Step) -> T,
+    ) -> T {
+        let (id, mut live) = self
+            .soft
+            .groups
+            .remove_entry(id)
+            .unwrap_or_else(|| (id.into(), Live::default()));
+        let hard = self.hard.get(&id);
+        let memory = |live: &Live| {
+            Some(live.memory())
+                .filter(|it| *it > 0)
+                .map_or(0, |it| it + id.len() as u64)
+        };
+        self.soft.bytes -= memory(&live);
+        let mut step = Step {
+            context: self.context,
+            group: id.clone(),
+            stored: hard.map_or(0, |it| it.bytes),
+            deadlines: &mut self.soft.deadlines,
+            draws: &mut self.soft.draws,
+            records: &mut self.records,
+            replies: &mut self.replies,
+        };
+        let outcome = act(
+            &mut Standing {
+                hard,
+                live: &mut live,
+            },
+            &mut step,
+        );
+        self.reads.extend(
+            [(id.clone(), false)]
+                .into_iter()
+                .chain(offsets.then(|| (id.clone(), true))),
+        );
+        if let Some(live) = live.kept() {
+            self.soft.bytes += memory(&live);
+            self.soft.groups.insert(id, live);
+        }
+        outcome
+    }
+
+    /// A request about one group.
+    fn of_one(&mut self, id: &str, request: &Request) {
+        self.with(
+            id,
+            matches!(request, Request::OffsetDelete(_)),
+            |group, step| {
+                let outcome = match request {
+                    // An empty id has always done for offsets.
+                    Request::OffsetCommit(it) => {
+                        let response = group.commit(step, it);
+                        return step.answer(Response::OffsetCommit(response));
+                    }
+                    Request::ConsumerGroupHeartbeat(it) => {
+                        if let Err((error, why)) = group.consumer_heartbeat(step, it) {
+                            let response = ConsumerGroupHeartbeatResponse {
+                                error,
+                                error_message: Some(why.into()),
+                                ..Default::default()
+                            };
+                            step.answer(Response::ConsumerGroupHeartbeat(response));
+                        }
+                        return;
+                    }
+                    _ if id.is_empty() => Err(ErrorCode::InvalidGroupId),
+                    Request::JoinGroup(it) => group.join(step, it),
+                    Request::SyncGroup(it) => group.sync(step, it),
+                    Request::Heartbeat(it) => group.heartbeat(step, it),
+                    Request::LeaveGroup(it) => group.leave(step, it),
+                    Request::OffsetDelete(it) => group.delete_offsets(step, it),
+                    _ => Err(ErrorCode::InvalidRequest),
+                };
+                if let Err(error) = outcome {
+                    step.answer(refusal(request, error));
+                }
+            },
+        );
+    }
+
+    /// A request about some groups, or all.
+    fn of_many(&mut self, request: &Request) -> Response {
+        match request {
+            Request::OffsetFetch(it) => {
+                let offsets = !self.context.turn.has_bug(522);
+                let groups = it.groups.iter().map(|query| {
+                    match self.with(&query.group_id, offsets, |group, step| {
+                        group.fetch(step, query, it.by_id)
+                    }) {
+                        Ok(topics) => GroupOffsets {
+                            group_id: query.group_id.clone(),
+                            topics,
+                            error: ErrorCode::None,
+                        },
+                        Err(error) => unfetched(query, error),
+                    }
+                });
+                Response::OffsetFetch(OffsetFetchResponse {
+                    groups: groups.collect(),
+                    ..Default::default()
+                })
+            }
+            Request::DescribeGroups(it) => {
+                let groups = it
+                    .groups
+                    .iter()
+                    .map(|id| self.with(id, true, |group, step| group.describe(step, it)));
+                Response::DescribeGroups(DescribeGroupsResponse {
+                    groups: groups.collect(),
+                })
+            }
+            Request::ConsumerGroupDescribe(it) => {
+                let groups = it.groups.iter().map(|id| {
+                    self.with(id, false, |group, step| group.describe_consumer(step, it))
+                });
+                Response::ConsumerGroupDescribe(ConsumerGroupDescribeResponse {
+                    groups: groups.collect(),
+                })
+            }
+            Request::DeleteGroups(it) => Response::DeleteGroups(self.delete(&it.groups)),
+            Request::ListGroups(it) => {
+                let unsaved = self
+                    .soft
+                    .groups
+                    .keys()
+                    .filter(|id| self.hard.get(id).is_none());
+                let ids = Vec::from_iter(self.hard.all().keys().chain(unsaved).cloned());
+                let groups = ids
+                    .iter()
+                    .filter_map(|id| self.with(id, true, |group, _| group.listed(id, it)));
+                Response::ListGroups(ListGroupsResponse {
+                    error: ErrorCode::None,
+                    groups: groups.collect(),
+                })
+            }
+            _ => Response::Nothing,
+        }
+    }
+
+    /// Those that do not fit into one batch any more are to be asked for again.
+    fn delete(&mut self, ids: &[String]) -> DeleteGroupsResponse {
+        let mut room = self.context.turn.config.batch_bytes_max() / 2;
+        let groups = ids.iter().map(|id| {
+            let outcome = self.with(id, true, |group, step| match room {
+                0 => Err(ErrorCode::CoordinatorLoadInProgress),
+                _ => group
+                    .delete(step)
+                    .map(|()| room = room.saturating_sub(step.stored)),
+            });
+            GroupDeleted {
+                group_id: id.clone(),
+                error: outcome.err().unwrap_or_default(),
+            }
+        });
+        DeleteGroupsResponse {
+            groups: groups.collect(),
+        }
+    }
+
+    fn sweep(&mut self) {
+        let (turn, last) = (self.context.turn, self.soft.sweep.last);
+        let believed_ms = last
+            .wall_ms
+            .saturating_add(turn.now.mono.millis_since(last.mono) as i64);
+        let now_ms = if turn.has_bug(523) {
+            turn.now.wall_ms
+        } else {
+            believed_ms.min(turn.now.wall_ms)
+        };
+        let mut left = SWEPT_AT_ONCE.min(turn.config.batch_bytes_max() / 2);
+        let from = std::mem::replace(&mut self.soft.sweep.from, Unbounded);
+        for (id, group) in self.hard.all().range((from, Unbounded)) {
+            self.with(id, false, |group, step| group.expire(step, now_ms));
+            left = left.saturating_sub(group.bytes);
+            if left == 0 {
+                (self.soft.sweep.from, self.soft.sweep.at) =
+                    (Excluded(id.clone()), self.context.now.plus_millis(1));
+                return;
+            }
+        }
+        self.soft.sweep.at = self
+            .context
+            .now
+            .plus_millis(turn.config.settings.offsets_check_ms);
+        self.soft.sweep.last = turn.now;
+    }
+}
+
+impl Ledger for GroupCoordinator {
+    type Hard = Groups;
+    type Soft = Sessions;
+    type Record = Record;
+    /// A group's offsets, or the rest of it: a heartbeat does not wait for a commit.
+    type Key = (Arc<str>, bool);
+    type Request = Command;
+    type Reply = Response;
+
+    fn encode(record: &Record) -> (Option<Bytes>, Option<Bytes>) {
+        let (key, value) = record.encode();
+        (Some(key), value)
+    }
+
+    fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<Record> {
+        Record::decode(key?, value).ok()
+    }
+
+    fn key(record: &Record) -> Self::Key {
+        (
+            record.group.clone(),
+            matches!(record.change, Change::Offset(..)),
+        )
+    }
+
+    fn apply(groups: &mut Groups, _offset: i64, record: &Record) {
+        groups.apply(record);
+    }
+
+    fn lead(hard: &Groups, turn: &Turn, draws: Stream) -> Sessions {
+        let at = turn
+            .now
+            .mono
+            .plus_millis(turn.config.settings.offsets_check_ms);
+        let mut soft = Sessions {
+            groups: BTreeMap::new(),
+            bytes: 0,
+            deadlines: Deadlines::default(),
+            sweep: Sweep {
+                at,
+                from: Unbounded,
+                last: turn.now,
+            },
+            has_groups: !hard.all().is_empty(),
+            draws,
+        };
+        let context = Context {
+            turn,
+            now: turn.now.mono,
+            ticket: Ticket(0),
+            bytes: 0,
+        };
+        let mut deciding = Deciding::new(hard, &mut soft, &context);
+        for id in hard.all().keys() {
+            deciding.with(id, false, |group, step| group.load(step));
+        }
+        soft
+    }
+
+    fn decide(
+        hard: &Groups,
+        soft: &mut Sessions,
+        context: &Context,
+        command: Command,
+    ) -> Decision<Self> {
+        let mut deciding = Deciding::new(hard, soft, context);
+        match &command {
+            Command::Client(request) => match group_of(request) {
+                Some(id) => deciding.of_one(id, request),
+                None => {
+                    let response = deciding.of_many(request);
+                    deciding.replies.push((context.ticket, response));
+                }
+            },
+            Command::Due(id, due) => {
+                deciding.with(id, false, |group, step| group.due(step, due.clone()))
+            }
+            Command::Sweep => deciding.sweep(),
+        }
+        let Deciding {
+            records,
+            replies,
+            reads,
+            ..
+        } = deciding;
+        soft.has_groups = !hard.all().is_empty() || !records.is_empty();
+        // A list rests also on the groups that are not in it.
+        let lists =
+            matches!(&command, Command::Client(it) if matches!(**it, Request::ListGroups(_)));
+        Decision {
+            records,
+            replies,
+            reads: if lists {
+                Reads::All
+            } else {
+                Reads::Keys(reads)
+            },
+        }
+    }
+
+    /// Groups whose members were to change are loaded anew, as after a start.
+    fn refused(
+        hard: &Groups,
+        soft: &mut Sessions,
+        context: &Context,
+        records: &[Record],
+    ) -> Vec<Ticket> {
+        let changed = records
+            .iter()
+            .filter(|it| !matches!(it.change, Change::Offset(..)));
+        let mut ids = Vec::from_iter(
+            changed
+                .map(|it| &it.group)
+                .filter(|_| !context.turn.has_bug(524)),
+        );
+        ids.dedup();
+        let mut deciding = Deciding::new(hard, soft, context);
+        ids.into_iter()
+            .flat_map(|id| deciding.with(id, false, |group, step| group.load(step)))
+            .collect()
+    }
+
+    fn deadline(soft: &Sessions) -> Option<Instant> {
+        soft.deadlines
+            .next()
+            .into_iter()
+            .chain(soft.has_groups.then_some(soft.sweep.at))
+            .min()
+    }
+
+    fn timer(soft: &mut Sessions) -> Option<Command> {
+        match soft.deadlines.next() == Self::deadline(soft) {
+            true => soft.deadlines.pop().map(|(id, due)| Command::Due(id, due)),
+            false => Some(Command::Sweep),
+        }
+    }
+
+    fn has_sessions(soft: &Sessions) -> bool {
+        soft.deadlines.next().is_some()
+    }
+
+    fn bytes(hard: &Groups, soft: &Sessions) -> u64 {
+        hard.bytes() + soft.bytes
+    }
+}

@@ -1,0 +1,203 @@
+//! What administrators are told of a group, and what it waits for.
+
+use super::assignment::{by_topic, Partition, Progress};
+use super::classic::Phase;
+use super::consumer::preferred_assignor;
+use super::standing::Standing;
+use super::state::ConsumerGroup;
+use super::step::{millis, Due, Step};
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::metadata::Image;
+
+/// What a client may do with a group where nobody is kept from anything: read, delete and describe it, and describe
+/// and alter its configs (`AclEntry.supportedOperations`).
+const GROUP_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
+
+fn operations(asked: bool) -> i32 {
+    if asked {
+        GROUP_OPERATIONS
+    } else {
+        OPERATIONS_OMITTED
+    }
+}
+
+fn state_of(group: &ConsumerGroup) -> &'static str {
+    let is_there = |id| {
+        group
+            .current
+            .get(id)
+            .is_some_and(|it| it.progress == Progress::Stable && it.epoch == group.target_epoch())
+    };
+    match () {
+        () if group.members.is_empty() => "Empty",
+        () if group.epoch() > group.target_epoch() => "Assigning",
+        () if group.members.keys().all(is_there) => "Stable",
+        () => "Reconciling",
+    }
+}
+
+fn named<'a>(
+    image: &Image,
+    partitions: impl IntoIterator<Item = &'a Partition>,
+) -> DescribedAssignment {
+    let topics = by_topic(partitions).into_iter().filter_map(|it| {
+        Some(DescribedPartitions {
+            topic_id: it.topic_id,
+            topic_name: image.topics().get(&it.topic_id)?.name().into(),
+            partitions: it.partitions,
+        })
+    });
+    DescribedAssignment {
+        topics: topics.collect(),
+    }
+}
+
+/// What a member of a consumer group keeps it waiting for; empty if nothing.
+fn why(step: &Step, group: &ConsumerGroup, id: &str) -> String {
+    let (member, current) = (&group.members[id], group.current_of(id));
+    let left_ms = step.left_ms(Due::Revocation(id.into()));
+    let waited_ms = left_ms.map(|left| millis(member.rebalance_ms).saturating_sub(left));
+    let revoking = named(step.image(), current.revoking.keys())
+        .topics
+        .into_iter();
+    let revoking =
+        Vec::from_iter(revoking.map(|it| format!("{} {:?}", it.topic_name, it.partitions)))
+            .join(", ");
+    match (current.progress, waited_ms) {
+        (Progress::Unrevoked, Some(ms)) => format!("has not revoked {revoking} for {ms} ms"),
+        (_, Some(ms)) => format!("has not joined again and synced for {ms} ms"),
+        _ if current.epoch == LEAVES_FOR_NOW => {
+            "has left, and keeps its partitions until its session ends".into()
+        }
+        _ if current.epoch < group.target_epoch() => {
+            let ms = step
+                .wall_ms()
+                .saturating_sub(group.target_epoch.map_or(0, |it| it.made_ms));
+            format!(
+                "has not taken up epoch {} for {ms} ms",
+                group.target_epoch()
+            )
+        }
+        (Progress::Unreleased, None) => "waits for partitions that others have".into(),
+        (Progress::Stable | Progress::Unrevoked, None) => String::new(),
+    }
+}
+
+impl Standing<'_> {
+    fn phase(&self) -> Phase {
+        self.live
+            .classic
+            .as_ref()
+            .map_or(Phase::Empty, |it| it.phase)
+    }
+
+    /// Its row of ListGroups, if it is asked for.
+    pub fn listed(&self, id: &str, request: &ListGroupsRequest) -> Option<ListedGroup> {
+        let (state, group_type) = match self.consumer() {
+            Some(group) => (state_of(group).to_string(), "consumer"),
+            None => (format!("{:?}", self.phase()), "classic"),
+        };
+        let passes = |filter: &[String], value: &str| {
+            filter.is_empty() || filter.iter().any(|it| it.eq_ignore_ascii_case(value))
+        };
+        (passes(&request.states, &state) && passes(&request.types, group_type)).then(|| {
+            ListedGroup {
+                group_id: id.into(),
+                protocol_type: self.protocol_type().into(),
+                state,
+                group_type: group_type.into(),
+            }
+        })
+    }
+
+    /// DescribeGroups, of this one.
+    pub fn describe(&self, step: &Step, request: &DescribeGroupsRequest) -> DescribedGroup {
+        let mut told = DescribedGroup {
+            group_id: step.group.to_string(),
+            state: "Dead".into(),
+            ..DescribedGroup::default()
+        };
+        if !self.exists() || self.consumer().is_some() {
+            if request.tells_not_found {
+                (told.error, told.error_message) = (
+                    ErrorCode::GroupIdNotFound,
+                    Some("there is no such classic group".into()),
+                );
+            }
+            return told;
+        }
+        (told.state, told.protocol_type) =
+            (format!("{:?}", self.phase()), self.protocol_type().into());
+        told.operations = operations(request.operations);
+        if let Some(group) = &self.live.classic {
+            let protocol = group
+                .protocol
+                .as_deref()
+                .filter(|_| group.phase == Phase::Stable);
+            told.protocol = protocol.unwrap_or_default().into();
+            told.members.extend(group.members.values().map(|it| {
+                DescribedMember {
+                    member_id: it.saved.member_id.clone(),
+                    group_instance_id: it.saved.instance_id.clone(),
+                    client_id: it.saved.client_id.clone(),
+                    client_host: it.saved.client_host.clone(),
+                    metadata: it.metadata(protocol),
+                    assignment: protocol
+                        .map(|_| it.saved.assignment.clone())
+                        .unwrap_or_default(),
+                    why: if request.why {
+                        group.why(it, step.context.now)
+                    } else {
+                        String::new()
+                    },
+                }
+            }));
+        }
+        told
+    }
+
+    /// ConsumerGroupDescribe, of this one.
+    pub fn describe_consumer(
+        &self,
+        step: &Step,
+        request: &ConsumerGroupDescribeRequest,
+    ) -> DescribedConsumerGroup {
+        let Some(group) = self.consumer() else {
+            return DescribedConsumerGroup {
+                error: ErrorCode::GroupIdNotFound,
+                error_message: Some("there is no such consumer group".into()),
+                group_id: step.group.to_string(),
+                ..DescribedConsumerGroup::default()
+            };
+        };
+        let members = group.members.iter().map(|(id, member)| DescribedConsumer {
+            member_id: id.clone(),
+            instance_id: member.instance_id.clone(),
+            rack_id: member.rack_id.clone(),
+            member_epoch: group.current_of(id).epoch,
+            client_id: member.client_id.clone(),
+            client_host: member.client_host.clone(),
+            topic_names: member.topic_names.clone(),
+            topic_regex: member.topic_regex.clone(),
+            assignment: named(step.image(), group.current_of(id).assigned.keys()),
+            target_assignment: named(step.image(), &*group.target_of(id)),
+            member_type: member.classic.is_none().into(),
+            why: if request.why {
+                why(step, group, id)
+            } else {
+                String::new()
+            },
+        });
+        DescribedConsumerGroup {
+            group_id: step.group.to_string(),
+            state: state_of(group).into(),
+            group_epoch: group.epoch(),
+            assignment_epoch: group.target_epoch(),
+            assignor_name: preferred_assignor(group).into(),
+            members: members.collect(),
+            operations: operations(request.operations),
+            ..DescribedConsumerGroup::default()
+        }
+    }
+}

@@ -1,0 +1,318 @@
+//! Committed offsets: committed, fetched, deleted and expired (Kafka's `OffsetMetadataManager.java`).
+//!
+//! An offset bears the id of its topic, and counts only while that topic has its name. So a topic that is deleted and
+//! made again has no offsets, at once and without a record that a crash could lose.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::embedded::CONSUMER;
+use super::record::{Change, OffsetValue};
+use super::standing::{Reading, Standing};
+use super::state::KEY_BYTES;
+use super::step::Step;
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::ids::Uuid;
+use crate::metadata::{Image, Topic};
+
+/// The topic that a request names.
+fn resolve<'a>(
+    image: &'a Image,
+    topic: &TopicRef,
+    by_id: bool,
+) -> Result<(Uuid, &'a Topic), ErrorCode> {
+    match by_id {
+        true => Some(topic.id)
+            .zip(image.topics().get(&topic.id))
+            .ok_or(ErrorCode::UnknownTopicId),
+        false => image
+            .named(&topic.name)
+            .ok_or(ErrorCode::UnknownTopicOrPartition),
+    }
+}
+
+/// The topic of this name is the one that the offset was committed for.
+fn counts(step: &Step, name: &str, value: &OffsetValue) -> bool {
+    step.image()
+        .names()
+        .get(name)
+        .is_some_and(|id| *id == value.topic_id || step.has_bug(74))
+}
+
+fn told(index: i32, value: &OffsetValue) -> PartitionCommitted {
+    PartitionCommitted {
+        index,
+        offset: value.offset,
+        leader_epoch: value.leader_epoch,
+        metadata: Some(value.metadata.clone()),
+        error: ErrorCode::None,
+    }
+}
+
+impl<'a> Standing<'a> {
+    fn offsets(&self) -> impl Iterator<Item = (&'a (Arc<str>, i32), &'a OffsetValue)> {
+        self.hard.into_iter().flat_map(|it| &it.offsets)
+    }
+
+    fn offset(&self, topic: &Arc<str>, index: i32) -> Option<&'a OffsetValue> {
+        self.hard?.offsets.get(&(topic.clone(), index))
+    }
+
+    fn check_commit(
+        &mut self,
+        step: &mut Step,
+        request: &OffsetCommitRequest,
+    ) -> Result<(), ErrorCode> {
+        match &self.live.classic {
+            Some(classic) => classic.check_commit(step, request),
+            None if !self.exists() && request.epoch >= 0 && request.knows_epochs => {
+                Err(ErrorCode::GroupIdNotFound)
+            }
+            None if !self.exists() && request.epoch >= 0 => Err(ErrorCode::IllegalGeneration),
+            None => self.draft().check_commit(step, request),
+        }
+    }
+
+    /// OffsetCommit. Partitions that are not there are told so, whatever else is wrong.
+    pub fn commit(
+        &mut self,
+        step: &mut Step,
+        request: &OffsetCommitRequest,
+    ) -> OffsetCommitResponse {
+        let (allowed, mut more, mut batch) = (self.check_commit(step, request), 0, 0);
+        let expires_ms = match request.retention_time_ms {
+            ..0 => -1,
+            kept_ms => step.wall_ms().saturating_add(kept_ms),
+        };
+        let mut topics = Vec::new();
+        for asked in &request.topics {
+            let known = resolve(step.image(), &asked.topic, request.by_id);
+            let name: Arc<str> = known.map_or("", |(_, topic)| topic.name()).into();
+            let mut commit = |part: &PartitionCommit| {
+                let (topic_id, topic) = known?;
+                topic
+                    .has(part.index)
+                    .then_some(())
+                    .ok_or(ErrorCode::UnknownTopicOrPartition)?;
+                allowed?;
+                let metadata = part.metadata.clone().unwrap_or_default();
+                if metadata.len() as u64 > step.settings().metadata_max_bytes {
+                    return Err(ErrorCode::OffsetMetadataTooLarge);
+                }
+                let bytes = |metadata: &str| {
+                    KEY_BYTES + (step.group.len() + name.len() + metadata.len()) as u64
+                };
+                let before = self
+                    .offset(&name, part.index)
+                    .map_or(0, |it| bytes(&it.metadata));
+                (batch, more) = (
+                    batch + bytes(&metadata),
+                    more + bytes(&metadata).saturating_sub(before),
+                );
+                if batch > step.context.turn.config.batch_bytes_max()
+                    || !step.has_room(step.stored, more)
+                {
+                    return Err(ErrorCode::InvalidCommitOffsetSize);
+                }
+                let (offset, leader_epoch, committed_ms) =
+                    (part.offset, part.leader_epoch, step.wall_ms());
+                let value = OffsetValue {
+                    offset,
+                    leader_epoch,
+                    metadata,
+                    committed_ms,
+                    topic_id,
+                    expires_ms,
+                };
+                step.write(Change::Offset(name.clone(), part.index, Some(value)));
+                Ok(())
+            };
+            let outcomes = asked.partitions.iter().map(|it| PartitionOutcome {
+                index: it.index,
+                error: commit(it).err().unwrap_or_default(),
+            });
+            topics.push(TopicOutcomes {
+                topic: asked.topic.clone(),
+                partitions: outcomes.collect(),
+            });
+        }
+        OffsetCommitResponse { topics }
+    }
+
+    /// OffsetFetch of one group. An offset that is asked for twice is told once: its metadata may be large.
+    pub fn fetch(
+        &mut self,
+        step: &Step,
+        query: &GroupOffsetQuery,
+        by_id: bool,
+    ) -> Result<Vec<TopicCommitted>, ErrorCode> {
+        if self.consumer().is_some() {
+            self.draft().check_fetch(query)?;
+        }
+        let Some(asked) = &query.topics else {
+            return Ok(self.all_offsets(step));
+        };
+        let mut seen = BTreeSet::new();
+        let topics = asked.iter().map(|asked| {
+            let known = resolve(step.image(), &asked.topic, by_id);
+            let name: Arc<str> = known.map_or("", |(_, topic)| topic.name()).into();
+            let error = known.err().filter(|_| by_id).unwrap_or_default();
+            let partitions = asked.partitions.iter().copied().filter_map(|index| {
+                match self
+                    .offset(&name, index)
+                    .filter(|it| counts(step, &name, it))
+                {
+                    Some(value) => seen
+                        .insert((value.topic_id, index))
+                        .then(|| told(index, value)),
+                    None => Some(PartitionCommitted {
+                        index,
+                        error,
+                        ..PartitionCommitted::default()
+                    }),
+                }
+            });
+            TopicCommitted {
+                topic: asked.topic.clone(),
+                partitions: partitions.collect(),
+            }
+        });
+        Ok(topics.collect())
+    }
+
+    fn all_offsets(&self, step: &Step) -> Vec<TopicCommitted> {
+        let mut topics: Vec<TopicCommitted> = Vec::new();
+        for ((name, index), value) in self
+            .offsets()
+            .filter(|((name, _), value)| counts(step, name, value))
+        {
+            match topics.last_mut().filter(|it| it.topic.name == **name) {
+                Some(topic) => topic.partitions.push(told(*index, value)),
+                None => topics.push(TopicCommitted {
+                    topic: TopicRef {
+                        name: name.to_string(),
+                        id: value.topic_id,
+                    },
+                    partitions: vec![told(*index, value)],
+                }),
+            }
+        }
+        topics
+    }
+
+    /// OffsetDelete: of topics that no member reads.
+    pub fn delete_offsets(
+        &self,
+        step: &mut Step,
+        request: &OffsetDeleteRequest,
+    ) -> Result<(), ErrorCode> {
+        if !self.exists() {
+            return Err(ErrorCode::GroupIdNotFound);
+        }
+        if self.has_members() && self.protocol_type() != CONSUMER {
+            return Err(ErrorCode::NonEmptyGroup);
+        }
+        let (reading, image, mut deleted) = (self.reading(), step.image(), BTreeSet::new());
+        let topics = request.topics.iter().map(|asked| {
+            let (known, name): (_, Arc<str>) = (image.named(&asked.name), asked.name[..].into());
+            let is_read = reading.includes(image, &name) && !step.has_bug(519);
+            let outcomes = asked.partitions.iter().map(|&PartitionIndex { index }| {
+                let error = match known {
+                    Some((_, topic)) if topic.has(index) && is_read => {
+                        ErrorCode::GroupSubscribedToTopic
+                    }
+                    Some((_, topic)) if topic.has(index) => {
+                        deleted.extend(self.offset(&name, index).map(|_| (name.clone(), index)));
+                        ErrorCode::None
+                    }
+                    _ => ErrorCode::UnknownTopicOrPartition,
+                };
+                PartitionOutcome { index, error }
+            });
+            let partitions = outcomes.collect();
+            TopicOutcomes {
+                topic: TopicRef {
+                    name: asked.name.clone(),
+                    id: Uuid::ZERO,
+                },
+                partitions,
+            }
+        });
+        let response = OffsetDeleteResponse {
+            error: ErrorCode::None,
+            topics: topics.collect(),
+        };
+        deleted
+            .into_iter()
+            .for_each(|(name, index)| step.write(Change::Offset(name, index, None)));
+        step.answer(Response::OffsetDelete(response));
+        Ok(())
+    }
+
+    /// DeleteGroups, of this one.
+    pub fn delete(&mut self, step: &mut Step) -> Result<(), ErrorCode> {
+        if !self.exists() {
+            return Err(ErrorCode::GroupIdNotFound);
+        }
+        if self.has_members() {
+            return Err(ErrorCode::NonEmptyGroup);
+        }
+        for ((name, index), _) in self.offsets().skip(step.has_bug(520).into()) {
+            step.write(Change::Offset(name.clone(), *index, None));
+        }
+        if self.hard.is_some_and(|it| it.classic.is_some()) {
+            step.write(Change::Classic(None));
+        }
+        if self.consumer().is_some() {
+            step.write(Change::TargetEpoch(None));
+            step.write(Change::Epoch(None));
+        }
+        *self.live = Default::default();
+        step.cancel_all();
+        Ok(())
+    }
+
+    /// Offsets go once nobody has committed them, and nobody has read their topic, for the retention (KIP-211); and
+    /// with the last of them an empty group. When a member last read a topic is not kept: the group's last change
+    /// stands in for it, as it is never earlier.
+    pub fn expire(&mut self, step: &mut Step, now_ms: i64) {
+        let Some(group) = self.hard else {
+            return;
+        };
+        let changed_ms = group
+            .classic
+            .as_ref()
+            .map(|it| it.since_ms)
+            .or(group.consumer.target_epoch.map(|it| it.made_ms));
+        let before_ms =
+            now_ms.saturating_sub(step.settings().offsets_retention_minutes as i64 * 60_000);
+        let is_old = |value: &OffsetValue| match value.expires_ms {
+            -1 => {
+                value
+                    .committed_ms
+                    .max(changed_ms.filter(|_| !step.has_bug(521)).unwrap_or(0))
+                    <= before_ms
+            }
+            at_ms => at_ms <= now_ms,
+        };
+        let mut old = Vec::from_iter(
+            self.offsets()
+                .filter(|(_, value)| is_old(value))
+                .map(|(key, _)| key),
+        );
+        if !old.is_empty() {
+            let reading = if step.has_bug(69) {
+                Reading::Nothing
+            } else {
+                self.reading()
+            };
+            old.retain(|(name, _)| !reading.includes(step.image(), name));
+        }
+        let is_over = old.len() == group.offsets.len() && self.live.classic.is_none();
+        if !is_over || self.delete(step).is_err() {
+            old.into_iter()
+                .for_each(|(name, index)| step.write(Change::Offset(name.clone(), *index, None)));
+        }
+    }
+}

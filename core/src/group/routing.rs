@@ -1,0 +1,269 @@
+//! Requests about groups as a gateway sees them: which partition of `__consumer_offsets` each is for, how one about
+//! many groups is split and its answers joined, and how each says that it failed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::classic::{joined_with, synced_with};
+use crate::api::*;
+use crate::error_code::ErrorCode;
+
+/// The partition of a group, as Kafka has it: Java's hash of its id, without its sign.
+pub fn partition_of(group_id: &str, partitions: u32) -> u32 {
+    let hash = group_id.encode_utf16().fold(0i32, |hash, unit| {
+        hash.wrapping_mul(31).wrapping_add(unit.into())
+    });
+    hash.checked_abs().unwrap_or(0).unsigned_abs() % partitions.max(1)
+}
+
+/// The group of a request that is about one.
+pub fn group_of(request: &Request) -> Option<&str> {
+    Some(match request {
+        Request::JoinGroup(it) => &it.group_id,
+        Request::SyncGroup(it) => &it.group_id,
+        Request::Heartbeat(it) => &it.group_id,
+        Request::LeaveGroup(it) => &it.group_id,
+        Request::ConsumerGroupHeartbeat(it) => &it.group_id,
+        Request::OffsetCommit(it) => &it.group_id,
+        Request::OffsetDelete(it) => &it.group_id,
+        _ => return None,
+    })
+}
+
+/// What each of so many partitions is asked. A group that is named twice is asked for once.
+pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
+    fn each<T>(
+        all: Vec<T>,
+        partitions: u32,
+        id: fn(&T) -> &str,
+        ask: impl Fn(Vec<T>) -> Request,
+    ) -> BTreeMap<u32, Request> {
+        let (mut seen, mut parts) = (BTreeSet::new(), BTreeMap::<u32, Vec<T>>::new());
+        for one in all.into_iter().filter(|it| seen.insert(id(it).to_string())) {
+            parts
+                .entry(partition_of(id(&one), partitions))
+                .or_default()
+                .push(one);
+        }
+        parts
+            .into_iter()
+            .map(|(index, groups)| (index, ask(groups)))
+            .collect()
+    }
+    match request {
+        Request::OffsetFetch(it) => each(
+            it.groups,
+            partitions,
+            |it| &it.group_id,
+            |groups| {
+                Request::OffsetFetch(OffsetFetchRequest {
+                    groups,
+                    single: Default::default(),
+                    ..it
+                })
+            },
+        ),
+        Request::DescribeGroups(it) => each(
+            it.groups,
+            partitions,
+            |it| it,
+            |groups| Request::DescribeGroups(DescribeGroupsRequest { groups, ..it }),
+        ),
+        Request::ConsumerGroupDescribe(it) => each(
+            it.groups,
+            partitions,
+            |it| it,
+            |groups| Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest { groups, ..it }),
+        ),
+        Request::DeleteGroups(it) => each(
+            it.groups,
+            partitions,
+            |it| it,
+            |groups| Request::DeleteGroups(DeleteGroupsRequest { groups }),
+        ),
+        Request::ListGroups(ListGroupsRequest { states, types }) => {
+            let request = Request::ListGroups(ListGroupsRequest {
+                states: bounded(states),
+                types: bounded(types),
+            });
+            (0..partitions)
+                .map(|index| (index, request.clone()))
+                .collect()
+        }
+        request => [(
+            partition_of(group_of(&request).unwrap_or_default(), partitions),
+            request,
+        )]
+        .into(),
+    }
+}
+
+/// A filter that passes the same states or types, and is small enough to be copied for every partition.
+fn bounded(filter: Vec<String>) -> Vec<String> {
+    const KNOWN: [&str; 8] = [
+        "Empty",
+        "PreparingRebalance",
+        "CompletingRebalance",
+        "Stable",
+        "Assigning",
+        "Reconciling",
+        "classic",
+        "consumer",
+    ];
+    let named = KNOWN
+        .into_iter()
+        .filter(|known| filter.iter().any(|it| it.eq_ignore_ascii_case(known)));
+    named
+        .chain(filter.first().map(|_| "none"))
+        .map(String::from)
+        .collect()
+}
+
+/// The answer of one more partition.
+pub fn join(whole: &mut Response, part: Response) {
+    match (whole, part) {
+        (Response::OffsetFetch(whole), Response::OffsetFetch(part)) => {
+            whole.groups.extend(part.groups)
+        }
+        (Response::DescribeGroups(whole), Response::DescribeGroups(part)) => {
+            whole.groups.extend(part.groups)
+        }
+        (Response::ConsumerGroupDescribe(whole), Response::ConsumerGroupDescribe(part)) => {
+            whole.groups.extend(part.groups)
+        }
+        (Response::DeleteGroups(whole), Response::DeleteGroups(part)) => {
+            whole.groups.extend(part.groups)
+        }
+        (Response::ListGroups(whole), Response::ListGroups(part)) => {
+            match (whole.error, part.error) {
+                (ErrorCode::None, ErrorCode::None) => whole.groups.extend(part.groups),
+                // Another broker lists those.
+                (ErrorCode::None, ErrorCode::NotCoordinator) => {}
+                (ErrorCode::None, _) => *whole = part,
+                _ => {}
+            }
+        }
+        (whole, part) => *whole = part,
+    }
+}
+
+/// The answer to an OffsetFetch of this group that fails.
+pub(super) fn unfetched(query: &GroupOffsetQuery, error: ErrorCode) -> GroupOffsets {
+    let failed = |index: &i32| PartitionCommitted {
+        index: *index,
+        error,
+        ..PartitionCommitted::default()
+    };
+    let topics = query.topics.iter().flatten().map(|it| TopicCommitted {
+        topic: it.topic.clone(),
+        partitions: it.partitions.iter().map(failed).collect(),
+    });
+    GroupOffsets {
+        group_id: query.group_id.clone(),
+        topics: topics.collect(),
+        error,
+    }
+}
+
+fn uncommitted(request: &OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse {
+    let failed = |it: &PartitionCommit| PartitionOutcome {
+        index: it.index,
+        error,
+    };
+    let topics = request.topics.iter().map(|it| TopicOutcomes {
+        topic: it.topic.clone(),
+        partitions: it.partitions.iter().map(failed).collect(),
+    });
+    OffsetCommitResponse {
+        topics: topics.collect(),
+    }
+}
+
+/// The answer that is this error for all that was asked.
+pub fn refusal(request: &Request, error: ErrorCode) -> Response {
+    match request {
+        Request::JoinGroup(it) => joined_with(error, &it.member_id),
+        Request::SyncGroup(_) => synced_with(error),
+        Request::Heartbeat(_) => Response::Heartbeat(HeartbeatResponse { error }),
+        Request::LeaveGroup(_) => Response::LeaveGroup(LeaveGroupResponse {
+            error,
+            members: Vec::new(),
+        }),
+        Request::ConsumerGroupHeartbeat(_) => {
+            Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse {
+                error,
+                ..Default::default()
+            })
+        }
+        Request::OffsetCommit(it) => Response::OffsetCommit(uncommitted(it, error)),
+        Request::OffsetFetch(it) => {
+            let groups = it
+                .groups
+                .iter()
+                .map(|query| unfetched(query, error))
+                .collect();
+            Response::OffsetFetch(OffsetFetchResponse {
+                groups,
+                ..Default::default()
+            })
+        }
+        Request::OffsetDelete(_) => Response::OffsetDelete(OffsetDeleteResponse {
+            error,
+            topics: Vec::new(),
+        }),
+        Request::DescribeGroups(it) => {
+            let groups = it.groups.iter().cloned().map(|group_id| DescribedGroup {
+                error,
+                group_id,
+                ..Default::default()
+            });
+            Response::DescribeGroups(DescribeGroupsResponse {
+                groups: groups.collect(),
+            })
+        }
+        Request::ConsumerGroupDescribe(it) => {
+            let failed = |group_id| DescribedConsumerGroup {
+                error,
+                group_id,
+                ..Default::default()
+            };
+            Response::ConsumerGroupDescribe(ConsumerGroupDescribeResponse {
+                groups: it.groups.iter().cloned().map(failed).collect(),
+            })
+        }
+        Request::DeleteGroups(it) => {
+            let groups = it
+                .groups
+                .iter()
+                .cloned()
+                .map(|group_id| GroupDeleted { group_id, error });
+            Response::DeleteGroups(DeleteGroupsResponse {
+                groups: groups.collect(),
+            })
+        }
+        Request::ListGroups(_) => Response::ListGroups(ListGroupsResponse {
+            error,
+            groups: Vec::new(),
+        }),
+        _ => Response::Nothing,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The hashes are those of Java's `String.hashCode`; the last is the smallest there is.
+    #[test]
+    fn a_group_has_the_partition_that_kafka_gives_it() {
+        for (id, partition) in [
+            ("", 0),
+            ("a", 97 % 50),
+            ("hello", 99_162_322 % 50),
+            ("😀", 1_772_899 % 50),
+            ("polygenelubricants", 0),
+        ] {
+            assert_eq!(partition_of(id, 50), partition, "{id}");
+        }
+        assert_eq!(partition_of("Hello World", 50), 862_545_276 % 50);
+    }
+}

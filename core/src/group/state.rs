@@ -1,0 +1,228 @@
+//! The hard state of groups: the last value of every key.
+//!
+//! Compaction leaves those in any order, so no record depends on an earlier one, and what is derived is counted: on
+//! the way two members may seem to have one partition.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::assignment::{partitions_of, Current, Partition, Partitions};
+use super::record::{
+    Change, ClassicValue, EpochValue, MemberValue, OffsetValue, Record, TargetEpochValue,
+};
+use crate::codec::Wire;
+
+/// Bytes of memory that a key takes beside its texts, and more than its record does.
+pub const KEY_BYTES: u64 = 160;
+/// The same for a partition in an assignment.
+const PARTITION_BYTES: u64 = 48;
+/// The same for a group: its tables take a whole node each, however few rows they have.
+const GROUP_BYTES: u64 = 2_048;
+
+/// The groups of one partition of `__consumer_offsets`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Groups {
+    groups: BTreeMap<Arc<str>, Group>,
+    bytes: u64,
+}
+
+/// A group of either protocol, or only offsets.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Group {
+    pub(super) classic: Option<Arc<ClassicValue>>,
+    pub(super) consumer: ConsumerGroup,
+    /// By a topic's name and a partition index.
+    pub(super) offsets: BTreeMap<(Arc<str>, i32), OffsetValue>,
+    /// Of all its keys and values: no batch that names each key once is larger.
+    pub(super) bytes: u64,
+}
+
+/// A group of the consumer protocol.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ConsumerGroup {
+    pub(super) epoch: Option<EpochValue>,
+    pub(super) target_epoch: Option<TargetEpochValue>,
+    pub(super) members: BTreeMap<String, Arc<MemberValue>>,
+    pub(super) targets: BTreeMap<String, Arc<Partitions>>,
+    pub(super) current: BTreeMap<String, Arc<Current>>,
+    /// How many members have each partition, name each topic, have each expression, and speak the classic protocol.
+    pub(super) owners: BTreeMap<Partition, u32>,
+    pub(super) topics: BTreeMap<String, u32>,
+    pub(super) patterns: BTreeMap<String, u32>,
+    pub(super) classic_members: usize,
+    /// Instance id and member id of static members.
+    instances: BTreeSet<(String, String)>,
+}
+
+/// Bytes of a value that is there, or is not.
+fn weight(value: Option<&impl Wire>) -> Option<u64> {
+    value.map(Wire::heap_bytes)
+}
+
+fn put<K: Ord, V>(map: &mut BTreeMap<K, V>, key: K, value: Option<V>) -> Option<V> {
+    match value {
+        Some(value) => map.insert(key, value),
+        None => map.remove(&key),
+    }
+}
+
+fn count<'a, K: Ord + Clone + 'a>(
+    counts: &mut BTreeMap<K, u32>,
+    keys: impl IntoIterator<Item = &'a K>,
+    more: bool,
+) {
+    for key in keys {
+        match (counts.entry(key.clone()), more) {
+            (entry, true) => *entry.or_default() += 1,
+            (Entry::Occupied(entry), false) if *entry.get() == 1 => drop(entry.remove()),
+            (entry, false) => drop(entry.and_modify(|count| *count -= 1)),
+        }
+    }
+}
+
+impl Groups {
+    /// The group of this id.
+    pub fn get(&self, id: &str) -> Option<&Group> {
+        self.groups.get(id)
+    }
+
+    /// All of them, by id.
+    pub fn all(&self) -> &BTreeMap<Arc<str>, Group> {
+        &self.groups
+    }
+
+    /// Bytes of memory, near enough.
+    pub fn bytes(&self) -> u64 {
+        self.bytes + GROUP_BYTES * self.groups.len() as u64
+    }
+
+    /// Fold a record.
+    pub fn apply(&mut self, record: &Record) {
+        let group = self.groups.entry(record.group.clone()).or_default();
+        let (name, weights) = group.apply(&record.change);
+        let key = KEY_BYTES + (record.group.len() + name) as u64;
+        let [before, after] = weights.map(|value| value.map_or(0, |bytes| key + bytes));
+        group.bytes = group.bytes + after - before;
+        self.bytes = self.bytes + after - before;
+        if group.bytes == 0 {
+            self.groups.remove(&record.group);
+        }
+    }
+}
+
+impl Group {
+    /// Returns the length of the name in the key, and the bytes of its value before and now.
+    fn apply(&mut self, change: &Change) -> (usize, [Option<u64>; 2]) {
+        match change {
+            Change::Offset(topic, index, value) => {
+                let before = put(&mut self.offsets, (topic.clone(), *index), value.clone());
+                (topic.len(), [before.as_ref(), value.as_ref()].map(weight))
+            }
+            Change::Classic(value) => {
+                let before = std::mem::replace(&mut self.classic, value.clone());
+                (0, [before.as_deref(), value.as_deref()].map(weight))
+            }
+            _ => self.consumer.apply(change),
+        }
+    }
+
+    /// It is of the consumer protocol.
+    pub fn as_consumer(&self) -> Option<&ConsumerGroup> {
+        self.consumer.epoch.map(|_| &self.consumer)
+    }
+}
+
+impl ConsumerGroup {
+    /// See [`Group::apply`].
+    pub(super) fn apply(&mut self, change: &Change) -> (usize, [Option<u64>; 2]) {
+        match change {
+            Change::Offset(..) | Change::Classic(_) => (0, [None; 2]),
+            Change::Epoch(value) => {
+                let before = std::mem::replace(&mut self.epoch, *value);
+                (0, [before.as_ref(), value.as_ref()].map(weight))
+            }
+            Change::TargetEpoch(value) => {
+                let before = std::mem::replace(&mut self.target_epoch, *value);
+                (0, [before.as_ref(), value.as_ref()].map(weight))
+            }
+            Change::Member(id, value) => {
+                let before = put(&mut self.members, id.clone(), value.clone());
+                before
+                    .iter()
+                    .for_each(|it| self.count_member(id, it, false));
+                value.iter().for_each(|it| self.count_member(id, it, true));
+                (id.len(), [before.as_deref(), value.as_deref()].map(weight))
+            }
+            Change::Target(id, value) => {
+                let value = value.as_ref().map(|it| Arc::new(partitions_of(&it.topics)));
+                let both = [put(&mut self.targets, id.clone(), value.clone()), value];
+                (
+                    id.len(),
+                    both.map(|it| Some(it?.len() as u64 * PARTITION_BYTES)),
+                )
+            }
+            Change::Current(id, value) => {
+                let value = value.as_ref().map(|it| Arc::new(Current::of(it)));
+                let both = [put(&mut self.current, id.clone(), value.clone()), value];
+                for (current, more) in both.iter().zip([false, true]) {
+                    count(
+                        &mut self.owners,
+                        current.iter().flat_map(|it| it.owned()),
+                        more,
+                    );
+                }
+                (
+                    id.len(),
+                    both.map(|it| Some(it?.owned().count() as u64 * 2 * PARTITION_BYTES)),
+                )
+            }
+        }
+    }
+
+    fn count_member(&mut self, id: &str, member: &MemberValue, more: bool) {
+        count(&mut self.topics, &member.topic_names, more);
+        count(&mut self.patterns, &member.topic_regex, more);
+        let (classic, instance) = (
+            usize::from(member.classic.is_some()),
+            member.instance_id.clone(),
+        );
+        let instance = instance.map(|instance| (instance, id.to_string()));
+        if more {
+            self.classic_members += classic;
+            self.instances.extend(instance);
+        } else {
+            self.classic_members -= classic;
+            instance.map(|it| self.instances.remove(&it));
+        }
+    }
+
+    /// The member that has this instance id.
+    pub fn instance(&self, instance_id: &str) -> Option<&str> {
+        let (found, member) = self
+            .instances
+            .range((instance_id.to_string(), String::new())..)
+            .next()?;
+        (found == instance_id).then_some(member)
+    }
+
+    /// Rises when members, their subscriptions or their topics change.
+    pub fn epoch(&self) -> i32 {
+        self.epoch.map_or(0, |it| it.epoch)
+    }
+
+    /// The epoch for which its target assignment was made.
+    pub fn target_epoch(&self) -> i32 {
+        self.target_epoch.map_or(0, |it| it.epoch)
+    }
+
+    /// What a member has; nothing if it is none.
+    pub fn current_of(&self, id: &str) -> Arc<Current> {
+        self.current.get(id).cloned().unwrap_or_default()
+    }
+
+    /// What it is to have.
+    pub fn target_of(&self, id: &str) -> Arc<Partitions> {
+        self.targets.get(id).cloned().unwrap_or_default()
+    }
+}

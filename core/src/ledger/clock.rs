@@ -1,0 +1,111 @@
+//! A ledger's clock. Nobody's session ends because the broker was busy (design.md section 2): where the process
+//! stood still, or answers waited for the disk and heartbeats behind them, the time does not count.
+
+use crate::time::Instant;
+
+/// While there are sessions the clock is read so often at least, ms, at the same moments in all ledgers.
+const LOOK_MS: u64 = 250;
+/// Of the time between two readings no more than this counts, ms; and a commit that takes longer stops the clock.
+const LATE_MS: u64 = 2 * LOOK_MS;
+
+/// The time by which a ledger's timers are due.
+#[derive(Clone, Copy, Debug)]
+pub struct Clock {
+    time: Instant,
+    read_at: Instant,
+    /// Since when records wait for their commit, and none has come.
+    waits_since: Option<Instant>,
+}
+
+impl Clock {
+    pub fn new(now: Instant) -> Clock {
+        Clock {
+            time: now,
+            read_at: now,
+            waits_since: None,
+        }
+    }
+
+    pub fn time(&self) -> Instant {
+        self.time
+    }
+
+    fn stands(&self, now: Instant) -> bool {
+        self.waits_since
+            .is_some_and(|since| since.plus_millis(LATE_MS) <= now)
+    }
+
+    /// Bring it up to `now`. Until `held_until` no request was decided, for want of room in the journal.
+    pub fn read(&mut self, now: Instant, held_until: Instant, has_sessions: bool) {
+        let before = std::mem::replace(&mut self.read_at, now);
+        let from = match has_sessions {
+            true if self.stands(now) => now,
+            true => before.max(held_until).max(now.minus_millis(LATE_MS)),
+            false => before,
+        };
+        self.time.0 += now.0.saturating_sub(from.0);
+    }
+
+    /// Some records `wait` for their commit, or none; others were `committed` only now.
+    pub fn note(&mut self, wait: bool, committed: bool) {
+        let since = self.waits_since.filter(|_| !committed);
+        self.waits_since = wait.then(|| since.unwrap_or(self.read_at));
+    }
+
+    /// When it is to be read next, for a timer that is due at `deadline`.
+    pub fn wake_at(&self, deadline: Instant, has_sessions: bool) -> Instant {
+        let left = deadline.0.saturating_sub(self.time.0);
+        let due = Instant(self.read_at.0.saturating_add(left));
+        let step = Instant(0).plus_millis(LOOK_MS).0;
+        let look = Instant((self.read_at.0 / step + 1) * step);
+        match has_sessions {
+            true if left > 0 && self.stands(self.read_at) => look,
+            true => due.min(look),
+            false => due,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ms(millis: u64) -> Instant {
+        Instant(0).plus_millis(millis)
+    }
+
+    /// When a timer of 6 s fires, if the clock is read whenever it asks for that.
+    fn fires_at(mut clock: Clock, commit_at: Instant) -> Instant {
+        let mut now = clock.read_at;
+        while clock.time() < ms(6_000) {
+            now = clock.wake_at(ms(6_000), true);
+            clock.read(now, Instant(0), true);
+            if now >= commit_at {
+                clock.note(false, true);
+            }
+        }
+        now
+    }
+
+    #[test]
+    fn only_time_in_which_the_broker_could_answer_counts() {
+        let mut clock = Clock::new(ms(0));
+        assert_eq!(fires_at(clock, ms(0)), ms(6_000));
+        let mut paused = clock;
+        paused.read(ms(60_000), ms(0), true);
+        assert_eq!(fires_at(paused, ms(0)), ms(65_500));
+        let mut held = clock;
+        held.read(ms(400), ms(400), true);
+        assert_eq!(fires_at(held, ms(0)), ms(6_400));
+        clock.note(true, false);
+        assert_eq!(fires_at(clock, ms(20_000)), ms(25_750));
+    }
+
+    #[test]
+    fn without_sessions_all_time_counts_and_nothing_is_woken_early() {
+        let mut clock = Clock::new(ms(0));
+        assert_eq!(clock.wake_at(ms(600_000), false), ms(600_000));
+        clock.read(ms(600_000), ms(5), false);
+        assert_eq!(clock.time(), ms(600_000));
+    }
+}

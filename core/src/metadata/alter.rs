@@ -1,0 +1,236 @@
+//! AlterConfigs and IncrementalAlterConfigs (Kafka's `ConfigAdminManager.scala`, `ConfigurationControlManager.java`).
+//!
+//! Topics and groups have configs of their own. Of a broker's only the defaults of topic configs can be changed, and
+//! only for all brokers: replicas of one partition must not go by different rules.
+
+use std::collections::BTreeMap;
+
+use super::configs::{TopicConfig, OFFSETS_TOPIC};
+use super::group_config::GroupConfig;
+use super::image::Image;
+use super::keys::{Key, Kind};
+use super::quote::Quote;
+use super::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
+use super::space::{doubled, Refusal, Room};
+use crate::api::*;
+use crate::config::Config;
+use crate::error_code::ErrorCode;
+
+/// What is set, by name.
+pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;
+
+fn invalid(text: String) -> Refusal {
+    (ErrorCode::InvalidConfig, text)
+}
+
+/// As a record has them.
+pub(super) fn entries(set: &Set) -> Vec<ConfigEntry> {
+    set.iter()
+        .map(|(key, value)| ConfigEntry {
+            key: key.to_string(),
+            value: value.to_string(),
+        })
+        .collect()
+}
+
+/// Check all that is to be set on a topic. The topic of groups gets the policy that it cannot do without.
+pub(super) fn check_topic(config: &Config, name: &str, set: &mut Set) -> Result<(), Refusal> {
+    if name == OFFSETS_TOPIC {
+        let policy = *set.entry("cleanup.policy").or_insert("compact");
+        if policy.trim() != "compact" || set.contains_key("flush.messages") {
+            return Err(invalid(format!(
+                "{name} is compacted, and synced before a commit is answered"
+            )));
+        }
+    }
+    let mut effective = TopicConfig::default();
+    for (name, value) in &*set {
+        effective.set_new(name, value).map_err(invalid)?;
+    }
+    TopicConfig::fit_together(|name| set.get(name).copied()).map_err(invalid)?;
+    let (name, most) = ("max.message.bytes", config.batch_bytes_max());
+    match set.contains_key(name) && effective.max_message_bytes as u64 > most {
+        true => Err(invalid(format!(
+            "{name} is at most {most} here: the journal holds no larger batch"
+        ))),
+        false => Ok(()),
+    }
+}
+
+/// Check all that is to be set for all brokers.
+fn check_cluster(config: &Config, set: &Set) -> Result<(), Refusal> {
+    let of_topics = set.iter().map(|(name, value)| match Key::of_broker(name) {
+        Some(key) => Ok((key.name, *value)),
+        None => Err((
+            ErrorCode::InvalidRequest,
+            format!(
+                "{} is no config that changes while a broker runs",
+                Quote(name)
+            ),
+        )),
+    });
+    check_topic(config, "", &mut of_topics.collect::<Result<_, _>>()?)
+}
+
+/// What is set once these changes are made. A list that is not set begins as its default.
+fn changed(
+    image: &Image,
+    before: &[ConfigEntry],
+    changes: &[ConfigChange],
+) -> Result<BTreeMap<String, String>, Refusal> {
+    let malformed = |text: &str| Err((ErrorCode::InvalidRequest, text.into()));
+    if !doubled(changes.iter().map(|it| &it.name)).is_empty() {
+        return malformed("a config is named twice");
+    }
+    let mut set: BTreeMap<String, String> = before
+        .iter()
+        .map(|it| (it.key.clone(), it.value.clone()))
+        .collect();
+    for ConfigChange {
+        name,
+        operation,
+        value,
+    } in changes
+    {
+        match (*operation, value) {
+            (OPERATION_DELETE, _) => set.remove(name),
+            (_, None) => return malformed("a config has no value"),
+            (OPERATION_SET, Some(value)) => set.insert(name.clone(), value.clone()),
+            (OPERATION_APPEND | OPERATION_SUBTRACT, Some(value)) => {
+                let key = Key::of_topic(name)
+                    .or(Key::of_broker(name))
+                    .filter(|it| it.kind == Kind::List);
+                let key = key.ok_or_else(|| invalid(format!("{} is no list", Quote(name))))?;
+                let list =
+                    value_of(before, name).or(value_of(image.cluster_configs(), key.on_broker));
+                let list = edited(
+                    list.unwrap_or(key.default),
+                    value,
+                    *operation == OPERATION_APPEND,
+                );
+                set.insert(name.clone(), list)
+            }
+            _ => return malformed("no such operation"),
+        };
+    }
+    Ok(set)
+}
+
+/// A list with these items, or without them.
+fn edited(list: &str, items: &str, with: bool) -> String {
+    fn split(list: &str) -> impl Iterator<Item = &str> {
+        list.split(',').map(str::trim).filter(|it| !it.is_empty())
+    }
+    let mut seen = std::collections::BTreeSet::from_iter(split(items).filter(|_| !with));
+    Vec::from_iter(split(list).chain(split(items)).filter(|it| seen.insert(it))).join(",")
+}
+
+/// The record that one resource's changes come to, unless they change nothing. With `replaces` nothing else stays.
+fn alter_one(
+    room: &mut Room,
+    (image, config): (&Image, &Config),
+    asked: &ConfigChanges,
+    replaces: bool,
+) -> Result<Option<Record>, Refusal> {
+    let (name, refused) = (&asked.resource_name, |text: &str| {
+        Err((ErrorCode::InvalidRequest, text.into()))
+    });
+    let topic = image
+        .named(name)
+        .filter(|_| asked.resource_type == RESOURCE_TOPIC);
+    let before = match asked.resource_type {
+        RESOURCE_TOPIC => topic
+            .ok_or((ErrorCode::UnknownTopicOrPartition, "no such topic".into()))?
+            .1
+            .configs(),
+        RESOURCE_BROKER if name.is_empty() => image.cluster_configs(),
+        RESOURCE_BROKER => {
+            return refused(
+                "configs are changed for all brokers, under an empty name (--entity-default)",
+            )
+        }
+        RESOURCE_GROUP if !name.is_empty() => {
+            image.group_configs().get(name).map_or(&[][..], |it| it)
+        }
+        _ => return refused(
+            "topics, groups with a name, and all brokers together have configs that can be changed",
+        ),
+    };
+    let after = changed(image, if replaces { &[] } else { before }, &asked.configs)?;
+    let mut set: Set = after
+        .iter()
+        .map(|(key, value)| (&key[..], &value[..]))
+        .collect();
+    match asked.resource_type {
+        RESOURCE_TOPIC => check_topic(config, name, &mut set)?,
+        RESOURCE_BROKER => check_cluster(config, &set)?,
+        _ => GroupConfig::validate(&config.settings, &set).map_err(invalid)?,
+    }
+    let configs = entries(&set);
+    if configs == before {
+        return Ok(None);
+    }
+    let held = if topic.is_none() && before.is_empty() {
+        0
+    } else {
+        ConfigEntry::bytes(name, before)
+    };
+    room.change(held, ConfigEntry::bytes(name, &configs))?;
+    Ok(Some(match topic {
+        Some((id, _)) => Record::Topic(TopicRecord {
+            id,
+            name: name.clone(),
+            configs,
+        }),
+        None => Record::Configs(ConfigsRecord {
+            resource_type: asked.resource_type,
+            name: name.clone(),
+            configs,
+        }),
+    }))
+}
+
+/// The records of a request, and the outcome for each of its resources.
+pub(super) fn alter(
+    mut room: Room,
+    cluster: (&Image, &Config),
+    resources: &[ConfigChanges],
+    replaces: bool,
+) -> (Vec<Record>, Vec<ResourceAltered>) {
+    let twice = doubled(
+        resources
+            .iter()
+            .map(|it| (it.resource_type, &it.resource_name)),
+    );
+    let mut records = Vec::new();
+    let results = resources.iter().map(|asked| {
+        let outcome = match twice.contains(&(asked.resource_type, &asked.resource_name)) {
+            true => Err((ErrorCode::InvalidRequest, "it is named twice".into())),
+            false => alter_one(&mut room, cluster, asked, replaces),
+        };
+        let (error, error_message) = outcome.map(|record| records.extend(record)).err().unzip();
+        let (resource_type, resource_name) = (asked.resource_type, asked.resource_name.clone());
+        ResourceAltered {
+            error: error.unwrap_or_default(),
+            error_message,
+            resource_type,
+            resource_name,
+        }
+    });
+    let results = results.collect();
+    (records, results)
+}
+
+/// AlterConfigs as changes that set all it names.
+pub(super) fn as_changes(replacement: &ConfigReplacement) -> ConfigChanges {
+    let set = |it: &NewConfig| ConfigChange {
+        name: it.name.clone(),
+        operation: OPERATION_SET,
+        value: it.value.clone(),
+    };
+    ConfigChanges {
+        resource_type: replacement.resource_type,
+        resource_name: replacement.resource_name.clone(),
+        configs: replacement.configs.iter().map(set).collect(),
+    }
+}

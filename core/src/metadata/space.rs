@@ -1,0 +1,132 @@
+//! What every decision of the controller is held against: the room that there is, and the rules for names.
+
+use std::collections::BTreeSet;
+
+use super::image::Image;
+use super::quote::Quote;
+use crate::config::Config;
+use crate::error_code::ErrorCode;
+
+/// Most partitions of the broker. Each is a replica in memory, an entry of every checkpoint, and a
+/// folder; Kafka has no limit and advises some thousands a broker. Where the journal is small there are
+/// fewer: the frames that create or drop them, of so many bytes at most, fit into an eighth of it.
+pub(super) const MAX_PARTITIONS: u64 = 100_000;
+const FRAME_BYTES: u64 = 256;
+
+/// Bytes of a record of new partitions in its batch, and of the frame of a topic's record.
+pub(super) const PARTITIONS_BYTES: u64 = 80;
+
+/// An error, and why.
+pub(super) type Refusal = (ErrorCode, String);
+
+/// What new topics need beside their place in the metadata.
+#[derive(Clone, Copy, Debug)]
+pub struct Space {
+    /// Partitions of deleted topics whose folders are still there.
+    pub removing: u64,
+    /// Bytes that the journal has room for now.
+    pub journal_bytes: u64,
+}
+
+/// Most partitions of a broker with this config.
+pub fn partitions_max(config: &Config) -> u64 {
+    let journals = config.journal_max_bytes * u64::from(config.shards);
+    MAX_PARTITIONS.min(journals / 8 / FRAME_BYTES)
+}
+
+/// What a request may still add, over all its topics.
+pub(super) struct Room<'a> {
+    image: &'a Image,
+    config: &'a Config,
+    space: Space,
+    partitions: u64,
+    bytes: u64,
+    topics: u64,
+}
+
+impl<'a> Room<'a> {
+    pub fn partitions(&self) -> u64 {
+        self.partitions
+    }
+
+    pub fn new(image: &'a Image, space: Space, config: &'a Config) -> Room<'a> {
+        Room {
+            image,
+            config,
+            space,
+            partitions: 0,
+            bytes: 0,
+            topics: 0,
+        }
+    }
+
+    /// Take room for partitions and for bytes of metadata. All topics are written into the journal
+    /// as one snapshot, so their names and configs may fill a sixteenth of it.
+    pub fn take(&mut self, partitions: u32, bytes: u64) -> Result<(), Refusal> {
+        let all = self.image.partitions() + self.partitions + u64::from(partitions);
+        let most = partitions_max(self.config);
+        if all > most {
+            let text = format!("the broker has room for {most} partitions in all");
+            return Err((ErrorCode::PolicyViolation, text));
+        }
+        // Each of those takes memory and the journal too. Kafka answers so where its controller is asked
+        // for more changes than it is to make (KIP-599), and clients try again.
+        let removing = self.space.removing;
+        if all + removing > most {
+            let text = format!("{removing} partitions of deleted topics are still being removed");
+            return Err((ErrorCode::ThrottlingQuotaExceeded, text));
+        }
+        self.change(0, bytes)?;
+        self.partitions += u64::from(partitions);
+        Ok(())
+    }
+
+    /// Take room for a record of so many bytes, in place of one that had so many.
+    pub fn change(&mut self, before: u64, bytes: u64) -> Result<(), Refusal> {
+        let all = self.image.topic_bytes() + self.bytes + bytes - before;
+        if bytes > before && all > self.config.topic_bytes_max() {
+            let text = "the broker has no room for the metadata of more topics";
+            return Err((ErrorCode::PolicyViolation, text.to_string()));
+        }
+        // The records of one request are one batch.
+        let batch = self.bytes + bytes + self.topics * PARTITIONS_BYTES;
+        if batch > self.space.journal_bytes {
+            let text = "the journal has no room for so large a topic now";
+            return Err((ErrorCode::ThrottlingQuotaExceeded, text.to_string()));
+        }
+        self.bytes += bytes;
+        self.topics += 1;
+        Ok(())
+    }
+}
+
+/// Values that occur more than once.
+pub(super) fn doubled<T: Ord>(values: impl Iterator<Item = T>) -> BTreeSet<T> {
+    let mut seen = BTreeSet::new();
+    let mut twice = BTreeSet::new();
+    for value in values {
+        if seen.contains(&value) {
+            twice.insert(value);
+        } else {
+            seen.insert(value);
+        }
+    }
+    twice
+}
+
+/// Kafka's rules for topic names (`Topic.java`).
+pub fn check_name(name: &str) -> Result<(), String> {
+    let legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    if name.is_empty()
+        || name == "."
+        || name == ".."
+        || name.len() > 249
+        || !name.chars().all(legal)
+    {
+        return Err(format!(
+            "topic name '{}' is illegal: 1 to 249 ASCII letters, digits, '.', '_' or '-'",
+            Quote(name)
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,262 @@
+//! The jobs of a compaction: the keys of batches are found, and batches are written anew without the records that are
+//! replaced (Kafka's `Cleaner.java` and `MemoryRecords.filterTo`).
+
+use bytes::{BufMut, Bytes, BytesMut};
+
+use super::compression::{compress, plain};
+use super::keys::{lasts, KeyMap};
+use super::{Filter, WorkResult, PLAIN_LOGGED_MAX};
+use crate::batch::*;
+use crate::codec::Malformed;
+
+/// What a job writes is so many times what it has read at most, and so many bytes more. A producer can pack tighter than
+/// the topic's level does, and without a bound megabytes become gigabytes in memory. Leaving such a batch as it is
+/// would let a value outlive its tombstone, so the pass fails there.
+const GROWTH_MAX: (usize, usize) = (4, 16 << 20);
+
+/// The head of a verified batch, and its records without their compression.
+fn unpack(batch: &Bytes) -> Option<(BatchHeader, Bytes)> {
+    let head = parse_header(batch).ok()?;
+    let records = batch.slice(HEAD_LEN..);
+    Some((
+        head,
+        plain(head.attributes, &records, PLAIN_LOGGED_MAX).ok()?,
+    ))
+}
+
+/// The entries of these batches from the map's end on, so many at most, and the offset at which they end.
+pub(super) fn index(batches: &[Bytes], map: &KeyMap, room: usize) -> Option<WorkResult> {
+    let (mut entries, mut end, mut is_full) = (Vec::new(), map.end, false);
+    'all: for batch in batches {
+        let (head, records) = unpack(batch)?;
+        let mut records = &records[..];
+        for _ in 0..head.record_count {
+            let record = take_record(&mut records).ok()?;
+            let offset = head.base_offset + record.offset_delta;
+            let Some(key) = record.key.filter(|_| offset >= map.end) else {
+                continue;
+            };
+            let Some(entry) = map.entry(key, offset).filter(|_| entries.len() < room) else {
+                (end, is_full) = (offset, true);
+                break 'all;
+            };
+            entries.push(entry);
+        }
+        end = head.next_offset();
+    }
+    entries.sort_unstable();
+    Some(WorkResult::Keys {
+        entries: lasts(entries).into(),
+        end,
+        is_full,
+    })
+}
+
+/// A record, with the bytes behind its timestamp: they stay as they are.
+struct Kept<'a> {
+    time: i64,
+    is_tombstone: bool,
+    rest: &'a [u8],
+}
+
+impl Filter {
+    /// What stays of these batches, and the earliest horizon of a tombstone in that. `None` if one cannot be read,
+    /// or they would grow beyond [`GROWTH_MAX`].
+    pub(super) fn run(&self) -> Option<WorkResult> {
+        let (mut batches, mut horizon_ms) = (Vec::new(), None);
+        let read: usize = self.batches.iter().map(|(batch, _)| batch.len()).sum();
+        let mut room = read.saturating_mul(GROWTH_MAX.0) + GROWTH_MAX.1;
+        for (batch, keeps_head) in &self.batches {
+            let (head, records) = unpack(batch)?;
+            let (kept, horizon) = self.sift(&head, &records).ok()?;
+            horizon_ms = horizon_ms.into_iter().chain(horizon).min();
+            let is_same = kept.len() == head.record_count as usize && horizon == horizon_of(&head);
+            match kept.is_empty() && !keeps_head {
+                true => {}
+                false if is_same => batches.push(batch.clone()),
+                false => {
+                    let rebuilt = self.rebuild(&batch[..HEAD_LEN], &head, &kept, horizon)?;
+                    room = room.checked_sub(rebuilt.len())?;
+                    batches.push(rebuilt);
+                }
+            }
+        }
+        Some(WorkResult::Filtered {
+            batches,
+            horizon_ms,
+        })
+    }
+
+    /// The records of a batch that stay, and from when on its tombstones may go if it has some.
+    ///
+    /// A tombstone gets its horizon in the pass that takes what it replaces, and goes in a later one (KIP-534). A
+    /// record without a key, of a time before the topic was compacted, stays; Kafka drops it.
+    fn sift<'a>(
+        &self,
+        head: &BatchHeader,
+        mut records: &'a [u8],
+    ) -> Result<(Vec<Kept<'a>>, Option<i64>), Malformed> {
+        // A producer can set the mark too.
+        let horizon = horizon_of(head).filter(|_| head.next_offset() <= self.map.first);
+        let is_over = horizon.is_some_and(|it| it <= self.now_ms) || self.drops_tombstones_at_once;
+        let mut kept = Vec::new();
+        for _ in 0..head.record_count {
+            let whole = records;
+            let record = take_record(&mut records)?;
+            let (offset, is_tombstone) = (
+                head.base_offset + record.offset_delta,
+                record.key.is_some() && record.value.is_none(),
+            );
+            if (is_tombstone && is_over)
+                || record
+                    .key
+                    .is_some_and(|key| self.map.is_replaced(key, offset))
+            {
+                continue;
+            }
+            let time = head.base_timestamp.wrapping_add(record.time_delta);
+            kept.push(Kept {
+                time,
+                is_tombstone,
+                rest: behind_timestamp(&whole[..whole.len() - records.len()]),
+            });
+        }
+        let has_tombstone =
+            head.next_offset() <= self.map.end && kept.iter().any(|it| it.is_tombstone);
+        // Deltas count from the horizon. One that would not fit is of a time that no clock has had.
+        let fits = |base: &i64| kept.iter().all(|it| it.time.checked_sub(*base).is_some());
+        let horizon = has_tombstone
+            .then(|| horizon.unwrap_or(self.horizon_ms))
+            .filter(fits);
+        Ok((kept, horizon))
+    }
+
+    /// The batch with these records. Its offsets and its producer's sequences stay, also where no record does.
+    fn rebuild(
+        &self,
+        front: &[u8],
+        head: &BatchHeader,
+        kept: &[Kept],
+        horizon: Option<i64>,
+    ) -> Option<Bytes> {
+        let base_timestamp = horizon.unwrap_or(head.base_timestamp);
+        let mut records = BytesMut::new();
+        for record in kept {
+            let delta = record.time.wrapping_sub(base_timestamp);
+            put_varint(
+                &mut records,
+                (1 + varint_len(delta) + record.rest.len()) as i64,
+            );
+            records.put_u8(0);
+            put_varint(&mut records, delta);
+            records.put_slice(record.rest);
+        }
+        let codec = if kept.is_empty() {
+            0
+        } else {
+            head.attributes & ATTRIBUTE_COMPRESSION
+        };
+        let others = head.attributes & !(ATTRIBUTE_COMPRESSION | ATTRIBUTE_DELETE_HORIZON);
+        let own_times = kept
+            .iter()
+            .map(|it| it.time)
+            .filter(|_| others & ATTRIBUTE_LOG_APPEND_TIME == 0);
+        let head = BatchHeader {
+            attributes: others | codec | horizon.map_or(0, |_| ATTRIBUTE_DELETE_HORIZON),
+            base_timestamp,
+            max_timestamp: own_times.max().unwrap_or(head.max_timestamp),
+            record_count: kept.len() as i32,
+            ..*head
+        };
+        Some(with_records(
+            front,
+            &head,
+            &compress(codec, &self.levels, &records).ok()?,
+        ))
+    }
+}
+
+fn horizon_of(head: &BatchHeader) -> Option<i64> {
+    (head.attributes & ATTRIBUTE_DELETE_HORIZON != 0).then_some(head.base_timestamp)
+}
+
+/// What follows the length, the attributes and the timestamp of a well-formed record.
+fn behind_timestamp(record: &[u8]) -> &[u8] {
+    let skip_varint = |bytes: &[u8]| {
+        bytes
+            .iter()
+            .position(|byte| byte & 0x80 == 0)
+            .map_or(bytes.len(), |at| at + 1)
+    };
+    let record = &record[skip_varint(record) + 1..];
+    &record[skip_varint(record)..]
+}
+
+fn varint_len(value: i64) -> usize {
+    let zigzag = ((value << 1) ^ (value >> 63)) as u64;
+    (u64::BITS - zigzag.leading_zeros()).div_ceil(7).max(1) as usize
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW_MS: i64 = 1_700_000_000_000;
+
+    /// Nothing in these batches is replaced, and their tombstones are due a horizon.
+    fn filtered(batches: Vec<Bytes>, levels: Compression) -> Option<WorkResult> {
+        let filter = Filter {
+            batches: batches.into_iter().map(|it| (it, false)).collect(),
+            map: KeyMap {
+                secret: [7; 16],
+                first: 0,
+                end: 10,
+                leaves: Vec::new(),
+            },
+            now_ms: NOW_MS,
+            horizon_ms: NOW_MS + 1,
+            levels,
+            drops_tombstones_at_once: false,
+        };
+        filter.run()
+    }
+
+    #[test]
+    fn a_job_fails_whose_batches_grow_by_many_megabytes_when_they_are_packed_again() {
+        let value = Vec::from_iter((0..251).cycle().take(1 << 20));
+        let records = [(Some(&b"a"[..]), Some(&value[..])), (Some(b"b"), None)];
+        let batch = build_nullable(BatchSpec::plain(NOW_MS), &records);
+        let head = BatchHeader {
+            attributes: 4,
+            ..parse_header(&batch).expect("a batch")
+        };
+        let packed = compress(4, &Compression::DEFAULT, &batch[HEAD_LEN..]).expect("memory");
+        let batch = with_records(&batch, &head, &packed);
+        let loose = Compression {
+            zstd_level: -131_072,
+            ..Compression::DEFAULT
+        };
+        assert!(filtered(vec![batch.clone(); 32], Compression::DEFAULT).is_some());
+        assert!(filtered(vec![batch.clone(); 8], loose).is_some());
+        assert!(filtered(vec![batch; 32], loose).is_none());
+    }
+
+    #[test]
+    fn no_horizon_is_reported_that_its_batch_cannot_hold() {
+        for (time, wanted) in [(NOW_MS, Some(NOW_MS + 1)), (i64::MIN + 300, None)] {
+            let batch = build_nullable(BatchSpec::plain(time), &[(Some(b"k"), None)]);
+            let Some(WorkResult::Filtered {
+                batches,
+                horizon_ms,
+            }) = filtered(vec![batch], Compression::DEFAULT)
+            else {
+                panic!("the job has failed");
+            };
+            let head = verify(&batches[0]).expect("a batch");
+            assert_eq!(
+                (horizon_ms, horizon_of(&head), head.record_count),
+                (wanted, wanted, 1)
+            );
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! JoinGroup: what is too much, and members that do not go through with it.
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::group::embedded::{self, Subscription};
+use seedlog_core::limits::Limits;
+
+use super::broker::ask;
+use super::members::{coordinator, coordinator_within, Classic};
+
+/// A new member that reads `t` and offers so many protocols.
+fn join_of(group: &str, protocols: usize) -> JoinGroupRequest {
+    let subscription = Subscription {
+        topics: vec!["t".into()],
+        ..Default::default()
+    };
+    let protocols = (0..protocols).map(|it| Protocol {
+        name: format!("p{it}"),
+        metadata: embedded::write(&subscription, 3),
+    });
+    JoinGroupRequest {
+        group_id: group.into(),
+        session_timeout_ms: 30_000,
+        rebalance_timeout_ms: 5_000,
+        protocol_type: embedded::CONSUMER.into(),
+        protocols: protocols.collect(),
+        ..Default::default()
+    }
+}
+
+#[test]
+fn a_member_offers_64_protocols_at_most() {
+    let mut broker = coordinator(&[]);
+    for (protocols, error) in [
+        (65, ErrorCode::InconsistentGroupProtocol),
+        (64, ErrorCode::None),
+    ] {
+        assert_eq!(
+            ask!(broker, JoinGroup, join_of("g", protocols)).error,
+            error
+        );
+    }
+}
+
+#[test]
+fn the_ids_of_groups_that_are_only_in_memory_count_until_those_are_gone() {
+    let limits = Limits {
+        group_bytes: 200_000,
+        ..Limits::DEFAULT
+    };
+    let mut broker = coordinator_within(&[], limits);
+    for (length, is_refused) in [(30_000, true), (10, false)] {
+        let errors = Vec::from_iter((0..30).map(|group| {
+            let request = JoinGroupRequest {
+                takes_member_id: true,
+                ..join_of(&format!("{group:0length$}"), 1)
+            };
+            ask!(broker, JoinGroup, request).error
+        }));
+        assert_eq!(errors[0], ErrorCode::MemberIdRequired);
+        assert_eq!(
+            errors.contains(&ErrorCode::GroupMaxSizeReached),
+            is_refused,
+            "{errors:?}"
+        );
+        broker.pass(31_000);
+    }
+}
+
+#[test]
+fn a_classic_group_whose_records_would_not_fit_becomes_no_consumer_group() {
+    // A member's three records take 90 KB, and a group may have 256 KiB.
+    let group = "g".repeat(30_000);
+    for (members, error, kind) in [
+        (1, ErrorCode::None, "consumer"),
+        (4, ErrorCode::GroupMaxSizeReached, "classic"),
+    ] {
+        let mut broker = coordinator(&[]);
+        for conn in 1..=members {
+            broker.send(conn, Request::JoinGroup(join_of(&group, 1)));
+        }
+        broker.pass(6_000);
+        let request = ConsumerGroupHeartbeatRequest {
+            group_id: group.clone(),
+            member_id: "new".into(),
+            rebalance_timeout_ms: 300_000,
+            topic_names: Some(vec!["t".into()]),
+            owned: Some(Vec::new()),
+            names_itself: true,
+            ..Default::default()
+        };
+        assert_eq!(ask!(broker, ConsumerGroupHeartbeat, request).error, error);
+        let listed = ask!(broker, ListGroups, ListGroupsRequest::default());
+        assert_eq!(listed.groups[0].group_type, kind);
+    }
+}
+
+#[test]
+fn a_member_that_never_syncs_is_removed_after_the_rebalance_timeout() {
+    let mut broker = coordinator(&[]);
+    let joined = ask!(broker, JoinGroup, join_of("g", 1));
+    let member = Classic {
+        id: joined.member_id,
+        generation: joined.generation_id,
+    };
+    broker.pass(4_000);
+    assert_eq!(member.beat(&mut broker), ErrorCode::None);
+    broker.pass(2_000);
+    assert_eq!(member.beat(&mut broker), ErrorCode::UnknownMemberId);
+}
+
+#[test]
+fn a_member_that_waits_for_others_is_told_to_ask_again_once_its_client_sends_no_more() {
+    let mut broker = coordinator(&[]);
+    let call = broker.send(1, Request::JoinGroup(join_of("g", 1)));
+    broker.pass(500);
+    assert!(!broker.is_answered(call));
+    broker.half_close(1);
+    assert!(broker.is_answered(call));
+    let Response::JoinGroup(told) = broker.wait(call) else {
+        panic!("an answer to something else");
+    };
+    assert_eq!(told.error, ErrorCode::CoordinatorNotAvailable);
+}
