@@ -111,6 +111,7 @@ pub fn ok(code: ErrorCode, what: &str, message: Option<&str>) -> Result<(), Fail
                 ErrorCode::LeaderNotAvailable
                 | ErrorCode::NotLeaderOrFollower
                 | ErrorCode::CoordinatorNotAvailable
+                | ErrorCode::NotCoordinator
                 | ErrorCode::RequestTimedOut
                 | ErrorCode::CoordinatorLoadInProgress
                 // Codes that this build does not know.
@@ -224,6 +225,11 @@ impl Client {
     /// The version at which the API `key` is asked.
     pub fn version_of(&self, key: i16) -> i16 {
         self.codec.version_of(key)
+    }
+
+    /// The broker serves a version of this request that this build knows.
+    pub fn is_served(&self, request: &Request) -> bool {
+        self.codec.unserved(request).is_none()
     }
 
     /// Ask, over a new connection if this one is gone: a broker closes one that was idle for long, and may be

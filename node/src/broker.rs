@@ -3,10 +3,12 @@
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use seedlog_core::config::{Config, Knobs};
+use seedlog_core::config::{Config, Knobs, Settings};
 use seedlog_core::contract::{Halt, Input};
 use seedlog_core::ids::ShardId;
 use seedlog_core::limits::Limits;
@@ -16,13 +18,16 @@ use tokio::time::Instant;
 use tracing::Level;
 
 use crate::acceptor::{Acceptor, Place};
+use crate::chosen::Chosen;
 use crate::event::Event;
 use crate::executor::Executor;
 use crate::folder::{Folder, Seen};
 use crate::limits::{raise_open_files, Descriptors};
+use crate::metrics::{self, Health};
 use crate::operator::log;
 use crate::shard_loop::{self, Lanes};
 use crate::signals::Signals;
+use crate::space::Space;
 use crate::throttle::Throttle;
 
 /// `max.connections`.
@@ -37,6 +42,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 pub struct Options {
     /// Where to listen.
     pub listen: SocketAddr,
+    /// Where to serve metrics and health, if anywhere.
+    pub metrics: Option<SocketAddr>,
     /// Data folder.
     pub data: PathBuf,
     /// It is there, with a broker's data in it.
@@ -45,6 +52,8 @@ pub struct Options {
     pub shards: u16,
     /// First and largest size of each shard's journal, bytes.
     pub journal_bytes: (u64, u64),
+    /// What the operator has set.
+    pub chosen: Chosen,
     /// How long a clean stop may take.
     pub stop_max: Duration,
     /// For tests: bytes that the disk takes in a second, all shards together.
@@ -92,9 +101,16 @@ async fn serve(
     let listen = options.listen;
     let listener = bind(listen).map_err(|e| format!("{listen}: {e}"))?;
     let mut signals = Signals::listen().map_err(|e| e.to_string())?;
+    let health = Arc::<Health>::default();
+    if let Some(at) = options.metrics {
+        let started = listener
+            .local_addr()
+            .and_then(|broker| metrics::start(at, broker, health.clone()));
+        started.map_err(|e| format!("metrics at {at}: {e}; --metrics-port names another port"))?;
+    }
     let mut acceptor = Acceptor::new(listener);
     loop {
-        let shards = Shards::start(options, folder, wanted)?;
+        let shards = Shards::start(options, folder, wanted, health.clone())?;
         let live = shards.live(
             folder,
             &mut acceptor,
@@ -115,18 +131,28 @@ struct Shards {
     readies: UnboundedReceiver<ShardId>,
     /// Sockets that there are descriptors for.
     sockets: usize,
+    space: Arc<Space>,
+    health: Arc<Health>,
 }
 
 impl Shards {
-    fn start(options: &Options, folder: &Folder, wanted: u16) -> Result<Shards, String> {
+    fn start(
+        options: &Options,
+        folder: &Folder,
+        wanted: u16,
+        health: Arc<Health>,
+    ) -> Result<Shards, String> {
+        let space = Arc::<Space>::default();
+        space.refresh(&folder.path);
         let running = folder.shards_to_run(wanted)?;
         let (halted, halts) = unbounded_channel();
         let (ready, readies) = unbounded_channel();
         let (sends, receives): (Vec<_>, Vec<_>) =
             (0..=running).map(|_| unbounded_channel()).unzip();
-        let files = Descriptors::divide(raise_open_files(), running + 1);
+        let apart = options.metrics.map_or(0, |_| metrics::DESCRIPTORS);
+        let files = Descriptors::divide(raise_open_files().saturating_sub(apart), running + 1);
         if files.sockets == 0 {
-            let limit = files.limit;
+            let limit = files.limit + apart;
             return Err(format!(
                 "{limit} open files (ulimit -n) are too few for {running} shards and a client"
             ));
@@ -135,7 +161,12 @@ impl Shards {
         let work = crate::work::start(&sends).map_err(|e| format!("no thread: {e}"))?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
-            let config = config(folder, shard, (wanted, running), options.journal_bytes);
+            let config = options.chosen.applied_to(config(
+                folder,
+                shard,
+                (wanted, running),
+                options.journal_bytes,
+            ));
             let disk = Executor::start(
                 &folder.path,
                 (shard, config.is_quorum()),
@@ -151,6 +182,7 @@ impl Shards {
                 work: work.clone(),
                 halted: halted.clone(),
                 ready: ready.clone(),
+                space: space.clone(),
             };
             start_shard(config, lanes)?;
         }
@@ -160,6 +192,8 @@ impl Shards {
             halts,
             readies,
             sockets: usize::try_from(files.sockets).unwrap_or(usize::MAX),
+            space,
+            health,
         })
     }
 
@@ -196,10 +230,12 @@ impl Shards {
                     serving += 1;
                     if serving == wanted {
                         folder.is_still_there(&mut seen, self.wanted)?;
+                        self.health.serves.store(true, Relaxed);
                         greet(local);
                     }
                 }
                 () = signals.recv() => {
+                    self.health.stops.store(true, Relaxed);
                     stop(stopping.is_some(), &self.lanes);
                     stopping = Some(Instant::now() + stop_max);
                 }
@@ -207,6 +243,7 @@ impl Shards {
                     // Before all serve, journals are made, and those that are not wanted any more go.
                     let journals = if serving == wanted { self.wanted } else { 0 };
                     folder.is_still_there(&mut seen, journals)?;
+                    self.space.refresh(&folder.path);
                 }
                 () = over_at(stopping) => return Err(format!(
                     "the disk, or what clients had asked for, did not let a clean stop end within {} s; what was acknowledged is kept",
@@ -218,6 +255,7 @@ impl Shards {
                 }
             }
         }
+        self.health.serves.store(false, Relaxed);
         match stopping {
             Some(_) => Ok(Halt::Clean),
             None => Ok(last),
@@ -292,6 +330,11 @@ pub fn config(
         advertised: None,
         auto_create_topics: true,
         default_partitions: 1,
+        settings: Settings::DEFAULT,
+        data_dir: std::path::absolute(&folder.path)
+            .unwrap_or_default()
+            .display()
+            .to_string(),
         limits: Limits::default().for_shards(wanted),
         journal_initial_bytes: journal_bytes.0,
         journal_max_bytes: journal_bytes.1,

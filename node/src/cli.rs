@@ -7,10 +7,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use bytesize::ByteSize;
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{Args, CommandFactory, Parser, Subcommand};
 
+use crate::alter::{self, Alter};
 use crate::blocking::Target;
+use crate::chosen::Chosen;
 use crate::consume::Consume;
+use crate::group::{self, Group};
+use crate::inspect::{self, Inspect};
 use crate::operator::{self, tell};
 use crate::produce::Produce;
 use crate::{broker, check, commands, consume, folder, panics, produce};
@@ -26,32 +30,8 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Start one broker on this machine, its data kept in a folder.
-    Dev {
-        /// Port to listen on.
-        #[arg(long, default_value_t = 9092)]
-        port: u16,
-        /// Data folder.
-        #[arg(long, default_value = "./seedlog-data")]
-        data: PathBuf,
-        /// The data folder must be there, with a broker's data in it: a disk that is not mounted is no new broker.
-        #[arg(long)]
-        must_exist: bool,
-        /// Shards (0: one per core). Another number than at the last start moves partitions first.
-        #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=i64::from(folder::SHARDS_MAX)))]
-        shards: u16,
-        /// First size of each shard's journal, such as 32MiB.
-        #[arg(long, default_value = "32MiB", value_parser = journal_bytes)]
-        journal_initial_bytes: u64,
-        /// Largest size of each shard's journal; a batch takes an eighth of it at most.
-        #[arg(long, default_value = "128MiB", value_parser = journal_bytes)]
-        journal_max_bytes: u64,
-        /// Seconds that a clean stop may take, on a full disk for example, before the process ends without.
-        #[arg(long, default_value_t = 25)]
-        stop_max_seconds: u32,
-        /// For tests: a disk that takes no more than this.
-        #[arg(long, hide = true)]
-        disk_bytes_per_second: Option<u64>,
-    },
+    #[command(after_long_help = Chosen::help())]
+    Dev(Dev),
     /// Look through a data folder that no broker uses, and change nothing in it: every record is read, and what a
     /// start would cut, set aside or refuse is told.
     Check {
@@ -64,6 +44,16 @@ enum Command {
         #[command(subcommand)]
         command: Topic,
     },
+    /// Consumer groups.
+    Group {
+        #[command(subcommand)]
+        command: Group,
+    },
+    /// Show what stands in a file of a data folder.
+    Inspect {
+        #[command(subcommand)]
+        command: Inspect,
+    },
     /// Send lines from standard input as records.
     Produce(Produce),
     /// Print a topic's records.
@@ -73,6 +63,40 @@ enum Command {
         /// The shell.
         shell: clap_complete::Shell,
     },
+}
+
+#[derive(Args, Debug)]
+struct Dev {
+    /// Port to listen on.
+    #[arg(long, default_value_t = 9092)]
+    port: u16,
+    /// Serve /metrics, /livez and /readyz over HTTP on this port of 127.0.0.1.
+    #[arg(long)]
+    metrics_port: Option<u16>,
+    /// Data folder.
+    #[arg(long, default_value = "./seedlog-data")]
+    data: PathBuf,
+    /// The data folder must be there, with a broker's data in it: a disk that is not mounted is no new broker.
+    #[arg(long)]
+    must_exist: bool,
+    /// Shards (0: one per core). Another number than at the last start moves partitions first.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=i64::from(folder::SHARDS_MAX)))]
+    shards: u16,
+    /// First size of each shard's journal, such as 32MiB.
+    #[arg(long, default_value = "32MiB", value_parser = journal_bytes)]
+    journal_initial_bytes: u64,
+    /// Largest size of each shard's journal; a batch takes an eighth of it at most.
+    #[arg(long, default_value = "128MiB", value_parser = journal_bytes)]
+    journal_max_bytes: u64,
+    /// Seconds that a clean stop may take, on a full disk for example, before the process ends without.
+    #[arg(long, default_value_t = 25)]
+    stop_max_seconds: u32,
+    /// A setting under Kafka's name, as name=value; may be repeated.
+    #[arg(long = "config")]
+    configs: Vec<String>,
+    /// For tests: a disk that takes no more than this.
+    #[arg(long, hide = true)]
+    disk_bytes_per_second: Option<u64>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -95,7 +119,9 @@ enum Topic {
         #[command(flatten)]
         target: Target,
     },
-    /// Show a topic's partitions.
+    /// Change a topic's configs, or give it more partitions.
+    Alter(Alter),
+    /// Show a topic's partitions, and the configs that are set for it.
     Describe {
         /// Name.
         name: String,
@@ -114,29 +140,9 @@ enum Topic {
 /// Parse the command line and run. Exit codes: 0 ok, and those of [`crate::blocking::Failure`].
 pub fn run() -> ExitCode {
     let outcome = match Cli::parse().command {
-        Command::Dev {
-            port,
-            data,
-            must_exist,
-            shards,
-            journal_initial_bytes,
-            journal_max_bytes,
-            stop_max_seconds,
-            disk_bytes_per_second,
-        } => {
-            return dev(broker::Options {
-                listen: SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port),
-                data,
-                must_exist,
-                shards,
-                journal_bytes: (
-                    journal_initial_bytes.min(journal_max_bytes),
-                    journal_max_bytes,
-                ),
-                stop_max: Duration::from_secs(stop_max_seconds.into()),
-                disk_bytes_per_second,
-            })
-        }
+        Command::Dev(options) => return dev(options.into()),
+        Command::Group { command } => group::run(&command),
+        Command::Inspect { command } => inspect::run(&command),
         Command::Check { data } => check::check(&data),
         Command::Topic { command } => match command {
             Topic::Ls { target } => commands::list(&target),
@@ -146,6 +152,7 @@ pub fn run() -> ExitCode {
                 configs,
                 target,
             } => commands::create(&target, &name, partitions, &configs),
+            Topic::Alter(options) => alter::alter(&options),
             Topic::Describe { name, target } => commands::describe(&target, &name),
             Topic::Rm { name, target } => commands::remove(&target, &name),
         },
@@ -165,6 +172,31 @@ pub fn run() -> ExitCode {
                 tell(&failure.text);
             }
             ExitCode::from(failure.code)
+        }
+    }
+}
+
+impl From<Dev> for broker::Options {
+    fn from(dev: Dev) -> broker::Options {
+        let chosen = Chosen::parse(&dev.configs).unwrap_or_else(|why| {
+            Cli::command()
+                .error(clap::error::ErrorKind::InvalidValue, why)
+                .exit()
+        });
+        let loopback = |port| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
+        broker::Options {
+            listen: loopback(dev.port),
+            metrics: dev.metrics_port.map(loopback),
+            data: dev.data,
+            must_exist: dev.must_exist,
+            shards: dev.shards,
+            journal_bytes: (
+                dev.journal_initial_bytes.min(dev.journal_max_bytes),
+                dev.journal_max_bytes,
+            ),
+            chosen,
+            stop_max: Duration::from_secs(dev.stop_max_seconds.into()),
+            disk_bytes_per_second: dev.disk_bytes_per_second,
         }
     }
 }

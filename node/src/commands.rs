@@ -12,6 +12,11 @@ use crate::blocking::{ok, patiently, Client, Failure, Target};
 const CREATE_TOPICS: i16 = 19;
 const CHOOSES_REPLICAS: i16 = 4;
 
+/// The time by which ListOffsets knows a log's start.
+pub(crate) const EARLIEST: i64 = -2;
+/// The time by which ListOffsets knows a log's end.
+pub(crate) const LATEST: i64 = -1;
+
 /// The broker answered something else than what was asked.
 pub(crate) fn unexpected<T>(response: &Response) -> Result<T, Failure> {
     Err(Failure::failed(format!("the broker answered {response:?}")))
@@ -65,6 +70,28 @@ pub(crate) fn one_topic(client: &mut Client, name: &str) -> Result<TopicMetadata
     })
 }
 
+/// A topic that must exist, with this partition alone if one is named.
+pub(crate) fn only(
+    client: &mut Client,
+    name: &str,
+    partition: Option<i32>,
+) -> Result<TopicMetadata, Failure> {
+    let mut topic = one_topic(client, name)?;
+    if let Some(only) = partition {
+        topic.partitions.retain(|partition| partition.index == only);
+        if topic.partitions.is_empty() {
+            return Err(Failure::failed(format!("{name}/{only}: no such partition")));
+        }
+    }
+    Ok(topic)
+}
+
+/// The halves of what follows `--config`.
+pub(crate) fn name_and_value(config: &str) -> Result<(&str, &str), Failure> {
+    let halves = config.split_once('=');
+    halves.ok_or_else(|| Failure::usage(format!("--config {config}: it must be name=value")))
+}
+
 /// `topic ls`
 pub fn list(target: &Target) -> Result<(), Failure> {
     let mut client = Client::connect(&target.bootstrap)?;
@@ -82,12 +109,8 @@ pub fn create(
     partitions: i32,
     configs: &[String],
 ) -> Result<(), Failure> {
-    let split = |config: &String| match config.split_once('=') {
-        Some((key, value)) => Ok(NewConfig::new(key, value)),
-        None => Err(Failure::usage(format!(
-            "--config {config}: it must be name=value"
-        ))),
-    };
+    let split =
+        |config: &String| name_and_value(config).map(|(key, value)| NewConfig::new(key, value));
     let mut client = Client::connect(&target.bootstrap)?;
     let chooses = client.version_of(CREATE_TOPICS) >= CHOOSES_REPLICAS;
     let topic = NewTopic {
@@ -188,12 +211,40 @@ pub(crate) fn offsets(
     })
 }
 
+/// The configs that are set for the topic itself.
+fn set_configs(client: &mut Client, name: &str) -> Result<Vec<DescribedConfig>, Failure> {
+    let request = DescribeConfigsRequest {
+        resources: vec![ConfigQuery {
+            resource_type: RESOURCE_TOPIC,
+            resource_name: name.to_string(),
+            keys: None,
+        }],
+        ..DescribeConfigsRequest::default()
+    };
+    let results = match client.call(&Request::DescribeConfigs(request))? {
+        Response::DescribeConfigs(response) => response.results,
+        other => return unexpected(&other),
+    };
+    let mut set = Vec::new();
+    for result in results {
+        let what = format!("configs of {name}");
+        ok(result.error, &what, result.error_message.as_deref())?;
+        set.extend(
+            result
+                .configs
+                .into_iter()
+                .filter(|it| it.source == SOURCE_TOPIC),
+        );
+    }
+    Ok(set)
+}
+
 /// `topic describe`
 pub fn describe(target: &Target, name: &str) -> Result<(), Failure> {
     let mut client = Client::connect(&target.bootstrap)?;
     let topic = one_topic(&mut client, name)?;
-    let starts = offsets(&mut client, &topic, -2)?;
-    let ends = offsets(&mut client, &topic, -1)?;
+    let starts = offsets(&mut client, &topic, EARLIEST)?;
+    let ends = offsets(&mut client, &topic, LATEST)?;
     say(&format!("{name}  id={}", topic.id.to_base64()))?;
     for partition in &topic.partitions {
         let index = partition.index;
@@ -203,6 +254,10 @@ pub fn describe(target: &Target, name: &str) -> Result<(), Failure> {
         say(&format!(
             "  {index}  leader={leader} epoch={epoch} start={start} end={end}"
         ))?;
+    }
+    for config in set_configs(&mut client, name)? {
+        let (name, value) = (config.name, config.value.unwrap_or_default());
+        say(&format!("  config {name}={value}"))?;
     }
     Ok(())
 }

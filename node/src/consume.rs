@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Write};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -14,16 +15,18 @@ use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
 use crate::blocking::{ok, patiently, Client, Failure, Target};
-use crate::commands::{not_written, offsets, one_topic, topic_ref, unexpected};
+use crate::commands::{
+    not_written, offsets, one_topic, only, topic_ref, unexpected, EARLIEST, LATEST,
+};
+use crate::group::asking::find_coordinator;
+use crate::group::member::Member;
 use crate::operator::{is_ready, tell};
 use crate::place::Place;
 use crate::record_text::{Format, Printer};
+use crate::signals::asked_to_stop;
 
 /// Bytes a batch may grow to when it is decompressed.
 const PLAIN_BYTES_MAX: u64 = 256 << 20;
-/// Times that ListOffsets knows by these numbers.
-const EARLIEST: i64 = -2;
-const LATEST: i64 = -1;
 
 /// How to consume.
 #[derive(Args, Debug)]
@@ -33,6 +36,10 @@ pub struct Consume {
     /// start, end, an offset, how long ago (10m, 2h), or a time (2026-12-19T18:00:00Z).
     #[arg(long, default_value = "start")]
     pub from: Place,
+    /// Share the partitions with the other members of this group, go on where it has committed, and commit what is
+    /// printed. --from is then for partitions in which it has committed nothing.
+    #[arg(long, short = 'g', conflicts_with = "partition")]
+    pub group: Option<String>,
     /// Only this partition.
     #[arg(long)]
     pub partition: Option<i32>,
@@ -55,6 +62,9 @@ pub struct Consume {
 /// A topic may get more partitions: they are looked for after so long.
 const LOOKED_EVERY: Duration = Duration::from_secs(30);
 
+/// A member with nothing to read looks so often for what is due.
+const IDLE: Duration = Duration::from_millis(100);
+
 /// What a fetch brought of a partition: its index, the offset after it, its records.
 type Fetched = (i32, i64, Vec<Record>);
 
@@ -64,62 +74,112 @@ type Brought = (Vec<Fetched>, Vec<i32>, Result<(), Failure>);
 
 /// `consume`
 pub fn consume(options: &Consume) -> Result<(), Failure> {
-    let mut client = Client::connect(&options.target.bootstrap)?;
-    let mut topic = one_topic(&mut client, &options.topic)?;
-    if let Some(only) = options.partition {
-        topic.partitions.retain(|partition| partition.index == only);
-        if topic.partitions.is_empty() {
-            let name = &options.topic;
-            return Err(Failure::failed(format!("{name}/{only}: no such partition")));
+    let client = &mut Client::connect(&options.target.bootstrap)?;
+    let mut topic = only(client, &options.topic, options.partition)?;
+    let ends = offsets(client, &topic, LATEST)?;
+    if let Some(group) = &options.group {
+        find_coordinator(client, group)?;
+        let mut member = Member::new(group, &topic, options.from)?;
+        return match take_part(client, options, &mut member, &ends) {
+            // There is nobody to say good-bye to.
+            Err(failure) if failure.is_unreachable() => Err(failure),
+            Err(failure) if failure.code != 0 => {
+                // The first failure is the one to tell.
+                let _ = member.leave(client);
+                Err(failure)
+            }
+            _ => member.leave(client),
+        };
+    }
+    let mut next = options.from.offsets(client, &topic, &ends)?;
+    let mut looked_at = Instant::now();
+    loop {
+        let all = !options.until_end && options.partition.is_none();
+        if all && looked_at.elapsed() >= LOOKED_EVERY {
+            looked_at = Instant::now();
+            read_new_partitions(client, &mut topic, &mut next)?;
+        }
+        keep_unread(options, &mut next, &ends);
+        if next.is_empty() {
+            return Ok(());
+        }
+        is_still_read()?;
+        print_more(client, options, &mut next)?;
+    }
+}
+
+/// Read as a member until a signal comes, nobody reads the output, or its partitions are at these ends.
+fn take_part(
+    client: &mut Client,
+    options: &Consume,
+    member: &mut Member,
+    ends: &BTreeMap<i32, i64>,
+) -> Result<(), Failure> {
+    let deaf = |e: io::Error| Failure::failed(format!("signals cannot be heard: {e}"));
+    let stop = asked_to_stop().map_err(deaf)?;
+    while !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
+        is_still_read()?;
+        member.keep_up(client)?;
+        let mut next = member.next.clone();
+        keep_unread(options, &mut next, ends);
+        if !next.is_empty() {
+            let printed = print_more(client, options, &mut next);
+            member.next.extend(next);
+            printed?;
+        } else if options.until_end && member.is_settled(client)? {
+            break;
+        } else {
+            thread::sleep(IDLE);
         }
     }
-    let ends = offsets(&mut client, &topic, LATEST)?;
-    let mut next = from(&mut client, &topic, options.from, &ends)?;
+    Ok(())
+}
+
+/// With `--until-end`, partitions that are at their end are asked for no more.
+fn keep_unread(options: &Consume, next: &mut BTreeMap<i32, i64>, ends: &BTreeMap<i32, i64>) {
+    if options.until_end {
+        next.retain(|index, offset| *offset < ends.get(index).copied().unwrap_or(0));
+    }
+}
+
+/// Who reads may have seen enough, and where no more records come no write would tell.
+fn is_still_read() -> Result<(), Failure> {
+    match is_ready(&io::stdout(), PollFlags::empty()) {
+        Ok(true) => Err(not_written(ErrorKind::BrokenPipe.into())),
+        _ => Ok(()),
+    }
+}
+
+/// Fetch once and print it. `next` moves only over what is flushed, for a group commits it.
+fn print_more(
+    client: &mut Client,
+    options: &Consume,
+    next: &mut BTreeMap<i32, i64>,
+) -> Result<(), Failure> {
+    let (fetched, gone, unreadable) = fetch(client, &options.topic, next)?;
+    if !gone.is_empty() {
+        let topic = only(client, &options.topic, options.partition)?;
+        let starts = offsets(client, &topic, EARLIEST)?;
+        for index in gone {
+            skip_to(next, (&options.topic, index), starts.get(&index).copied())?;
+        }
+    }
     let printer = Printer {
         format: options.format,
         meta: options.meta,
         separator: options.key_separator.as_deref(),
     };
     let mut out = io::BufWriter::new(io::stdout().lock());
-    let mut looked_at = Instant::now();
-    loop {
-        let all = !options.until_end && options.partition.is_none();
-        if all && looked_at.elapsed() >= LOOKED_EVERY {
-            looked_at = Instant::now();
-            read_new_partitions(&mut client, &mut topic, &mut next)?;
-        }
-        if options.until_end {
-            next.retain(|index, offset| *offset < ends.get(index).copied().unwrap_or(0));
-            if next.is_empty() {
-                return out.flush().map_err(not_written);
-            }
-        }
-        // Who reads may have seen enough, and where no more records come no write would tell.
-        if is_ready(out.get_ref(), PollFlags::empty()).is_ok_and(|is| is) {
-            return Err(not_written(ErrorKind::BrokenPipe.into()));
-        }
-        let (fetched, gone, unreadable) = fetch(&mut client, &options.topic, &next)?;
-        if !gone.is_empty() {
-            let starts = offsets(&mut client, &topic, EARLIEST)?;
-            for index in gone {
-                skip_to(
-                    &mut next,
-                    (&options.topic, index),
-                    starts.get(&index).copied(),
-                )?;
-            }
-        }
-        for (index, after, records) in fetched {
-            for record in records.iter().filter(|it| it.offset >= next[&index]) {
-                printer
-                    .print(&mut out, index, record)
-                    .map_err(not_written)?;
-            }
-            next.insert(index, after.max(next[&index]));
+    for (index, after, records) in fetched {
+        for record in records.iter().filter(|it| it.offset >= next[&index]) {
+            printer
+                .print(&mut out, index, record)
+                .map_err(not_written)?;
         }
         out.flush().map_err(not_written)?;
-        unreadable?;
+        next.insert(index, after.max(next[&index]));
     }
+    unreadable
 }
 
 /// Partitions that were added since are read from their beginning. Whether the broker can be asked is found out by
@@ -159,38 +219,6 @@ fn skip_to(
     ));
     next.insert(index, start);
     Ok(())
-}
-
-/// The offset in each partition at which reading begins.
-fn from(
-    client: &mut Client,
-    topic: &TopicMetadata,
-    place: Place,
-    ends: &BTreeMap<i32, i64>,
-) -> Result<BTreeMap<i32, i64>, Failure> {
-    match place {
-        Place::Start => offsets(client, topic, EARLIEST),
-        Place::End => Ok(ends.clone()),
-        Place::Offset(offset) => {
-            // Not every partition has it: one that begins later is read from there, one that ends before waits.
-            let mut starts = offsets(client, topic, EARLIEST)?;
-            for (index, start) in &mut starts {
-                let end = ends.get(index).copied().unwrap_or(0);
-                *start = offset.min(end).max(*start);
-            }
-            Ok(starts)
-        }
-        Place::Time(time) => {
-            let mut found = offsets(client, topic, time)?;
-            for (index, offset) in &mut found {
-                // No record is that young.
-                if *offset < 0 {
-                    *offset = ends.get(index).copied().unwrap_or(0);
-                }
-            }
-            Ok(found)
-        }
-    }
 }
 
 /// Ask for what follows these offsets.
@@ -248,8 +276,8 @@ fn decoded((topic, from): (&str, i64), part: &PartitionFetched) -> Result<Fetche
     let batches = records::batches(Bytes::from(part.records.concat()));
     for (head, batch) in batches.map_err(|e| Failure::failed(e.0))? {
         after = head.next_offset();
-        if head.attributes & ATTRIBUTE_CONTROL != 0 {
-            // The end of a transaction is no record of anybody's.
+        if head.attributes & ATTRIBUTE_CONTROL != 0 || head.record_count == 0 {
+            // The end of a transaction is no record of anybody's, and compaction may leave a head alone.
             continue;
         }
         let inside = batch.slice(HEAD_LEN..);

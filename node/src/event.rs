@@ -6,6 +6,10 @@ use crate::acceptor::Place;
 
 /// What can happen to a shard apart from client bytes.
 #[derive(Debug)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "nearly all events are inputs: a box would cost each of them an allocation"
+)]
 pub enum Event {
     /// An input for the core.
     Input(Input),

@@ -1,9 +1,11 @@
 //! `seedlog`: the broker and its command line.
 
 mod acceptor;
+mod alter;
 mod blocking;
 mod broker;
 mod check;
+mod chosen;
 mod cli;
 mod commands;
 mod consume;
@@ -11,7 +13,10 @@ mod disk;
 mod event;
 mod executor;
 mod folder;
+mod group;
+mod inspect;
 mod limits;
+mod metrics;
 mod notes;
 mod open_files;
 mod operator;
@@ -22,6 +27,7 @@ mod record_text;
 mod shard_loop;
 mod signals;
 mod sockets;
+mod space;
 mod syncs;
 mod throttle;
 mod work;

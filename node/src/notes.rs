@@ -11,17 +11,22 @@ pub fn level(note: &Note) -> Level {
         | Note::DuplicateSequence
         | Note::SegmentRolled
         | Note::Carried
+        | Note::Compacted
         | Note::Retained { .. }
         | Note::Resharding
         | Note::TornTail { .. }
         | Note::DiskFullOver => Level::INFO,
         Note::LossyRestart
         | Note::CannotRemove { .. }
+        | Note::CannotCompact { .. }
         | Note::Quarantined { .. }
         | Note::SetAside { .. }
         | Note::SegmentsGrow
         | Note::ProducersForgotten => Level::WARN,
-        Note::CannotWrite { .. } | Note::FaultyRange { .. } | Note::DiskFull => Level::ERROR,
+        Note::CannotWrite { .. }
+        | Note::CannotLoad { .. }
+        | Note::FaultyRange { .. }
+        | Note::DiskFull => Level::ERROR,
     }
 }
 
@@ -33,6 +38,7 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         | Note::DuplicateSequence
         | Note::SegmentRolled
         | Note::Carried
+        | Note::Compacted
         | Note::Retained { .. } => return None,
         Note::LossyRestart => format!(
             "{me}: not stopped cleanly, and a topic had opted out of syncing \
@@ -44,6 +50,8 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         Note::CannotRemove { dir } => {
             format!("{dir}: what is not needed any more cannot be removed; it is tried again")
         }
+        Note::CannotCompact { dir, why } => format!("{dir}: it is not compacted, and is tried again: {why}"),
+        Note::CannotLoad { why } => format!("the groups of a partition are not served until it can be read: {why}"),
         Note::Quarantined { dir } => format!(
             "{dir}: no committed metadata knows this partition, and none says that its topic \
              was deleted: it is kept as it is, and not served"

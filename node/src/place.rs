@@ -1,7 +1,13 @@
 //! Where in a topic reading begins, as it is said on the command line.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
+
+use seedlog_core::api::TopicMetadata;
+
+use crate::blocking::{Client, Failure};
+use crate::commands::{offsets, EARLIEST};
 
 /// A place in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,6 +20,40 @@ pub enum Place {
     Offset(i64),
     /// The first record from this time on, in ms since 1970.
     Time(i64),
+}
+
+impl Place {
+    /// The offset in each partition that is this place, never one outside its log.
+    pub fn offsets(
+        self,
+        client: &mut Client,
+        topic: &TopicMetadata,
+        ends: &BTreeMap<i32, i64>,
+    ) -> Result<BTreeMap<i32, i64>, Failure> {
+        match self {
+            Place::Start => offsets(client, topic, EARLIEST),
+            Place::End => Ok(ends.clone()),
+            Place::Offset(offset) => {
+                // Not every partition has it: one that begins later is read from there, one that ends before waits.
+                let mut starts = offsets(client, topic, EARLIEST)?;
+                for (index, start) in &mut starts {
+                    let end = ends.get(index).copied().unwrap_or(0);
+                    *start = offset.min(end).max(*start);
+                }
+                Ok(starts)
+            }
+            Place::Time(time) => {
+                let mut found = offsets(client, topic, time)?;
+                for (index, offset) in &mut found {
+                    // No record is that young.
+                    if *offset < 0 {
+                        *offset = ends.get(index).copied().unwrap_or(0);
+                    }
+                }
+                Ok(found)
+            }
+        }
+    }
 }
 
 impl FromStr for Place {
@@ -31,8 +71,8 @@ impl FromStr for Place {
             };
         }
         match text {
-            "start" => return Ok(Place::Start),
-            "end" => return Ok(Place::End),
+            "start" | "earliest" => return Ok(Place::Start),
+            "end" | "latest" => return Ok(Place::End),
             _ => {}
         }
         let ago = humantime::parse_duration(text);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant as StdInstant, SystemTime, UNIX_EPOCH};
 
 use seedlog_core::config::Config;
@@ -21,6 +22,7 @@ use crate::executor::Executor;
 use crate::notes;
 use crate::operator::{log, Rarely};
 use crate::sockets::{self, Intake, Link, Tasks};
+use crate::space::Space;
 
 /// Connections that a turn looks at, and bytes of requests that it takes of one of them: others have
 /// their turn before the rest.
@@ -53,6 +55,8 @@ pub struct Lanes {
     pub halted: UnboundedSender<(ShardId, Halt)>,
     /// A shard that serves says so.
     pub ready: UnboundedSender<ShardId>,
+    /// What the data folder's file system holds.
+    pub space: Arc<Space>,
 }
 
 /// A client as the loop holds it.
@@ -224,7 +228,8 @@ impl Loop {
         let conn = ConnId(self.next_conn);
         self.next_conn += 1;
         let host = local.ip().to_string();
-        let codec = Connection::new(host, local.port(), self.config.limits);
+        let codec = Connection::new(host, local.port(), self.config.limits)
+            .with_peer(&peer.ip().to_string());
         let (link, tasks) = sockets::serve(conn, (stream, place), codec, &self.intake);
         self.clients.insert(conn, Client { link, tasks, peer });
         self.shard.handle(now, Input::Connect { conn }, out);
@@ -407,9 +412,10 @@ impl Loop {
     /// Answers go to their sockets, and connections that are given up are closed.
     fn answer(&mut self, out: &mut Effects) {
         let mut written = Vec::new();
-        for (conn, call, response) in out.replies.drain(..) {
+        for (conn, call, mut response) in out.replies.drain(..) {
             if let Some(client) = self.clients.get(&conn) {
                 let link = &client.link;
+                self.lanes.space.fill_in(&mut response);
                 let held = response.held_bytes();
                 let mut codec = link.codec.borrow_mut();
                 codec.reply(call, response);

@@ -20,7 +20,7 @@ const THREADS_MAX: usize = 16;
 /// done takes time that nobody else wants.
 const HEAVY_NICE: i32 = 10;
 
-/// Who waits for a job: a shard's producers, or its lookups by time.
+/// Who waits for a job: a shard's producers and its compaction, or its lookups by time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Source {
     shard: ShardId,
@@ -38,11 +38,10 @@ struct Waiting {
 
 impl Waiting {
     fn push(&mut self, shard: ShardId, job: WorkJob) {
-        let lookup = match job.request {
-            WorkRequest::FindTimestamp { .. } => true,
-            WorkRequest::CheckBatch { .. } => false,
+        let source = Source {
+            shard,
+            lookup: matches!(job.request, WorkRequest::FindTimestamp { .. }),
         };
-        let source = Source { shard, lookup };
         let jobs = self.jobs.entry(source).or_default();
         if jobs.is_empty() {
             self.turn.push_back(source);
@@ -153,7 +152,7 @@ fn threads(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_core::batch::{build_batch, parse_header, BatchSpec, TimeBounds};
+    use seedlog_core::batch::{build_batch, parse_header, BatchSpec, RecordRules};
     use seedlog_core::ids::WorkId;
 
     fn job(id: u64, lookup: bool) -> WorkJob {
@@ -172,7 +171,7 @@ mod tests {
             false => WorkRequest::CheckBatch {
                 head,
                 records,
-                bounds: TimeBounds::NONE,
+                bounds: RecordRules::NONE,
                 plain_max: 100,
             },
         };

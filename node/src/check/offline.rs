@@ -122,8 +122,12 @@ impl Offline {
     pub fn unlisted(&self) -> Vec<String> {
         let replicas = self.shards.iter().flat_map(Shard::replicas);
         let lines = replicas.filter_map(|replica| {
-            let bases = replica.log().segments().iter().map(|segment| segment.base);
-            let bases = bases.chain(
+            let names = replica
+                .log()
+                .segments()
+                .iter()
+                .map(|segment| segment.name());
+            let names = names.chain(
                 replica
                     .log()
                     .to_drop()
@@ -131,10 +135,10 @@ impl Offline {
                     .chain(replica.log().gone())
                     .copied(),
             );
-            let known = bases.flat_map(|base| {
+            let known = names.flat_map(|name| {
                 [
-                    replica.log().segment_path(base),
-                    replica.log().rows_path(base),
+                    replica.log().segment_path(name),
+                    replica.log().rows_path(name),
                 ]
             });
             let known: BTreeSet<_> = known.collect();

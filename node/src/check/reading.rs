@@ -155,7 +155,7 @@ impl Partition {
 /// What comes before one that does not is read.
 fn batches(offset: i64, records: &[Bytes]) -> Read {
     let stored = records.concat();
-    let (mut next, mut at) = (offset, 0);
+    let (mut next, mut at, mut count) = (offset, 0, 0);
     let mut trouble = "nothing is there".to_string();
     while at < stored.len() {
         let head = match batch::verify(&stored[at..]) {
@@ -171,11 +171,13 @@ fn batches(offset: i64, records: &[Bytes]) -> Read {
             trouble = format!("{} stands there", head.base_offset);
             break;
         }
+        // Compaction leaves fewer records than offsets.
+        count += i64::from(head.record_count).min(head.next_offset() - next);
         next = head.next_offset();
         at += head.size;
     }
     match next > offset {
-        true => Ok((next, (next - offset) as u64, at as u64)),
+        true => Ok((next, count as u64, at as u64)),
         false => Err(trouble),
     }
 }

@@ -3,6 +3,9 @@
 mod check;
 mod commands;
 mod formats;
+mod groups;
+mod inspect;
+mod metrics;
 mod process;
 
 use std::fs;

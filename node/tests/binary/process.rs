@@ -3,10 +3,14 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::{channel, RecvTimeoutError, Sender};
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+use seedlog_core::api::{Request, Response};
+use seedlog_net::client::Connection;
 
 pub const SEEDLOG: &str = env!("CARGO_BIN_EXE_seedlog");
 
@@ -178,4 +182,61 @@ pub fn refused(out: &Output) -> String {
     let told = failed(out);
     assert_eq!(told.lines().count(), 1, "{told}");
     told
+}
+
+/// Run a command that is to fail; returns its one line.
+pub fn client_refused(broker: &Broker, args: &[&str]) -> String {
+    refused(&output_of(
+        Command::new(SEEDLOG)
+            .args(args)
+            .args(["-b", &broker.address]),
+    ))
+}
+
+/// Look again and again, until what is seen is as it should be.
+pub fn until(mut look: impl FnMut() -> String, is_right: impl Fn(&str) -> bool) -> String {
+    let began = Instant::now();
+    loop {
+        let seen = look();
+        if is_right(&seen) {
+            return seen;
+        }
+        assert!(began.elapsed() < LIFE_MAX / 2, "it stays so: {seen}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// One request, over a connection of its own.
+pub fn ask(broker: &Broker, request: &Request) -> Response {
+    let mut stream = TcpStream::connect(&broker.address).expect("connected");
+    let mut codec = Connection::new("test");
+    stream.write_all(&codec.request(request).1).expect("sent");
+    loop {
+        let mut chunk = [0; 4096];
+        let size = stream.read(&mut chunk).expect("read");
+        assert_ne!(size, 0, "closed");
+        let answers = codec.receive(chunk[..size].to_vec().into());
+        if let Some((_, response)) = answers.expect("an answer").pop() {
+            return response;
+        }
+    }
+}
+
+/// A broker whose groups do not wait.
+pub fn dev_for_groups(data: &Path) -> Command {
+    let mut command = dev(data);
+    for config in [
+        "group.initial.rebalance.delay.ms=0",
+        "group.consumer.min.heartbeat.interval.ms=50",
+        "group.consumer.heartbeat.interval.ms=50",
+        "offsets.topic.num.partitions=2",
+    ] {
+        command.args(["--config", config]);
+    }
+    command
+}
+
+/// The words of a command line.
+pub fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
 }

@@ -1,0 +1,259 @@
+//! How fast a topic is compacted, and in how much memory, while it is read.
+//!
+//! `cargo run --release --example compaction -- target/release/seedlog`. The topic is filled first and then altered
+//! to be compacted, so that the cleaner is timed alone. Each record that is ever read is held against its offset.
+//! The time includes the wait until the broker next looks for logs that are due: some seconds, which small runs feel.
+
+mod rig;
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::{fs, thread};
+
+use clap::Parser;
+use seedlog_core::api::*;
+use seedlog_core::batch::HEAD_LEN;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_net::records::{self, Record};
+
+use rig::{call, topic, Broker, Scratch, Wire, PATIENCE, TOPIC};
+
+/// Times that each key is written.
+const ROUNDS: i64 = 3;
+/// Records in a batch.
+const BATCH: i64 = 4000;
+/// Bytes of a reader's fetch.
+const FETCH_BYTES: i32 = 1 << 20;
+
+#[derive(Parser)]
+struct Options {
+    /// The broker.
+    binary: PathBuf,
+    /// Keys in all partitions together.
+    #[arg(long, default_value_t = 10_000_000)]
+    keys: i64,
+    /// Partitions.
+    #[arg(long, default_value_t = 1)]
+    partitions: i32,
+    /// Between two fetches of the reader, which would else take a core from the broker.
+    #[arg(long, default_value_t = 10)]
+    reader_pause_ms: u64,
+    /// Below which the data is kept: some 500 bytes for each key.
+    #[arg(long, default_value_os_t = std::env::temp_dir())]
+    scratch: PathBuf,
+}
+
+/// A partition, whose keys are written in the same order in each round.
+#[derive(Clone, Copy)]
+struct Partition {
+    index: i32,
+    keys: i64,
+}
+
+impl Partition {
+    /// The key and the value that belong at this offset.
+    fn content(self, offset: i64) -> ([u8; 12], [u8; 100]) {
+        let (mut key, mut value) = ([0; 12], [b'.'; 100]);
+        key[..4].copy_from_slice(&self.index.to_be_bytes());
+        key[4..].copy_from_slice(&(offset % self.keys).to_be_bytes());
+        value[..8].copy_from_slice(&offset.to_be_bytes());
+        (key, value)
+    }
+
+    /// Where the last values stand.
+    fn last_round(self) -> std::ops::Range<i64> {
+        (ROUNDS - 1) * self.keys..ROUNDS * self.keys
+    }
+
+    /// Returns the bytes written.
+    fn fill(self, wire: &mut Wire) -> usize {
+        let now = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .expect("a clock");
+        let (end, mut bytes) = (self.last_round().end, 0);
+        for base in (0..end).step_by(BATCH as usize) {
+            let contents = (base..end.min(base + BATCH)).map(|offset| self.content(offset));
+            let records = contents.map(|(key, value)| Record {
+                timestamp: now.as_millis() as i64,
+                key: Some(key.to_vec().into()),
+                value: Some(value.to_vec().into()),
+                ..Record::default()
+            });
+            let batch = records::build(&Vec::from_iter(records), None);
+            bytes += batch.len();
+            let part = PartitionProduce {
+                index: self.index,
+                records: Some(batch),
+            };
+            let request = ProduceRequest {
+                acks: -1,
+                timeout_ms: 60_000,
+                topics: vec![TopicProduce::new(topic(), vec![part])],
+                ..ProduceRequest::default()
+            };
+            let told = call!(wire, Produce, request);
+            let told = &told.topics[0].partitions[0];
+            assert_eq!((told.error, told.base_offset), (ErrorCode::None, base));
+        }
+        bytes
+    }
+
+    /// One fetch, which moves `next` on. Returns the offsets of its records.
+    fn read(self, wire: &mut Wire, next: &mut i64, max_bytes: i32) -> Vec<i64> {
+        let wanted = PartitionFetch {
+            index: self.index,
+            current_leader_epoch: -1,
+            fetch_offset: *next,
+            last_fetched_epoch: -1,
+            max_bytes,
+        };
+        let request = FetchRequest {
+            max_bytes,
+            session_epoch: -1,
+            topics: vec![TopicFetch {
+                topic: topic(),
+                partitions: vec![wanted],
+            }],
+            ..FetchRequest::default()
+        };
+        let told = call!(wire, Fetch, request);
+        let (told, mut offsets) = (&told.topics[0].partitions[0], Vec::new());
+        assert_eq!(told.error, ErrorCode::None, "at {next}");
+        for (head, batch) in records::batches(told.records.concat().into()).expect("batches") {
+            let each = records::each(&head, &batch[HEAD_LEN..], |record| {
+                let (key, value) = self.content(record.offset);
+                assert_eq!(
+                    (record.key, record.value),
+                    (Some(&key[..]), Some(&value[..]))
+                );
+                offsets.extend((record.offset >= *next).then_some(record.offset));
+                Ok(())
+            });
+            each.expect("records");
+            *next = head.next_offset().max(*next);
+        }
+        offsets
+    }
+
+    /// Read all of it, or until told to stop. No last value may be missing. Returns how many records there were.
+    fn read_all(self, wire: &mut Wire, pause: Duration, stop: &AtomicBool) -> i64 {
+        let (mut next, mut count, mut last_values) = (0, 0, self.last_round());
+        while next < last_values.end && !stop.load(Relaxed) {
+            for offset in self.read(wire, &mut next, FETCH_BYTES) {
+                count += 1;
+                if offset >= self.last_round().start {
+                    assert_eq!(Some(offset), last_values.next());
+                }
+            }
+            thread::sleep(pause);
+        }
+        assert!(
+            last_values.is_empty() || stop.load(Relaxed),
+            "{last_values:?} are missing"
+        );
+        count
+    }
+
+    /// Wait until its first record is a last value.
+    fn await_compaction(self, wire: &mut Wire) {
+        let (began, mut next) = (Instant::now(), 0);
+        while next < self.last_round().start {
+            assert!(began.elapsed() < PATIENCE, "the record at {next} stays");
+            if let Some(first) = self.read(wire, &mut next, 1).first() {
+                next = *first;
+                thread::sleep(Duration::from_millis(20));
+            }
+        }
+    }
+}
+
+fn compact(wire: &mut Wire) {
+    let configs = [
+        ("cleanup.policy", "compact"),
+        ("max.compaction.lag.ms", "1"),
+    ];
+    let configs = configs.map(|(name, value)| ConfigChange {
+        name: name.into(),
+        operation: OPERATION_SET,
+        value: Some(value.into()),
+    });
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![ConfigChanges {
+            resource_type: RESOURCE_TOPIC,
+            resource_name: TOPIC.into(),
+            configs: configs.into(),
+        }],
+        validate_only: false,
+    };
+    assert_eq!(
+        call!(wire, IncrementalAlterConfigs, request).results[0].error,
+        ErrorCode::None
+    );
+}
+
+/// Sets its flag when it goes, also in a panic: the reader would else never end.
+struct Stop<'a>(&'a AtomicBool);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Relaxed);
+    }
+}
+
+fn main() {
+    let options = Options::parse();
+    let data = Scratch::below(&options.scratch);
+    let broker = Broker::start(&options.binary, &data, &[]);
+    let (wire, keys) = (
+        &mut Wire::to(&broker.address),
+        (options.keys / i64::from(options.partitions)).max(1),
+    );
+    let partitions = Vec::from_iter((0..options.partitions).map(|index| Partition { index, keys }));
+    wire.create_topic(partitions.len());
+    let began = Instant::now();
+    let written = partitions.iter().map(|it| it.fill(wire)).sum::<usize>() as f64 / 1e6;
+    let (took, peak, resident) = (
+        began.elapsed(),
+        broker.megabytes("VmHWM:"),
+        broker.megabytes("VmRSS:"),
+    );
+    println!(
+        "filled {written:.0} MB in {took:.2?}: peak {peak:.0} MB, now {resident:.0} MB resident"
+    );
+    // The peak begins anew: proc(5).
+    if fs::write(format!("/proc/{}/clear_refs", broker.process.id()), "5").is_err() {
+        println!("the next peak includes that one");
+    }
+    let (stop, pause) = (
+        AtomicBool::new(false),
+        Duration::from_millis(options.reader_pause_ms),
+    );
+    let (took, read) = thread::scope(|scope| {
+        let reader = scope.spawn(|| {
+            let mut wire = Wire::to(&broker.address);
+            let turns = partitions
+                .iter()
+                .cycle()
+                .take_while(|_| !stop.load(Relaxed));
+            turns
+                .map(|it| it.read_all(&mut wire, pause, &stop))
+                .sum::<i64>()
+        });
+        let (began, stops) = (Instant::now(), Stop(&stop));
+        compact(wire);
+        partitions.iter().for_each(|it| it.await_compaction(wire));
+        let took = began.elapsed();
+        drop(stops);
+        (took, reader.join().expect("all that was read is right"))
+    });
+    let (rate, peak) = (written / took.as_secs_f64(), broker.megabytes("VmHWM:"));
+    println!("compacted in {took:.2?} from the alter on: {rate:.0} MB/s, peak {peak:.0} MB; {read} records read meanwhile");
+    for partition in &partitions {
+        assert_eq!(
+            partition.read_all(wire, Duration::ZERO, &AtomicBool::new(false)),
+            keys
+        );
+    }
+    println!("every key has its last value, and no other");
+}

@@ -1,0 +1,108 @@
+//! `topic alter`: a topic's configs, and more partitions.
+
+use clap::{ArgGroup, Args};
+use seedlog_core::api::*;
+
+use crate::blocking::{ok, Client, Failure, Target};
+use crate::commands::{name_and_value, say, unexpected};
+
+/// What to change of a topic.
+#[derive(Args, Debug)]
+#[command(group(
+    ArgGroup::new("change").required(true).multiple(true).args(["configs", "deleted", "partitions"])
+))]
+pub struct Alter {
+    /// Name.
+    name: String,
+    /// A config to set, as name=value; may be repeated.
+    #[arg(long = "config")]
+    configs: Vec<String>,
+    /// A config that is to have its default again; may be repeated.
+    #[arg(long = "delete-config", value_name = "NAME")]
+    deleted: Vec<String>,
+    /// Partitions that it is to have in all. Keys then go to other partitions than before.
+    #[arg(long)]
+    partitions: Option<i32>,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// `topic alter`
+pub fn alter(options: &Alter) -> Result<(), Failure> {
+    let change = |name: &str, operation, value: Option<&str>| ConfigChange {
+        name: name.to_string(),
+        operation,
+        value: value.map(str::to_string),
+    };
+    let mut changes = Vec::new();
+    for config in &options.configs {
+        let (name, value) = name_and_value(config)?;
+        changes.push(change(name, OPERATION_SET, Some(value)));
+    }
+    changes.extend(
+        options
+            .deleted
+            .iter()
+            .map(|name| change(name, OPERATION_DELETE, None)),
+    );
+    let (client, name) = (
+        &mut Client::connect(&options.target.bootstrap)?,
+        &options.name,
+    );
+    // These are two requests. The second is tried out first, so that a refusal of either has changed nothing.
+    if let Some(total) = options.partitions {
+        grow(client, name, total, true)?;
+    }
+    if !changes.is_empty() {
+        configure(client, name, changes)?;
+    }
+    if let Some(total) = options.partitions {
+        grow(client, name, total, false)?;
+    }
+    say(&format!("altered {name}"))
+}
+
+fn configure(client: &mut Client, name: &str, configs: Vec<ConfigChange>) -> Result<(), Failure> {
+    let request = IncrementalAlterConfigsRequest {
+        resources: vec![ConfigChanges {
+            resource_type: RESOURCE_TOPIC,
+            resource_name: name.to_string(),
+            configs,
+        }],
+        validate_only: false,
+    };
+    match client.call(&Request::IncrementalAlterConfigs(request))? {
+        Response::IncrementalAlterConfigs(response) => {
+            (response.results.iter()).try_for_each(|it| {
+                ok(
+                    it.error,
+                    &format!("topic {name}"),
+                    it.error_message.as_deref(),
+                )
+            })
+        }
+        other => unexpected(&other),
+    }
+}
+
+fn grow(client: &mut Client, name: &str, total: i32, validate_only: bool) -> Result<(), Failure> {
+    let request = CreatePartitionsRequest {
+        topics: vec![TopicGrowth {
+            name: name.to_string(),
+            total,
+            assignments: None,
+        }],
+        timeout_ms: 30_000,
+        validate_only,
+    };
+    match client.call(&Request::CreatePartitions(request))? {
+        Response::CreatePartitions(response) => (response.topics.iter()).try_for_each(|it| {
+            ok(
+                it.error,
+                &format!("topic {name}"),
+                it.error_message.as_deref(),
+            )
+        }),
+        other => unexpected(&other),
+    }
+}

@@ -1,0 +1,131 @@
+//! A journal: every block that is found in its ring, in the order in which they were written.
+//!
+//! Nothing is judged but checksums and gaps. Whether a bad block is a torn tail is for recovery to say (`check`).
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
+
+use bytes::Buf;
+use seedlog_core::batch;
+use seedlog_core::codec::{Form, Malformed, Reader};
+use seedlog_core::log::frame::{Fact, Frame};
+use seedlog_core::log::journal::{
+    BlockHeader, BLOCK_HEADER, FILE_MAGIC, FILE_PRELUDE, FIRST_PAGE, FORMAT_VERSION, PAGE,
+};
+
+use super::segment::told;
+
+/// Print it. Returns in how many places the blocks that are still needed are damaged.
+pub fn show(file: &File, all: bool) -> io::Result<u64> {
+    let mut out = io::BufWriter::new(io::stdout().lock());
+    let (ring, pages) = (ring_of(file)?, file.metadata()?.len() / PAGE);
+    writeln!(
+        out,
+        "version={FORMAT_VERSION} ring={ring:016x} pages={pages}"
+    )?;
+    let mut blocks = Vec::new();
+    for page in FIRST_PAGE..pages {
+        let mut bytes = [0; BLOCK_HEADER];
+        file.read_exact_at(&mut bytes, page * PAGE)?;
+        let head = BlockHeader::decode(&bytes).filter(|head| head.ring == ring);
+        blocks.extend(head.map(|head| (head, page)));
+    }
+    blocks.sort_by_key(|(head, _)| head.seq);
+    let tail = blocks.last().map_or(0, |(head, _)| head.tail);
+    blocks.retain(|(head, _)| all || head.seq >= tail);
+    let (mut damaged, mut next) = (0, tail.max(1));
+    for (head, page) in &blocks {
+        let BlockHeader {
+            seq,
+            payload,
+            written_ms,
+            attested,
+            ..
+        } = *head;
+        if seq > next {
+            writeln!(out, "DAMAGED: blocks {next} to {} are not found", seq - 1)?;
+            damaged += 1;
+        }
+        next = next.max(seq.saturating_add(1));
+        let bytes = payload_of(file, head, (*page, pages))?;
+        let verdict = if bytes.is_some() { "ok" } else { "BAD" };
+        let standing = if seq >= tail { "needed" } else { "free" };
+        writeln!(
+            out,
+            "block {seq}  page={page} bytes={payload} time={written_ms} attested={attested} tail={} {standing} crc={verdict}",
+            head.tail
+        )?;
+        let is_whole = match bytes {
+            Some(bytes) => show_frames(&mut out, bytes)?,
+            None => false,
+        };
+        damaged += u64::from(!is_whole && seq >= tail);
+    }
+    writeln!(out, "blocks={} damaged={damaged}", blocks.len())?;
+    out.flush().map(|()| damaged)
+}
+
+/// The ring's id, from the first copy of the file's header that is whole.
+fn ring_of(file: &File) -> io::Result<u64> {
+    for page in 0..FIRST_PAGE {
+        let mut bytes = [0; FILE_PRELUDE + 4];
+        match file.read_exact_at(&mut bytes, page * PAGE) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
+            read => read?,
+        }
+        let (mut fields, crc) = bytes.split_at(FILE_PRELUDE);
+        if crc == crc32c::crc32c(fields).to_be_bytes() && fields.get_u64() == FILE_MAGIC {
+            return match fields.get_u32() {
+                FORMAT_VERSION => Ok(fields.get_u64()),
+                other => Err(io::Error::other(format!(
+                    "format version {other} is unknown (this build reads {FORMAT_VERSION})"
+                ))),
+            };
+        }
+    }
+    Err(io::Error::other(
+        "it is no journal, or both its header pages are damaged; journals are called journal/*.ring",
+    ))
+}
+
+/// What a block holds, if that is in the file and its checksum holds.
+fn payload_of(
+    file: &File,
+    head: &BlockHeader,
+    (page, pages): (u64, u64),
+) -> io::Result<Option<Vec<u8>>> {
+    if page + head.pages() > pages {
+        return Ok(None);
+    }
+    let mut bytes = vec![0; head.payload as usize];
+    file.read_exact_at(&mut bytes, page * PAGE + BLOCK_HEADER as u64)?;
+    Ok((crc32c::crc32c(&bytes) == head.payload_crc).then_some(bytes))
+}
+
+/// Returns whether all of them could be read.
+fn show_frames(out: &mut impl Write, payload: Vec<u8>) -> io::Result<bool> {
+    let mut reader = Reader::new(payload.into(), 0, Form::Stored);
+    while reader.remaining() > 0 {
+        let Frame {
+            partition,
+            generation,
+            fact,
+        } = match Frame::read(&mut reader) {
+            Ok(frame) => frame,
+            Err(Malformed(why)) => return writeln!(out, "  DAMAGED frame: {why}").map(|()| false),
+        };
+        let fact = match fact {
+            Fact::Batch {
+                committed, batch, ..
+            } => match batch::verify(&batch) {
+                Ok(head) => format!("Batch {} committed={committed}", told(&head)),
+                Err(why) => return writeln!(out, "  DAMAGED batch: {why:?}").map(|()| false),
+            },
+            other => format!("{other:?}"),
+        };
+        let (topic, index) = (partition.topic.to_base64(), partition.index);
+        writeln!(out, "  {topic}/{index} generation={generation} {fact}")?;
+    }
+    Ok(true)
+}

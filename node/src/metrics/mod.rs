@@ -1,0 +1,184 @@
+//! The metrics port: `/metrics`, `/livez` and `/readyz` over HTTP/1, on a thread of its own.
+
+mod groups;
+
+use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::header::{HeaderValue, CONTENT_TYPE};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::TcpListener;
+use tokio::sync::{Mutex, Semaphore};
+use tracing::Level;
+
+use crate::operator::log;
+
+/// Connections at a time. Others wait in the system's queue.
+const CONNECTIONS_MAX: usize = 16;
+/// Descriptors that the port takes at most: those, its runtime, its listener, and both ends of a scrape.
+pub const DESCRIPTORS: u64 = CONNECTIONS_MAX as u64 + 8;
+/// How long a request may take to come, and a connection to end: each serves one request.
+const REQUEST_WITHIN: Duration = Duration::from_secs(5);
+const OVER_WITHIN: Duration = Duration::from_secs(30);
+/// Bytes of a request's head at most.
+const HEAD_BYTES_MAX: usize = 16 << 10;
+/// After an accept failed the next one waits this long.
+const PAUSE: Duration = Duration::from_millis(100);
+const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// What the broker's main loop tells of itself.
+#[derive(Debug, Default)]
+pub struct Health {
+    /// All shards have recovered, and clients are accepted.
+    pub serves: AtomicBool,
+    /// It was asked to stop.
+    pub stops: AtomicBool,
+}
+
+struct Port {
+    broker: SocketAddr,
+    health: Arc<Health>,
+    /// One scrape at a time: however many ask, the broker has one more client.
+    scraping: Arc<Mutex<()>>,
+}
+
+/// Serve at `listen`, until the process ends, what is known of the broker at `broker`.
+pub fn start(listen: SocketAddr, broker: SocketAddr, health: Arc<Health>) -> io::Result<()> {
+    let listener = std::net::TcpListener::bind(listen)?;
+    listener.set_nonblocking(true)?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let listener = {
+        let _inside = runtime.enter();
+        TcpListener::from_std(listener)?
+    };
+    let local = listener.local_addr()?;
+    let port = Arc::new(Port {
+        broker,
+        health,
+        scraping: Arc::default(),
+    });
+    let run = move || runtime.block_on(accept(listener, port));
+    thread::Builder::new().name("metrics".into()).spawn(run)?;
+    log(
+        Level::INFO,
+        &format!("metrics are at http://{local}/metrics"),
+    );
+    Ok(())
+}
+
+async fn accept(listener: TcpListener, port: Arc<Port>) {
+    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    while let Ok(place) = places.clone().acquire_owned().await {
+        let Ok((stream, _)) = listener.accept().await else {
+            tokio::time::sleep(PAUSE).await;
+            continue;
+        };
+        let port = port.clone();
+        let service = service_fn(move |request| {
+            let port = port.clone();
+            async move { Ok::<_, Infallible>(port.answer(request).await) }
+        });
+        let connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(REQUEST_WITHIN)
+            .max_buf_size(HEAD_BYTES_MAX)
+            .keep_alive(false)
+            .serve_connection(TokioIo::new(stream), service);
+        tokio::spawn(async move {
+            // How a connection ends is its client's business.
+            let _ = tokio::time::timeout(OVER_WITHIN, connection).await;
+            drop(place);
+        });
+    }
+}
+
+fn text(status: StatusCode, body: impl Into<String>) -> Response<String> {
+    let mut response = Response::new(body.into());
+    *response.status_mut() = status;
+    let plain = HeaderValue::from_static("text/plain; charset=utf-8");
+    response.headers_mut().insert(CONTENT_TYPE, plain);
+    response
+}
+
+impl Port {
+    async fn answer(&self, request: Request<Incoming>) -> Response<String> {
+        if ![Method::GET, Method::HEAD].contains(request.method()) {
+            return text(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "only GET and HEAD are answered\n",
+            );
+        }
+        let mut words = request.uri().query().unwrap_or_default().split(['&', '=']);
+        match request.uri().path() {
+            "/livez" => text(StatusCode::OK, "ok\n"),
+            "/readyz" => self.readiness(words.any(|word| word == "verbose")),
+            "/metrics" => self.scrape().await,
+            _ => text(
+                StatusCode::NOT_FOUND,
+                "there are /metrics, /livez and /readyz?verbose\n",
+            ),
+        }
+    }
+
+    /// In the form of Kubernetes' own: a failure always lists the checks.
+    fn readiness(&self, verbose: bool) -> Response<String> {
+        let checks = [
+            (
+                "shards",
+                self.health.serves.load(Relaxed),
+                "they recover, or partitions move",
+            ),
+            (
+                "shutdown",
+                !self.health.stops.load(Relaxed),
+                "the broker stops",
+            ),
+        ];
+        let lines = String::from_iter(checks.map(|(name, passes, why)| match passes {
+            true => format!("[+]{name} ok\n"),
+            false => format!("[-]{name} failed: {why}\n"),
+        }));
+        match (checks.iter().all(|(_, passes, _)| *passes), verbose) {
+            (true, false) => text(StatusCode::OK, "ok\n"),
+            (true, true) => text(StatusCode::OK, lines + "readyz check passed\n"),
+            (false, _) => text(
+                StatusCode::SERVICE_UNAVAILABLE,
+                lines + "readyz check failed\n",
+            ),
+        }
+    }
+
+    /// All or an error: a lag that is left out would look like one that has gone.
+    async fn scrape(&self) -> Response<String> {
+        let ready = self.readiness(false);
+        if ready.status() != StatusCode::OK {
+            return ready;
+        }
+        let (turn, broker) = (self.scraping.clone().lock_owned().await, self.broker);
+        let scraped = tokio::task::spawn_blocking(move || {
+            // It is held until the work is over, also where who asked has gone.
+            let _turn = turn;
+            groups::scrape(broker).map_err(|failure| failure.text)
+        });
+        match scraped.await.unwrap_or_else(|error| Err(error.to_string())) {
+            Ok(body) => {
+                let mut response = text(StatusCode::OK, body);
+                let kind = HeaderValue::from_static(OPEN_METRICS);
+                response.headers_mut().insert(CONTENT_TYPE, kind);
+                response
+            }
+            Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, why + "\n"),
+        }
+    }
+}

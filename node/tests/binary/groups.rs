@@ -1,0 +1,254 @@
+//! `group`, and `consume --group`.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use seedlog_core::api::*;
+use seedlog_core::group::embedded::{self, PartitionsByName};
+
+use crate::process::*;
+
+fn run(broker: &Broker, line: &str) -> String {
+    client(broker, &words(line))
+}
+
+/// Wait until the group `g` is there, and is described with all of these.
+fn described_with(broker: &Broker, parts: &[&str]) -> String {
+    until(|| run(broker, "group ls"), |it| it.starts_with("g\t"));
+    until(
+        || run(broker, "group describe g --why"),
+        |it| parts.iter().all(|part| it.contains(part)),
+    )
+}
+
+fn member(broker: &Broker, out: impl Into<Stdio>) -> Child {
+    let mut command = Command::new(SEEDLOG);
+    command
+        .args(words("consume t --group g -b"))
+        .arg(&broker.address);
+    command
+        .stdout(out)
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("run")
+}
+
+fn ends_cleanly(process: Child) {
+    let out = ended(process);
+    assert_eq!(
+        (out.status.code(), String::from_utf8_lossy(&out.stderr)),
+        (Some(0), "".into())
+    );
+}
+
+fn remove(broker: Broker, data: &Path) {
+    drop(broker);
+    fs::remove_dir_all(data).expect("removed");
+}
+
+#[test]
+fn a_group_goes_on_where_it_has_stopped_or_is_reset_to() {
+    let data = folder("group-reset");
+    let broker = started(&mut dev_for_groups(&data));
+    let lines = (0..4).map(|n| format!("{{\"value\": \"{n}\", \"timestamp\": {}}}\n", n * 1000));
+    client_with(
+        &broker,
+        &words("produce t -o json"),
+        String::from_iter(lines).as_bytes(),
+    );
+    let read = || run(&broker, "consume t --group g --until-end");
+    assert_eq!((read(), read()), ("0\n1\n2\n3\n".into(), "".into()));
+    assert_eq!(run(&broker, "group ls"), "g\tconsumer\tEmpty\n");
+    for (how, to) in [
+        ("--to earliest", 0),
+        ("--to latest", 4),
+        ("--to 1", 1),
+        ("--to 99", 4),
+        ("--to 1970-01-01T00:00:02Z", 2),
+        ("--to 1h", 4),
+        ("--shift -1", 3),
+        ("--shift -99", 0),
+        ("--shift 9223372036854775807", 4),
+    ] {
+        let told = run(&broker, &format!("group reset g {how}"));
+        assert!(
+            told.starts_with(&format!("t/0  4 -> {to}\nnothing")),
+            "{how}: {told}"
+        );
+    }
+    run(&broker, "group reset g --shift -2 --execute");
+    described_with(&broker, &["t/0  committed=2 end=4 lag=2 owner=-"]);
+    assert_eq!(read(), "2\n3\n");
+    assert_eq!(run(&broker, "group rm g"), "deleted g\n");
+    for line in ["group rm g", "group describe g"] {
+        assert!(client_refused(&broker, &words(line)).contains("seedlog group ls"));
+    }
+    assert!(client_refused(&broker, &words("group reset g --to 3")).contains("--topic"));
+    run(&broker, "group reset g --to 3 --topic t --execute");
+    assert_eq!(read(), "3\n");
+    remove(broker, &data);
+}
+
+#[test]
+fn members_share_partitions_and_hand_them_over_without_a_repeat() {
+    let data = folder("group-members");
+    let broker = started(&mut dev_for_groups(&data));
+    run(&broker, "topic create t --partitions 4");
+    let outs = ["first", "second"].map(|name| folder(&format!("group-{name}")));
+    let joined = |at: usize| member(&broker, File::create(&outs[at]).expect("made"));
+    let printed = |at: usize| fs::read_to_string(&outs[at]).unwrap_or_default();
+    let produce = |round: usize| {
+        let lines = (round * 40..round * 40 + 40).map(|n| format!("{n}:{n}\n"));
+        client_with(
+            &broker,
+            &words("produce t --key-separator :"),
+            String::from_iter(lines).as_bytes(),
+        );
+    };
+    let read_up_to = |count| {
+        until(
+            || printed(0) + &printed(1),
+            |it| it.lines().count() >= count,
+        )
+    };
+    let first = joined(0);
+    produce(0);
+    read_up_to(40);
+    let second = joined(1);
+    described_with(&broker, &["state=Stable members=2", "partitions=2"]);
+    for line in ["group rm g", "group reset g --to earliest --execute"] {
+        assert!(client_refused(&broker, &words(line)).contains("has members"));
+    }
+    produce(1);
+    read_up_to(80);
+    assert_ne!(printed(1), "");
+    send_to(&first, "-TERM");
+    produce(2);
+    ends_cleanly(first);
+    read_up_to(120);
+    send_to(&second, "-INT");
+    ends_cleanly(second);
+    let told = run(&broker, "group describe g");
+    assert!(
+        told.contains("members=0") && told.matches("lag=0").count() == 4,
+        "{told}"
+    );
+    let mut all = Vec::from_iter(
+        read_up_to(120)
+            .lines()
+            .map(|it| it.parse::<u32>().expect("a number")),
+    );
+    all.sort();
+    assert_eq!(all, Vec::from_iter(0..120));
+    outs.iter()
+        .for_each(|out| fs::remove_file(out).expect("removed"));
+    remove(broker, &data);
+}
+
+#[test]
+fn what_could_not_be_printed_is_not_committed() {
+    let data = folder("group-pipe");
+    let broker = started(&mut dev_for_groups(&data));
+    // More than a pipe holds, in one batch.
+    client_with(
+        &broker,
+        &["produce", "t"],
+        ("x".repeat(500_000) + "\n").as_bytes(),
+    );
+    let mut process = member(&broker, Stdio::piped());
+    let mut out = process.stdout.take().expect("piped");
+    std::io::Read::read_exact(&mut out, &mut [0]).expect("a byte");
+    drop(out);
+    ends_cleanly(process);
+    let told = run(&broker, "group describe g");
+    assert!(
+        told.contains("members=0") && told.contains("lag=1"),
+        "{told}"
+    );
+    remove(broker, &data);
+}
+
+#[test]
+fn who_does_not_revoke_is_named() {
+    let data = folder("group-why");
+    let broker = started(&mut dev_for_groups(&data));
+    run(&broker, "topic create t --partitions 2");
+    let beat = |member_epoch| {
+        let request = ConsumerGroupHeartbeatRequest {
+            group_id: "g".into(),
+            member_id: "slow".into(),
+            member_epoch,
+            rebalance_timeout_ms: 100_000,
+            topic_names: Some(vec!["t".into()]),
+            owned: (member_epoch == 0).then(Vec::new),
+            ..ConsumerGroupHeartbeatRequest::default()
+        };
+        match ask(&broker, &Request::ConsumerGroupHeartbeat(request)) {
+            Response::ConsumerGroupHeartbeat(told) => told.member_epoch,
+            other => panic!("{other:?}"),
+        }
+    };
+    run(&broker, "group reset g --to 0 --topic t --execute");
+    let epoch = beat(0);
+    described_with(&broker, &["owner=slow", "no member keeps it waiting"]);
+    let other = member(&broker, Stdio::null());
+    described_with(&broker, &["members=2"]);
+    beat(epoch);
+    described_with(&broker, &["state=Reconciling", "has not revoked t ["]);
+    assert!(!run(&broker, "group describe g").contains("revoked"));
+    send_to(&other, "-TERM");
+    ends_cleanly(other);
+    remove(broker, &data);
+}
+
+#[test]
+fn a_classic_group_is_described_with_its_owners() {
+    let data = folder("group-classic");
+    let broker = started(&mut dev_for_groups(&data));
+    run(&broker, "topic create t");
+    run(&broker, "group reset g --to 0 --topic t --execute");
+    let join = |member_id| {
+        let request = JoinGroupRequest {
+            group_id: "g".into(),
+            session_timeout_ms: 100_000,
+            member_id,
+            protocol_type: embedded::CONSUMER.into(),
+            protocols: vec![Protocol {
+                name: "range".into(),
+                metadata: embedded::write(&embedded::Subscription::default(), 0),
+            }],
+            ..JoinGroupRequest::default()
+        };
+        match ask(&broker, &Request::JoinGroup(request)) {
+            Response::JoinGroup(told) => told,
+            other => panic!("{other:?}"),
+        }
+    };
+    let joined = join(join(String::new()).member_id);
+    described_with(
+        &broker,
+        &["protocol=classic state=CompletingRebalance", "has not "],
+    );
+    let given = embedded::Assignment {
+        topics: vec![PartitionsByName {
+            topic: "t".into(),
+            partitions: vec![0],
+        }],
+        user_data: None,
+    };
+    let sync = SyncGroupRequest {
+        group_id: "g".into(),
+        generation_id: joined.generation_id,
+        member_id: joined.member_id.clone(),
+        assignments: vec![MemberAssignment {
+            member_id: joined.member_id.clone(),
+            assignment: embedded::write(&given, 0),
+        }],
+        ..SyncGroupRequest::default()
+    };
+    ask(&broker, &Request::SyncGroup(sync));
+    let owned = format!("t/0  committed=0 end=0 lag=0 owner={}", joined.member_id);
+    described_with(&broker, &["state=Stable", &owned]);
+    remove(broker, &data);
+}

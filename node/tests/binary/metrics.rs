@@ -1,0 +1,93 @@
+//! The metrics port, and what the node adds to DescribeLogDirs.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::process::Stdio;
+
+use seedlog_core::api::{DescribeLogDirsRequest, Request, Response};
+
+use crate::process::*;
+
+fn get(address: &str, path: &str) -> String {
+    let mut stream = TcpStream::connect(address).expect("connected");
+    write!(stream, "GET {path} HTTP/1.1\r\nHost: test\r\n\r\n").expect("sent");
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).expect("text");
+    answer
+}
+
+#[test]
+fn health_and_lag_are_served_and_a_scrape_makes_no_topic() {
+    let data = folder("metrics");
+    let mut broker = started(
+        dev_for_groups(&data)
+            .args(["--metrics-port", "0"])
+            .stderr(Stdio::piped()),
+    );
+    let log = BufReader::new(broker.process.stderr.as_mut().expect("piped"));
+    let address = log.lines().map_while(Result::ok).find_map(|line| {
+        Some(
+            line.split_once("http://")?
+                .1
+                .strip_suffix("/metrics")?
+                .to_string(),
+        )
+    });
+    let address = &address.expect("an address");
+    // One who says nothing keeps nobody else waiting, and is let go.
+    let mut silent = TcpStream::connect(address).expect("connected");
+    for (path, status, end) in [
+        ("/livez", 200, "\nok\n"),
+        ("/readyz", 200, "\nok\n"),
+        (
+            "/readyz?verbose",
+            200,
+            "[+]shutdown ok\nreadyz check passed\n",
+        ),
+        ("/metrics", 200, "# EOF\n"),
+        ("/", 404, "/readyz?verbose\n"),
+    ] {
+        let told = get(address, path);
+        assert!(
+            told.starts_with(&format!("HTTP/1.1 {status}")) && told.ends_with(end),
+            "{told}"
+        );
+    }
+    assert_eq!(client(&broker, &["topic", "ls"]), "");
+    client_with(&broker, &["produce", "t"], b"1\n2\n3\n");
+    client(
+        &broker,
+        &words("group reset a\"b --topic t --to 1 --execute"),
+    );
+    let told = get(address, "/metrics");
+    for line in [
+        r#"seedlog_group_lag{group="a\"b",topic="t",partition="0"} 2"#,
+        r#"seedlog_group_committed_offset{group="a\"b",topic="t",partition="0"} 1"#,
+        r#"seedlog_group_members{group="a\"b"} 0"#,
+        r#"seedlog_group_state{group="a\"b",protocol="classic",state="Empty"} 1"#,
+    ] {
+        assert!(told.lines().any(|it| it == line), "{line}: {told}");
+    }
+    silent.read_to_end(&mut Vec::new()).expect("closed");
+    assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn the_size_of_the_file_system_is_told() {
+    let data = folder("log-dirs");
+    let broker = start(&data);
+    let Response::DescribeLogDirs(told) = ask(
+        &broker,
+        &Request::DescribeLogDirs(DescribeLogDirsRequest::default()),
+    ) else {
+        panic!("another answer");
+    };
+    assert!(
+        (1..=told.dirs[0].total_bytes).contains(&told.dirs[0].usable_bytes),
+        "{told:?}"
+    );
+    drop(broker);
+    fs::remove_dir_all(&data).expect("removed");
+}
