@@ -98,6 +98,27 @@ const REPLICA_FLOORS: [(&str, u64); 7] = [
     ("truncated", 9_300),
 ];
 
+/// The same for groups, compaction and fetch sessions: a sixth of what seeds showed on 2026-12-25.
+const SCRIPT_FLOORS: [(&str, u64); 17] = [
+    ("cannot-compact", 200),
+    ("cannot-load", 250),
+    ("compacted", 5_800),
+    ("compacted-read", 50_000),
+    ("compacted-whole", 45),
+    ("group-converged", 190),
+    ("groups-compared", 280),
+    ("instance-fenced", 120),
+    ("member-died", 750),
+    ("member-fenced", 660),
+    ("member-left", 400),
+    ("member-revokes", 1_700),
+    ("member-synced", 3_000),
+    ("offset-committed", 30_000),
+    ("offset-deleted", 5_900),
+    ("offset-fetched", 85_000),
+    ("session-incremental", 32_000),
+];
+
 /// Run seeds on `jobs` threads; `done` is told of each. Reports come back by seed.
 pub fn run_all(
     seeds: &[u64],
@@ -251,6 +272,7 @@ impl Summary {
         let floors = kinds.map(|name| (name, 50)).chain(states);
         let floors = floors.chain(DISK_FLOORS).chain(LOAD);
         let floors = floors.chain(RING_AND_TIME_FLOORS).chain(REPLICA_FLOORS);
+        let floors = floors.chain(SCRIPT_FLOORS);
         let mut wanted: Vec<(String, u64, u64)> = floors
             .map(|(name, floor)| {
                 let met = self.marks.get(name).copied().unwrap_or(0);

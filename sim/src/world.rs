@@ -33,6 +33,7 @@ mod rest;
 mod restore;
 mod rotten_start;
 mod rows;
+mod scripts;
 mod stopping;
 mod strays;
 mod traced;

@@ -86,6 +86,10 @@ impl Partition {
 pub struct History {
     /// Per partition.
     pub partitions: BTreeMap<Part, Partition>,
+    /// What is known of groups.
+    pub groups: super::groups::Groups,
+    /// What is known of the compacted topic.
+    pub keyed: super::keyed::Keyed,
     /// Rules broken: (rule, what happened).
     pub violations: Vec<(&'static str, String)>,
     /// Records acknowledged.

@@ -1,7 +1,9 @@
 //! Checks that see only what clients see, and what the plan's faults explain.
 
 pub mod answers;
+pub mod groups;
 pub mod history;
+pub mod keyed;
 pub mod part;
 pub mod shared;
 pub mod troubles;

@@ -47,8 +47,12 @@ fn epoch_told(
 impl Client {
     /// The answer to an operation came in.
     pub fn answered(&mut self, op: Op, response: Response, at: Moment, history: &mut History) {
-        history.definite += u64::from(!matches!(op, Op::Audit { .. } | Op::Create));
+        let is_aside = matches!(op, Op::Audit { .. } | Op::Create | Op::Scripted(..));
+        history.definite += u64::from(!is_aside);
         match (op, response) {
+            (Op::Scripted(asked, _), told) => {
+                self.scripted(at, history, |it, scene| it.answered(&asked, &told, scene));
+            }
             (Op::InitProducerId(_), Response::InitProducerId(response)) => {
                 let text = || "producer id".to_string();
                 let mut why = vec![Why::Sound];
@@ -105,9 +109,7 @@ impl Client {
             }
             (Op::Keep(step, _), response) => self.churn.answered(&step, &response, at, history),
             (Op::Share(name, _), response) => shared::judge(name, &response, at, history),
-            (Op::Create, Response::CreateTopics(response)) => {
-                created(&response, history);
-            }
+            (Op::Create, Response::CreateTopics(response)) => created(&response, history),
             (op, response) => {
                 history.violate("answer-shape", format!("{op:?} was answered {response:?}"));
             }

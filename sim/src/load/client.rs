@@ -11,7 +11,9 @@ use seedlog_net::client::Connection;
 use super::admin::Churn;
 use super::batches::Sent;
 use super::hello::Hello;
+use super::moment::Moment;
 use super::ops::{Asked, Epoch, Op, Reading, WHOLE};
+use super::script::{Scene, Script};
 use super::shared::{used, Use};
 use super::Role;
 use crate::check::history::History;
@@ -108,6 +110,8 @@ pub struct Client {
     pub(super) next_value: u64,
     /// What it keeps, if it is an admin client.
     pub churn: Churn,
+    /// What it does, if it follows a script.
+    pub script: Option<Script>,
     opted_out: Option<usize>,
     /// Topics whose records the broker stamps.
     pub(super) stamped: Vec<bool>,
@@ -148,6 +152,7 @@ impl Client {
             draws: Draws::new(seed),
             next_value: (number + 1) << 32,
             churn: Churn::new(seed, plan.features.contains(&Feature::LongNames)),
+            script: None,
             opted_out: plan.opted_out_topic(),
             stamped: plan.topics.iter().map(Topic::is_stamped).collect(),
         }
@@ -179,9 +184,34 @@ impl Client {
 
     /// It comes back after hours, for half as many operations. No log need know it any more.
     pub fn resume(&mut self, plan: &Plan) {
+        if self.script.is_some() {
+            return;
+        }
         self.role = Role::of(self.number as usize, plan.clients);
         self.left = plan.operations.div_ceil(2);
         self.known_in.clear();
+    }
+
+    /// Let its script take a step.
+    pub fn scripted<T>(
+        &mut self,
+        at: Moment,
+        history: &mut History,
+        step: impl FnOnce(&mut Script, &mut Scene) -> T,
+    ) -> Option<T> {
+        let (choice, is_quiet) = (self.draw("script"), self.is_calm);
+        let script = self.script.as_mut()?;
+        let calm_us = script.calm_us;
+        Some(step(
+            script,
+            &mut Scene {
+                history,
+                at,
+                choice,
+                calm_us,
+                is_quiet,
+            },
+        ))
     }
 
     /// True if it is done.
@@ -498,7 +528,7 @@ fn some_epoch(choice: &mut Choices, history: &History) -> Epoch {
     Epoch { named, told, life }
 }
 
-/// The clients of a plan, and one more that keeps topics of its own.
+/// The clients of a plan, one more that keeps topics of its own, and those that follow scripts.
 pub fn all_of(plan: &Plan) -> Vec<Client> {
     let client = |number| {
         let role = Role::of(number, plan.clients);
@@ -508,5 +538,12 @@ pub fn all_of(plan: &Plan) -> Vec<Client> {
         };
         Client::new(plan, number as u64, role, operations)
     };
-    (0..=plan.clients).map(client).collect()
+    let scripts = Script::all_of(plan)
+        .into_iter()
+        .zip(plan.clients as u64 + 1..);
+    let scripted = scripts.map(|(script, number)| Client {
+        script: Some(script),
+        ..Client::new(plan, number, Role::Scripted, 1)
+    });
+    (0..=plan.clients).map(client).chain(scripted).collect()
 }

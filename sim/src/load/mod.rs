@@ -10,6 +10,7 @@ pub mod moment;
 pub mod ops;
 pub mod packed;
 pub mod records;
+pub mod script;
 pub mod shared;
 pub mod steps;
 
@@ -25,6 +26,8 @@ pub enum Role {
     Consumer,
     /// Makes, grows and removes topics of its own.
     Admin,
+    /// Follows a script.
+    Scripted,
 }
 
 impl Role {

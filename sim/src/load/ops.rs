@@ -105,6 +105,8 @@ pub enum Op {
     Keep(Step, Request),
     /// Use the shared topic of this name.
     Share(usize, Request),
+    /// What a script sends, with the key and version of its API where that matters.
+    Scripted(Request, Option<(i16, i16)>),
 }
 
 /// Name of a topic by number.
@@ -161,6 +163,7 @@ impl Op {
     pub fn request(&self, known: Known) -> (Request, Option<(i16, i16)>) {
         match self {
             Op::Create => (create(known), None),
+            Op::Scripted(request, version) => (request.clone(), *version),
             Op::InitProducerId(had) => {
                 let (producer_id, producer_epoch) = had.unwrap_or((-1, -1));
                 let request = InitProducerIdRequest {
@@ -367,6 +370,7 @@ pub fn fetch_request(part: Part, offset: i64, max_wait_ms: i32) -> FetchRequest 
         max_bytes: 16 << 10,
         session_id: 0,
         session_epoch: -1,
+        forgotten: Vec::new(),
         by_id: false,
         replica_id: -1,
         replica_state: Default::default(),

@@ -119,5 +119,11 @@ kinds! {
     LongNames = "long-names";
     /// The journals have a file system of their own: one of the two is full at a time.
     JournalDisk = "journal-disk";
+    /// Two groups of three members each, and their operator.
+    Groups = "groups";
+    /// A compacted topic with a writer and a reader.
+    Compaction = "compaction";
+    /// A consumer with a fetch session.
+    Sessions = "sessions";
     }
 }

@@ -19,7 +19,7 @@ pub use text::{TextError, VERSION};
 
 pub use crate::choices::Choices;
 
-const HOUR_US: u64 = 3_600_000_000;
+pub(crate) const HOUR_US: u64 = 3_600_000_000;
 
 /// One fault of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use seedlog_core::log::OffsetRange;
 use seedlog_core::partition::{Leadership, Watermark};
 use seedlog_core::storage::Appending;
 
-use super::counters::{Counters, Op};
+use super::counters::{Counters, Op, TIMEOUT_MS};
 use super::model::{same, Broken};
 use super::process::{Call, Process};
 use super::{id, Run, LEDGER};
@@ -44,10 +44,7 @@ impl Run {
             _ => self.write(index)?,
         }
         self.deliver()?;
-        if let Some(request) = self.due()? {
-            self.mark("ledger-timer");
-            self.ask(request)?;
-        }
+        self.fire_timer()?;
         match self.choices.chance(2, 3) {
             true => self.settle(),
             false => Ok(()),
@@ -154,7 +151,10 @@ impl Run {
         if index == LEDGER {
             let (key, value) =
                 Counters::encode(&(self.choices.below(KEYS) as u8, self.choices.below(1 << 40)));
-            return build_batch(BatchSpec::plain(1), &[(key.as_deref(), &value)]);
+            return build_batch(
+                BatchSpec::plain(1),
+                &[(key.as_deref(), value.as_deref().unwrap_or_default())],
+            );
         }
         let producer_id = self.choices.below(6) as i64;
         let last = self.models[index]
@@ -226,7 +226,7 @@ impl Run {
                 let mut plain = &bytes[HEAD_LEN..];
                 let records = std::iter::from_fn(move || take_record(&mut plain).ok());
                 let own = records
-                    .filter_map(|it| Counters::decode(it.key, it.value?))
+                    .filter_map(|it| Counters::decode(it.key, it.value))
                     .filter(|it| it.0 == key);
                 own.map(|(_, value)| (head.next_offset(), value))
             });
@@ -235,22 +235,6 @@ impl Run {
 
     fn ask(&mut self, (op, key): (Op, u8)) -> Result<(), Broken> {
         let leads = self.models[LEDGER].leads_from.is_some();
-        let proposal =
-            match self
-                .process
-                .ledgers
-                .decide(&self.process.lanes.turn(), id(LEDGER), (op, key))
-            {
-                Ok(proposal) if leads => proposal,
-                Err(ErrorCode::CoordinatorLoadInProgress) if leads => return Ok(()),
-                other => {
-                    return same(
-                        "ledger",
-                        (other.err(), leads),
-                        (Some(ErrorCode::NotCoordinator), false),
-                    )
-                }
-            };
         let (mut history, model) = (self.history(key), &self.models[LEDGER]);
         let at_once = op == Op::Get && history.iter().all(|(end, _)| *end <= model.watermark);
         // A snapshot changes nothing.
@@ -262,14 +246,34 @@ impl Run {
             Op::Expire => (model.end() + 1, 0),
         };
         let (epoch, before) = (model.epoch, self.process.unanswered);
-        self.append(
-            proposal,
+        let Process {
+            lanes,
+            ledgers,
+            unanswered,
+            ..
+        } = &mut self.process;
+        let proposal = match ledgers.decide(
+            &lanes.turn(),
+            id(LEDGER),
+            (op, key),
             Some(Call {
                 epoch,
                 answer,
                 rests_on,
             }),
-        )?;
+        ) {
+            Ok(proposal) if leads => proposal,
+            Err(ErrorCode::CoordinatorLoadInProgress) if leads => return Ok(()),
+            other => {
+                return same(
+                    "ledger",
+                    (other.err(), leads),
+                    (Some(ErrorCode::NotCoordinator), false),
+                )
+            }
+        };
+        *unanswered += 1;
+        self.append(proposal)?;
         if op == Op::Get && self.process.unanswered > before {
             same("ledger-late", at_once, false)?;
             self.mark("ledger-read-parked");
@@ -278,22 +282,43 @@ impl Run {
             .process
             .ledgers
             .snapshot(&self.process.lanes.turn(), id(LEDGER));
-        snapshot.map_or(Ok(()), |snapshot| self.append(snapshot, None))
+        snapshot.map_or(Ok(()), |snapshot| self.append(snapshot))
     }
 
-    fn append(&mut self, proposal: Proposal<Counters>, call: Option<Call>) -> Result<(), Broken> {
+    /// Append what the ledger's first timer asks, if that is due. Timers begin anew with a leadership.
+    fn fire_timer(&mut self) -> Result<(), Broken> {
+        let Process { lanes, ledgers, .. } = &mut self.process;
+        let Some((_, proposal)) = ledgers.next_proposal(&lanes.turn(), true) else {
+            return Ok(());
+        };
+        let now = lanes.now.mono;
+        same(
+            "ledger-timer",
+            now,
+            now.max(self.loaded_at.plus_millis(TIMEOUT_MS)),
+        )?;
+        self.mark("ledger-timer");
+        self.append(proposal)
+    }
+
+    fn append(&mut self, proposal: Proposal<Counters>) -> Result<(), Broken> {
         let (
             Process {
                 lanes,
                 storage,
                 ledgers,
-                unanswered,
                 ..
             },
             model,
         ) = (&mut self.process, &mut self.models[LEDGER]);
         if !storage.has_room_for(proposal.bytes(), false) {
-            return Ok(());
+            ledgers.refused(
+                &lanes.turn(),
+                id(LEDGER),
+                proposal,
+                ErrorCode::CoordinatorNotAvailable,
+            );
+            return self.deliver();
         }
         same(
             "ledger",
@@ -308,8 +333,7 @@ impl Run {
         for batch in proposal.batches() {
             model.append(placed(batch, model.end(), model.epoch));
         }
-        *unanswered += usize::from(call.is_some());
-        ledgers.appended(&lanes.turn(), id(LEDGER), proposal, call);
+        ledgers.appended(&lanes.turn(), id(LEDGER), proposal);
         self.deliver()
     }
 

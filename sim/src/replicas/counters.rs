@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use seedlog_core::ledger::{Decision, Ledger, Reads};
+use seedlog_core::ledger::{Context, Decision, Ledger, Reads, Ticket};
 use seedlog_core::seed::Stream;
 use seedlog_core::time::Instant;
 use seedlog_core::turn::Turn;
@@ -34,12 +34,15 @@ impl Ledger for Counters {
     type Request = (Op, u8);
     type Reply = u64;
 
-    fn encode((key, value): &(u8, u64)) -> (Option<Bytes>, Bytes) {
-        (Some(vec![*key].into()), value.to_be_bytes().to_vec().into())
+    fn encode((key, value): &(u8, u64)) -> (Option<Bytes>, Option<Bytes>) {
+        (
+            Some(vec![*key].into()),
+            Some(value.to_be_bytes().to_vec().into()),
+        )
     }
 
-    fn decode(key: Option<&[u8]>, value: &[u8]) -> Option<(u8, u64)> {
-        Some((*key?.first()?, u64::from_be_bytes(value.try_into().ok()?)))
+    fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Option<(u8, u64)> {
+        Some((*key?.first()?, u64::from_be_bytes(value?.try_into().ok()?)))
     }
 
     fn key((key, _): &(u8, u64)) -> u8 {
@@ -53,17 +56,17 @@ impl Ledger for Counters {
         };
     }
 
-    fn lead(hard: &Self::Hard, now: Instant, _draws: Stream) -> Self::Soft {
+    fn lead(hard: &Self::Hard, turn: &Turn, _draws: Stream) -> Self::Soft {
         hard.keys()
-            .map(|key| (*key, now.plus_millis(TIMEOUT_MS)))
+            .map(|key| (*key, turn.now.mono.plus_millis(TIMEOUT_MS)))
             .collect()
     }
 
     fn decide(
         hard: &Self::Hard,
-        _soft: &Self::Soft,
-        _turn: &Turn,
-        &(op, key): &(Op, u8),
+        soft: &mut Self::Soft,
+        context: &Context,
+        (op, key): (Op, u8),
     ) -> Decision<Self> {
         let value = hard.get(&key).copied().unwrap_or(0);
         let new = match op {
@@ -71,24 +74,36 @@ impl Ledger for Counters {
             Op::Get => None,
             Op::Expire => Some(0),
         };
+        soft.extend((op == Op::Add).then(|| (key, context.now.plus_millis(TIMEOUT_MS))));
         Decision {
             records: Vec::from_iter(new.map(|value| (key, value))),
-            reply: new.unwrap_or(value),
+            replies: vec![(context.ticket, new.unwrap_or(value))],
             reads: Reads::Keys(vec![key]),
         }
     }
 
-    fn decided(soft: &mut Self::Soft, now: Instant, &(op, key): &(Op, u8)) {
-        match op {
-            Op::Add => soft.insert(key, now.plus_millis(TIMEOUT_MS)),
-            Op::Get => None,
-            Op::Expire => soft.remove(&key),
-        };
+    /// A counter that could not expire does so later.
+    fn refused(
+        _hard: &Self::Hard,
+        soft: &mut Self::Soft,
+        context: &Context,
+        records: &[(u8, u64)],
+    ) -> Vec<Ticket> {
+        soft.extend(
+            records
+                .iter()
+                .map(|(key, _)| (*key, context.now.plus_millis(TIMEOUT_MS))),
+        );
+        Vec::new()
     }
 
-    fn timer(soft: &Self::Soft) -> Option<(Instant, (Op, u8))> {
-        let (at, key) = soft.iter().map(|(key, at)| (*at, *key)).min()?;
-        Some((at, (Op::Expire, key)))
+    fn deadline(soft: &Self::Soft) -> Option<Instant> {
+        soft.values().min().copied()
+    }
+
+    fn timer(soft: &mut Self::Soft) -> Option<(Op, u8)> {
+        let (_, key) = soft.iter().map(|(key, at)| (*at, *key)).min()?;
+        soft.remove(&key).map(|_| (Op::Expire, key))
     }
 
     fn snapshot(hard: &Self::Hard, _turn: &Turn) -> Vec<(u8, u64)> {

@@ -26,7 +26,6 @@ use seedlog_core::time::{Instant, Now};
 use crate::choices::Choices;
 use crate::disk::{path_of, SimDisk};
 use crate::draws::Draws;
-use counters::TIMEOUT_MS;
 use model::{same, Broken, Model};
 use process::Process;
 
@@ -222,6 +221,8 @@ impl Run {
                     )?;
                     self.process.unanswered -= 1;
                 }
+                Event::Parked(call) => return Err(("ledger", format!("{call:?} is not answered"))),
+                Event::Refused(..) => self.process.unanswered -= 1,
                 Event::Maybe(call) => {
                     same("ledger", call.epoch < model.epoch, true)?;
                     self.process.unanswered -= 1;
@@ -251,19 +252,6 @@ impl Run {
             self.mark("replica-carried");
         }
         self.deliver()
-    }
-
-    /// What the ledger's first timer asks, if that is due. Timers begin anew with a leadership.
-    fn due(&self) -> Result<Option<(counters::Op, u8)>, Broken> {
-        let Some((at, _, request)) = self.process.ledgers.timer() else {
-            return Ok(None);
-        };
-        same(
-            "ledger-timer",
-            at,
-            at.max(self.loaded_at.plus_millis(TIMEOUT_MS)),
-        )?;
-        Ok((at <= self.process.lanes.now.mono).then_some(request))
     }
 }
 

@@ -72,6 +72,8 @@ impl Process {
             advertised: None,
             auto_create_topics: false,
             default_partitions: 1,
+            settings: seedlog_core::config::Settings::DEFAULT,
+            data_dir: "/data".into(),
             limits: Limits {
                 rows_per_page: 3,
                 row_bytes: 1 << 10,

@@ -141,6 +141,7 @@ pub(super) const LIMITS: Limits = Limits {
     small_request_bytes: 512,
     jobs_per_shard: 2,
     row_bytes: 4 << 10,
+    key_bytes: 2 << 10,
     rows_per_page: 12,
     segments: 292,
     tail_batches: 60,
@@ -171,6 +172,10 @@ pub fn config(node: &Node, running: u16, shard: u16, knobs: Knobs) -> Config {
         advertised: None,
         auto_create_topics: true,
         default_partitions: 1,
+        settings: node
+            .settings
+            .unwrap_or(seedlog_core::config::Settings::DEFAULT),
+        data_dir: "/data".into(),
         limits: Limits {
             // On every other shard all compressed batches are heavy work.
             light_growth: LIMITS.light_growth * u64::from(shard % 2),

@@ -15,6 +15,7 @@ use crate::load::client::{Silent, Waiting};
 use crate::load::hello::Hello;
 use crate::load::moment::Moment;
 use crate::load::ops::{Known, Op};
+use crate::load::script;
 use crate::net::Link;
 use crate::plan::Clock;
 use crate::trace::stray::{self, Stray};
@@ -101,6 +102,10 @@ impl View<'_> {
         if !auditing && self.clients[number].is_done() {
             return self.maybe_audit();
         }
+        let script = self.clients[number].script.as_ref();
+        if script.is_some_and(|it| self.now_us < it.wakes_us) {
+            return;
+        }
         if self.clients[number].conn.is_none() && !self.connect(number) {
             let later = self.draws.of("again", number as u64).between(5_000, 50_000);
             return self.at(self.now_us + later, Event::Act { client: number });
@@ -108,6 +113,9 @@ impl View<'_> {
         let now_ms = self.even_ms();
         self.history.skew_ms = now_ms - Clock::default().wall_ms(self.now_us);
         self.history.now_us = self.now_us;
+        if self.clients[number].script.is_some() {
+            return self.follow_script(number);
+        }
         let ops = match (auditing, self.progress.created) {
             (true, _) => vec![self.audit_op()],
             (false, true) => {
@@ -181,6 +189,7 @@ impl View<'_> {
         let before = client.waiting.back().map(|last| last.within_us);
         let wait_us = match &op {
             Op::Fetch { wait_ms, .. } => *wait_ms as u64 * 1_000,
+            Op::Scripted(request, _) => script::waits_us(request),
             _ => 0,
         };
         client.waiting.push_back(Waiting {
@@ -284,6 +293,9 @@ impl View<'_> {
         client.silent = None;
         client.told_ends.clear();
         let retries = client.is_idempotent();
+        if let Some(script) = &mut client.script {
+            script.disconnected(!client.waiting.is_empty());
+        }
         for waiting in std::mem::take(&mut client.waiting) {
             match waiting.op {
                 Op::Produce { sent, .. } => {
@@ -295,7 +307,7 @@ impl View<'_> {
                         }
                     }
                 }
-                Op::Create | Op::Audit { .. } => {}
+                Op::Create | Op::Audit { .. } | Op::Scripted(..) => {}
                 _ => self.history.unknown += 1,
             }
         }

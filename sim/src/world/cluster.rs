@@ -96,8 +96,9 @@ impl Cluster {
             size: [u64::from(plan.shards), partitions, plan.clients as u64, 0],
             ..Report::default()
         };
+        let clients = client::all_of(&plan);
         let progress = Progress {
-            connections: vec![0; plan.clients + 1],
+            connections: vec![0; clients.len()],
             created: false,
             audit: None,
             rest: Rest::Before,
@@ -109,7 +110,7 @@ impl Cluster {
         };
         Cluster {
             now_us: 0,
-            clients: client::all_of(&plan),
+            clients,
             history,
             progress,
             draws: Draws::new(seed),

@@ -212,6 +212,9 @@ impl View<'_> {
             Note::CannotRemove { .. } => self.mark("cannot-remove"),
             Note::Quarantined { dir } => self.quarantined(dir),
             Note::SetAside { .. } => self.mark("set-aside"),
+            Note::Compacted => self.mark("compacted"),
+            Note::CannotCompact { .. } => self.mark("cannot-compact"),
+            Note::CannotLoad { .. } => self.mark("cannot-load"),
             Note::Carried => self.mark("carried"),
             Note::CannotWrite { dir } => self.cannot_write(dir),
             Note::Retained { .. } => {

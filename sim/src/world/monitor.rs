@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use seedlog_core::batch::Compression;
 use seedlog_core::ids::{PartitionId, ShardId};
 use seedlog_core::metadata::TopicConfig;
 use seedlog_core::partition::Replica;
@@ -125,6 +126,16 @@ fn config_of(topic: &Topic) -> TopicConfig {
         retention_ms: WEEK_MS,
         retention_bytes: -1,
         keeps_all: false,
+        compacts: false,
+        tombstone_ms: 86_400_000,
+        min_lag_ms: 0,
+        max_lag_ms: i64::MAX,
+        dirty_millionths: 500_000,
+        compression: Compression {
+            codec: None,
+            gzip_level: -1,
+            zstd_level: 3,
+        },
         segment_bytes: 1 << 30,
         internal_segment: topic.config("internal.segment.bytes").is_some(),
         segment_ms: WEEK_MS,

@@ -2,11 +2,15 @@
 
 use crate::check::part::Part;
 use crate::load::ops::{KEPT_FROM, SHARED_FROM};
+use crate::load::script::OFFSETS;
 
 /// The partition whose file this is.
 pub fn part_of(path: &str) -> Option<Part> {
     let folder = path.strip_prefix("topics/")?.split('.').next()?;
     let (name, index) = folder.rsplit_once('-')?;
+    if name == "__consumer_offsets" {
+        return Some((OFFSETS, index.parse().ok()?));
+    }
     let (kind, topic) = name.split_once('-')?;
     let first = match kind {
         "churn" => KEPT_FROM,

@@ -186,12 +186,14 @@ impl View<'_> {
         let (Some((begun, request)), Response::Fetch(response)) = (found, response) else {
             return;
         };
-        if let Some(text) = too_much(&request, response) {
+        if let Some(text) = too_much(&request, response).filter(|_| request.session_epoch <= 0) {
             self.history.violate("large-fetch", text);
         }
         if self.is_stopping()
             || self.node.starts_since.is_some()
             || response.error != ErrorCode::None
+            // In a session neither names all partitions.
+            || request.session_epoch > 0
         {
             return;
         }

@@ -58,6 +58,7 @@ impl View<'_> {
             Rest::By(until) => {
                 if self.rests(until) {
                     self.mark("at-rest");
+                    self.compare_groups();
                     self.restore_first_journal();
                     self.start_on_rot();
                     self.expire();
@@ -201,10 +202,15 @@ impl View<'_> {
         };
         let mut known: BTreeSet<String> = BTreeSet::new();
         for replica in replicas() {
-            for base in replica.log().segments().iter().map(|segment| segment.base) {
+            for name in replica
+                .log()
+                .segments()
+                .iter()
+                .map(|segment| segment.name())
+            {
                 let paths = [
-                    replica.log().segment_path(base),
-                    replica.log().rows_path(base),
+                    replica.log().segment_path(name),
+                    replica.log().rows_path(name),
                 ];
                 known.extend(paths.map(|path| path.to_string()));
             }

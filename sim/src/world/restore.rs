@@ -37,7 +37,7 @@ impl View<'_> {
                 .log()
                 .segments()
                 .iter()
-                .map(|it| replica.log().segment_path(it.base));
+                .map(|it| replica.log().segment_path(it.name()));
             let is_there =
                 |path: &str| fork.disk.has(path) || fork.disk.has(&format!("{path}{SET_ASIDE}"));
             if let Some(path) = paths.find(|path| !is_there(path)) {

@@ -43,7 +43,7 @@ impl View<'_> {
         let kept = |(_, file): &(usize, String)| kept_rows(&broker.shards[shard], file);
         let own: Vec<(usize, String)> = own;
         for (log, segment) in own.iter().filter_map(kept) {
-            let path = log.segment_path(segment.base);
+            let path = log.segment_path(segment.name());
             // A changed base offset or epoch is not seen in the batch alone.
             if self.node.changed.contains(&*path) {
                 continue;
@@ -68,7 +68,7 @@ fn kept_rows<'a>(shard: &'a Shard, file: &str) -> Option<(&'a Log, &'a Segment)>
         .map(Replica::log)
         .find(|log| log.dir() == dir)?;
     let mut kept = log.segments().iter();
-    let segment = kept.find(|segment| *log.rows_path(segment.base) == *file)?;
+    let segment = kept.find(|segment| *log.rows_path(segment.name()) == *file)?;
     Some((log, segment))
 }
 
@@ -77,12 +77,25 @@ fn untrue(log: &Log, mut rows: impl Iterator<Item = Row>, bytes: &[u8]) -> Optio
     rows.find_map(|row| {
         let stored = bytes.get(usize::try_from(row.position).ok()?..)?;
         let head = verify(stored).ok()?;
-        let (id, base) = (log.id(), head.base_offset);
+        // Where compaction has left a gap the row of the batch behind it covers that.
+        let is_after_gap = log.config().compacts && row.base < head.base_offset;
+        let (id, base) = (
+            log.id(),
+            if is_after_gap {
+                row.base
+            } else {
+                head.base_offset
+            },
+        );
         let is = (
             base,
             head.next_offset(),
             head.size,
-            head.max_timestamp,
+            if head.record_count > 0 {
+                head.max_timestamp
+            } else {
+                -1
+            },
             seal(log.cluster(), id, row.generation, &head),
         );
         let size = row.size as usize;

@@ -3,7 +3,7 @@
 //! gave up an older one: whatever the broker does, their bytes must stay.
 
 use seedlog_core::batch::parse_header;
-use seedlog_core::log::SET_ASIDE;
+use seedlog_core::log::{SegmentName, SET_ASIDE};
 use seedlog_core::partition::Replica;
 
 use super::paths::{base_of, part_of};
@@ -85,6 +85,15 @@ impl View<'_> {
             .zip(start)
             .is_some_and(|(base, start)| base < start);
         if passed && self.node.strays.failed.contains(dir) {
+            return true;
+        }
+        // What a compaction had begun is kept where a listed segment is shorter than it should be.
+        let is_compacted = name
+            .rsplit('/')
+            .next()
+            .and_then(SegmentName::of_file)
+            .is_some_and(|it| it.cleaning > 0);
+        if is_compacted && self.node.changed.iter().any(|it| dir_of(it) == dir) {
             return true;
         }
         let segment = name.strip_suffix(".log").or(name.strip_suffix(".seal"));

@@ -12,6 +12,7 @@ use crate::check::part::Part;
 use crate::load::client::{Client, Waiting};
 use crate::load::moment::SLOW_US;
 use crate::load::ops::Op;
+use crate::load::script::{KEYED, OFFSETS};
 use crate::net::Link;
 
 /// A start takes no longer, microseconds, but for the time that the disk or the process stands still: a folder
@@ -27,6 +28,10 @@ impl View<'_> {
         let Some(from) = base_of(path) else {
             return;
         };
+        // Compaction gives the offsets of one file to another, and makes one of several.
+        if matches!(part.0, KEYED | OFFSETS) {
+            return self.node.troubles.damage(part, (from, i64::MAX));
+        }
         let served = self.node.broker.iter().flat_map(|broker| &broker.shards);
         let served = served.filter(|shard| shard.is_ready());
         let mut all = served.flat_map(Shard::replicas);

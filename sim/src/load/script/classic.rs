@@ -1,0 +1,174 @@
+//! A member's side of the classic protocol. It gives up all its partitions before it joins.
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::group::embedded::{self, Assignment, PartitionsByName, Subscription};
+
+use super::member::Member;
+use super::process::{Phase, Process};
+use super::scene::{feed_name, feed_named, group_name, Next, Scene, REBALANCE_MS, SESSION_MS};
+
+impl Member {
+    pub(super) fn classic_request(&mut self, me: &mut Process, scene: &mut Scene) -> Next {
+        if me.phase == Phase::Works && me.partitions != scene.history.groups.partitions {
+            self.give_up(me, scene);
+            me.phase = Phase::Joins;
+        }
+        let (group_id, member_id, group_instance_id) =
+            (group_name(self.group), me.id.clone(), me.instance_id());
+        let generation_id = me.epoch;
+        let request = match &me.phase {
+            Phase::Finds | Phase::Joins => return self.join(me, scene),
+            Phase::Syncs(assignments) => Request::SyncGroup(SyncGroupRequest {
+                group_id,
+                generation_id,
+                member_id,
+                group_instance_id,
+                assignments: assignments.clone(),
+                ..Default::default()
+            }),
+            Phase::Works => Request::Heartbeat(HeartbeatRequest {
+                group_id,
+                generation_id,
+                member_id,
+                group_instance_id,
+            }),
+            Phase::Leaves => Request::LeaveGroup(LeaveGroupRequest {
+                group_id,
+                members: vec![LeavingMember {
+                    member_id,
+                    group_instance_id,
+                }],
+                ..Default::default()
+            }),
+        };
+        Next::Send(request, None)
+    }
+
+    fn join(&self, me: &mut Process, scene: &mut Scene) -> Next {
+        me.partitions = scene.history.groups.partitions.clone();
+        let subscription = Subscription {
+            topics: me.topics.iter().copied().map(feed_name).collect(),
+            // A join with other bytes than before begins a rebalance.
+            user_data: Some(me.partitions.iter().map(|it| *it as u8).collect()),
+            generation: me.epoch,
+            ..Subscription::default()
+        };
+        let request = JoinGroupRequest {
+            group_id: group_name(self.group),
+            session_timeout_ms: SESSION_MS as i32,
+            rebalance_timeout_ms: REBALANCE_MS as i32,
+            member_id: me.id.clone(),
+            group_instance_id: me.instance_id(),
+            protocol_type: embedded::CONSUMER.into(),
+            protocols: vec![Protocol {
+                name: "turns".into(),
+                metadata: embedded::write(&subscription, 3),
+            }],
+            ..Default::default()
+        };
+        let version = scene
+            .choice
+            .between(if me.instance.is_some() { 5 } else { 1 }, 9);
+        Next::Send(Request::JoinGroup(request), Some((11, version as i16)))
+    }
+
+    pub(super) fn classic_answered(
+        &self,
+        me: &mut Process,
+        response: &Response,
+        scene: &mut Scene,
+    ) -> ErrorCode {
+        match response {
+            Response::JoinGroup(told) => {
+                if matches!(told.error, ErrorCode::None | ErrorCode::MemberIdRequired) {
+                    me.id = told.member_id.clone();
+                }
+                if told.error == ErrorCode::None {
+                    if me.synced.0 == me.id && told.generation_id < me.synced.1 {
+                        scene
+                            .history
+                            .violate("generation", format!("{told:?} to {me:?}"));
+                    }
+                    // A generation counts once its leader has synced: until then a crash may forget the member.
+                    (me.epoch, me.alive_us) = (told.generation_id, None);
+                    me.phase = Phase::Syncs(assign(told, &scene.history.groups.partitions));
+                }
+                told.error
+            }
+            Response::SyncGroup(told) => {
+                if told.error == ErrorCode::None {
+                    scene.history.mark("member-synced");
+                    me.synced = (me.id.clone(), me.epoch);
+                    let given = embedded::read::<Assignment>(&told.assignment).unwrap_or_default();
+                    for row in given.topics {
+                        let feeds = feed_named(&row.topic).into_iter();
+                        let feeds = feeds
+                            .flat_map(|topic| row.partitions.iter().map(move |it| (topic, *it)));
+                        me.held.extend(feeds.map(|feed| (feed, scene.at.now_us)));
+                    }
+                    (me.phase, me.subscribed_us) = (Phase::Works, Some(scene.at.now_us));
+                    // A static member that comes back is given what it had, whatever it subscribes to now.
+                    if me.instance.is_some() && !is_as_subscribed(me) {
+                        me.partitions.clear();
+                    }
+                }
+                told.error
+            }
+            Response::Heartbeat(told) => {
+                if told.error == ErrorCode::None {
+                    me.alive_us = Some(scene.at.sent_us);
+                    self.stands(me, scene);
+                }
+                told.error
+            }
+            Response::LeaveGroup(told) => {
+                scene.history.mark("member-left");
+                told.members.first().map_or(told.error, |it| it.error)
+            }
+            _ => ErrorCode::UnknownServerError,
+        }
+    }
+}
+
+/// It has some of each topic that it subscribes to, and nothing else.
+fn is_as_subscribed(me: &Process) -> bool {
+    std::collections::BTreeSet::from_iter(me.held.keys().map(|it| it.0)) == me.topics
+}
+
+/// The leader's decision: each topic's partitions in turn to those who subscribe to it, from one that the generation
+/// chooses, so that partitions move at every rebalance.
+fn assign(told: &JoinGroupResponse, partitions: &[i32]) -> Vec<MemberAssignment> {
+    let members = if told.skip_assignment {
+        &[][..]
+    } else {
+        &told.members
+    };
+    let subscribes = |member: &JoinedMember, topic| {
+        embedded::read::<Subscription>(&member.metadata)
+            .is_some_and(|it| it.topics.contains(&feed_name(topic)))
+    };
+    let decide = |member: &JoinedMember| {
+        let rows = partitions.iter().enumerate().filter_map(|(topic, count)| {
+            let readers = Vec::from_iter(members.iter().filter(|it| subscribes(it, topic)));
+            let place = readers
+                .iter()
+                .position(|it| it.member_id == member.member_id)?;
+            let is_its =
+                |index: &i32| (index + told.generation_id) as usize % readers.len() == place;
+            Some(PartitionsByName {
+                topic: feed_name(topic),
+                partitions: (0..*count).filter(is_its).collect(),
+            })
+        });
+        let assignment = Assignment {
+            topics: rows.collect(),
+            user_data: None,
+        };
+        MemberAssignment {
+            member_id: member.member_id.clone(),
+            assignment: embedded::write(&assignment, 3),
+        }
+    };
+    members.iter().map(decide).collect()
+}

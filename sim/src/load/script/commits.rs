@@ -1,0 +1,150 @@
+//! Offsets are committed and fetched, at any version, and the answers judged.
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+
+use super::process::Process;
+use super::scene::{feed_named, group_name, named, Next, Scene, FEEDS_FROM};
+use crate::check::groups::Feed;
+
+/// A commit of new offsets by a member, or by nobody. Old versions may ask for a retention that is over at once.
+pub(super) fn commit(
+    group: usize,
+    by: Option<&Process>,
+    feeds: &[Feed],
+    scene: &mut Scene,
+) -> Next {
+    let oldest = match by {
+        Some(me) if !me.is_classic => 9,
+        Some(me) if me.instance.is_some() => 7,
+        _ => 2,
+    };
+    let version = scene.choice.between(oldest, 9) as i16;
+    let expires = version <= 4 && by.is_some();
+    let groups = &mut scene.history.groups;
+    groups.commits += 1;
+    let offset = groups.commits;
+    for feed in feeds {
+        groups
+            .all
+            .entry(group)
+            .or_default()
+            .writes(*feed, offset, scene.at.now_us, expires);
+    }
+    let row = |feed: &Feed| PartitionCommit {
+        index: feed.1,
+        offset,
+        leader_epoch: -1,
+        metadata: Some(offset.to_string()),
+    };
+    let topics = feeds.chunk_by(|a, b| a.0 == b.0).map(|feeds| TopicCommit {
+        topic: named(FEEDS_FROM + feeds[0].0),
+        partitions: feeds.iter().map(row).collect(),
+    });
+    let request = OffsetCommitRequest {
+        group_id: group_name(group),
+        epoch: by.map_or(-1, |me| me.epoch),
+        member_id: by.map(|me| me.id.clone()).unwrap_or_default(),
+        group_instance_id: by.and_then(Process::instance_id),
+        retention_time_ms: if expires { 1 } else { -1 },
+        topics: topics.collect(),
+        ..Default::default()
+    };
+    Next::Send(Request::OffsetCommit(request), Some((8, version)))
+}
+
+/// Returns the error of its last partition.
+pub(super) fn committed(
+    group: usize,
+    asked: &OffsetCommitRequest,
+    told: &OffsetCommitResponse,
+    scene: &mut Scene,
+) -> ErrorCode {
+    let (offset, (sent_us, now_us)) = (asked.topics[0].partitions[0].offset, scene.interval());
+    let wanted = asked.topics.iter().flat_map(|it| &it.partitions);
+    let given = told.topics.iter().flat_map(|it| &it.partitions);
+    scene
+        .history
+        .fits(wanted.map(|it| it.index), given.map(|it| it.index));
+    let mut last = ErrorCode::UnknownServerError;
+    for row in &told.topics {
+        for outcome in &row.partitions {
+            let feed = (
+                feed_named(&row.topic.name).unwrap_or_default(),
+                outcome.index,
+            );
+            last = outcome.error;
+            if scene.is_away(last) {
+                continue;
+            }
+            let is_done = last == ErrorCode::None;
+            let model = scene.history.groups.all.entry(group).or_default();
+            let is_wrong = !is_done && model.was_read(feed, offset);
+            model.written(feed, (offset, sent_us), is_done.then_some(now_us));
+            if is_wrong {
+                scene
+                    .history
+                    .violate("G2", format!("{feed:?}: {offset} was read, and is refused"));
+            }
+            scene.history.mark(if is_done {
+                "offset-committed"
+            } else {
+                "offset-refused"
+            });
+        }
+    }
+    last
+}
+
+pub(super) fn fetch(group: usize, feeds: &[Feed], scene: &mut Scene) -> Next {
+    let topics = feeds.chunk_by(|a, b| a.0 == b.0).map(|feeds| TopicIndexes {
+        topic: named(FEEDS_FROM + feeds[0].0),
+        partitions: feeds.iter().map(|it| it.1).collect(),
+    });
+    let query = GroupOffsetQuery {
+        group_id: group_name(group),
+        topics: Some(topics.collect()),
+        ..Default::default()
+    };
+    let request = OffsetFetchRequest {
+        single: query.clone(),
+        groups: vec![query],
+        require_stable: scene.choice.chance(1, 2),
+        by_id: false,
+    };
+    Next::Send(
+        Request::OffsetFetch(request),
+        Some((9, scene.choice.between(2, 9) as i16)),
+    )
+}
+
+pub(super) fn fetched(group: usize, told: &OffsetFetchResponse, scene: &mut Scene) -> ErrorCode {
+    let (told, interval) = (
+        told.groups.first().unwrap_or(&told.single),
+        scene.interval(),
+    );
+    if told.error != ErrorCode::None {
+        return told.error;
+    }
+    for row in &told.topics {
+        for part in &row.partitions {
+            let feed = (feed_named(&row.topic.name).unwrap_or_default(), part.index);
+            let metadata = if part.offset < 0 {
+                String::new()
+            } else {
+                part.offset.to_string()
+            };
+            if part.error != ErrorCode::None || part.metadata != Some(metadata) {
+                scene.history.violate("G2", format!("{feed:?}: {part:?}"));
+            }
+            scene.history.mark("offset-fetched");
+            let verdict = scene.history.groups.all.entry(group).or_default().read(
+                feed,
+                part.offset,
+                interval,
+            );
+            scene.judge(verdict.map_err(|(rule, text)| (rule, format!("group {group}: {text}"))));
+        }
+    }
+    ErrorCode::None
+}

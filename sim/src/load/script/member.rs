@@ -1,0 +1,323 @@
+//! A place in a group, taken by one process after another: each speaks one of the two protocols, is static or not,
+//! and leaves, dies, or stands still until it is a zombie.
+
+use std::collections::BTreeSet;
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+
+use super::commits;
+use super::process::{Phase, Process};
+use super::scene::{group_name, waits_us, Next, Scene, HEARTBEAT_MS, MEMBERS, SESSION_MS};
+use crate::check::groups::{Group, Standing};
+use crate::load::moment::SLOW_US;
+use crate::plan::Choices;
+
+const SESSION_US: u64 = SESSION_MS * 1_000;
+
+#[derive(Clone, Debug)]
+pub struct Member {
+    pub(super) group: usize,
+    pub(super) slot: usize,
+    /// Of two processes so many are classic.
+    classic_of_two: u64,
+    pub(super) joins: u64,
+    pub(super) me: Option<Process>,
+    /// How the last process began: half of them are started again as they were.
+    last: Option<Process>,
+    next_us: u64,
+    beat_us: u64,
+}
+
+impl Member {
+    pub fn new(seed: u64, group: usize, slot: usize) -> Member {
+        let classic_of_two = Choices::new(seed, "group-protocol", group as u64).below(3);
+        Member {
+            group,
+            slot,
+            classic_of_two,
+            joins: 0,
+            me: None,
+            last: None,
+            next_us: 0,
+            beat_us: 0,
+        }
+    }
+
+    pub(super) fn model<'a>(&self, scene: &'a mut Scene) -> &'a mut Group {
+        scene.history.groups.all.entry(self.group).or_default()
+    }
+
+    fn start(&mut self, scene: &mut Scene) -> Process {
+        let again = self
+            .last
+            .take()
+            .filter(|_| !scene.is_calm() && scene.choice.chance(1, 2));
+        let process = again.unwrap_or_else(|| self.draw_process(scene));
+        self.last.insert(process).clone()
+    }
+
+    fn draw_process(&self, scene: &mut Scene) -> Process {
+        let is_classic = scene.choice.chance(self.classic_of_two, 2);
+        let instance = match scene.choice.below(8) {
+            0 if !scene.is_calm() => Some((self.slot + 1) % MEMBERS),
+            0..=3 => Some(self.slot),
+            _ => None,
+        };
+        let by_regex = !is_classic && scene.choice.chance(1, 3);
+        let topics = if by_regex {
+            [0, 1].into()
+        } else {
+            some_topics(&mut scene.choice)
+        };
+        Process {
+            is_classic,
+            instance,
+            by_regex,
+            topics,
+            ..Process::default()
+        }
+    }
+
+    pub fn next(&mut self, scene: &mut Scene) -> Next {
+        let now_us = scene.at.now_us;
+        if (self.slot == 0 && self.model(scene).has_lost_one) || self.is_done(scene) {
+            return Next::Done;
+        }
+        if scene.history.groups.partitions.is_empty() {
+            return Next::Wait(now_us + 50_000);
+        }
+        if now_us < self.next_us {
+            return Next::Wait(self.next_us);
+        }
+        let mut me = self.me.take().unwrap_or_else(|| self.start(scene));
+        let is_intruder = me.instance.is_some_and(|it| it != self.slot) && scene.is_calm();
+        match scene.choice.below(if scene.is_calm() { 1 } else { 90 }) {
+            n if n == 1 || n == 7 || is_intruder => {
+                scene.history.mark("member-died");
+                self.model(scene).falls(self.slot);
+                let is_for_good = self.slot == 0 && !scene.is_calm() && scene.choice.chance(1, 3);
+                self.model(scene).has_lost_one |= is_for_good;
+                let most_us = if n == 1 { 2 * SESSION_US } else { 50_000 };
+                return Next::Wait(now_us + scene.choice.between(1, most_us));
+            }
+            2 | 8 if !me.held.is_empty() => {
+                // It wakes up in the middle of its work, and may commit before it hears what has become of it.
+                self.me = Some(me);
+                let wakes_us = now_us + scene.choice.between(SESSION_US / 2, 3 * SESSION_US);
+                self.beat_us = wakes_us + 30_000;
+                return Next::Wait(wakes_us);
+            }
+            3 | 4 if me.phase == Phase::Works => {
+                self.give_up(&mut me, scene);
+                (me.phase, me.alive_us) = (Phase::Leaves, None);
+            }
+            5 | 6 if !me.is_classic && me.phase == Phase::Works => {
+                (me.topics, me.by_regex, me.subscribed_us) =
+                    (some_topics(&mut scene.choice), false, None);
+            }
+            _ => {}
+        }
+        let next = self.request(&mut me, scene);
+        self.me = Some(me);
+        next
+    }
+
+    fn request(&mut self, me: &mut Process, scene: &mut Scene) -> Next {
+        let now_us = scene.at.now_us;
+        if let (Phase::Joins, Some(instance)) = (&me.phase, me.instance) {
+            self.model(scene)
+                .claims
+                .insert((instance, self.slot), now_us);
+        }
+        if me.phase == Phase::Finds {
+            let request = FindCoordinatorRequest {
+                keys: vec![group_name(self.group)],
+                ..Default::default()
+            };
+            return Next::Send(Request::FindCoordinator(request), None);
+        }
+        if me.phase == Phase::Works && now_us < self.beat_us {
+            let held = Vec::from_iter(
+                me.held
+                    .keys()
+                    .copied()
+                    .filter(|_| scene.choice.chance(2, 3)),
+            );
+            return match scene.choice.below(3) {
+                0 if !held.is_empty() => commits::commit(self.group, Some(me), &held, scene),
+                1 if !held.is_empty() => commits::fetch(self.group, &held, scene),
+                _ => Next::Wait(self.beat_us),
+            };
+        }
+        self.beat_us = now_us + HEARTBEAT_MS * 1_000;
+        match me.is_classic {
+            true => self.classic_request(me, scene),
+            false => self.heartbeat(me, scene),
+        }
+    }
+
+    /// G6: once nothing goes wrong any more the group becomes stable.
+    fn is_done(&self, scene: &mut Scene) -> bool {
+        if !scene.is_calm() || self.model(scene).has_converged {
+            return scene.is_calm();
+        }
+        let (partitions, calm_us) = (scene.history.groups.partitions.clone(), scene.calm_us);
+        let is_known = !scene.history.groups.may_have_grown && !partitions.is_empty();
+        let members = MEMBERS - usize::from(self.model(scene).has_lost_one);
+        match self.model(scene).unstable(members, &partitions, calm_us) {
+            None if is_known => {
+                scene.history.mark("group-converged");
+                self.model(scene).has_converged = true;
+            }
+            _ if scene.is_damaged(self.group) => {}
+            why if scene.is_overdue() => scene
+                .history
+                .violate("G6", format!("group {}: {why:?}", self.group)),
+            _ => return false,
+        }
+        true
+    }
+
+    pub fn answered(&mut self, request: &Request, response: &Response, scene: &mut Scene) {
+        let Some(mut me) = self.me.take() else {
+            return;
+        };
+        let error = match (request, response) {
+            (_, Response::FindCoordinator(told)) => {
+                let error = told.coordinators[0].error;
+                me.phase = if error == ErrorCode::None {
+                    Phase::Joins
+                } else {
+                    Phase::Finds
+                };
+                error
+            }
+            (Request::OffsetCommit(asked), Response::OffsetCommit(told)) => {
+                let error = commits::committed(self.group, asked, told, scene);
+                if error == ErrorCode::None {
+                    self.stands(&me, scene);
+                }
+                error
+            }
+            (_, Response::OffsetFetch(told)) => commits::fetched(self.group, told, scene),
+            (_, Response::ConsumerGroupHeartbeat(told)) => {
+                self.heartbeat_answered(&mut me, told, scene)
+            }
+            _ => self.classic_answered(&mut me, response, scene),
+        };
+        let has_left = me.phase == Phase::Leaves;
+        if self.goes_on(&mut me, (request, error), scene) && !has_left {
+            self.me = Some(me);
+        } else {
+            self.model(scene).falls(self.slot);
+            self.next_us = scene.at.now_us + scene.choice.below(SESSION_US);
+        }
+    }
+
+    /// What a process does about an error. False if it ends.
+    fn goes_on(
+        &mut self,
+        me: &mut Process,
+        (request, error): (&Request, ErrorCode),
+        scene: &mut Scene,
+    ) -> bool {
+        use ErrorCode::*;
+        let is_commit = matches!(request, Request::OffsetCommit(_));
+        match error {
+            None | MemberIdRequired => {}
+            // Where those that wait hold too much the first is sent away.
+            _ if scene.is_away(error)
+                || (error == CoordinatorNotAvailable && waits_us(request) > 0) =>
+            {
+                self.next_us = scene.at.now_us + 60_000;
+                me.missed_answer();
+            }
+            StaleMemberEpoch if is_commit && !me.is_classic => scene.history.mark("commit-fenced"),
+            RebalanceInProgress | IllegalGeneration if me.is_classic => {
+                self.give_up(me, scene);
+                me.phase = Phase::Joins;
+            }
+            UnknownMemberId | FencedMemberEpoch | GroupIdNotFound | IllegalGeneration => {
+                scene.history.mark(if is_commit {
+                    "commit-fenced"
+                } else {
+                    "member-fenced"
+                });
+                self.judge_eviction(me, (request, error), scene);
+                self.give_up(me, scene);
+                (me.phase, me.id, me.epoch, me.alive_us) =
+                    (Phase::Joins, String::new(), 0, Option::None);
+            }
+            FencedInstanceId | UnreleasedInstanceId if me.instance.is_some() => {
+                scene.history.mark("instance-fenced");
+                self.judge_eviction(me, (request, error), scene);
+                return false;
+            }
+            _ => scene.unexpected(&format!("{request:?}"), error),
+        }
+        true
+    }
+
+    /// A member is put out only after its session has ended, whatever became of the broker, or for another process
+    /// of its instance.
+    fn judge_eviction(
+        &self,
+        me: &Process,
+        (request, error): (&Request, ErrorCode),
+        scene: &mut Scene,
+    ) {
+        let claims = &self.model(scene).claims;
+        let mine_us = me
+            .instance
+            .and_then(|it| claims.get(&(it, self.slot)))
+            .copied()
+            .unwrap_or(0);
+        let is_rival = |((instance, slot), at_us): (&(usize, usize), &u64)| {
+            Some(*instance) == me.instance && *slot != self.slot && at_us + SLOW_US * 2 > mine_us
+        };
+        let has_rival = claims.iter().any(is_rival);
+        if !has_rival
+            && me
+                .alive_us
+                .is_some_and(|it| scene.at.now_us - it < SESSION_US * 9 / 10)
+        {
+            let text = format!(
+                "group {}: {} to {request:?} of {me:?}",
+                self.group,
+                error.name()
+            );
+            scene.history.violate("evicted", text);
+        }
+    }
+
+    pub fn missed_answer(&mut self) {
+        self.me.iter_mut().for_each(Process::missed_answer);
+    }
+
+    /// The coordinator has accepted what the process sent.
+    pub(super) fn stands(&self, me: &Process, scene: &mut Scene) {
+        let standing = Standing {
+            sent_us: scene.at.sent_us,
+            topics: me.topics.clone(),
+            subscribed_us: me.subscribed_us.filter(|_| !me.by_regex),
+            held: me.held.clone(),
+        };
+        let verdict = self.model(scene).stands(self.slot, standing);
+        scene.judge(verdict);
+    }
+
+    pub(super) fn give_up(&self, me: &mut Process, scene: &mut Scene) {
+        me.held.clear();
+        me.revoking.clear();
+        self.model(scene).falls(self.slot);
+    }
+}
+
+fn some_topics(choice: &mut Choices) -> BTreeSet<usize> {
+    match choice.below(4) {
+        0 => [0].into(),
+        1 => [1].into(),
+        _ => [0, 1].into(),
+    }
+}
