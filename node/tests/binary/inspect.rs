@@ -26,12 +26,17 @@ fn files(data: &Path, folder: &str, extension: &str) -> Vec<PathBuf> {
     paths.collect()
 }
 
-/// A clean stop leaves young records in the journal alone. Partitions that move write them into segments.
-fn write_segments(data: &Path) {
-    for shards in ["3", "1"] {
+/// A clean stop leaves young records in the journal alone. Partitions that move write them into segments. A topic's
+/// random id says where its partitions are, so numbers of shards are tried until the one of this folder has moved.
+fn write_segments(data: &Path, folder: &str) {
+    for shards in ["3", "4", "5", "7", "11", "13"] {
         let mut broker = started(dev(data).args(["--shards", shards]));
         assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+        if !files(data, folder, "log").is_empty() {
+            return;
+        }
     }
+    panic!("{folder} has no segment");
 }
 
 #[test]
@@ -83,7 +88,7 @@ fn a_compacted_log_is_read_checked_and_inspected() {
     assert_eq!(run("consume t --until-end --group g"), "2\n3\n");
     assert!(run("group describe g").contains("committed=5 end=5 lag=0"));
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
-    write_segments(&data);
+    write_segments(&data, "__consumer_offsets");
     let before = contents(&data);
     let told = shown("check", &data);
     assert!(
@@ -136,7 +141,7 @@ fn a_bad_checksum_is_shown_in_a_journal_and_in_a_segment() {
         "{told}"
     );
     spoiled("inspect journal --all", &ring);
-    write_segments(&data);
+    write_segments(&data, "t-0");
     let segment = &files(&data, "t-0", "log")[0];
     assert!(shown("inspect segment", segment).contains("crc=ok"));
     assert!(refused(&spoiled("inspect segment", segment)).contains("seedlog check"));
