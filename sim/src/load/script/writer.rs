@@ -186,6 +186,11 @@ impl Writer {
             ErrorCode::RequestTimedOut => {
                 scene.at.troubles.held_up(sent_us, now_us, false) || scene.has_timed_out(error)
             }
+            // So InitProducerId says that it has timed out (`check/answers.rs`).
+            ErrorCode::CoordinatorLoadInProgress => {
+                matches!(response, Response::InitProducerId(_))
+                    && scene.has_timed_out(ErrorCode::RequestTimedOut)
+            }
             _ => false,
         };
         if error == wanted {
