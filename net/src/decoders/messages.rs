@@ -80,7 +80,9 @@ pub fn request_of(key: i16, input: &[u8], seen: impl FnOnce(&Request)) {
 
 /// The request as it comes out once a client has sent it.
 fn resent(key: i16, version: i16, request: &Request) -> Request {
-    let mut client = client::Connection::new("");
+    // The requests of members carry the client id of their header.
+    let client_id = compat::client_of(&mut request.clone()).map(|it| it.id.clone());
+    let mut client = client::Connection::new(&client_id.unwrap_or_default());
     client.set_version(key, version);
     let (_, frame) = client.request(request);
     let mut broker = server_side();
