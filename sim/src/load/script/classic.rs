@@ -85,6 +85,12 @@ impl Member {
                     me.id = told.member_id.clone();
                 }
                 if told.error == ErrorCode::None {
+                    // A consumer group, which nobody leads, takes in a member whose id it does not know. If this one's
+                    // session may have ended, the group may be a new one of the same name.
+                    let is_alive = |at_us| scene.at.now_us - at_us < SESSION_MS * 900;
+                    if told.leader.is_empty() && !me.alive_us.is_some_and(is_alive) {
+                        me.synced.1 = 0;
+                    }
                     if me.synced.0 == me.id && told.generation_id < me.synced.1 {
                         scene
                             .history
