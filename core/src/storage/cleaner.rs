@@ -1,4 +1,4 @@
-//! Which log of a shard is compacted: one at a time, in the order in which retention has found them due.
+//! Which log of a shard is compacted: one at a time, in the order in which they were found due.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -11,6 +11,7 @@ use crate::contract::Note;
 use crate::disk::{DiskDone, DiskResult};
 use crate::ids::{PartitionId, WorkId};
 use crate::log::ColdRead;
+use crate::partition::Replica;
 use crate::turn::Turn;
 use crate::work::{Weight, WorkJob, WorkResult};
 
@@ -45,7 +46,8 @@ impl Storage {
             .first()
             .filter(|_| self.cleaner.running.is_none())
         {
-            let Some(log) = self.replicas.log(&id) else {
+            let served = self.replicas.get(&id).filter(|it| !it.is_quarantined());
+            let Some(log) = served.map(Replica::log) else {
                 self.cleaner.pop();
                 continue;
             };

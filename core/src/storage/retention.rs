@@ -66,7 +66,7 @@ impl Storage {
         due.again_by(oldest.map(|seen| seen.saturating_add(expiration)));
         let cleaning = replica.log().cleaning(now_ms);
         due.again_by(cleaning.again_ms);
-        if cleaning.to.is_some() && !replica.is_quarantined() {
+        if cleaning.to.is_some() {
             self.cleaner.push(id, turn.now.mono);
         }
         // What cannot begin now is tried next time.
