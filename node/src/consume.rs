@@ -26,7 +26,7 @@ use crate::record_text::{Format, Printer};
 use crate::signals::asked_to_stop;
 
 /// Bytes a batch may grow to when it is decompressed.
-const PLAIN_BYTES_MAX: u64 = 256 << 20;
+pub(crate) const PLAIN_BYTES_MAX: u64 = 256 << 20;
 
 /// How to consume.
 #[derive(Args, Debug)]

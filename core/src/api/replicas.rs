@@ -39,9 +39,9 @@ schema! {
         log_dir: String;
         /// What was asked for and is there.
         topics: Vec<TopicSizes>;
-        /// Size of its file system (KIP-827); -1, as no shard knows it.
+        /// Size of its file system (KIP-827); -1 from the core, which knows of none: the node fills it in.
         total_bytes: i64 = -1, since(4);
-        /// What is free of that; -1 as well.
+        /// What is free of that, in the same way.
         usable_bytes: i64 = -1, since(4);
         unused is_cordoned: bool, since(5);
     }

@@ -97,6 +97,12 @@ fn number(name: &str, value: &str, range: std::ops::RangeInclusive<u64>) -> Resu
     number.ok_or_else(|| format!("{name} is a number from {low} to {high}, not '{value}'"))
 }
 
+impl Default for Settings {
+    fn default() -> Settings {
+        Settings::DEFAULT
+    }
+}
+
 impl Settings {
     /// What is wrong with them together, if anything.
     pub fn fault(&self) -> Option<&'static str> {

@@ -30,7 +30,7 @@ pub struct RequestOptions {
 /// Topics whose records only the broker writes (Kafka's `Topic.INTERNAL_TOPICS`): clients keep them
 /// out of plain listings.
 const INTERNAL_TOPICS: [&str; 3] = [
-    "__consumer_offsets",
+    crate::metadata::OFFSETS_TOPIC,
     "__transaction_state",
     "__share_group_state",
 ];

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, Uuid};
+use crate::metadata::NAME_MAX;
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -17,8 +18,6 @@ use crate::turn::Turn;
 const UNUSED_MS: u64 = 120_000;
 /// A topic counts as so many partitions, and one more for so many bytes of its name.
 const TOPIC_WEIGHT: (u64, u64) = (8, 100);
-/// Characters of a topic's name at most (`Topic.java`).
-const NAME_MAX: usize = 249;
 
 /// A partition of a session.
 #[derive(Clone, Copy, Debug)]

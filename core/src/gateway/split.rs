@@ -16,15 +16,7 @@ fn resolve(
     by_id: bool,
     index: i32,
 ) -> Result<PartitionId, ErrorCode> {
-    let id = if by_id || !topic.id.is_zero() {
-        topic.id
-    } else {
-        *image
-            .names()
-            .get(&topic.name)
-            .ok_or(ErrorCode::UnknownTopicOrPartition)?
-    };
-    let known = image.topics().get(&id).ok_or(ErrorCode::UnknownTopicId)?;
+    let (id, known) = image.resolve(topic, by_id)?;
     match u32::try_from(index) {
         Ok(index) if index < known.partitions() => Ok(PartitionId { topic: id, index }),
         _ => Err(ErrorCode::UnknownTopicOrPartition),

@@ -94,10 +94,9 @@ impl<'a> Deciding<'a> {
             .remove_entry(id)
             .unwrap_or_else(|| (id.into(), Live::default()));
         let hard = self.hard.get(&id);
-        let memory = |live: &Live| {
-            Some(live.memory())
-                .filter(|it| *it > 0)
-                .map_or(0, |it| it + id.len() as u64)
+        let memory = |live: &Live| match live.memory() {
+            0 => 0,
+            bytes => bytes + id.len() as u64,
         };
         self.soft.bytes -= memory(&live);
         let mut step = Step {

@@ -14,23 +14,6 @@ use super::step::Step;
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::ids::Uuid;
-use crate::metadata::{Image, Topic};
-
-/// The topic that a request names.
-fn resolve<'a>(
-    image: &'a Image,
-    topic: &TopicRef,
-    by_id: bool,
-) -> Result<(Uuid, &'a Topic), ErrorCode> {
-    match by_id {
-        true => Some(topic.id)
-            .zip(image.topics().get(&topic.id))
-            .ok_or(ErrorCode::UnknownTopicId),
-        false => image
-            .named(&topic.name)
-            .ok_or(ErrorCode::UnknownTopicOrPartition),
-    }
-}
 
 /// The topic of this name is the one that the offset was committed for.
 fn counts(step: &Step, name: &str, value: &OffsetValue) -> bool {
@@ -87,7 +70,7 @@ impl<'a> Standing<'a> {
         };
         let mut topics = Vec::new();
         for asked in &request.topics {
-            let known = resolve(step.image(), &asked.topic, request.by_id);
+            let known = step.image().resolve(&asked.topic, request.by_id);
             let name: Arc<str> = known.map_or("", |(_, topic)| topic.name()).into();
             let mut commit = |part: &PartitionCommit| {
                 let (topic_id, topic) = known?;
@@ -155,7 +138,7 @@ impl<'a> Standing<'a> {
         };
         let mut seen = BTreeSet::new();
         let topics = asked.iter().map(|asked| {
-            let known = resolve(step.image(), &asked.topic, by_id);
+            let known = step.image().resolve(&asked.topic, by_id);
             let name: Arc<str> = known.map_or("", |(_, topic)| topic.name()).into();
             let error = known.err().filter(|_| by_id).unwrap_or_default();
             let partitions = asked.partitions.iter().copied().filter_map(|index| {

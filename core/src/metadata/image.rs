@@ -6,7 +6,8 @@ use super::{
     ConfigEntry, ConfigsRecord, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
     RegisterBrokerRecord, TopicConfig, TopicRecord,
 };
-use crate::api::{RESOURCE_BROKER, RESOURCE_GROUP};
+use crate::api::{TopicRef, RESOURCE_BROKER, RESOURCE_GROUP};
+use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId, Uuid};
 
 /// Partitions that metadata may have which is read back: a log is made for each. Ten times what may be
@@ -160,6 +161,22 @@ impl Image {
     pub fn named(&self, name: &str) -> Option<(Uuid, &Topic)> {
         let id = self.names.get(name)?;
         Some((*id, self.topics.get(id)?))
+    }
+
+    /// The topic that a request names, and its id: by that id where the request goes `by_id` or has one.
+    ///
+    /// # Errors
+    /// UNKNOWN_TOPIC_ID or UNKNOWN_TOPIC_OR_PARTITION, by how it was named.
+    pub fn resolve(&self, topic: &TopicRef, by_id: bool) -> Result<(Uuid, &Topic), ErrorCode> {
+        if by_id || !topic.id.is_zero() {
+            let known = self
+                .topics
+                .get(&topic.id)
+                .ok_or(ErrorCode::UnknownTopicId)?;
+            return Ok((topic.id, known));
+        }
+        self.named(&topic.name)
+            .ok_or(ErrorCode::UnknownTopicOrPartition)
     }
 
     /// What is set for all brokers.

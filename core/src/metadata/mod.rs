@@ -33,6 +33,7 @@ pub use record::{
     decode_records, encode_records, ConfigEntry, ConfigsRecord, PartitionState, PartitionsRecord,
     ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
 };
+pub(crate) use space::NAME_MAX;
 pub use space::{check_name as decide_name, partitions_max, Space};
 
 use crate::ids::PartitionId;

@@ -16,6 +16,9 @@ const FRAME_BYTES: u64 = 256;
 /// Bytes of a record of new partitions in its batch, and of the frame of a topic's record.
 pub(super) const PARTITIONS_BYTES: u64 = 80;
 
+/// Characters of a topic's name at most (`Topic.java`).
+pub(crate) const NAME_MAX: usize = 249;
+
 /// An error, and why.
 pub(super) type Refusal = (ErrorCode, String);
 
@@ -120,11 +123,11 @@ pub fn check_name(name: &str) -> Result<(), String> {
     if name.is_empty()
         || name == "."
         || name == ".."
-        || name.len() > 249
+        || name.len() > NAME_MAX
         || !name.chars().all(legal)
     {
         return Err(format!(
-            "topic name '{}' is illegal: 1 to 249 ASCII letters, digits, '.', '_' or '-'",
+            "topic name '{}' is illegal: 1 to {NAME_MAX} ASCII letters, digits, '.', '_' or '-'",
             Quote(name)
         ));
     }

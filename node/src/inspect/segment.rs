@@ -12,8 +12,8 @@ use seedlog_core::metadata::OFFSETS_TOPIC;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
-/// Bytes a batch may grow to when it is decompressed.
-const PLAIN_BYTES_MAX: u64 = 256 << 20;
+use crate::consume::PLAIN_BYTES_MAX;
+
 /// Attribute bits, and what they are called.
 const FLAGS: [(i16, &str); 4] = [
     (batch::ATTRIBUTE_LOG_APPEND_TIME, " log-append-time"),

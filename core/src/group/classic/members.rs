@@ -19,7 +19,12 @@ use crate::time::Instant;
 const PROTOCOLS_MAX: usize = 64;
 
 /// Bytes of memory that a member takes beside its texts: its rows and its timer.
-pub(super) const MEMBER_BYTES: u64 = 4 * KEY_BYTES;
+const MEMBER_BYTES: u64 = 4 * KEY_BYTES;
+
+/// Bytes of memory that an id takes which was given out, until somebody joins with it.
+pub(super) fn pending_bytes(id: &str) -> u64 {
+    MEMBER_BYTES + 3 * id.len() as u64
+}
 
 /// Kafka's states of a classic group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! How a classic group goes from one phase to the next, and its timers.
 
-use super::members::{joined_with, synced_with, ClassicGroup, Member, Phase, MEMBER_BYTES};
+use super::members::{joined_with, pending_bytes, synced_with, ClassicGroup, Member, Phase};
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::group::step::{Due, Step};
@@ -138,7 +138,7 @@ impl ClassicGroup {
     pub(super) fn forget_pending(&mut self, step: &mut Step, id: &str) -> bool {
         let was = self.pending.remove(id);
         if was {
-            self.bytes -= MEMBER_BYTES + 3 * id.len() as u64;
+            self.bytes -= pending_bytes(id);
             step.cancel(Due::Session(id.into()));
         }
         was

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::members::{joined_with, synced_with, ClassicGroup, Member, Phase, MEMBER_BYTES};
+use super::members::{joined_with, pending_bytes, synced_with, ClassicGroup, Member, Phase};
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::group::record::ClassicMember;
@@ -82,7 +82,7 @@ impl ClassicGroup {
             Due::Session(saved.member_id.clone()),
             millis(saved.session_ms),
         );
-        self.bytes += MEMBER_BYTES + 3 * saved.member_id.len() as u64;
+        self.bytes += pending_bytes(&saved.member_id);
         self.pending.insert(saved.member_id);
     }
 

@@ -19,6 +19,11 @@ const FIRST_EPOCH: i32 = 1;
 /// group that changes all the time leaves the shard to others (Kafka waits a second, KIP-1263).
 const WORK_PER_MS: usize = 100;
 
+/// Bytes of a member's keys: it has three records, and each names the group.
+pub(super) fn key_bytes(step: &Step, member_id: &str) -> u64 {
+    3 * (KEY_BYTES + (step.group.len() + member_id.len()) as u64)
+}
+
 /// The assignor that most members prefer.
 pub fn preferred_assignor(group: &ConsumerGroup) -> &'static str {
     let votes = |name: &&str| {
@@ -90,9 +95,7 @@ impl<'a> Draft<'a> {
         member: (&str, &MemberValue),
         before: Option<&str>,
     ) -> bool {
-        let bytes = |id: &str, it: &MemberValue| {
-            3 * (KEY_BYTES + (step.group.len() + id.len()) as u64) + it.heap_bytes()
-        };
+        let bytes = |id: &str, it: &MemberValue| key_bytes(step, id) + it.heap_bytes();
         let before = before.and_then(|id| Some(bytes(id, self.group.members.get(id)?)));
         let is_full = before.is_none()
             && self.group.members.len() as u64 >= step.settings().consumer_max_size;

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::draft::Draft;
+use super::draft::{key_bytes, Draft};
 use super::heartbeat::{rising, Refusal};
 use crate::api::*;
 use crate::error_code::ErrorCode;
@@ -14,7 +14,6 @@ use crate::group::assignment::{by_topic, Current, Progress};
 use crate::group::classic::{joined_with, ClassicGroup};
 use crate::group::embedded::{self, by_id, Assignment, Subscription, CONSUMER};
 use crate::group::record::*;
-use crate::group::state::KEY_BYTES;
 use crate::group::step::{millis, Due, Step};
 
 /// A classic member that offers these protocols, and what it says that it has.
@@ -57,11 +56,7 @@ impl Draft<'_> {
             ErrorCode::GroupIdNotFound,
             "this is a classic group whose assignment the broker cannot take over",
         );
-        // Each member becomes three records, and each of those names the group.
-        let keys = classic
-            .members
-            .keys()
-            .map(|id| 3 * (KEY_BYTES + (step.group.len() + id.len()) as u64));
+        let keys = classic.members.keys().map(|id| key_bytes(step, id));
         if !step.has_room(step.stored, keys.sum()) {
             return Err((
                 ErrorCode::GroupMaxSizeReached,
