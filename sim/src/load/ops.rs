@@ -122,7 +122,7 @@ pub fn topic_name(number: usize) -> String {
     }
 }
 
-fn named(number: usize) -> TopicRef {
+pub(super) fn named(number: usize) -> TopicRef {
     TopicRef {
         name: topic_name(number),
         id: Uuid::ZERO,

@@ -172,9 +172,7 @@ pub fn config(node: &Node, running: u16, shard: u16, knobs: Knobs) -> Config {
         advertised: None,
         auto_create_topics: true,
         default_partitions: 1,
-        settings: node
-            .settings
-            .unwrap_or(seedlog_core::config::Settings::DEFAULT),
+        settings: node.settings,
         data_dir: "/data".into(),
         limits: Limits {
             // On every other shard all compressed batches are heavy work.

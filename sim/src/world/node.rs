@@ -61,8 +61,8 @@ pub struct Node {
     pub cluster: usize,
     pub id: NodeId,
     pub clock: Clock,
-    /// What its operator has set; `None` for nothing.
-    pub settings: Option<seedlog_core::config::Settings>,
+    /// What its operator has set.
+    pub settings: seedlog_core::config::Settings,
     pub broker: Option<Broker>,
     /// Shards that the next start, and this one, is told to have.
     pub wanted: u16,
@@ -114,7 +114,7 @@ impl Node {
             cluster,
             id: NodeId(plan.node),
             clock: plan.clock,
-            settings: Some(crate::load::script::settings(plan)),
+            settings: crate::load::script::settings(plan),
             troubles: Troubles::new(plan.clock),
             wanted: plan.shards,
             wanted_before: plan.shards,

@@ -8,7 +8,7 @@ use crate::load::script::OFFSETS;
 pub fn part_of(path: &str) -> Option<Part> {
     let folder = path.strip_prefix("topics/")?.split('.').next()?;
     let (name, index) = folder.rsplit_once('-')?;
-    if name == "__consumer_offsets" {
+    if name == seedlog_core::metadata::OFFSETS_TOPIC {
         return Some((OFFSETS, index.parse().ok()?));
     }
     let (kind, topic) = name.split_once('-')?;

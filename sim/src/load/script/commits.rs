@@ -4,8 +4,9 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use super::process::Process;
-use super::scene::{feed_named, group_name, named, Next, Scene, FEEDS_FROM};
+use super::scene::{feed_named, group_name, Next, Scene, FEEDS_FROM};
 use crate::check::groups::Feed;
+use crate::load::ops::named;
 
 /// A commit of new offsets by a member, or by nobody. Old versions may ask for a retention that is over at once.
 pub(super) fn commit(

@@ -5,10 +5,9 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use super::commits;
-use super::scene::{
-    create, feed_name, group_name, is_created, named, Next, Scene, FEEDS_FROM, GROUPS,
-};
+use super::scene::{create, feed_name, group_name, is_created, Next, Scene, FEEDS_FROM, GROUPS};
 use crate::check::groups::Feed;
+use crate::load::ops::named;
 
 /// The topic that no member reads.
 const OWN: usize = 2;

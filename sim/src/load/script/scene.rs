@@ -3,7 +3,6 @@
 use seedlog_core::api::*;
 use seedlog_core::config::Settings;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::Uuid;
 
 use crate::check::groups::Broken;
 use crate::check::history::History;
@@ -138,13 +137,6 @@ pub fn waits_us(request: &Request) -> u64 {
 
 pub(super) fn group_name(group: usize) -> String {
     format!("g{group}")
-}
-
-pub(super) fn named(topic: usize) -> TopicRef {
-    TopicRef {
-        name: topic_name(topic),
-        id: Uuid::ZERO,
-    }
 }
 
 pub(super) fn feed_name(topic: usize) -> String {

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
-use super::scene::{named, Next, Scene};
+use super::scene::{Next, Scene};
 use crate::check::part::Part;
-use crate::load::ops::fetch_request;
+use crate::load::ops::{fetch_request, named};
 
 /// A partition in the session.
 #[derive(Clone, Copy, Debug, Default)]

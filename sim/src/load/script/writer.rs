@@ -5,9 +5,10 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 
-use super::scene::{create, is_created, named, Next, Scene, KEYED};
+use super::scene::{create, is_created, Next, Scene, KEYED};
+use crate::check::answers::{Api, Why};
 use crate::check::keyed::{Entry, TOMBSTONES_US};
-use crate::load::ops::topic_name;
+use crate::load::ops::{named, topic_name};
 use crate::plan::Choices;
 
 /// The topic is made without compaction, and is given it: from that answer on a record needs a key.
@@ -157,58 +158,36 @@ impl Writer {
     }
 
     pub fn answered(&mut self, response: &Response, scene: &mut Scene) {
-        let (error, wanted) = match response {
-            Response::CreateTopics(told) if is_created(told, scene) => {
-                (ErrorCode::None, ErrorCode::None)
+        match response {
+            Response::CreateTopics(told) => {
+                if is_created(told, scene) {
+                    self.stage = Stage::Alters;
+                }
             }
-            Response::CreateTopics(_) => return,
-            Response::IncrementalAlterConfigs(told) => (told.results[0].error, ErrorCode::None),
+            Response::IncrementalAlterConfigs(told) => match told.results[0].error {
+                ErrorCode::None => self.stage = Stage::SendsKeyless,
+                error if scene.has_timed_out(error) => {}
+                error => scene.unexpected("IncrementalAlterConfigs", error),
+            },
             Response::InitProducerId(told) => {
-                self.producer = (told.error == ErrorCode::None).then_some((
-                    told.producer_id,
-                    told.producer_epoch,
-                    0,
-                ));
-                (told.error, ErrorCode::None)
+                judge(Api::InitProducerId, told.error, Why::Sound, scene);
+                let producer = (told.producer_id, told.producer_epoch, 0);
+                self.producer = (told.error == ErrorCode::None).then_some(producer);
             }
             Response::Produce(told) if self.stage == Stage::SendsKeyless => {
-                (told.topics[0].partitions[0].error, ErrorCode::InvalidRecord)
+                let error = told.topics[0].partitions[0].error;
+                judge(Api::Produce, error, Why::BadContent, scene);
+                if error == ErrorCode::InvalidRecord {
+                    (self.stage, scene.history.keyed.is_ready) = (Stage::Writes, true);
+                }
             }
-            Response::Produce(told) => (
-                self.produced(&told.topics[0].partitions[0], scene),
-                ErrorCode::None,
-            ),
-            _ => (ErrorCode::UnknownServerError, ErrorCode::None),
-        };
-        let (sent_us, now_us) = scene.interval();
-        let is_troubled = match error {
-            ErrorCode::KafkaStorageError => scene.at.troubles.writes_since(sent_us, now_us),
-            ErrorCode::RequestTimedOut => {
-                scene.at.troubles.held_up(sent_us, now_us, false) || scene.has_timed_out(error)
-            }
-            // So InitProducerId says that it has timed out (`check/answers.rs`).
-            ErrorCode::CoordinatorLoadInProgress => {
-                matches!(response, Response::InitProducerId(_))
-                    && scene.has_timed_out(ErrorCode::RequestTimedOut)
-            }
-            _ => false,
-        };
-        if error == wanted {
-            self.stage = match self.stage {
-                Stage::Creates => Stage::Alters,
-                Stage::Alters => Stage::SendsKeyless,
-                Stage::SendsKeyless | Stage::Writes => Stage::Writes,
-            };
-            scene.history.keyed.is_ready = self.stage == Stage::Writes;
-        } else if !is_troubled {
-            scene.unexpected(
-                &format!("the compacted topic's writer, who {:?}", self.stage),
-                error,
-            );
+            Response::Produce(told) => self.produced(&told.topics[0].partitions[0], scene),
+            other => scene.history.violate("answer-shape", format!("{other:?}")),
         }
     }
 
-    fn produced(&mut self, told: &PartitionProduced, scene: &mut Scene) -> ErrorCode {
+    fn produced(&mut self, told: &PartitionProduced, scene: &mut Scene) {
+        judge(Api::Produce, told.error, Why::Sound, scene);
         if told.error == ErrorCode::None {
             let keyed = &mut scene.history.keyed;
             let base = std::mem::replace(&mut keyed.acked, keyed.log.len());
@@ -219,6 +198,13 @@ impl Writer {
                     .violate("compacted-wrong", format!("{told:?}, and {base} is next"));
             }
         }
-        told.error
     }
+}
+
+/// Its answers are held against the same table as those of all other clients.
+fn judge(api: Api, error: ErrorCode, model: Why, scene: &mut Scene) {
+    let whys = scene.at.whys(model, api, (KEYED, 0));
+    scene
+        .history
+        .judge(api, error, &whys, || "the compacted topic".into());
 }
