@@ -103,6 +103,8 @@ error_codes! {
     InvalidProducerEpoch = 47, "INVALID_PRODUCER_EPOCH";
     /// Transactional ids are not available here.
     TransactionalIdAuthorizationFailed = 53, "TRANSACTIONAL_ID_AUTHORIZATION_FAILED";
+    /// There is no authorizer, and so there are no ACLs.
+    SecurityDisabled = 54, "SECURITY_DISABLED";
     /// A disk error reached this partition.
     KafkaStorageError = 56, "KAFKA_STORAGE_ERROR";
     /// The broker has no state for this producer id.

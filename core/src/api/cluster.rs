@@ -1,4 +1,4 @@
-//! What tools ask about the cluster: DescribeCluster, DescribeTopicPartitions, DescribeClientQuotas and
+//! What tools ask about the cluster: DescribeCluster, DescribeTopicPartitions, DescribeAcls, DescribeClientQuotas and
 //! DescribeUserScramCredentials.
 
 use super::metadata::OPERATIONS_OMITTED;
@@ -118,6 +118,45 @@ schema! {
         /// Those that did before they stopped uncleanly.
         last_known_elr: Option<Vec<NodeId>>;
         unused offline_replicas: Vec<NodeId>;
+    }
+}
+
+schema! {
+    /// DescribeAcls (KIP-140). There is no authorizer. Web UIs show that as an empty list, and fail without the API.
+    pub struct DescribeAclsRequest {
+        unused resource_type_filter: i8;
+        unused resource_name_filter: Option<String>;
+        unused pattern_type_filter: i8;
+        unused principal_filter: Option<String>;
+        unused host_filter: Option<String>;
+        unused operation: i8;
+        unused permission_type: i8;
+    }
+
+    /// Answer to DescribeAcls.
+    pub struct DescribeAclsResponse {
+        unused throttle_time_ms: i32;
+        /// Outcome.
+        error: ErrorCode, kafka("error_code");
+        /// What went wrong, for people.
+        error_message: Option<String>;
+        unused resources: Vec<GuardedResource>;
+    }
+
+    /// The ACLs of one resource.
+    pub struct GuardedResource {
+        unused resource_type: i8;
+        unused resource_name: String;
+        unused pattern_type: i8;
+        unused acls: Vec<Acl>;
+    }
+
+    /// One of them.
+    pub struct Acl {
+        unused principal: String;
+        unused host: String;
+        unused operation: i8;
+        unused permission_type: i8;
     }
 }
 

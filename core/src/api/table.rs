@@ -31,6 +31,7 @@ macro_rules! with_apis {
                 InitProducerId = 22, InitProducerIdRequest -> InitProducerIdResponse, versions(0, 5), flexible_since(2);
                 OffsetForLeaderEpoch = 23, OffsetForLeaderEpochRequest -> OffsetForLeaderEpochResponse,
                     versions(2, 4), flexible_since(4);
+                DescribeAcls = 29, DescribeAclsRequest -> DescribeAclsResponse, versions(1, 3), flexible_since(2);
                 DescribeConfigs = 32, DescribeConfigsRequest -> DescribeConfigsResponse,
                     versions(1, 4), flexible_since(4);
                 AlterConfigs = 33, AlterConfigsRequest -> AlterConfigsResponse, versions(0, 2), flexible_since(2);

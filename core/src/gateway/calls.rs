@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::call::{Awaited, Call};
-use super::describing::no_users;
+use super::describing::{no_acls, no_users};
 use super::metadata::Cluster;
 use super::partial::Asks;
 use super::split::split;
@@ -100,6 +100,7 @@ impl Gateway {
             Request::DescribeTopicPartitions(it) => {
                 Response::DescribeTopicPartitions(cluster.describe_partitions(&it))
             }
+            Request::DescribeAcls(_) => Response::DescribeAcls(no_acls()),
             Request::DescribeClientQuotas(_) => Response::DescribeClientQuotas(Default::default()),
             Request::DescribeUserScramCredentials(it) => {
                 Response::DescribeUserScramCredentials(no_users(it))

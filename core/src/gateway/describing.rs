@@ -195,6 +195,14 @@ fn described(index: i32, state: &PartitionState) -> DescribedPartition {
     }
 }
 
+/// Answer DescribeAcls as Kafka does without an authorizer (`AclApis.scala`).
+pub fn no_acls() -> DescribeAclsResponse {
+    DescribeAclsResponse {
+        error: ErrorCode::SecurityDisabled,
+        error_message: Some("this broker has no authorizer".into()),
+    }
+}
+
 /// Answer DescribeUserScramCredentials, where there are no users.
 pub fn no_users(
     request: DescribeUserScramCredentialsRequest,

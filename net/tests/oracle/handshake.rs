@@ -136,6 +136,7 @@ fn a_version_that_was_served_once_is_still_served() {
         (ApiKey::SyncGroup, 0, 5),
         (ApiKey::DescribeGroups, 0, 6),
         (ApiKey::ListGroups, 0, 5),
+        (ApiKey::DescribeAcls, 1, 3),
         (ApiKey::DescribeConfigs, 1, 4),
         (ApiKey::AlterConfigs, 0, 2),
         (ApiKey::DescribeLogDirs, 1, 5),

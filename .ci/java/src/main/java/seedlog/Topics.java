@@ -22,10 +22,12 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaFuture;
 import org.apache.kafka.common.Node;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.acl.AclBindingFilter;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.errors.InvalidConfigurationException;
 import org.apache.kafka.common.errors.InvalidPartitionsException;
 import org.apache.kafka.common.errors.OffsetOutOfRangeException;
+import org.apache.kafka.common.errors.SecurityDisabledException;
 import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -165,6 +167,8 @@ final class Topics {
         check.same("a size with records", true, folder.replicaInfos().get(FIRST).size() > 0);
         check.same("the size without", 0L, folder.replicaInfos().get(new TopicPartition(TOPIC, 1)).size());
         check.same("room", true, folder.usableBytes().orElse(0) > 0);
+        // Web UIs take this error for an empty list.
+        check.refused("ACLs", SecurityDisabledException.class, admin.describeAcls(AclBindingFilter.ANY).values());
     }
 
     private long offset(OffsetSpec spec) throws Exception {
