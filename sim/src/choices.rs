@@ -43,6 +43,11 @@ impl Choices {
         self.below(whole) < part
     }
 
+    /// One of these, which are not none.
+    pub fn pick<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len() as u64) as usize]
+    }
+
     /// 32 bytes, for a shard's seed.
     pub fn seed(&mut self) -> [u8; 32] {
         let mut seed = [0; 32];

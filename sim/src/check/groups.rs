@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::drill::Drill;
+
 /// A partition that groups read: the number of its topic, and its index.
 pub type Feed = (usize, i32);
 /// A broken rule, and what happened.
@@ -43,6 +45,8 @@ pub struct Standing {
     pub subscribed_us: Option<u64>,
     /// Its partitions, and when it was given each.
     pub held: BTreeMap<Feed, u64>,
+    /// It was told to give some up or to join again, and has not.
+    pub is_asked: bool,
 }
 
 /// One group.
@@ -56,10 +60,8 @@ pub struct Group {
     standings: BTreeMap<usize, Standing>,
     /// When each slot has last asked to be a static member, by the instance.
     pub claims: BTreeMap<(usize, usize), u64>,
-    /// Its first member has died, and nobody takes its place.
-    pub has_lost_one: bool,
-    /// It has been seen stable after the last fault.
-    pub has_converged: bool,
+    /// Slots that nobody takes for now.
+    pub absent: BTreeSet<usize>,
 }
 
 impl Group {
@@ -93,6 +95,18 @@ impl Group {
             && writes
                 .iter()
                 .any(|it| it.offset == offset && it.done_us != OPEN)
+    }
+
+    /// A commit has been acknowledged or read.
+    pub fn has_offsets(&self) -> bool {
+        let mut all = self.writes.values().flatten();
+        all.any(|it| it.offset >= 0 && it.done_us != OPEN)
+    }
+
+    /// This commit was sent, and nobody knows yet that it counts.
+    pub fn is_open(&self, feed: Feed, offset: i64) -> bool {
+        let mut all = self.writes.get(&feed).into_iter().flatten();
+        offset >= 0 && all.any(|it| it.offset == offset && it.done_us == OPEN)
     }
 
     fn register(&mut self, feed: Feed) -> &mut Vec<Write> {
@@ -197,11 +211,14 @@ impl Group {
         let topics = BTreeSet::from_iter(all().flat_map(|it| it.topics.iter().copied()));
         let wanted = topics
             .iter()
-            .flat_map(|topic| (0..partitions[*topic]).map(|index| (*topic, index)));
+            .filter_map(|topic| Some((*topic, *partitions.get(*topic)?)))
+            .flat_map(|(topic, count)| (0..count).map(move |index| (topic, index)));
         let mut held = Vec::from_iter(all().flat_map(|it| it.held.keys().copied()));
         held.sort_unstable();
         let is_served = |it: &Standing| {
-            !it.held.is_empty() && it.held.keys().all(|feed| it.topics.contains(&feed.0))
+            !it.is_asked
+                && !it.held.is_empty()
+                && it.held.keys().all(|feed| it.topics.contains(&feed.0))
         };
         let is_stable = all().count() == members && all().all(is_served) && wanted.eq(held);
         (!is_stable).then(|| format!("{:?} of {partitions:?} partitions", self.standings))
@@ -219,6 +236,31 @@ pub struct Groups {
     pub may_have_grown: bool,
     /// Offsets committed so far: each commit has a new one.
     pub commits: i64,
+    /// Times that an offset was read before its commit was acknowledged.
+    pub early_reads: u64,
+    /// The faults are over, and all clients without a script are done.
+    pub are_alone: bool,
+    /// The drill that is under way.
+    pub drill: Option<Drill>,
+    /// When a drill has last changed something, microseconds.
+    pub changed_us: u64,
+    /// The operator is done with members.
+    pub are_dismissed: bool,
+}
+
+impl Groups {
+    /// G6: what keeps this group of so many slots from being stable, by what its members have sent since then.
+    pub fn unstable(&self, number: usize, slots: usize, since_us: u64) -> Option<String> {
+        let is_ordered = self.drill.as_ref().is_some_and(|it| !it.orders.is_empty());
+        let is_known = !is_ordered && !self.may_have_grown && !self.partitions.is_empty();
+        let why = match self.all.get(&number).filter(|_| is_known) {
+            Some(group) => {
+                group.unstable(slots - group.absent.len(), &self.partitions, since_us)?
+            }
+            None => "it has not begun, or is being changed".into(),
+        };
+        Some(format!("group {number}: {why}"))
+    }
 }
 
 #[cfg(test)]
@@ -238,6 +280,7 @@ mod tests {
             topics: [0].into(),
             subscribed_us: Some(1),
             held: [(FEED, from_us)].into(),
+            is_asked: false,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Checks that see only what clients see, and what the plan's faults explain.
 
 pub mod answers;
+pub mod drill;
 pub mod groups;
 pub mod history;
 pub mod keyed;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use seedlog_core::disk::{DiskDone, DiskError, DiskRequest, DiskResult};
+use seedlog_core::log::SegmentName;
 
 use crate::plan::FaultKind;
 pub use damage::Decayed;
@@ -43,6 +44,8 @@ pub struct SimDisk {
     store: Store,
     /// Calls that fail once: the next one of this kind on a path that ends so.
     armed: Vec<(FaultKind, &'static str)>,
+    /// The same for the next one on a segment that compaction makes.
+    armed_for_compacted: Vec<FaultKind>,
     /// Writes to the segments below this folder fail.
     pub broken: Option<String>,
     /// Bytes that files can still grow by; `None` if there is no end to them.
@@ -69,6 +72,12 @@ fn reach(kind: FaultKind, value: u64) -> &'static str {
         _ => &[""],
     };
     endings[value as usize % endings.len()]
+}
+
+/// The file is of a segment that compaction has made.
+fn is_compacted(path: &str) -> bool {
+    let name = path.rsplit('/').next().and_then(SegmentName::of_file);
+    name.is_some_and(|it| it.cleaning > 0)
 }
 
 /// What an operation is on: those of one name end in the order asked for.
@@ -107,6 +116,13 @@ pub fn concerns(request: &DiskRequest, name: &str) -> bool {
 impl SimDisk {
     /// The next call of this kind fails, or goes wrong; `value` says on which kind of file, or how many do.
     pub fn arm(&mut self, kind: FaultKind, value: u64) {
+        if kind == FaultKind::CompactedError {
+            use FaultKind::{ReadError, ShortWrite, SyncError, WriteError};
+            let kinds = [WriteError, ShortWrite, SyncError, ReadError];
+            return self
+                .armed_for_compacted
+                .push(kinds[value as usize % kinds.len()]);
+        }
         // Who has a file open in a folder keeps it there for a while.
         let times = match kind {
             FaultKind::RemoveDirError => 1 + value % 4,
@@ -125,10 +141,15 @@ impl SimDisk {
     fn struck(&mut self, kind: FaultKind, path: &str) -> bool {
         let strikes =
             |(armed, ending): &(FaultKind, &str)| *armed == kind && path.ends_with(ending);
-        let Some(at) = self.armed.iter().position(strikes) else {
+        let is_aimed = |armed: &FaultKind| *armed == kind && is_compacted(path);
+        if let Some(at) = self.armed.iter().position(strikes) {
+            self.armed.remove(at);
+        } else if let Some(at) = self.armed_for_compacted.iter().position(is_aimed) {
+            self.armed_for_compacted.remove(at);
+            self.fired.push(FaultKind::CompactedError.name());
+        } else {
             return false;
-        };
-        self.armed.remove(at);
+        }
         self.fired.push(kind.name());
         true
     }
@@ -282,6 +303,7 @@ impl SimDisk {
     /// No more faults from here on; the damage done stays.
     pub fn heal(&mut self) {
         self.armed.clear();
+        self.armed_for_compacted.clear();
         (self.room, self.broken) = (None, None);
     }
 

@@ -163,8 +163,8 @@ impl Client {
         if self.audited.is_some() {
             return 100;
         }
-        // Now and then longer than its socket may take nothing.
-        if self.draw("away").chance(1, 200) {
+        // Now and then longer than its socket may take nothing. A script knows when it stays away.
+        if self.script.is_none() && self.draw("away").chance(1, 200) {
             return 1_200_000;
         }
         self.draw("think").between(100, 16_000)

@@ -86,6 +86,10 @@ kinds! {
     ClockJump = "clock-jump";
     /// The disk answers nothing for longer than requests wait.
     LongStall = "long-stall";
+    /// A write, sync or read of a segment that compaction makes fails, once.
+    CompactedError = "compacted-error";
+    /// For a while some reads of the compacted topic are overtaken by whatever follows them, a removal too.
+    LateReads = "late-reads";
     }
 }
 
@@ -119,7 +123,8 @@ kinds! {
     LongNames = "long-names";
     /// The journals have a file system of their own: one of the two is full at a time.
     JournalDisk = "journal-disk";
-    /// Two groups of three members each, and their operator.
+    /// Two groups of three members each, and their operator. After the faults, drills: with a crash or a pause of the
+    /// broker in some, unless the plan has no faults.
     Groups = "groups";
     /// A compacted topic with a writer and a reader.
     Compaction = "compaction";

@@ -328,6 +328,8 @@ fn meaning(name: &str) -> &'static str {
         "disk-full" => "nothing can grow for a while",
         "clock-jump" => "the broker's wall clock is wrong for a while",
         "stall" => "the disk answers late",
+        "compacted-error" => "a call on a segment that compaction makes is to fail",
+        "late-reads" => "some reads of the compacted topic are overtaken",
         "long-stall" => "the disk answers nothing for longer than requests wait",
         "bit-rot" => "a stored bit flips",
         "read-error" => "the next read of a segment fails",

@@ -57,6 +57,7 @@ impl View<'_> {
             Ok(responses) => responses,
             Err(close) => return self.history.violate("wire", close.reason),
         };
+        let early_reads = self.history.groups.early_reads;
         for (correlation, response) in responses {
             let client = &mut self.clients[number];
             let Some(waiting) = client.waiting.pop_front() else {
@@ -85,6 +86,7 @@ impl View<'_> {
             }
         }
         self.audit_progress(number);
+        self.judge_early_reads(early_reads);
         if self.history.acked_batches >= self.progress.acked_at_oracle + BATCHES_PER_ORACLE {
             self.progress.acked_at_oracle = self.history.acked_batches;
             self.power_cut_oracle();

@@ -108,6 +108,9 @@ impl View<'_> {
     /// The disk takes its time over each operation, and those of one file end in their order.
     fn give_to_disk(&mut self, shard: usize, op: DiskOp) {
         let life = self.node.life;
+        if let Some(done) = self.late_read(&op.request) {
+            return self.at(done, Event::Disk { life, shard, op });
+        }
         let path = number_of(path_of(&op.request));
         let times = match self.now_us < self.node.slow.0 {
             true => self.node.slow.1,

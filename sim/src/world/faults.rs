@@ -186,6 +186,7 @@ impl View<'_> {
                 let until = self.now_us + 50_000 + fault.value % 800_000;
                 self.goes_slowly(until, 10 + (fault.value >> 20) % 90);
             }
+            FaultKind::LateReads => self.node.reads_late_until = self.now_us + 2_000_000,
             FaultKind::BitRot
             | FaultKind::LatentSector
             | FaultKind::SealRot
@@ -295,6 +296,7 @@ impl View<'_> {
             self.node.changed.insert(path);
         }
         self.note_rows(shard, &op.request, &result);
+        self.judge_removal(&op.request);
         self.deliver(shard, Input::Disk { op: op.op, result });
     }
 }

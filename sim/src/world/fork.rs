@@ -242,7 +242,6 @@ impl Fork {
     }
 
     pub fn fetch(&mut self, readings: &[&mut Reading]) -> Vec<PartitionFetched> {
-        self.calls += 1;
         let mut request = fetch_request((0, 0), 0, 0);
         request.max_bytes = i32::MAX;
         request.topics.clear();
@@ -253,21 +252,27 @@ impl Fork {
         for topic in &mut request.topics {
             topic.partitions[0].max_bytes = FORK_FETCH_BYTES;
         }
-        let input = Input::Client {
-            conn: ConnId(1),
-            call: CallId(self.calls),
-            request: Request::Fetch(request),
-            held: 1_000,
-        };
-        self.inputs.push_back((0, input));
-        self.now.mono = Instant(self.now.mono.0 + 1);
-        self.run();
-        match self.replies.pop() {
+        match self.ask(Request::Fetch(request)) {
             Some(Response::Fetch(response)) => {
                 let topics = response.topics.into_iter();
                 topics.flat_map(|topic| topic.partitions).collect()
             }
             _ => Vec::new(),
         }
+    }
+
+    /// The answer, unless it waits for time to pass.
+    pub fn ask(&mut self, request: Request) -> Option<Response> {
+        self.calls += 1;
+        let input = Input::Client {
+            conn: ConnId(1),
+            call: CallId(self.calls),
+            request,
+            held: 1_000,
+        };
+        self.inputs.push_back((0, input));
+        self.now.mono = Instant(self.now.mono.0 + 1);
+        self.run();
+        self.replies.pop()
     }
 }

@@ -337,12 +337,14 @@ impl View<'_> {
     pub(super) fn at_client_end(&mut self, conn: ConnId) {
         let now = self.now_us;
         let calm = self.plan.faults.is_empty();
+        // In drills a member is silent only when it is told to be.
+        let is_drilled = self.history.groups.are_alone && self.progress.audit.is_none();
         let mut choice = self.draws.of("split-down", conn.0);
         let Some(link) = self.link(conn) else {
             return;
         };
         let client = link.client;
-        if choice.chance(1, 400) {
+        if choice.chance(1, 400) && !is_drilled {
             // Where nothing fails, not so long that the broker gives it up (`stalled_reader_ms`).
             let longest = if calm { 300_000 } else { 1_200_000 };
             let wait = choice.between(20_000, longest);

@@ -81,6 +81,8 @@ pub struct Node {
     pub slow: (u64, u64),
     /// By then all that it was given while it was slow has ended.
     pub slow_end: u64,
+    /// Until then some reads of the compacted topic are late.
+    pub reads_late_until: u64,
     pub paused_until: u64,
     /// When the last message on each link arrives.
     pub link_free: BTreeMap<(ConnId, bool), u64>,
@@ -119,6 +121,7 @@ impl Node {
             wanted: plan.shards,
             wanted_before: plan.shards,
             slow: (0, 1),
+            reads_late_until: 0,
             monitor: Monitor::new(&plan.topics),
             ..Node::default()
         }

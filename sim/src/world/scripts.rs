@@ -1,18 +1,39 @@
-//! Scripted clients take their steps, and what the coordinators have is compared with what a start would find.
+//! Scripted clients take their steps, and what they and the coordinators have is compared with what a start would find.
 
+use seedlog_core::disk::DiskRequest;
 use seedlog_core::shard::Shard;
 
 use super::event::Event;
 use super::fork::Fork;
+use super::paths::part_of;
 use super::view::View;
+use crate::check::watch::Watch;
+use crate::load::client::Client;
 use crate::load::moment::Moment;
 use crate::load::ops::Op;
-use crate::load::script::Next;
+use crate::load::script::{read_after_cut, Next, Scene, KEYED, OFFSETS};
+use crate::plan::{Fault, FaultKind};
+
+/// A drill stops the process for so long, microseconds: longer than any session.
+const DRILL_PAUSE_US: u64 = 2_500_000;
+/// The power is cut for a copy of the disk after one in so many removals of a compacted segment.
+const REMOVALS_PER_CUT: u64 = 12;
 
 impl View<'_> {
     /// A scripted client has a connection, and nothing under way.
     pub(super) fn follow_script(&mut self, number: usize) {
         let now_us = self.now_us;
+        let groups = &mut self.history.groups;
+        let is_over = |it: &Client| {
+            it.script
+                .as_ref()
+                .map_or(it.is_done(), |it| it.calm_us <= now_us)
+        };
+        groups.are_alone = self.clients.iter().all(is_over);
+        if let Some(kind) = groups.drill.as_mut().and_then(|it| it.take_blow()) {
+            self.strike(kind);
+            return self.at(now_us + 1, Event::Act { client: number });
+        }
         let at = Moment {
             sent_us: now_us,
             now_us,
@@ -37,6 +58,68 @@ impl View<'_> {
                 self.clients[number].left = 0;
                 self.maybe_audit();
             }
+        }
+    }
+
+    fn strike(&mut self, kind: FaultKind) {
+        self.mark("drill-blow");
+        let value = self.draws.of("blow", 0).below(1 << 32);
+        self.fault(Fault {
+            at_us: self.now_us,
+            kind,
+            value,
+        });
+        if kind == FaultKind::Pause {
+            self.pause_until(self.now_us + DRILL_PAUSE_US);
+        }
+    }
+
+    /// A client has had answers, before which so many offsets were read early. What it was told is durable: a
+    /// disk that is as quick as ever has made it so before the answer is there, whatever the broker has waited for.
+    pub(super) fn judge_early_reads(&mut self, before: u64) {
+        let is_slow = self.now_us < self.node.stalled_until.max(self.node.slow_end);
+        if is_slow && before < self.history.groups.early_reads {
+            self.cut_under_scripts();
+        }
+    }
+
+    /// The disk has done this. If it has removed what compaction has replaced, what replaces that is durable.
+    pub(super) fn judge_removal(&mut self, request: &DiskRequest) {
+        let DiskRequest::Unlink { file } = request else {
+            return;
+        };
+        let is_compacted = part_of(file).is_some_and(|it| matches!(it.0, KEYED | OFFSETS));
+        let is_segment = is_compacted && file.ends_with(".log");
+        if is_segment && self.draws.of("removal-cut", 0).chance(1, REMOVALS_PER_CUT) {
+            self.cut_under_scripts();
+        }
+    }
+
+    /// The power-cut oracle, for the compacted topic and for committed offsets.
+    fn cut_under_scripts(&mut self) {
+        if self.settings.watch == Watch::ClientsOnly || self.progress.audit.is_some() {
+            return;
+        }
+        self.mark("cut-under-scripts");
+        let disk = self.fork_disk(&mut self.draws_of("scripts", self.now_us), true);
+        let mut fork = Fork::boot(self, disk);
+        if let Some(reason) = fork.fatal.take() {
+            return self.history.violate("power-cut", reason);
+        }
+        let mut scene = Scene {
+            at: Moment {
+                sent_us: self.now_us,
+                now_us: self.now_us,
+                troubles: &self.node.troubles,
+            },
+            choice: self.draws.of("after-cut", 0),
+            history: self.history,
+            calm_us: u64::MAX,
+            is_quiet: false,
+        };
+        if let Err((rule, text)) = read_after_cut(&mut scene, &mut |request| fork.ask(request)) {
+            self.history
+                .violate("power-cut", format!("{rule} after a power cut: {text}"));
         }
     }
 

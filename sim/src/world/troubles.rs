@@ -1,6 +1,7 @@
 //! What faults reach, told to the checks: stored ranges, the disk, and time that the broker stood still. A
 //! call that nothing explains must be answered in time.
 
+use seedlog_core::disk::DiskRequest;
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
@@ -129,6 +130,26 @@ impl View<'_> {
         self.node.troubles.no_writes(self.now_us, until_us);
         self.node.slow = (until_us, times);
         self.node.slow_end = self.node.slow_end.max(until_us + SLOWEST_US * times);
+    }
+
+    /// When this operation ends, if it is one of the reads that are late. What waits behind it may wait that long.
+    pub(super) fn late_read(&mut self, request: &DiskRequest) -> Option<u64> {
+        let DiskRequest::Read { file, .. } = request else {
+            return None;
+        };
+        if self.now_us >= self.node.reads_late_until || part_of(file) != Some((KEYED, 0)) {
+            return None;
+        }
+        let mut draw = self.draws.of("late-read", 0);
+        // Rows are seldom read.
+        if !draw.chance(1, if file.ends_with(".seal") { 2 } else { 8 }) {
+            return None;
+        }
+        let done = self.now_us.max(self.node.stalled_until) + draw.between(20_000, 200_000);
+        self.mark("late-reads");
+        self.stands_still(self.node.stalled_until, done);
+        self.node.troubles.no_writes(self.now_us, done);
+        Some(done)
     }
 
     /// The broker stands still until then, which is later than it would have.

@@ -7,6 +7,7 @@ use seedlog_core::group::embedded::{self, Assignment, PartitionsByName, Subscrip
 use super::member::Member;
 use super::process::{Phase, Process};
 use super::scene::{feed_name, feed_named, group_name, Next, Scene, REBALANCE_MS, SESSION_MS};
+use crate::check::drill::Deed;
 
 impl Member {
     pub(super) fn classic_request(&mut self, me: &mut Process, scene: &mut Scene) -> Next {
@@ -50,7 +51,7 @@ impl Member {
         let subscription = Subscription {
             topics: me.topics.iter().copied().map(feed_name).collect(),
             // A join with other bytes than before begins a rebalance.
-            user_data: Some(me.partitions.iter().map(|it| *it as u8).collect()),
+            user_data: Some(format!("{:?} {}", me.partitions, me.subscriptions).into()),
             generation: me.epoch,
             ..Subscription::default()
         };
@@ -98,13 +99,18 @@ impl Member {
                     }
                     // A generation counts once its leader has synced: until then a crash may forget the member.
                     (me.epoch, me.alive_us) = (told.generation_id, None);
-                    me.phase = Phase::Syncs(assign(told, &scene.history.groups.partitions));
+                    me.phase = match self.does(Deed::SkipsSync, me, scene) {
+                        true => Phase::Works,
+                        false => Phase::Syncs(assign(told, &scene.history.groups.partitions)),
+                    };
+                    self.takes_step(scene);
                 }
                 told.error
             }
             Response::SyncGroup(told) => {
                 if told.error == ErrorCode::None {
                     scene.history.mark("member-synced");
+                    self.takes_step(scene);
                     me.synced = (me.id.clone(), me.epoch);
                     let given = embedded::read::<Assignment>(&told.assignment).unwrap_or_default();
                     for row in given.topics {
@@ -115,15 +121,22 @@ impl Member {
                     }
                     (me.phase, me.subscribed_us) = (Phase::Works, Some(scene.at.now_us));
                     // A static member that comes back is given what it had, whatever it subscribes to now.
-                    if me.instance.is_some() && !is_as_subscribed(me) {
+                    if me.instance.is_some() && !me.is_as_before && !is_as_subscribed(me) {
                         me.partitions.clear();
                     }
+                    me.is_as_before = true;
                 }
                 told.error
             }
             Response::Heartbeat(told) => {
                 if told.error == ErrorCode::None {
-                    me.alive_us = Some(scene.at.sent_us);
+                    me.alive_us = Some(scene.at.sent_us).filter(|_| !me.misbehaves);
+                }
+                // Who is told to join again has its partitions until it does.
+                if told.error == ErrorCode::RebalanceInProgress {
+                    me.revoking = me.held.keys().copied().collect();
+                }
+                if matches!(told.error, ErrorCode::None | ErrorCode::RebalanceInProgress) {
                     self.stands(me, scene);
                 }
                 told.error

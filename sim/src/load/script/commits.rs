@@ -4,8 +4,8 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use super::process::Process;
-use super::scene::{feed_named, group_name, Next, Scene, FEEDS_FROM};
-use crate::check::groups::Feed;
+use super::scene::{feed_named, group_name, Next, Scene, FEEDS_FROM, MOST_PARTITIONS, OWN};
+use crate::check::groups::{Broken, Feed, Group};
 use crate::load::ops::named;
 
 /// A commit of new offsets by a member, or by nobody. Old versions may ask for a retention that is over at once.
@@ -97,7 +97,21 @@ pub(super) fn committed(
     last
 }
 
+/// Every partition that this topic may come to have.
+pub(super) fn feeds_of(topic: usize) -> impl Iterator<Item = Feed> {
+    (0..MOST_PARTITIONS).map(move |index| (topic, index))
+}
+
+pub(super) fn all_feeds() -> Vec<Feed> {
+    (0..=OWN).flat_map(feeds_of).collect()
+}
+
 pub(super) fn fetch(group: usize, feeds: &[Feed], scene: &mut Scene) -> Next {
+    let request = query(group, feeds, scene.choice.chance(1, 2));
+    Next::Send(request, Some((9, scene.choice.between(2, 9) as i16)))
+}
+
+pub(super) fn query(group: usize, feeds: &[Feed], require_stable: bool) -> Request {
     let topics = feeds.chunk_by(|a, b| a.0 == b.0).map(|feeds| TopicIndexes {
         topic: named(FEEDS_FROM + feeds[0].0),
         partitions: feeds.iter().map(|it| it.1).collect(),
@@ -107,16 +121,19 @@ pub(super) fn fetch(group: usize, feeds: &[Feed], scene: &mut Scene) -> Next {
         topics: Some(topics.collect()),
         ..Default::default()
     };
-    let request = OffsetFetchRequest {
+    Request::OffsetFetch(OffsetFetchRequest {
         single: query.clone(),
         groups: vec![query],
-        require_stable: scene.choice.chance(1, 2),
+        require_stable,
         by_id: false,
-    };
-    Next::Send(
-        Request::OffsetFetch(request),
-        Some((9, scene.choice.between(2, 9) as i16)),
-    )
+    })
+}
+
+fn rows(told: &GroupOffsets) -> impl Iterator<Item = (Feed, &PartitionCommitted)> {
+    told.topics.iter().flat_map(|row| {
+        let topic = feed_named(&row.topic.name).unwrap_or_default();
+        row.partitions.iter().map(move |it| ((topic, it.index), it))
+    })
 }
 
 pub(super) fn fetched(group: usize, told: &OffsetFetchResponse, scene: &mut Scene) -> ErrorCode {
@@ -124,28 +141,31 @@ pub(super) fn fetched(group: usize, told: &OffsetFetchResponse, scene: &mut Scen
         told.groups.first().unwrap_or(&told.single),
         scene.interval(),
     );
-    if told.error != ErrorCode::None {
-        return told.error;
+    if told.error == ErrorCode::None {
+        let groups = &mut scene.history.groups;
+        let model = groups.all.entry(group).or_default();
+        groups.early_reads +=
+            u64::from(rows(told).any(|(feed, it)| model.is_open(feed, it.offset)));
+        let verdict = judge_fetched(model, told, interval);
+        scene.judge(verdict.map_err(|(rule, text)| (rule, format!("group {group}: {text}"))));
+        rows(told).for_each(|_| scene.history.mark("offset-fetched"));
     }
-    for row in &told.topics {
-        for part in &row.partitions {
-            let feed = (feed_named(&row.topic.name).unwrap_or_default(), part.index);
-            let metadata = if part.offset < 0 {
-                String::new()
-            } else {
-                part.offset.to_string()
-            };
-            if part.error != ErrorCode::None || part.metadata != Some(metadata) {
-                scene.history.violate("G2", format!("{feed:?}: {part:?}"));
-            }
-            scene.history.mark("offset-fetched");
-            let verdict = scene.history.groups.all.entry(group).or_default().read(
-                feed,
-                part.offset,
-                interval,
-            );
-            scene.judge(verdict.map_err(|(rule, text)| (rule, format!("group {group}: {text}"))));
+    told.error
+}
+
+/// G2, of an answer without an error.
+pub(super) fn judge_fetched(
+    model: &mut Group,
+    told: &GroupOffsets,
+    interval: (u64, u64),
+) -> Result<(), Broken> {
+    rows(told).try_for_each(|(feed, part)| {
+        let metadata = Some(part.offset)
+            .filter(|it| *it >= 0)
+            .map(|it| it.to_string());
+        if part.error != ErrorCode::None || part.metadata != Some(metadata.unwrap_or_default()) {
+            return Err(("G2", format!("{feed:?}: {part:?}")));
         }
-    }
-    ErrorCode::None
+        model.read(feed, part.offset, interval)
+    })
 }

@@ -1,14 +1,14 @@
 //! A place in a group, taken by one process after another: each speaks one of the two protocols, is static or not,
 //! and leaves, dies, or stands still until it is a zombie.
 
-use std::collections::BTreeSet;
-
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use super::commits;
-use super::process::{Phase, Process};
-use super::scene::{group_name, waits_us, Next, Scene, HEARTBEAT_MS, MEMBERS, SESSION_MS};
+use super::mischief::Fate;
+use super::process::{some_topics, Phase, Process};
+use super::scene::{group_name, waits_us, Next, Scene, HEARTBEAT_MS, LATE, MEMBERS, SESSION_MS};
+use crate::check::drill::Deed;
 use crate::check::groups::{Group, Standing};
 use crate::load::moment::SLOW_US;
 use crate::plan::Choices;
@@ -25,6 +25,8 @@ pub struct Member {
     pub(super) me: Option<Process>,
     /// How the last process began: half of them are started again as they were.
     last: Option<Process>,
+    /// The next process, if a drill has said which.
+    pub(super) again: Option<Process>,
     next_us: u64,
     beat_us: u64,
 }
@@ -39,6 +41,7 @@ impl Member {
             joins: 0,
             me: None,
             last: None,
+            again: None,
             next_us: 0,
             beat_us: 0,
         }
@@ -53,7 +56,11 @@ impl Member {
             .last
             .take()
             .filter(|_| !scene.is_calm() && scene.choice.chance(1, 2));
-        let process = again.unwrap_or_else(|| self.draw_process(scene));
+        let process = self
+            .again
+            .take()
+            .or(again)
+            .unwrap_or_else(|| self.draw_process(scene));
         self.last.insert(process).clone()
     }
 
@@ -66,7 +73,7 @@ impl Member {
         };
         let by_regex = !is_classic && scene.choice.chance(1, 3);
         let topics = if by_regex {
-            [0, 1].into()
+            (0..=LATE).collect()
         } else {
             some_topics(&mut scene.choice)
         };
@@ -81,8 +88,14 @@ impl Member {
 
     pub fn next(&mut self, scene: &mut Scene) -> Next {
         let now_us = scene.at.now_us;
-        if (self.slot == 0 && self.model(scene).has_lost_one) || self.is_done(scene) {
+        if scene.history.groups.are_dismissed || (scene.is_calm() && scene.is_damaged(self.group)) {
             return Next::Done;
+        }
+        if self.me.is_none() && self.model(scene).absent.contains(&self.slot) {
+            if self.take_order(scene).is_none() {
+                return Next::Wait(now_us.max(scene.calm_us) + 100_000);
+            }
+            self.model(scene).absent.remove(&self.slot);
         }
         if scene.history.groups.partitions.is_empty() {
             return Next::Wait(now_us + 50_000);
@@ -91,32 +104,18 @@ impl Member {
             return Next::Wait(self.next_us);
         }
         let mut me = self.me.take().unwrap_or_else(|| self.start(scene));
-        let is_intruder = me.instance.is_some_and(|it| it != self.slot) && scene.is_calm();
-        match scene.choice.below(if scene.is_calm() { 1 } else { 90 }) {
-            n if n == 1 || n == 7 || is_intruder => {
+        match self.mischief(&mut me, scene) {
+            Fate::GoesOn => {}
+            Fate::Sleeps(until_us) => {
+                // It wakes up in the middle of its work, and may commit before it hears what has become of it.
+                (self.me, self.beat_us) = (Some(me), until_us + 30_000);
+                return Next::Wait(until_us);
+            }
+            Fate::Ends(next_us) => {
                 scene.history.mark("member-died");
                 self.model(scene).falls(self.slot);
-                let is_for_good = self.slot == 0 && !scene.is_calm() && scene.choice.chance(1, 3);
-                self.model(scene).has_lost_one |= is_for_good;
-                let most_us = if n == 1 { 2 * SESSION_US } else { 50_000 };
-                return Next::Wait(now_us + scene.choice.between(1, most_us));
+                return Next::Wait(next_us);
             }
-            2 | 8 if !me.held.is_empty() => {
-                // It wakes up in the middle of its work, and may commit before it hears what has become of it.
-                self.me = Some(me);
-                let wakes_us = now_us + scene.choice.between(SESSION_US / 2, 3 * SESSION_US);
-                self.beat_us = wakes_us + 30_000;
-                return Next::Wait(wakes_us);
-            }
-            3 | 4 if me.phase == Phase::Works => {
-                self.give_up(&mut me, scene);
-                (me.phase, me.alive_us) = (Phase::Leaves, None);
-            }
-            5 | 6 if !me.is_classic && me.phase == Phase::Works => {
-                (me.topics, me.by_regex, me.subscribed_us) =
-                    (some_topics(&mut scene.choice), false, None);
-            }
-            _ => {}
         }
         let next = self.request(&mut me, scene);
         self.me = Some(me);
@@ -144,7 +143,12 @@ impl Member {
                     .copied()
                     .filter(|_| scene.choice.chance(2, 3)),
             );
-            return match scene.choice.below(3) {
+            // Drills are about membership, and would be mostly commits.
+            let rarity = if scene.is_calm() { 12 } else { 3 };
+            if let Some(next) = self.stale_commit(me, scene) {
+                return next;
+            }
+            return match scene.choice.below(rarity) {
                 0 if !held.is_empty() => commits::commit(self.group, Some(me), &held, scene),
                 1 if !held.is_empty() => commits::fetch(self.group, &held, scene),
                 _ => Next::Wait(self.beat_us),
@@ -157,26 +161,18 @@ impl Member {
         }
     }
 
-    /// G6: once nothing goes wrong any more the group becomes stable.
-    fn is_done(&self, scene: &mut Scene) -> bool {
-        if !scene.is_calm() || self.model(scene).has_converged {
-            return scene.is_calm();
+    /// Now and then a commit as if it had been under way since before the member could have had the partition.
+    fn stale_commit(&self, me: &Process, scene: &mut Scene) -> Option<Next> {
+        let lacked = Vec::from_iter(me.lacked_in.iter());
+        if lacked.is_empty() || !scene.choice.chance(1, 25) {
+            return None;
         }
-        let (partitions, calm_us) = (scene.history.groups.partitions.clone(), scene.calm_us);
-        let is_known = !scene.history.groups.may_have_grown && !partitions.is_empty();
-        let members = MEMBERS - usize::from(self.model(scene).has_lost_one);
-        match self.model(scene).unstable(members, &partitions, calm_us) {
-            None if is_known => {
-                scene.history.mark("group-converged");
-                self.model(scene).has_converged = true;
-            }
-            _ if scene.is_damaged(self.group) => {}
-            why if scene.is_overdue() => scene
-                .history
-                .violate("G6", format!("group {}: {why:?}", self.group)),
-            _ => return false,
-        }
-        true
+        let (feed, epoch) = scene.choice.pick(&lacked);
+        let earlier = Process {
+            epoch: epoch - 1,
+            ..me.clone()
+        };
+        Some(commits::commit(self.group, Some(&earlier), &[*feed], scene))
     }
 
     pub fn answered(&mut self, request: &Request, response: &Response, scene: &mut Scene) {
@@ -195,14 +191,19 @@ impl Member {
             }
             (Request::OffsetCommit(asked), Response::OffsetCommit(told)) => {
                 let error = commits::committed(self.group, asked, told, scene);
-                if error == ErrorCode::None {
-                    self.stands(&me, scene);
+                match error {
+                    ErrorCode::None if asked.epoch < me.epoch => {
+                        let text = format!("{asked:?} of {me:?} is accepted");
+                        scene.history.violate("G2", text);
+                    }
+                    ErrorCode::None => self.stands(&me, scene),
+                    _ => {}
                 }
                 error
             }
             (_, Response::OffsetFetch(told)) => commits::fetched(self.group, told, scene),
-            (_, Response::ConsumerGroupHeartbeat(told)) => {
-                self.heartbeat_answered(&mut me, told, scene)
+            (Request::ConsumerGroupHeartbeat(asked), Response::ConsumerGroupHeartbeat(told)) => {
+                self.heartbeat_answered(&mut me, (asked, told), scene)
             }
             _ => self.classic_answered(&mut me, response, scene),
         };
@@ -234,9 +235,11 @@ impl Member {
                 me.missed_answer();
             }
             StaleMemberEpoch if is_commit && !me.is_classic => scene.history.mark("commit-fenced"),
+            RebalanceInProgress if self.does(Deed::HoldsOn, me, scene) => {}
             RebalanceInProgress | IllegalGeneration if me.is_classic => {
                 self.give_up(me, scene);
                 me.phase = Phase::Joins;
+                me.misbehaves &= error == RebalanceInProgress;
             }
             UnknownMemberId | FencedMemberEpoch | GroupIdNotFound | IllegalGeneration => {
                 scene.history.mark(if is_commit {
@@ -246,6 +249,8 @@ impl Member {
                 });
                 self.judge_eviction(me, (request, error), scene);
                 self.give_up(me, scene);
+                (me.misbehaves, me.is_as_before, me.said) = (false, false, Option::None);
+                me.lacked_in.clear();
                 (me.phase, me.id, me.epoch, me.alive_us) =
                     (Phase::Joins, String::new(), 0, Option::None);
             }
@@ -260,7 +265,7 @@ impl Member {
     }
 
     /// A member is put out only after its session has ended, whatever became of the broker, or for another process
-    /// of its instance.
+    /// of its instance. In a drill there is no such process, and only a deed ends a session.
     fn judge_eviction(
         &self,
         me: &Process,
@@ -277,15 +282,22 @@ impl Member {
             Some(*instance) == me.instance && *slot != self.slot && at_us + SLOW_US * 2 > mine_us
         };
         let has_rival = claims.iter().any(is_rival);
-        if !has_rival
-            && me
-                .alive_us
-                .is_some_and(|it| scene.at.now_us - it < SESSION_US * 9 / 10)
-        {
+        let is_alive = |at_us| scene.at.now_us - at_us < SESSION_US * 9 / 10;
+        let is_wrong = match &scene.history.groups.drill {
+            _ if error == ErrorCode::UnreleasedInstanceId => false,
+            Some(drill) => {
+                error == ErrorCode::FencedInstanceId
+                    || !drill.may_evict((self.group, self.slot), scene.history.life)
+            }
+            None => !has_rival && me.alive_us.is_some_and(is_alive),
+        };
+        if is_wrong {
             let text = format!(
-                "group {}: {} to {request:?} of {me:?}",
+                "group {}, slot {}: {} in {:?}, to {request:?} of {me:?}",
                 self.group,
-                error.name()
+                self.slot,
+                error.name(),
+                scene.history.groups.drill
             );
             scene.history.violate("evicted", text);
         }
@@ -302,22 +314,23 @@ impl Member {
             topics: me.topics.clone(),
             subscribed_us: me.subscribed_us.filter(|_| !me.by_regex),
             held: me.held.clone(),
+            is_asked: !me.revoking.is_empty(),
         };
         let verdict = self.model(scene).stands(self.slot, standing);
         scene.judge(verdict);
+    }
+
+    /// It was told a generation or an assignment.
+    pub(super) fn takes_step(&self, scene: &mut Scene) {
+        let drill = scene.history.groups.drill.as_mut();
+        if let Some(drill) = drill.filter(|it| it.group == self.group) {
+            drill.step();
+        }
     }
 
     pub(super) fn give_up(&self, me: &mut Process, scene: &mut Scene) {
         me.held.clear();
         me.revoking.clear();
         self.model(scene).falls(self.slot);
-    }
-}
-
-fn some_topics(choice: &mut Choices) -> BTreeSet<usize> {
-    match choice.below(4) {
-        0 => [0].into(),
-        1 => [1].into(),
-        _ => [0, 1].into(),
     }
 }

@@ -1,10 +1,13 @@
 //! Clients that follow a protocol, one request at a time: members of groups and their operator, the writer and the
 //! reader of a compacted topic, and a consumer with a fetch session.
 
+mod after_cut;
 mod classic;
 mod commits;
 mod consumer;
+mod drills;
 mod member;
+mod mischief;
 mod operator;
 mod process;
 mod reader;
@@ -15,6 +18,7 @@ mod writer;
 use seedlog_core::api::{Request, Response};
 
 use crate::plan::{Feature, Plan, HOUR_US};
+pub use after_cut::read_after_cut;
 pub use scene::{settings, waits_us, Next, Scene, KEYED, OFFSETS};
 use scene::{GROUPS, MEMBERS};
 

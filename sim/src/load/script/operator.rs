@@ -4,20 +4,23 @@
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
-use super::commits;
-use super::scene::{create, feed_name, group_name, is_created, Next, Scene, FEEDS_FROM, GROUPS};
+use super::commits::{self, all_feeds, feeds_of};
+use super::drills::{Drills, Task};
+use super::scene::{create, feed_name, group_name, is_created, Next, Scene};
+use super::scene::{FEEDS_FROM, FIRST_PARTITIONS, GROUPS, LATE, MOST_PARTITIONS, OWN};
 use crate::check::groups::Feed;
 use crate::load::ops::named;
 
-/// The topic that no member reads.
-const OWN: usize = 2;
-const FIRST_PARTITIONS: i32 = 3;
-const MOST_PARTITIONS: i32 = 5;
+/// The topics that it makes at once.
+const FIRST_TOPICS: [usize; 3] = [0, 1, OWN];
 
 #[derive(Clone, Debug, Default)]
 pub struct Operator {
-    /// Topics that are there.
+    /// So many of the first topics are there.
     created: usize,
+    /// It is to make the topic [`LATE`].
+    creates_late: bool,
+    drills: Drills,
     has_coordinator: bool,
     /// The topic that is to have one more partition.
     grows: Option<usize>,
@@ -30,14 +33,6 @@ pub struct Operator {
     next_us: u64,
 }
 
-fn feeds_of(topic: usize) -> impl Iterator<Item = Feed> {
-    (0..MOST_PARTITIONS).map(move |index| (topic, index))
-}
-
-fn all_feeds() -> Vec<Feed> {
-    (0..=OWN).flat_map(feeds_of).collect()
-}
-
 impl Operator {
     pub fn next(&mut self, scene: &mut Scene) -> Next {
         let now_us = scene.at.now_us;
@@ -45,11 +40,12 @@ impl Operator {
             return Next::Wait(self.next_us);
         }
         self.removes.clear();
-        if self.created <= OWN {
-            return create(FEEDS_FROM + self.created, FIRST_PARTITIONS, &[]);
+        let first = FIRST_TOPICS.get(self.created).copied();
+        if let Some(topic) = first.or(self.creates_late.then_some(LATE)) {
+            return create(FEEDS_FROM + topic, FIRST_PARTITIONS, &[]);
         }
         if scene.history.groups.partitions.is_empty() {
-            let topics = (0..OWN).map(|it| named(FEEDS_FROM + it).into());
+            let topics = (0..LATE).map(|it| named(FEEDS_FROM + it).into());
             let request = MetadataRequest {
                 topics: Some(topics.collect()),
                 ..Default::default()
@@ -77,11 +73,21 @@ impl Operator {
             };
             return Next::Send(Request::CreatePartitions(request), None);
         }
-        self.next_us = now_us + scene.choice.between(20_000, 120_000);
-        match scene.is_calm() {
-            true => self.audit(scene),
-            false => self.meddle(scene),
+        if !scene.is_calm() {
+            self.next_us = now_us + scene.choice.between(20_000, 120_000);
+            return self.meddle(scene);
         }
+        if scene.history.groups.are_dismissed {
+            return self.audit(scene);
+        }
+        match self.drills.next(scene) {
+            Task::Waits => {}
+            Task::Grows(topic) => self.grows = Some(topic),
+            Task::Creates => self.creates_late = true,
+            Task::Done => scene.history.groups.are_dismissed = true,
+        }
+        scene.history.groups.may_have_grown = self.grows.is_some() || self.creates_late;
+        Next::Wait(now_us + 40_000)
     }
 
     /// Every offset of every group is read once more.
@@ -102,17 +108,18 @@ impl Operator {
     fn meddle(&mut self, scene: &mut Scene) -> Next {
         self.group = scene.choice.below(GROUPS as u64 + 1) as usize;
         let (topic, group_id) = (
-            scene.choice.below(OWN as u64) as usize,
+            scene.choice.below(LATE as u64) as usize,
             group_name(self.group),
         );
         let index = scene.choice.below(FIRST_PARTITIONS as u64) as i32;
         let request = match scene.choice.below(24) {
-            0 if scene.history.groups.partitions[topic] < MOST_PARTITIONS => {
+            0 if scene.history.groups.partitions[topic] + 1 < MOST_PARTITIONS => {
                 (self.grows, scene.history.groups.may_have_grown) = (Some(topic), true);
                 return Next::Wait(self.next_us);
             }
             1 => {
-                (self.group, self.removes, self.created) = (GROUPS, feeds_of(OWN).collect(), OWN);
+                (self.group, self.removes, self.created) =
+                    (GROUPS, feeds_of(OWN).collect(), FIRST_TOPICS.len() - 1);
                 let topics = vec![named(FEEDS_FROM + OWN).into()];
                 Request::DeleteTopics(DeleteTopicsRequest {
                     topics,
@@ -150,9 +157,7 @@ impl Operator {
     pub fn answered(&mut self, request: &Request, response: &Response, scene: &mut Scene) {
         use ErrorCode::*;
         let (error, allowed): (_, &[ErrorCode]) = match (request, response) {
-            (_, Response::CreateTopics(told)) => {
-                return self.created += usize::from(is_created(told, scene))
-            }
+            (_, Response::CreateTopics(told)) => return self.topic_created(told, scene),
             (_, Response::Metadata(told)) => {
                 let found = told
                     .topics
@@ -160,7 +165,7 @@ impl Operator {
                     .enumerate()
                     .filter(|(_, it)| it.error == None);
                 found.for_each(|(topic, it)| scene.history.has_id(FEEDS_FROM + topic, it.id));
-                scene.history.groups.partitions = vec![FIRST_PARTITIONS; OWN];
+                scene.history.groups.partitions = vec![FIRST_PARTITIONS; LATE];
                 (
                     told.topics
                         .iter()
@@ -181,7 +186,7 @@ impl Operator {
                     .take_if(|_| matches!(error, None | InvalidPartitions))
                 {
                     scene.history.groups.partitions[topic] += 1;
-                    scene.history.groups.may_have_grown = false;
+                    has_grown(scene);
                 }
                 (error, &[InvalidPartitions])
             }
@@ -193,7 +198,7 @@ impl Operator {
             ),
             (_, Response::OffsetFetch(told)) => {
                 let error = commits::fetched(self.group, told, scene);
-                self.audited += usize::from(error == None && scene.at.sent_us >= scene.calm_us);
+                self.audited += usize::from(error == None && scene.history.groups.are_dismissed);
                 (error, &[])
             }
             (_, Response::DeleteGroups(told)) => {
@@ -217,6 +222,18 @@ impl Operator {
         }
     }
 
+    fn topic_created(&mut self, told: &CreateTopicsResponse, scene: &mut Scene) {
+        if !is_created(told, scene) {
+            return;
+        }
+        if std::mem::take(&mut self.creates_late) {
+            scene.history.groups.partitions.push(FIRST_PARTITIONS);
+            has_grown(scene);
+        } else {
+            self.created += 1;
+        }
+    }
+
     /// What would remove offsets has done so, or was refused.
     fn removed(&mut self, is_done: bool, scene: &mut Scene) {
         let interval = scene.interval();
@@ -230,4 +247,10 @@ impl Operator {
             }
         }
     }
+}
+
+/// How many partitions there are is known again.
+fn has_grown(scene: &mut Scene) {
+    let groups = &mut scene.history.groups;
+    (groups.may_have_grown, groups.changed_us) = (false, scene.at.now_us);
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::api::MemberAssignment;
 
 use crate::check::groups::Feed;
+use crate::plan::Choices;
 
 /// What a process sends next.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -40,15 +41,51 @@ pub(super) struct Process {
     pub revoking: BTreeSet<Feed>,
     /// When it sent the last request that began its session anew, if nothing else can end that.
     pub alive_us: Option<u64>,
+    /// Times that it has subscribed anew.
+    pub subscriptions: u32,
+    /// The broker's life when it was last given a deed.
+    pub ordered_in: u64,
+    /// It does what its drill says, until it is put out.
+    pub misbehaves: bool,
+    /// It subscribes to what the coordinator last had of its instance.
+    pub is_as_before: bool,
+    /// The last epoch in which it was told an assignment without this partition, while it had nothing to give up.
+    pub lacked_in: BTreeMap<Feed, i32>,
+    /// What its last heartbeat has left the coordinator with: topics, whether by an expression, and partitions.
+    pub said: Option<(BTreeSet<usize>, bool, BTreeSet<Feed>)>,
+    /// Heartbeats since it has missed an answer, if it ever has.
+    pub since_missed: Option<u64>,
+}
+
+/// What a process subscribes to by name.
+pub(super) fn some_topics(choice: &mut Choices) -> BTreeSet<usize> {
+    match choice.below(4) {
+        0 => [0].into(),
+        1 => [1].into(),
+        _ => [0, 1].into(),
+    }
 }
 
 impl Process {
+    /// A new one with the same configuration.
+    pub fn started_again(&self) -> Process {
+        Process {
+            is_classic: self.is_classic,
+            instance: self.instance,
+            topics: self.topics.clone(),
+            by_regex: self.by_regex,
+            is_as_before: true,
+            ..Process::default()
+        }
+    }
+
     pub fn instance_id(&self) -> Option<String> {
         self.instance.map(|it| format!("i{it}"))
     }
 
     /// What it sent may still arrive, after what it sends next.
     pub fn missed_answer(&mut self) {
+        (self.said, self.since_missed) = (None, Some(0));
         match self.phase {
             Phase::Joins if !self.is_classic => self.id.clear(),
             Phase::Syncs(_) => self.phase = Phase::Joins,

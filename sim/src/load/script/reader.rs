@@ -47,18 +47,6 @@ impl Reader {
         };
         let told = &told.topics[0].partitions[0];
         match told.error {
-            ErrorCode::None
-                if told.high_watermark < self.acked as i64 || told.log_start_offset != 0 =>
-            {
-                scene.history.violate(
-                    "compacted-lost",
-                    format!("{} were acknowledged: {told:?}", self.acked),
-                );
-            }
-            ErrorCode::None => {
-                let verdict = self.take(told.records.concat().into(), scene);
-                scene.judge(verdict);
-            }
             ErrorCode::KafkaStorageError
                 if scene
                     .at
@@ -68,23 +56,44 @@ impl Reader {
                 self.scan.is_dirty = true;
                 return self.end_scan(scene);
             }
-            error => scene.unexpected("the compacted topic's reader", error),
+            _ => {
+                // A crash may undo a pass: how quickly the reader came here says nothing then.
+                let is_one_life = self.begun.1 == scene.history.life;
+                let verdict = self.take(told, (self.acked, is_one_life), scene);
+                scene.judge(verdict);
+            }
         }
         if self.scan.next >= told.high_watermark || scene.is_overdue() {
             self.end_scan(scene);
         }
     }
 
-    fn take(&mut self, bytes: Bytes, scene: &mut Scene) -> Result<(), Broken> {
+    /// The offset that it reads next.
+    pub(super) fn offset(&self) -> i64 {
+        self.scan.next
+    }
+
+    /// The answer to a fetch that was sent when so many records were acknowledged.
+    pub(super) fn take(
+        &mut self,
+        told: &PartitionFetched,
+        (acked, is_one_life): (usize, bool),
+        scene: &mut Scene,
+    ) -> Result<(), Broken> {
+        if told.error != ErrorCode::None {
+            return Err(("unexpected-error", format!("the compacted topic: {told:?}")));
+        }
+        if told.high_watermark < acked as i64 || told.log_start_offset != 0 {
+            return Err((
+                "compacted-lost",
+                format!("{acked} were acknowledged: {told:?}"),
+            ));
+        }
+        let bytes = Bytes::from(told.records.concat());
         let wrong = |text| ("compacted-wrong", text);
-        // A crash may undo a pass: how quickly the reader came here says nothing then.
         let is_timed = !scene.history.clock.was_set();
         let interval = (
-            if self.begun.1 == scene.history.life {
-                scene.at.sent_us
-            } else {
-                0
-            },
+            if is_one_life { scene.at.sent_us } else { 0 },
             scene.at.now_us,
         );
         let asked = self.scan.next;

@@ -20,6 +20,12 @@ pub const OFFSETS: usize = 300;
 /// Groups with members. The operator has one more to itself.
 pub(super) const GROUPS: usize = 2;
 pub(super) const MEMBERS: usize = 3;
+/// The topic that a drill makes, and that only regular expressions match. Members subscribe to those below it by name.
+pub(super) const LATE: usize = 2;
+/// The topic that no member reads.
+pub(super) const OWN: usize = 3;
+pub(super) const FIRST_PARTITIONS: i32 = 3;
+pub(super) const MOST_PARTITIONS: i32 = 6;
 pub(super) const OFFSETS_PARTITIONS: u32 = 3;
 pub(super) const SESSION_MS: u64 = 1_000;
 pub(super) const REBALANCE_MS: u64 = 2_000;

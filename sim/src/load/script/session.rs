@@ -19,6 +19,10 @@ struct Told {
     bounds: Option<(i64, i64)>,
     /// The same as others knew them when the request was sent.
     known: (i64, i64),
+    /// When it was added or last had records, counted in requests and answers.
+    served: u64,
+    /// So many more requests leave it at an offset that it does not have.
+    astray: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -30,6 +34,8 @@ pub struct Session {
     may_be_gone: bool,
     /// Its last request named a wrong epoch on purpose.
     is_wrong: bool,
+    /// Requests and answers so far.
+    steps: u64,
 }
 
 impl Session {
@@ -42,6 +48,7 @@ impl Session {
         (request.session_id, request.session_epoch) =
             (self.id, self.epoch + i32::from(self.is_wrong));
         request.topics.clear();
+        self.steps += 1;
         // The third topic may lose what it has acknowledged.
         let all = Vec::from_iter(
             scene
@@ -51,7 +58,7 @@ impl Session {
                 .copied()
                 .filter(|it| it.0 < 2),
         );
-        let toggled = all[scene.choice.below(all.len() as u64 * 4) as usize % all.len()];
+        let toggled = scene.choice.pick(&all);
         if self.id != 0
             && self.parts.len() > 1
             && scene.choice.chance(1, 8)
@@ -64,13 +71,21 @@ impl Session {
         } else {
             self.parts.entry(toggled).or_insert(Told {
                 offset: -1,
+                served: self.steps,
                 ..Told::default()
             });
         }
         for (part, told) in &mut self.parts {
             let known = scene.history.part(*part);
             told.known = (known.started.0, known.max_end);
-            let offset = told.bounds.map_or(known.max_end.max(0), |it| it.1);
+            told.astray = match scene.choice.chance(1, 300) {
+                true => 3,
+                false => told.astray.saturating_sub(1),
+            };
+            let offset = match told.astray {
+                0 => told.bounds.map_or(known.max_end.max(0), |it| it.1),
+                _ => 1 << 40,
+            };
             if std::mem::replace(&mut told.offset, offset) != offset || self.id == 0 {
                 request
                     .topics
@@ -94,7 +109,8 @@ impl Session {
             }
             error => return scene.unexpected(&format!("{self:?}"), error),
         }
-        let mut failed = Vec::new();
+        let (mut failed, mut order) = (Vec::new(), Vec::new());
+        self.steps += 1;
         for topic in &response.topics {
             for row in &topic.partitions {
                 let is_it =
@@ -107,7 +123,16 @@ impl Session {
                 told.bounds = (row.error == ErrorCode::None)
                     .then_some((row.log_start_offset, row.high_watermark));
                 failed.extend(told.bounds.is_none().then_some(*part));
+                order.push(told.served);
+                if !row.records.iter().all(|it| it.is_empty()) {
+                    told.served = self.steps;
+                }
             }
+        }
+        // Who was served goes last, or a full answer would leave out the same partitions each time.
+        if self.id != 0 && !order.is_sorted() {
+            let text = format!("partitions that were served at {order:?}, in this order");
+            scene.history.violate("session", text);
         }
         let is_stale = |(part, told): &(&Part, &Told)| match told.bounds {
             Some((start, end)) => start < told.known.0 || end < told.known.1,
@@ -126,6 +151,11 @@ impl Session {
             < self.parts.len()
         {
             scene.history.mark("session-incremental");
+        }
+        // A new session has them in the order of its request.
+        if self.id == 0 {
+            let earlier = self.parts.values_mut().filter(|it| it.served < self.steps);
+            earlier.for_each(|it| it.served = 0);
         }
         self.id = response.session_id;
         (self.epoch, self.may_be_gone) = (if self.id == 0 { 0 } else { self.epoch + 1 }, false);

@@ -25,6 +25,8 @@ pub struct Writer {
     stage: Stage,
     keys: u64,
     min_lag_ms: u64,
+    /// So much longer may a record wait for its compaction: little enough, and passes take the last segment too.
+    more_lag_ms: u64,
     /// Id, epoch and next sequence.
     producer: Option<records::Producer>,
     batch: Option<Bytes>,
@@ -63,6 +65,7 @@ impl Writer {
             stage: Stage::Creates,
             keys,
             min_lag_ms,
+            more_lag_ms: choice.pick(&[200, 1_800]),
             producer: None,
             batch: None,
             next_us: 0,
@@ -78,7 +81,10 @@ impl Writer {
                     ("retention.ms", "-1"),
                     ("min.cleanable.dirty.ratio", "0.1"),
                     ("min.compaction.lag.ms", &self.min_lag_ms.to_string()),
-                    ("max.compaction.lag.ms", "3000"),
+                    (
+                        "max.compaction.lag.ms",
+                        &(self.min_lag_ms + self.more_lag_ms).to_string(),
+                    ),
                     ("delete.retention.ms", &(TOMBSTONES_US / 1_000).to_string()),
                 ];
                 create(KEYED, 1, &configs)
@@ -135,8 +141,9 @@ impl Writer {
         };
         let mut all = Vec::new();
         for _ in 0..scene.choice.between(1, 6) {
+            // Keys go out of use, so that no later value hides what a pass has left.
             let (key, deletes) = (
-                scene.choice.below(self.keys) as u8,
+                (keyed.log.len() as u64 / 4 + scene.choice.below(self.keys)) as u8,
                 scene.choice.chance(1, 6),
             );
             let value = (!deletes).then(|| value_at(keyed.log.len() as i64));
