@@ -81,6 +81,11 @@ impl Log {
         self.cleaned_to.max(self.log_start)
     }
 
+    /// No segment that begins below this offset is added to any more.
+    pub(crate) fn is_closed_below(&self, offset: i64) -> bool {
+        self.roll_next || self.segments.last().is_none_or(|it| it.base >= offset)
+    }
+
     /// The next segments that become one: from the one that holds `from` on, none that begins at `to` or later, and as
     /// many as fit into a segment as they are. Returns the new one without a batch, and the names of the old ones.
     pub(crate) fn begin_segment(

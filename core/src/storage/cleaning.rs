@@ -238,6 +238,17 @@ impl Storage {
         self.go_on_cleaning(turn);
     }
 
+    /// Panics if a pass is at a segment that may still grow.
+    pub(super) fn check_cleaning(&self) {
+        let running = self.cleaner.running.iter();
+        for (pass, log) in running.filter_map(|it| Some((&it.pass, self.replicas.log(&it.id)?))) {
+            assert!(
+                log.is_closed_below(pass.to()),
+                "a pass has the active segment"
+            );
+        }
+    }
+
     /// This job is one of a compaction.
     pub fn is_own(id: WorkId) -> bool {
         id.0 & CLEANER_WORK != 0

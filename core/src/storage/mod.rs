@@ -411,6 +411,7 @@ impl Storage {
             .count();
         assert_eq!(jobs, self.jobs, "write-behind jobs are miscounted");
 
+        self.check_cleaning();
         self.dropping.check();
         let needed = self
             .replicas

@@ -87,6 +87,11 @@ impl Pass {
         }
     }
 
+    /// The end of the segments that it may touch.
+    pub fn to(&self) -> i64 {
+        self.to
+    }
+
     /// Entries that there is memory for yet.
     fn room(&self, config: &Config) -> u64 {
         (config.limits.key_bytes / ENTRY_BYTES)

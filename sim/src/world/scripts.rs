@@ -108,8 +108,9 @@ impl View<'_> {
         }
         let mut scene = Scene {
             at: Moment {
-                sent_us: self.now_us,
-                now_us: self.now_us,
+                // After all that clients have heard by now.
+                sent_us: self.now_us + 1,
+                now_us: self.now_us + 1,
                 troubles: &self.node.troubles,
             },
             choice: self.draws.of("after-cut", 0),
