@@ -110,6 +110,62 @@ fn a_member_that_never_syncs_is_removed_after_the_rebalance_timeout() {
 }
 
 #[test]
+fn a_static_member_that_was_removed_and_is_back_is_not_fenced_by_a_restart() {
+    let mut broker = coordinator(&[]);
+    let join = |instance: &str, member_id: &str| JoinGroupRequest {
+        member_id: member_id.into(),
+        group_instance_id: Some(instance.into()),
+        ..join_of("g", 1)
+    };
+    let calls = [(1, "stays"), (2, "goes")]
+        .map(|(conn, instance)| broker.send(conn, Request::JoinGroup(join(instance, ""))));
+    let [Response::JoinGroup(stays), Response::JoinGroup(goes)] = calls.map(|it| broker.wait(it))
+    else {
+        panic!("an answer to something else");
+    };
+    let sync = SyncGroupRequest {
+        group_id: "g".into(),
+        generation_id: stays.generation_id,
+        member_id: stays.leader.clone(),
+        ..Default::default()
+    };
+    assert_eq!(ask!(broker, SyncGroup, sync).error, ErrorCode::None);
+    let leave = LeaveGroupRequest {
+        group_id: "g".into(),
+        members: vec![LeavingMember {
+            member_id: goes.member_id,
+            group_instance_id: Some("goes".into()),
+        }],
+        ..Default::default()
+    };
+    assert_eq!(
+        ask!(broker, LeaveGroup, leave).members[0].error,
+        ErrorCode::None
+    );
+    broker.send(1, Request::JoinGroup(join("stays", &stays.member_id)));
+    let call = broker.send(2, Request::JoinGroup(join("goes", "")));
+    let Response::JoinGroup(back) = broker.wait(call) else {
+        panic!("an answer to something else");
+    };
+    broker.restart();
+    broker.pass(500);
+    let beat = HeartbeatRequest {
+        group_id: "g".into(),
+        generation_id: back.generation_id,
+        member_id: back.member_id,
+        group_instance_id: Some("goes".into()),
+    };
+    let error = ask!(broker, Heartbeat, beat).error;
+    assert!(
+        matches!(
+            error,
+            ErrorCode::RebalanceInProgress | ErrorCode::UnknownMemberId
+        ),
+        "{error:?}"
+    );
+}
+
+#[test]
 fn a_member_that_waits_for_others_is_told_to_ask_again_once_its_client_sends_no_more() {
     let mut broker = coordinator(&[]);
     let call = broker.send(1, Request::JoinGroup(join_of("g", 1)));

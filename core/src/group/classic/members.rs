@@ -84,7 +84,7 @@ pub struct ClassicGroup {
     pub(super) unsynced: BTreeSet<String>,
     /// While the first rebalance waits for more members: whether one has come since it last looked.
     pub(super) gathers: Option<bool>,
-    /// A static member has an id that the record does not have.
+    /// The record may have an instance under an id that is gone. If the instance is back, it has another.
     pub(super) has_unsaved_id: bool,
     pub(super) bytes: u64,
 }

@@ -129,6 +129,7 @@ impl ClassicGroup {
         if let Some(ticket) = member.syncing.take() {
             step.reply(ticket, synced_with(error));
         }
+        self.has_unsaved_id |= member.saved.instance_id.is_some();
         self.unsynced.remove(id);
         step.cancel(Due::Session(id.into()));
         Some(member)

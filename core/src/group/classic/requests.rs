@@ -135,7 +135,6 @@ impl ClassicGroup {
         if leads {
             self.leader = Some(id.clone());
         }
-        self.has_unsaved_id = true;
         self.insert(member);
         if self.phase != Phase::Stable || self.vote() != self.protocol {
             return self
