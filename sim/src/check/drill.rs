@@ -22,6 +22,8 @@ pub enum Deed {
     Freezes,
     /// It subscribes to other topics.
     Resubscribes,
+    /// It takes most of its rebalance timeout to join again or to give a partition up.
+    Lingers,
     /// It sends heartbeats, and neither joins again nor gives a partition up.
     HoldsOn,
     /// It joins, and then sends heartbeats and no SyncGroup (KAFKA-12890).
@@ -62,7 +64,7 @@ impl Drill {
     /// come is in no record until its first generation is synced, and may be forgotten by a crash.
     pub fn may_evict(&self, (group, slot): (usize, usize), life: u64) -> bool {
         match self.deeds.get(&slot).filter(|_| group == self.group) {
-            None | Some(Deed::Resubscribes) => false,
+            None | Some(Deed::Resubscribes | Deed::Lingers) => false,
             Some(Deed::Comes) => life != self.life,
             Some(_) => true,
         }

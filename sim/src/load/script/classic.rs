@@ -55,10 +55,11 @@ impl Member {
             generation: me.epoch,
             ..Subscription::default()
         };
+        let is_hasty = self.is_hasty() && scene.history.groups.drill.is_some();
         let request = JoinGroupRequest {
             group_id: group_name(self.group),
             session_timeout_ms: SESSION_MS as i32,
-            rebalance_timeout_ms: REBALANCE_MS as i32,
+            rebalance_timeout_ms: if is_hasty { SESSION_MS } else { REBALANCE_MS } as i32,
             member_id: me.id.clone(),
             group_instance_id: me.instance_id(),
             protocol_type: embedded::CONSUMER.into(),

@@ -24,7 +24,8 @@ pub(super) fn commit(
     let expires = version <= 4 && by.is_some();
     let groups = &mut scene.history.groups;
     groups.commits += 1;
-    let offset = groups.commits;
+    // Each is new, and many are lower than the last, as after a reset.
+    let offset = groups.commits * 7_919 % 100_003;
     for feed in feeds {
         groups
             .all

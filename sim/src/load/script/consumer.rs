@@ -10,7 +10,6 @@ use super::process::{Phase, Process};
 use super::scene::{
     feed_name, group_name, Next, Scene, FEEDS_FROM, FIRST_PARTITIONS, LATE, REBALANCE_MS,
 };
-use crate::check::drill::Deed;
 use crate::check::groups::Feed;
 
 impl Member {
@@ -19,10 +18,7 @@ impl Member {
             self.joins += 1;
             me.id = format!("m{}-{}", self.slot, self.joins);
         }
-        let holds_on = [Deed::HoldsOn, Deed::SkipsSync]
-            .iter()
-            .any(|it| self.does(*it, me, scene));
-        if (scene.is_calm() && !holds_on) || (!scene.is_calm() && scene.choice.chance(1, 3)) {
+        if !self.holds_on(me, scene) && (scene.is_calm() || scene.choice.chance(1, 3)) {
             let revoking = std::mem::take(&mut me.revoking);
             me.held.retain(|feed, _| !revoking.contains(feed));
         }

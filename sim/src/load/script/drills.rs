@@ -132,6 +132,7 @@ fn give_orders(drill: &mut Drill, scene: &mut Scene) {
             Restarts,
             Freezes,
             Resubscribes,
+            Lingers,
             HoldsOn,
             SkipsSync,
         ];

@@ -8,7 +8,6 @@ use super::commits;
 use super::mischief::Fate;
 use super::process::{some_topics, Phase, Process};
 use super::scene::{group_name, waits_us, Next, Scene, HEARTBEAT_MS, LATE, MEMBERS, SESSION_MS};
-use crate::check::drill::Deed;
 use crate::check::groups::{Group, Standing};
 use crate::load::moment::SLOW_US;
 use crate::plan::Choices;
@@ -235,7 +234,7 @@ impl Member {
                 me.missed_answer();
             }
             StaleMemberEpoch if is_commit && !me.is_classic => scene.history.mark("commit-fenced"),
-            RebalanceInProgress if self.does(Deed::HoldsOn, me, scene) => {}
+            RebalanceInProgress if self.holds_on(me, scene) => {}
             RebalanceInProgress | IllegalGeneration if me.is_classic => {
                 self.give_up(me, scene);
                 me.phase = Phase::Joins;

@@ -47,6 +47,9 @@ impl Member {
         if is_static && self.does(Deed::HoldsOn, me, scene) {
             me.misbehaves = now_us < scene.history.groups.changed_us + 2 * REBALANCE_MS * 1_000;
         }
+        if self.does(Deed::Lingers, me, scene) {
+            me.misbehaves = now_us < scene.history.groups.changed_us + REBALANCE_MS * 600;
+        }
         match self.take_order(scene) {
             Some(deed) => self.obey(deed, me, scene),
             None => Fate::GoesOn,
@@ -71,6 +74,17 @@ impl Member {
                 .is_some_and(|it| it.group == self.group && it.deeds.get(&self.slot) == Some(&deed))
     }
 
+    /// It neither joins again nor gives a partition up, for now.
+    pub(super) fn holds_on(&self, me: &Process, scene: &Scene) -> bool {
+        let does = |deed| self.does(deed, me, scene);
+        does(Deed::Lingers) || does(Deed::HoldsOn) || (does(Deed::SkipsSync) && !me.is_classic)
+    }
+
+    /// In drills it joins with a shorter rebalance timeout than the others, which is not to hurry them.
+    pub(super) fn is_hasty(&self) -> bool {
+        self.slot == 0
+    }
+
     fn obey(&mut self, deed: Deed, me: &mut Process, scene: &mut Scene) -> Fate {
         let now_us = scene.at.now_us;
         (me.misbehaves, me.ordered_in) = (false, scene.history.life);
@@ -88,9 +102,10 @@ impl Member {
                 }
             }
             Deed::Freezes => return Fate::Sleeps(now_us + 2 * SESSION_US),
-            Deed::HoldsOn if me.is_classic => me.misbehaves = true,
+            Deed::Lingers if self.is_hasty() => {}
+            Deed::Lingers | Deed::HoldsOn if me.is_classic => me.misbehaves = true,
             // The consumer protocol has no sync. Other topics give it something to hold on to.
-            Deed::HoldsOn | Deed::SkipsSync => {
+            Deed::Lingers | Deed::HoldsOn | Deed::SkipsSync => {
                 me.misbehaves = true;
                 self.resubscribe(me, scene);
             }

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::HEAD_LEN;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_net::records;
+use seedlog_net::records::{self, Record};
 
 use super::scene::{Next, Scene, KEYED};
-use super::writer::value_at;
+use super::writer::{time_at, value_at};
 use crate::check::groups::Broken;
 use crate::check::keyed::Scan;
 use crate::load::ops::fetch_request;
@@ -21,6 +21,11 @@ pub struct Reader {
     acked: usize,
     next_us: u64,
     is_done: bool,
+}
+
+fn is_altered(record: &Record) -> bool {
+    let is_other = |value: &Bytes| *value != value_at(record.offset);
+    record.timestamp != time_at(record.offset) || record.value.as_ref().is_some_and(is_other)
 }
 
 impl Reader {
@@ -117,11 +122,7 @@ impl Reader {
             let mut gone = false;
             while self.scan.next < head.next_offset() {
                 let record = found.iter().find(|it| it.offset == self.scan.next);
-                if let Some(record) = record.filter(|it| {
-                    it.value
-                        .as_ref()
-                        .is_some_and(|value| *value != value_at(it.offset))
-                }) {
+                if let Some(record) = record.filter(|it| is_altered(it)) {
                     return Err(wrong(format!("{record:?}")));
                 }
                 let seen = record.map(|it| {

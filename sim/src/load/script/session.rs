@@ -21,8 +21,8 @@ struct Told {
     known: (i64, i64),
     /// When it was added or last had records, counted in requests and answers.
     served: u64,
-    /// So many more requests leave it at an offset that it does not have.
-    astray: u64,
+    /// So many more requests leave it where it is: at an offset that it does not have, or before its end.
+    stays: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -78,13 +78,15 @@ impl Session {
         for (part, told) in &mut self.parts {
             let known = scene.history.part(*part);
             told.known = (known.started.0, known.max_end);
-            told.astray = match scene.choice.chance(1, 300) {
-                true => 3,
-                false => told.astray.saturating_sub(1),
-            };
-            let offset = match told.astray {
-                0 => told.bounds.map_or(known.max_end.max(0), |it| it.1),
-                _ => 1 << 40,
+            let end = told.bounds.map_or(known.max_end.max(0), |it| it.1);
+            told.stays = told.stays.saturating_sub(1);
+            let offset = match scene.choice.below(200) {
+                _ if told.stays > 0 => told.offset,
+                n @ (0 | 1) => {
+                    told.stays = 3;
+                    [1 << 40, (end - 1).max(0)][n as usize]
+                }
+                _ => end,
             };
             if std::mem::replace(&mut told.offset, offset) != offset || self.id == 0 {
                 request
@@ -143,6 +145,7 @@ impl Session {
                 .history
                 .violate("session", format!("{stale:?} is out of date"));
         }
+        self.judge_backlog(response, scene);
         if response
             .topics
             .iter()
@@ -159,6 +162,20 @@ impl Session {
         }
         self.id = response.session_id;
         (self.epoch, self.may_be_gone) = (if self.id == 0 { 0 } else { self.epoch + 1 }, false);
+    }
+
+    /// Who is behind is given records, of one partition at least, though nothing has changed.
+    fn judge_backlog(&self, response: &FetchResponse, scene: &mut Scene) {
+        let mut rows = response.topics.iter().flat_map(|it| &it.partitions);
+        let is_served = rows.any(|it| it.error != ErrorCode::None || !it.records.is_empty());
+        let behind = self.parts.iter().find(|(_, it)| it.offset < it.known.1);
+        match behind {
+            Some(_) if is_served => scene.history.mark("session-backlog"),
+            Some(behind) => scene
+                .history
+                .violate("session", format!("{behind:?} is given nothing")),
+            None => {}
+        }
     }
 
     pub fn disconnected(&mut self, was_waiting: bool) {

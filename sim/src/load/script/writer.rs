@@ -33,9 +33,14 @@ pub struct Writer {
     next_us: u64,
 }
 
-/// The value of the record at this offset.
+/// The timestamp of the record at this offset.
+pub(super) fn time_at(offset: i64) -> i64 {
+    1_000 + offset * 7 % 50
+}
+
+/// Its value, if it has one. An empty one is no tombstone.
 pub(super) fn value_at(offset: i64) -> Bytes {
-    offset.to_be_bytes().repeat(1 + offset as usize % 16).into()
+    offset.to_be_bytes().repeat(offset as usize % 17).into()
 }
 
 fn produce(batch: Bytes) -> Next {
@@ -150,7 +155,7 @@ impl Writer {
             all.push(Record {
                 key: Some(vec![key].into()),
                 value,
-                timestamp: 1,
+                timestamp: time_at(keyed.log.len() as i64),
                 ..Record::default()
             });
             keyed.log.push(Entry {
