@@ -98,13 +98,16 @@ const REPLICA_FLOORS: [(&str, u64); 7] = [
     ("truncated", 9_300),
 ];
 
-/// The same for groups, compaction and fetch sessions: a sixth of what seeds showed on 2026-12-25.
-const SCRIPT_FLOORS: [(&str, u64); 17] = [
+/// The same for groups, compaction and fetch sessions: a sixth of what seeds showed on 2026-12-25 and 26.
+const SCRIPT_FLOORS: [(&str, u64); 22] = [
     ("cannot-compact", 200),
     ("cannot-load", 250),
     ("compacted", 5_800),
     ("compacted-read", 50_000),
     ("compacted-whole", 45),
+    ("cut-under-scripts", 1_100),
+    ("drill", 600),
+    ("drill-blow", 180),
     ("group-converged", 190),
     ("groups-compared", 280),
     ("instance-fenced", 120),
@@ -116,6 +119,8 @@ const SCRIPT_FLOORS: [(&str, u64); 17] = [
     ("offset-committed", 30_000),
     ("offset-deleted", 5_900),
     ("offset-fetched", 85_000),
+    ("offsets-after-cut", 1_900),
+    ("session-backlog", 4_600),
     ("session-incremental", 32_000),
 ];
 

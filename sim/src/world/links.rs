@@ -338,7 +338,7 @@ impl View<'_> {
         let now = self.now_us;
         let calm = self.plan.faults.is_empty();
         // In drills a member is silent only when it is told to be.
-        let is_drilled = self.history.groups.are_alone && self.progress.audit.is_none();
+        let is_drilled = self.history.groups.are_alone && !self.history.groups.are_dismissed;
         let mut choice = self.draws.of("split-down", conn.0);
         let Some(link) = self.link(conn) else {
             return;

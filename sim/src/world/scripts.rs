@@ -97,7 +97,7 @@ impl View<'_> {
 
     /// The power-cut oracle, for the compacted topic and for committed offsets.
     fn cut_under_scripts(&mut self) {
-        if self.settings.watch == Watch::ClientsOnly || self.progress.audit.is_some() {
+        if self.settings.watch == Watch::ClientsOnly || self.progress.ending.has_begun() {
             return;
         }
         self.mark("cut-under-scripts");

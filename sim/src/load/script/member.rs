@@ -284,6 +284,15 @@ impl Member {
         let is_alive = |at_us| scene.at.now_us - at_us < SESSION_US * 9 / 10;
         let is_wrong = match &scene.history.groups.drill {
             _ if error == ErrorCode::UnreleasedInstanceId => false,
+            // An id that a consumer group has given out is in no record, and ends with its last member of that kind.
+            Some(drill)
+                if me.is_classic
+                    && me.epoch == 0
+                    && me.instance.is_none()
+                    && drill.deeds.len() > 1 =>
+            {
+                false
+            }
             Some(drill) => {
                 error == ErrorCode::FencedInstanceId
                     || !drill.may_evict((self.group, self.slot), scene.history.life)
