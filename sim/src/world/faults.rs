@@ -146,14 +146,7 @@ impl View<'_> {
                 self.mark_fired();
             }
             FaultKind::Crash | FaultKind::PowerLoss => {}
-            FaultKind::BrokenFolder => {
-                self.node.disk.broken = self.node.disk.some_folder(fault.value);
-                let after = 200_000 + (fault.value >> 8) % 1_500_000;
-                self.node
-                    .troubles
-                    .no_writes(self.now_us, self.now_us + after);
-                self.at(self.now_us + after, Event::FolderMended);
-            }
+            FaultKind::BrokenFolder => self.break_folder(fault.value),
             FaultKind::ForeignSegment => self.place_foreign(fault.value),
             FaultKind::Reshard => self.want_other_shards(fault.value),
             FaultKind::CleanStop => self.ask_to_stop(),
@@ -193,6 +186,14 @@ impl View<'_> {
             | FaultKind::SealLost => self.decay(fault),
             kind => self.node.disk.arm(kind, fault.value),
         }
+    }
+
+    /// The files of one partition cannot be written for a while.
+    fn break_folder(&mut self, value: u64) {
+        self.node.disk.broken = self.node.disk.some_folder(value);
+        let until = self.now_us + 200_000 + (value >> 8) % 1_500_000;
+        self.node.troubles.no_writes(self.now_us, until);
+        self.at(until, Event::FolderMended);
     }
 
     /// A file system has little or no room for a while.

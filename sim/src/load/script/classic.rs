@@ -87,17 +87,7 @@ impl Member {
                     me.id = told.member_id.clone();
                 }
                 if told.error == ErrorCode::None {
-                    // A consumer group, which nobody leads, takes in a member whose id it does not know. If this one's
-                    // session may have ended, the group may be a new one of the same name.
-                    let is_alive = |at_us| scene.at.now_us - at_us < SESSION_MS * 900;
-                    if told.leader.is_empty() && !me.alive_us.is_some_and(is_alive) {
-                        me.synced.1 = 0;
-                    }
-                    if me.synced.0 == me.id && told.generation_id < me.synced.1 {
-                        scene
-                            .history
-                            .violate("generation", format!("{told:?} to {me:?}"));
-                    }
+                    judge_generation(me, told, scene);
                     // A generation counts once its leader has synced: until then a crash may forget the member.
                     (me.epoch, me.alive_us) = (told.generation_id, None);
                     me.phase = match self.does(Deed::SkipsSync, me, scene) {
@@ -148,6 +138,21 @@ impl Member {
             }
             _ => ErrorCode::UnknownServerError,
         }
+    }
+}
+
+/// A member is never told a generation below one that it has synced in.
+fn judge_generation(me: &mut Process, told: &JoinGroupResponse, scene: &mut Scene) {
+    // A consumer group, which nobody leads, takes in a member whose id it does not know. If this one's
+    // session may have ended, the group may be a new one of the same name.
+    let is_alive = |at_us| scene.at.now_us - at_us < SESSION_MS * 900;
+    if told.leader.is_empty() && !me.alive_us.is_some_and(is_alive) {
+        me.synced.1 = 0;
+    }
+    if me.synced.0 == me.id && told.generation_id < me.synced.1 {
+        scene
+            .history
+            .violate("generation", format!("{told:?} to {me:?}"));
     }
 }
 

@@ -5,8 +5,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use super::commits;
-use super::mischief::Fate;
-use super::process::{some_topics, Phase, Process};
+use super::process::{some_topics, Fate, Phase, Process};
 use super::scene::{group_name, waits_us, Next, Scene, HEARTBEAT_MS, LATE, MEMBERS, SESSION_MS};
 use crate::check::groups::{Group, Standing};
 use crate::load::moment::SLOW_US;

@@ -1,20 +1,11 @@
 //! What a member does besides its protocol: at random while there are faults, and as it is told in a drill.
 
 use super::member::Member;
-use super::process::{some_topics, Phase, Process};
+use super::process::{some_topics, Fate, Phase, Process};
 use super::scene::{Scene, REBALANCE_MS, SESSION_MS};
 use crate::check::drill::Deed;
 
 const SESSION_US: u64 = SESSION_MS * 1_000;
-
-/// What has become of a process.
-pub(super) enum Fate {
-    GoesOn,
-    /// It does nothing until then, microseconds.
-    Sleeps(u64),
-    /// It is gone, and the next begins no earlier than then.
-    Ends(u64),
-}
 
 impl Member {
     pub(super) fn mischief(&mut self, me: &mut Process, scene: &mut Scene) -> Fate {

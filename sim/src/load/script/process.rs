@@ -19,6 +19,15 @@ pub(super) enum Phase {
     Leaves,
 }
 
+/// What has become of a process.
+pub(super) enum Fate {
+    GoesOn,
+    /// It does nothing until then, microseconds.
+    Sleeps(u64),
+    /// It is gone, and the next begins no earlier than then.
+    Ends(u64),
+}
+
 /// What dies with a process.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Process {
