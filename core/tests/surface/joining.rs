@@ -119,6 +119,7 @@ fn a_static_member_that_was_removed_and_is_back_is_not_fenced_by_a_restart() {
     };
     let calls = [(1, "stays"), (2, "goes")]
         .map(|(conn, instance)| broker.send(conn, Request::JoinGroup(join(instance, ""))));
+    broker.pass(6_000);
     let [Response::JoinGroup(stays), Response::JoinGroup(goes)] = calls.map(|it| broker.wait(it))
     else {
         panic!("an answer to something else");
@@ -142,8 +143,8 @@ fn a_static_member_that_was_removed_and_is_back_is_not_fenced_by_a_restart() {
         ask!(broker, LeaveGroup, leave).members[0].error,
         ErrorCode::None
     );
-    broker.send(1, Request::JoinGroup(join("stays", &stays.member_id)));
     let call = broker.send(2, Request::JoinGroup(join("goes", "")));
+    broker.send(1, Request::JoinGroup(join("stays", &stays.member_id)));
     let Response::JoinGroup(back) = broker.wait(call) else {
         panic!("an answer to something else");
     };
