@@ -75,7 +75,7 @@ fn reach(kind: FaultKind, value: u64) -> &'static str {
 }
 
 /// The file is of a segment that compaction has made.
-fn is_compacted(path: &str) -> bool {
+pub fn is_compacted(path: &str) -> bool {
     let name = path.rsplit('/').next().and_then(SegmentName::of_file);
     name.is_some_and(|it| it.cleaning > 0)
 }

@@ -297,6 +297,7 @@ impl View<'_> {
             self.node.changed.insert(path);
         }
         self.note_rows(shard, &op.request, &result);
+        self.note_rename(&op.request);
         self.judge_removal(&op.request);
         self.deliver(shard, Input::Disk { op: op.op, result });
     }

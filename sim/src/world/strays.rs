@@ -3,11 +3,13 @@
 //! gave up an older one: whatever the broker does, their bytes must stay.
 
 use seedlog_core::batch::parse_header;
-use seedlog_core::log::{SegmentName, SET_ASIDE};
+use seedlog_core::disk::DiskRequest;
+use seedlog_core::log::SET_ASIDE;
 use seedlog_core::partition::Replica;
 
 use super::paths::{base_of, part_of};
 use super::view::View;
+use crate::disk::is_compacted;
 use crate::plan::Choices;
 
 impl View<'_> {
@@ -88,12 +90,8 @@ impl View<'_> {
             return true;
         }
         // What a compaction had begun is kept where a listed segment is shorter than it should be.
-        let is_compacted = name
-            .rsplit('/')
-            .next()
-            .and_then(SegmentName::of_file)
-            .is_some_and(|it| it.cleaning > 0);
-        if is_compacted && self.node.changed.iter().any(|it| dir_of(it) == dir) {
+        let is_short = self.node.changed.iter().any(|it| dir_of(it) == dir);
+        if is_compacted(name) && (is_short || self.node.strays.of_unlisted.contains(name)) {
             return true;
         }
         let segment = name.strip_suffix(".log").or(name.strip_suffix(".seal"));
@@ -102,6 +100,23 @@ impl View<'_> {
             let damaged = self.node.changed.contains(file) || self.node.misread.contains(file);
             damaged || foreign.contains_key(file) || self.node.disk.garbage.contains(file)
         })
+    }
+
+    /// The disk has done this. What a compaction had made of records that a start has only in its journal cannot be told
+    /// from what an older journal has never heard of, and is rightly set aside.
+    pub(super) fn note_rename(&mut self, request: &DiskRequest) {
+        let DiskRequest::Rename { from, .. } = request else {
+            return;
+        };
+        let tail_start = self
+            .replica_in(dir_of(from))
+            .map(|it| it.log().tail_start());
+        if base_of(from)
+            .zip(tail_start)
+            .is_some_and(|(base, start)| base >= start)
+        {
+            self.node.strays.of_unlisted.insert(from.to_string());
+        }
     }
 
     /// The partition whose files stand in this folder.

@@ -11,4 +11,6 @@ pub struct Strays {
     pub foreign: BTreeMap<String, Bytes>,
     /// Folders in which the broker failed while it looked for such files.
     pub failed: BTreeSet<String>,
+    /// Files that a compaction had made of segments which no durable manifest listed yet.
+    pub of_unlisted: BTreeSet<String>,
 }
