@@ -470,7 +470,7 @@ impl Client {
         if reads.len() > 1 {
             history.mark("multi-partition");
         }
-        let waits = [0, 200, 200, 400][choice.below(4) as usize];
+        let waits = choice.pick(&[0, 200, 200, 400]);
         // Who reads when all others are done would wait in vain each time, beyond the end of the run.
         let wait_ms = match history.now_us - history.round_us < LONE_READERS_FROM_US {
             true => waits,

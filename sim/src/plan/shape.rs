@@ -35,10 +35,8 @@ impl Plan {
             faults.sort_by_key(|fault| (fault.at_us, fault.kind));
         }
         let mut last = draw(seed, "ending");
-        let ending = (!quiet && last.chance(3, 8)).then(|| {
-            let kind = last.below(Ending::ALL.len() as u64) as usize;
-            (Ending::ALL[kind], last.below(1 << 32))
-        });
+        let ending =
+            (!quiet && last.chance(3, 8)).then(|| (last.pick(Ending::ALL), last.below(1 << 32)));
         let count = draw(seed, "topics").between(2, 3);
         Plan {
             seed,

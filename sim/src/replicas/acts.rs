@@ -169,7 +169,7 @@ impl Run {
         let value = self
             .choices
             .seed()
-            .repeat([1, 1, 4, 30][self.choices.below(4) as usize]);
+            .repeat(self.choices.pick(&[1, 1, 4, 30]));
         let spec = BatchSpec {
             timestamp: 1,
             producer_id,
@@ -187,7 +187,7 @@ impl Run {
         if index == LEDGER && (self.models[index].leads_from.is_some() || self.choices.chance(1, 4))
         {
             let request = (
-                [Op::Add, Op::Add, Op::Get][self.choices.below(3) as usize],
+                self.choices.pick(&[Op::Add, Op::Add, Op::Get]),
                 self.choices.below(KEYS) as u8,
             );
             return self.ask(request);

@@ -193,6 +193,18 @@ impl View<'_> {
         }
     }
 
+    /// Fresh shards on a copy of the disk whose power is cut now, under these draws. That they do not start is a broken rule.
+    pub(super) fn start_after_cut(&mut self, site: &str, value: u64) -> Option<Fork> {
+        let mut fork = Fork::boot(self, self.fork_disk(&mut self.draws_of(site, value), true));
+        match fork.fatal.take() {
+            Some(reason) => {
+                self.history.violate("power-cut", reason);
+                None
+            }
+            None => Some(fork),
+        }
+    }
+
     /// 2.6: cut the power of a copy of the disk now, boot fresh shards on it, and look for everything
     /// that was acknowledged or seen.
     pub(super) fn power_cut_oracle(&mut self) {
@@ -200,11 +212,9 @@ impl View<'_> {
             return;
         }
         self.mark("power-cut-oracle");
-        let disk = self.fork_disk(&mut self.draws_of("oracle", self.history.acks), true);
-        let mut fork = Fork::boot(self, disk);
-        if let Some(reason) = fork.fatal.take() {
-            return self.history.violate("power-cut", reason);
-        }
+        let Some(mut fork) = self.start_after_cut("oracle", self.history.acks) else {
+            return;
+        };
         let opted_out = self.node.monitor.opted_out(None);
         let parts = &self.history.partitions;
         for reading in fork.read_all(parts, &mut self.history.read_before) {

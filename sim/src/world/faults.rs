@@ -30,7 +30,7 @@ impl View<'_> {
             let kinds = [FaultKind::Crash, FaultKind::PowerLoss];
             let fault = Fault {
                 at_us: self.now_us + cut.below(60_000),
-                kind: kinds[cut.below(2) as usize],
+                kind: cut.pick(&kinds),
                 value: cut.below(1 << 32),
             };
             self.at(fault.at_us, Event::Fault(fault));

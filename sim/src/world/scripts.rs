@@ -101,11 +101,9 @@ impl View<'_> {
             return;
         }
         self.mark("cut-under-scripts");
-        let disk = self.fork_disk(&mut self.draws_of("scripts", self.now_us), true);
-        let mut fork = Fork::boot(self, disk);
-        if let Some(reason) = fork.fatal.take() {
-            return self.history.violate("power-cut", reason);
-        }
+        let Some(mut fork) = self.start_after_cut("scripts", self.now_us) else {
+            return;
+        };
         let mut scene = Scene {
             at: Moment {
                 // After all that clients have heard by now.

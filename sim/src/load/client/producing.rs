@@ -38,7 +38,7 @@ impl Client {
         }
         let acks = match self.is_idempotent() {
             true => -1,
-            false => [-1, -1, 1, 0][choice.below(4) as usize],
+            false => choice.pick(&[-1, -1, 1, 0]),
         };
         let flawed = choice.chance(1, 40);
         let sent: Vec<Sent> = parts

@@ -97,7 +97,7 @@ impl Member {
         (me.phase, me.epoch) = (Phase::Works, told.member_epoch);
         me.subscribed_us.get_or_insert(now_us);
         if let Some(assigned) = &told.assignment {
-            let given = feeds_of(assigned, scene);
+            let given = feeds_in(assigned, scene);
             if !given.iter().eq(me.held.keys()) {
                 self.takes_step(scene);
             }
@@ -134,7 +134,7 @@ impl Member {
 }
 
 /// Members may hear of the topic that a drill makes before the operator does.
-fn feeds_of(assigned: &Assigned, scene: &mut Scene) -> BTreeSet<Feed> {
+fn feeds_in(assigned: &Assigned, scene: &mut Scene) -> BTreeSet<Feed> {
     let mut given = BTreeSet::new();
     for row in &assigned.topics {
         let is_it =

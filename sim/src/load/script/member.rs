@@ -6,12 +6,10 @@ use seedlog_core::error_code::ErrorCode;
 
 use super::commits;
 use super::process::{some_topics, Fate, Phase, Process};
-use super::scene::{group_name, waits_us, Next, Scene, HEARTBEAT_MS, LATE, MEMBERS, SESSION_MS};
+use super::scene::{group_name, waits_us, Next, Scene, HEARTBEAT_MS, LATE, MEMBERS, SESSION_US};
 use crate::check::groups::{Group, Standing};
 use crate::load::moment::SLOW_US;
 use crate::plan::Choices;
-
-const SESSION_US: u64 = SESSION_MS * 1_000;
 
 #[derive(Clone, Debug)]
 pub struct Member {

@@ -2,10 +2,8 @@
 
 use super::member::Member;
 use super::process::{some_topics, Fate, Phase, Process};
-use super::scene::{Scene, REBALANCE_MS, SESSION_MS};
+use super::scene::{Scene, REBALANCE_MS, SESSION_US};
 use crate::check::drill::Deed;
-
-const SESSION_US: u64 = SESSION_MS * 1_000;
 
 impl Member {
     pub(super) fn mischief(&mut self, me: &mut Process, scene: &mut Scene) -> Fate {

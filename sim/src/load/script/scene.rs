@@ -28,6 +28,7 @@ pub(super) const FIRST_PARTITIONS: i32 = 3;
 pub(super) const MOST_PARTITIONS: i32 = 6;
 pub(super) const OFFSETS_PARTITIONS: u32 = 3;
 pub(super) const SESSION_MS: u64 = 1_000;
+pub(super) const SESSION_US: u64 = SESSION_MS * 1_000;
 pub(super) const REBALANCE_MS: u64 = 2_000;
 pub(super) const HEARTBEAT_MS: u64 = 150;
 /// What scripts wait for has happened so long after the last fault, microseconds.
