@@ -249,6 +249,11 @@ pub struct Groups {
 }
 
 impl Groups {
+    /// It is the time of drills: a member is silent only when it is told to be. Never in a run without groups.
+    pub fn are_drilled(&self) -> bool {
+        self.are_alone && !self.are_dismissed && !self.partitions.is_empty()
+    }
+
     /// G6: what keeps this group of so many slots from being stable, by what its members have sent since then.
     pub fn unstable(&self, number: usize, slots: usize, since_us: u64) -> Option<String> {
         let is_ordered = self.drill.as_ref().is_some_and(|it| !it.orders.is_empty());

@@ -159,12 +159,12 @@ impl Client {
     }
 
     /// Time to think before the next operation, microseconds.
-    pub fn think_us(&mut self) -> u64 {
+    pub fn think_us(&mut self, history: &History) -> u64 {
         if self.audited.is_some() {
             return 100;
         }
-        // Now and then longer than its socket may take nothing. A script knows when it stays away.
-        if self.script.is_none() && self.draw("away").chance(1, 200) {
+        // Now and then longer than its socket may take nothing.
+        if self.draw("away").chance(1, 200) && !history.groups.are_drilled() {
             return 1_200_000;
         }
         self.draw("think").between(100, 16_000)

@@ -81,7 +81,7 @@ impl View<'_> {
             };
             client.answered(waiting.op, response, at, self.history);
             if client.waiting.is_empty() {
-                let think = client.think_us();
+                let think = client.think_us(self.history);
                 self.at(self.now_us + think, Event::Act { client: number });
             }
         }
@@ -140,7 +140,7 @@ impl View<'_> {
             return self.lose_connection(number);
         }
         if client.waiting.is_empty() && !client.silent.is_some_and(|silent| silent.bad) {
-            let think = client.think_us();
+            let think = client.think_us(self.history);
             self.at(self.now_us + think, Event::Act { client: number });
         }
     }

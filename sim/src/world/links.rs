@@ -337,8 +337,7 @@ impl View<'_> {
     pub(super) fn at_client_end(&mut self, conn: ConnId) {
         let now = self.now_us;
         let calm = self.plan.faults.is_empty();
-        // In drills a member is silent only when it is told to be.
-        let is_drilled = self.history.groups.are_alone && !self.history.groups.are_dismissed;
+        let is_drilled = self.history.groups.are_drilled();
         let mut choice = self.draws.of("split-down", conn.0);
         let Some(link) = self.link(conn) else {
             return;

@@ -140,6 +140,11 @@ fn feeds_in(assigned: &Assigned, scene: &mut Scene) -> BTreeSet<Feed> {
         let is_it =
             |topic: &usize| scene.history.ids.get(&(FEEDS_FROM + topic)) == Some(&row.topic_id);
         let topic = (0..LATE).find(is_it).unwrap_or(LATE);
+        let groups = &scene.history.groups;
+        if topic == groups.partitions.len() && !(groups.drill.is_some() && groups.may_have_grown) {
+            let text = format!("{row:?} is of no topic that members read");
+            scene.history.violate("answer-shape", text);
+        }
         scene.history.has_id(FEEDS_FROM + topic, row.topic_id);
         given.extend(row.partitions.iter().map(|index| (topic, *index)));
     }

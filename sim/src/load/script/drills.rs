@@ -53,6 +53,8 @@ impl Drills {
         let since_us = groups.changed_us.max(scene.calm_us);
         let mut sound = (0..GROUPS).filter(|it| !scene.is_damaged(*it));
         let settled_us = self.troubled_us.max(scene.calm_us) + SETTLES_US;
+        let mut deeds = groups.drill.iter().flat_map(|it| it.deeds.values());
+        let has_death = deeds.any(|it| *it == Deed::Dies);
         match sound.find_map(|it| groups.unstable(it, MEMBERS, since_us.max(settled_us))) {
             Some(why) if self.is_late(scene) => {
                 let text = format!("{why} in {:?}", groups.drill);
@@ -60,6 +62,8 @@ impl Drills {
                 Task::Done
             }
             Some(_) => Task::Waits,
+            // One who died as the only reader of its topic is missed by nobody, and is a member for a session yet.
+            None if has_death && now_us < since_us + SETTLES_US => Task::Waits,
             None => self.begin(scene),
         }
     }

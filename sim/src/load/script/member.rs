@@ -280,7 +280,7 @@ impl Member {
         let has_rival = claims.iter().any(is_rival);
         let is_alive = |at_us| scene.at.now_us - at_us < SESSION_US * 9 / 10;
         let is_wrong = match &scene.history.groups.drill {
-            _ if error == ErrorCode::UnreleasedInstanceId => false,
+            Some(_) if error == ErrorCode::UnreleasedInstanceId => false,
             // An id that a consumer group has given out is in no record, and ends with its last member of that kind.
             Some(drill)
                 if me.is_classic
