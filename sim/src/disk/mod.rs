@@ -300,10 +300,15 @@ impl SimDisk {
         Ok(())
     }
 
+    /// Faults that wait for a compaction do not come any more.
+    pub fn spare_compaction(&mut self) {
+        self.armed_for_compacted.clear();
+    }
+
     /// No more faults from here on; the damage done stays.
     pub fn heal(&mut self) {
         self.armed.clear();
-        self.armed_for_compacted.clear();
+        self.spare_compaction();
         (self.room, self.broken) = (None, None);
     }
 

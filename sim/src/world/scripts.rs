@@ -30,6 +30,11 @@ impl View<'_> {
                 .map_or(it.is_done(), |it| it.calm_us <= now_us)
         };
         groups.are_alone = self.clients.iter().all(is_over);
+        // Scripts count their patience from the last fault. Each failed pass doubles the pause before the next, so
+        // faults that wait for passes would strike ever later.
+        if is_over(&self.clients[number]) {
+            self.node.disk.spare_compaction();
+        }
         if let Some(kind) = groups.drill.as_mut().and_then(|it| it.take_blow()) {
             self.strike(kind);
             return self.at(now_us + 1, Event::Act { client: number });
