@@ -29,6 +29,8 @@ pub const DESCRIPTORS: u64 = CONNECTIONS_MAX as u64 + 8;
 /// How long a request may take to come, and a connection to end: each serves one request.
 const REQUEST_WITHIN: Duration = Duration::from_secs(5);
 const OVER_WITHIN: Duration = Duration::from_secs(30);
+/// Where all places are taken, who has sent no request for so long gives way: a probe must not wait for those.
+const PRESSED_WITHIN: Duration = Duration::from_millis(100);
 /// Bytes of a request's head at most.
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// After an accept failed the next one waits this long.
@@ -84,8 +86,10 @@ async fn accept(listener: TcpListener, port: Arc<Port>) {
             tokio::time::sleep(PAUSE).await;
             continue;
         };
-        let port = port.clone();
+        let (port, asked) = (port.clone(), Arc::new(AtomicBool::new(false)));
+        let gives_way = gives_way(places.clone(), asked.clone());
         let service = service_fn(move |request| {
+            asked.store(true, Relaxed);
             let port = port.clone();
             async move { Ok::<_, Infallible>(port.answer(request).await) }
         });
@@ -97,9 +101,23 @@ async fn accept(listener: TcpListener, port: Arc<Port>) {
             .serve_connection(TokioIo::new(stream), service);
         tokio::spawn(async move {
             // How a connection ends is its client's business.
-            let _ = tokio::time::timeout(OVER_WITHIN, connection).await;
+            tokio::select! {
+                biased;
+                _ = tokio::time::timeout(OVER_WITHIN, connection) => {}
+                () = gives_way => {}
+            }
             drop(place);
         });
+    }
+}
+
+/// Ends once all places are taken, unless the connection has `asked` something by then.
+async fn gives_way(places: Arc<Semaphore>, asked: Arc<AtomicBool>) {
+    loop {
+        tokio::time::sleep(PRESSED_WITHIN).await;
+        if places.available_permits() == 0 && !asked.load(Relaxed) {
+            return;
+        }
     }
 }
 

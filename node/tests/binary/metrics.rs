@@ -35,8 +35,8 @@ fn health_and_lag_are_served_and_a_scrape_makes_no_topic() {
         )
     });
     let address = &address.expect("an address");
-    // One who says nothing keeps nobody else waiting, and is let go.
-    let mut silent = TcpStream::connect(address).expect("connected");
+    // Those who say nothing keep nobody else waiting, though they are more than there are places, and are let go.
+    let silent = [(); 40].map(|()| TcpStream::connect(address).expect("connected"));
     for (path, status, end) in [
         ("/livez", 200, "\nok\n"),
         ("/readyz", 200, "\nok\n"),
@@ -69,7 +69,9 @@ fn health_and_lag_are_served_and_a_scrape_makes_no_topic() {
     ] {
         assert!(told.lines().any(|it| it == line), "{line}: {told}");
     }
-    silent.read_to_end(&mut Vec::new()).expect("closed");
+    for mut stream in silent {
+        stream.read_to_end(&mut Vec::new()).expect("closed");
+    }
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
     fs::remove_dir_all(&data).expect("removed");
 }
