@@ -22,11 +22,17 @@ use crate::time::Instant;
 const SIZES: [usize; 2] = [4 << 10, 64 << 10];
 /// Capturing brackets of an expression at most: a search keeps room for each of them in every state.
 const BRACKETS_MAX: usize = 32;
+/// Bytes of an expression at most: parsing takes time also where little comes of it. Only half as many letters in a row
+/// compile to the largest size.
+const LENGTH_MAX: usize = 4 << 10;
 /// One decision matches so many bytes of names times that size: some 10 ms at worst.
 const WORK_MAX: usize = 64 << 20;
 
 /// The expression that matches whole names as this one does, and the size that it has at most.
 pub fn compile(pattern: &str) -> Option<(Regex, usize)> {
+    if pattern.len() > LENGTH_MAX {
+        return None;
+    }
     SIZES.into_iter().find_map(|size| {
         let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(size).build().ok();
         // Alone first: `a)|(b` is none, and would be one in brackets.
@@ -54,7 +60,7 @@ impl Matches {
                 .take()
                 .unwrap_or((BTreeSet::new(), image.offset(), String::new()));
         let compiled = compile(pattern);
-        *work = work.saturating_sub(WORK_MAX / 64);
+        *work = work.saturating_sub(WORK_MAX / 64 * (1 + pattern.len() / 512));
         for (name, id) in image.names().range((Excluded(last.clone()), Unbounded)) {
             let Some((regex, size)) = &compiled else {
                 break;
@@ -187,6 +193,14 @@ mod tests {
         assert_eq!(matches("a|b", "ab"), Some(false));
         assert_eq!(matches("a)|(b", "ab"), None);
         assert_eq!(matches("(.{100}){100}", "ab"), None);
+        for (count, wanted) in [(2_000, Some(false)), (2_100, None)] {
+            let pattern = format!("(?:{}){{0}}", r"\W".repeat(count));
+            assert_eq!(
+                compile(&pattern).map(|(regex, _)| regex.is_match("a")),
+                wanted
+            );
+        }
+        assert!(compile(&"a".repeat(LENGTH_MAX / 2 + 1)).is_none());
     }
 
     #[test]
