@@ -112,6 +112,8 @@ pub enum NeighbourMessage {
         /// Partitions that are gone and whose folders wait here to be removed.
         removing: u64,
     },
+    /// This shard has no room to hear or answer a heartbeat, or has some again.
+    Congested(bool),
 }
 
 /// What is asked.

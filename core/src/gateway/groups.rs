@@ -8,7 +8,7 @@ use super::call::{Awaited, Call, GroupCall};
 use super::metadata::Cluster;
 use super::Gateway;
 use crate::api::{FindCoordinatorRequest, Request, Response};
-use crate::contract::Ask;
+use crate::contract::{Ask, NeighbourMessage};
 use crate::error_code::ErrorCode;
 use crate::group::{join, refusal, split};
 use crate::ids::{PartitionId, ShardId};
@@ -97,6 +97,17 @@ impl Gateway {
                 token,
                 Ask::Groups(id, request),
             );
+        }
+    }
+
+    /// Tell all shards when heartbeats cannot pass here any more, and when they can again: that time must not count
+    /// against any member's session.
+    pub fn tell_congestion(&mut self, turn: &mut Turn) {
+        let is_unanswered = !self.work.replies.is_empty() && !self.pools.replies.has_room();
+        let is_congested = (is_unanswered || !self.pools.requests.has_room())
+            && turn.image.named(OFFSETS_TOPIC).is_some();
+        if std::mem::replace(&mut self.work.is_congested, is_congested) != is_congested {
+            turn.tell_all(&NeighbourMessage::Congested(is_congested));
         }
     }
 

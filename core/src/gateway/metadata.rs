@@ -24,7 +24,7 @@ const ON_BOTH: i32 = 1 << 5 | 1 << 7 | 1 << 8 | 1 << 10 | 1 << 11;
 /// Partitions of the topics that one Metadata request may create.
 pub const AUTO_CREATED_PARTITIONS: usize = 1_000;
 
-/// What an answer is taken to hold of which only another shard knows the size: it is a large one.
+/// What an answer, or a group in it, is taken to hold where only another shard knows the size: it is a large one.
 const UNKNOWN_BYTES: u64 = 256 << 10;
 
 /// A topic as it is told apart: by its id, whatever name came with it, if it has one.
@@ -264,15 +264,10 @@ impl<'a> Cluster<'a> {
             // A fetch holds what it may read in a pool of its own.
             Request::Fetch(_) | Request::InitProducerId(_) => 0,
             Request::DescribeConfigs(request) => request.resources.len() as u64 * DESCRIBED_BYTES,
-            Request::OffsetFetch(request)
-                if request.groups.iter().all(|it| it.topics.is_some()) =>
-            {
-                16 * request.heap_bytes()
-            }
-            Request::OffsetFetch(_)
-            | Request::DescribeGroups(_)
-            | Request::ConsumerGroupDescribe(_)
-            | Request::ListGroups(_)
+            Request::OffsetFetch(request) => self.offsets_bytes(request),
+            Request::DescribeGroups(request) => UNKNOWN_BYTES * request.groups.len() as u64,
+            Request::ConsumerGroupDescribe(request) => UNKNOWN_BYTES * request.groups.len() as u64,
+            Request::ListGroups(_)
             | Request::DescribeLogDirs(_)
             | Request::DescribeProducers(_)
             | Request::DescribeTopicPartitions(_)
@@ -280,6 +275,22 @@ impl<'a> Cluster<'a> {
             // No more than was sent, but for what the leader of a group is told, which a request of each member has brought.
             other => 2 * other.heap_bytes(),
         }
+    }
+
+    /// [`Cluster::answer_bytes`] of an OffsetFetch: four bytes of it may ask for kilobytes of an offset's metadata.
+    fn offsets_bytes(&self, request: &OffsetFetchRequest) -> u64 {
+        let offset = ELEMENT_BYTES + self.config.settings.metadata_max_bytes;
+        let groups = request.groups.iter().map(|group| match &group.topics {
+            Some(topics) => {
+                offset
+                    * topics
+                        .iter()
+                        .map(|it| it.partitions.len() as u64)
+                        .sum::<u64>()
+            }
+            None => UNKNOWN_BYTES,
+        });
+        2 * request.heap_bytes() + groups.sum::<u64>()
     }
 
     /// [`Cluster::answer_bytes`] of a Metadata.

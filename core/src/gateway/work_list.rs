@@ -19,6 +19,8 @@ pub struct WorkList {
     /// Bytes that the answers of calls which the ledger works on may hold: many can begin before one is
     /// answered, and what they answer is no matter of what they hold.
     pub(super) promised: u64,
+    /// All shards were last told that heartbeats cannot pass here.
+    pub(super) is_congested: bool,
 }
 
 /// What a call's answer needs.

@@ -102,7 +102,7 @@ impl<'a> Deciding<'a> {
         let mut step = Step {
             context: self.context,
             group: id.clone(),
-            stored: hard.map_or(0, |it| it.bytes),
+            stored: hard.map_or(0, |it| it.bytes - it.offset_bytes),
             deadlines: &mut self.soft.deadlines,
             draws: &mut self.soft.draws,
             records: &mut self.records,
@@ -232,7 +232,7 @@ impl<'a> Deciding<'a> {
                 0 => Err(ErrorCode::CoordinatorLoadInProgress),
                 _ => group
                     .delete(step)
-                    .map(|()| room = room.saturating_sub(step.stored)),
+                    .map(|()| room = room.saturating_sub(group.hard.map_or(0, |it| it.bytes))),
             });
             GroupDeleted {
                 group_id: id.clone(),

@@ -1,7 +1,8 @@
 //! Committed offsets: committed, fetched, deleted and expired (Kafka's `OffsetMetadataManager.java`).
 //!
 //! An offset bears the id of its topic, and counts only while that topic has its name. So a topic that is deleted and
-//! made again has no offsets, at once and without a record that a crash could lose.
+//! made again has no offsets, at once and without a record that a crash could lose. The next search for what has
+//! expired deletes them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -94,7 +95,7 @@ impl<'a> Standing<'a> {
                     more + bytes(&metadata).saturating_sub(before),
                 );
                 if batch > step.context.turn.config.batch_bytes_max()
-                    || !step.has_room(step.stored, more)
+                    || !step.has_room(self.hard.map_or(0, |it| it.offset_bytes), more)
                 {
                     return Err(ErrorCode::InvalidCommitOffsetSize);
                 }
@@ -281,7 +282,7 @@ impl<'a> Standing<'a> {
         };
         let mut old = Vec::from_iter(
             self.offsets()
-                .filter(|(_, value)| is_old(value))
+                .filter(|((name, _), value)| is_old(value) && counts(step, name, value))
                 .map(|(key, _)| key),
         );
         if !old.is_empty() {
@@ -292,6 +293,12 @@ impl<'a> Standing<'a> {
             };
             old.retain(|(name, _)| !reading.includes(step.image(), name));
         }
+        // Their topic is gone. No image is too old to know it: that by which they were committed came before the one
+        // that made this broker the coordinator.
+        let dead = self
+            .offsets()
+            .filter(|((name, _), value)| !counts(step, name, value));
+        old.extend(dead.map(|(key, _)| key));
         let is_over = old.len() == group.offsets.len() && self.live.classic.is_none();
         if !is_over || self.delete(step).is_err() {
             old.into_iter()

@@ -36,6 +36,8 @@ pub struct Group {
     pub(super) offsets: BTreeMap<(Arc<str>, i32), OffsetValue>,
     /// Of all its keys and values: no batch that names each key once is larger.
     pub(super) bytes: u64,
+    /// The part of those that its offsets have.
+    pub(super) offset_bytes: u64,
 }
 
 /// A group of the consumer protocol.
@@ -104,6 +106,9 @@ impl Groups {
         let key = KEY_BYTES + (record.group.len() + name) as u64;
         let [before, after] = weights.map(|value| value.map_or(0, |bytes| key + bytes));
         group.bytes = group.bytes + after - before;
+        if matches!(record.change, Change::Offset(..)) {
+            group.offset_bytes = group.offset_bytes + after - before;
+        }
         self.bytes = self.bytes + after - before;
         if group.bytes == 0 {
             self.groups.remove(&record.group);

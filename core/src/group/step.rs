@@ -58,7 +58,7 @@ impl Deadlines {
 pub struct Step<'a> {
     pub(super) context: &'a Context<'a>,
     pub(super) group: Arc<str>,
-    /// Bytes that the group's records have.
+    /// Bytes that the group's records have, but for its offsets.
     pub(super) stored: u64,
     pub(super) deadlines: &'a mut Deadlines,
     pub(super) draws: &'a mut Stream,
@@ -84,8 +84,8 @@ impl<'a> Step<'a> {
         self.context.turn.has_bug(number)
     }
 
-    /// There is memory for so many bytes more of a group that holds so many. One group takes no more than half of the
-    /// largest batch: all of it may change, or be deleted, in one.
+    /// There is memory for so many bytes more of a group that holds so many. Its members take no more than half of the
+    /// largest batch, and so do its offsets: all of either may change, or be deleted, in one.
     pub fn has_room(&self, held: u64, more: u64) -> bool {
         let config = self.context.turn.config;
         let fits = held + more <= config.batch_bytes_max() / 2;

@@ -1,5 +1,6 @@
 //! A ledger's clock. Nobody's session ends because the broker was busy (design.md section 2): where the process
-//! stood still, or answers waited for the disk and heartbeats behind them, the time does not count.
+//! stood still, answers waited for the disk and heartbeats behind them, or a shard had no room for heartbeats, the time
+//! does not count.
 
 use crate::time::Instant;
 
@@ -35,7 +36,7 @@ impl Clock {
             .is_some_and(|since| since.plus_millis(LATE_MS) <= now)
     }
 
-    /// Bring it up to `now`. Until `held_until` no request was decided, for want of room in the journal.
+    /// Bring it up to `now`. Until `held_until` no request was decided, for want of room in the journal or in a pool.
     pub fn read(&mut self, now: Instant, held_until: Instant, has_sessions: bool) {
         let before = std::mem::replace(&mut self.read_at, now);
         let from = match has_sessions {

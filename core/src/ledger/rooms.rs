@@ -18,7 +18,7 @@ use super::loading::{Loading, Progress};
 use super::rules::{Ledger, Reads, Ticket};
 use crate::disk::DiskResult;
 use crate::error_code::ErrorCode;
-use crate::ids::{OpId, PartitionId};
+use crate::ids::{OpId, PartitionId, ShardId};
 use crate::log::ColdRead;
 use crate::partition::{Outcome, Replica, Waiters, Watermark};
 use crate::seed::Stream;
@@ -83,6 +83,9 @@ pub struct Ledgers<L: Ledger, C> {
     asked: VecDeque<(PartitionId, L::Request, C)>,
     /// A proposal that waits for room in the journal, which all rooms share: none decides meanwhile.
     held: Option<(PartitionId, Proposal<L>)>,
+    /// Shards through which no heartbeat passes: no timer is due while there is one.
+    congested: BTreeSet<ShardId>,
+    /// Until then requests could not be heard or decided; for ever while a shard is congested.
     held_until: Instant,
     next_ticket: u64,
     waiters: Waiters<(C, L::Reply)>,
@@ -100,6 +103,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             bytes: 0,
             asked: VecDeque::new(),
             held: None,
+            congested: BTreeSet::new(),
             held_until: Instant(0),
             next_ticket: 0,
             waiters: Waiters::default(),
@@ -116,6 +120,26 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     /// Something has.
     pub fn has_events(&self) -> bool {
         !self.events.is_empty()
+    }
+
+    /// No heartbeat passes through this shard from now on, or they do again. Sessions stand still meanwhile.
+    pub fn congested(&mut self, turn: &Turn, shard: ShardId, is_so: bool) {
+        if self.congested.is_empty() && self.held.is_none() {
+            // The time up to now counts: else short congestions, one after the other, would keep the dead for good.
+            for room in self.rooms.values_mut() {
+                if let State::Leading(room) = &mut room.state {
+                    room.read_clock(turn, self.held_until);
+                }
+            }
+        }
+        match is_so {
+            true => self.congested.insert(shard),
+            false => self.congested.remove(&shard),
+        };
+        self.held_until = match self.congested.is_empty() {
+            true => turn.now.mono,
+            false => Instant(u64::MAX),
+        };
     }
 
     /// A room has changed.
@@ -286,7 +310,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         timers: bool,
     ) -> Option<(PartitionId, Proposal<L>)> {
         if self.held.is_some() {
-            self.held_until = turn.now.mono;
+            self.held_until = self.held_until.max(turn.now.mono);
             return self.held.take();
         }
         while let Some((id, request, caller)) = self.asked.pop_front() {
@@ -295,6 +319,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                 Err(code) => self.events.push_back((id, Event::Refused(caller, code))),
             }
         }
+        let timers = timers && self.congested.is_empty();
         while let Some(id) = timers.then(|| self.wakes.pop_due(turn.now.mono)).flatten() {
             if let Some(request) = self.wake(turn, id) {
                 return self.decide(turn, id, request, None).ok().map(|it| (id, it));
@@ -423,7 +448,10 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
             _ if timers && self.to_load().is_some() => Some(Instant(0)),
             Some(_) => None,
             None if !self.asked.is_empty() => Some(Instant(0)),
-            None => self.wakes.next().filter(|_| timers),
+            None => self
+                .wakes
+                .next()
+                .filter(|_| timers && self.congested.is_empty()),
         }
     }
 

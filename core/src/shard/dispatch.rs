@@ -152,6 +152,7 @@ impl Shard {
                 self.hurry(now, (from, token), true, out);
             }
             NeighbourMessage::Hurry { token } => self.hurry(now, (from, token), false, out),
+            NeighbourMessage::Congested(is_so) => self.groups.congested(turn, from, is_so),
             NeighbourMessage::BeginJournal => self.storage.begin_journal(),
             NeighbourMessage::Published {
                 first,

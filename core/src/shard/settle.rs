@@ -45,6 +45,9 @@ impl Shard {
         }
         let stopping = self.stopping.is_asked();
         self.gateway.hurry_calls(turn!(self, now, out), stopping);
+        if self.is_ready() && !stopping {
+            self.gateway.tell_congestion(turn!(self, now, out));
+        }
         self.run_pending(now, 0, out);
     }
 

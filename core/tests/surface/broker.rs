@@ -42,6 +42,8 @@ pub struct Broker {
     /// What the disk does not answer, while it stalls.
     stalled: Option<Vec<(usize, DiskOp)>>,
     connected: BTreeSet<u64>,
+    /// Connections whose sockets take nothing.
+    pub unread: BTreeSet<u64>,
     replies: BTreeMap<CallId, Response>,
     now: Now,
     calls: u64,
@@ -69,7 +71,9 @@ impl Host for Broker {
         self.inputs.extend(turns::told(shard, out.neighbours));
         for (conn, call, response) in out.replies {
             let bytes = response.held_bytes();
-            self.inputs.push_back((shard, Input::Sent { conn, bytes }));
+            if !self.unread.contains(&conn.0) {
+                self.inputs.push_back((shard, Input::Sent { conn, bytes }));
+            }
             self.replies.insert(call, response);
         }
     }
@@ -92,6 +96,7 @@ impl Broker {
             disk: Disk::default(),
             stalled: None,
             connected: BTreeSet::new(),
+            unread: BTreeSet::new(),
             replies: BTreeMap::new(),
             now: Now {
                 mono: Instant(1_000_000_000),

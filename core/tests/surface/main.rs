@@ -3,6 +3,7 @@
 mod broker;
 mod compacted;
 mod configs;
+mod crowds;
 mod describing;
 #[allow(dead_code, reason = "the stories break it")]
 #[path = "../memory_broker/disk.rs"]
