@@ -70,7 +70,7 @@ pub fn start(listen: SocketAddr, broker: SocketAddr, health: Arc<Health>) -> io:
         health,
         scraping: Arc::default(),
     });
-    let run = move || runtime.block_on(accept(listener, port));
+    let run = move || runtime.block_on(accept(listener, port, (REQUEST_WITHIN, OVER_WITHIN)));
     thread::Builder::new().name("metrics".into()).spawn(run)?;
     log(
         Level::INFO,
@@ -79,7 +79,8 @@ pub fn start(listen: SocketAddr, broker: SocketAddr, health: Arc<Health>) -> io:
     Ok(())
 }
 
-async fn accept(listener: TcpListener, port: Arc<Port>) {
+async fn accept(listener: TcpListener, port: Arc<Port>, within: (Duration, Duration)) {
+    let (request_within, over_within) = within;
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     while let Ok(place) = places.clone().acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
@@ -95,7 +96,7 @@ async fn accept(listener: TcpListener, port: Arc<Port>) {
         });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(REQUEST_WITHIN)
+            .header_read_timeout(request_within)
             .max_buf_size(HEAD_BYTES_MAX)
             .keep_alive(false)
             .serve_connection(TokioIo::new(stream), service);
@@ -103,7 +104,7 @@ async fn accept(listener: TcpListener, port: Arc<Port>) {
             // How a connection ends is its client's business.
             tokio::select! {
                 biased;
-                _ = tokio::time::timeout(OVER_WITHIN, connection) => {}
+                _ = tokio::time::timeout(over_within, connection) => {}
                 () = gives_way => {}
             }
             drop(place);
@@ -198,5 +199,37 @@ impl Port {
             }
             Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, why + "\n"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::TcpStream;
+
+    use super::*;
+
+    /// No deadline passes here, so only giving way can free a place.
+    #[tokio::test]
+    async fn a_probe_is_answered_while_more_are_silent_than_there_are_places() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("an address");
+        let port = Arc::new(Port {
+            broker: address,
+            health: Arc::default(),
+            scraping: Arc::default(),
+        });
+        let day = Duration::from_secs(86_400);
+        tokio::spawn(accept(listener, port, (day, day)));
+        let probe = tokio::task::spawn_blocking(move || {
+            let connect = |()| TcpStream::connect(address).expect("connected");
+            let _silent = [(); 3 * CONNECTIONS_MAX].map(connect);
+            let (mut stream, mut answer) = (connect(()), String::new());
+            stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+            stream.write_all(b"GET /livez HTTP/1.1\r\nHost: test\r\n\r\n")?;
+            stream.read_to_string(&mut answer).map(|_| answer)
+        });
+        let answer = probe.await.expect("no panic").expect("an answer");
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     }
 }
