@@ -1,16 +1,28 @@
 //! What an operator has set with `--config`, under Kafka's names.
 
+use std::ops::RangeInclusive;
+
 use seedlog_core::config::{Config, Settings};
+use seedlog_core::limits::Limits;
 use seedlog_core::metadata::ADDED_MAX;
 
 const AUTO_CREATE: &str = "auto.create.topics.enable";
 const PARTITIONS: &str = "num.partitions";
+const FETCH_MAX: &str = "fetch.max.bytes";
+
+/// Bytes of an answer to a Fetch unless the operator says otherwise. Kafka allows 55 MiB, but librdkafka takes one
+/// buffer for an answer, and glibc maps every buffer over 32 MiB anew: such a consumer spends nearly twice the CPU time
+/// and reads a third slower (BENCHMARKS.md).
+const FETCH_MAX_DEFAULT: usize = 16 << 20;
+/// From Kafka's least value (`ServerConfigs.java`) to its default, which core's pools are sized for.
+const FETCH_MAX_RANGE: RangeInclusive<usize> = 1024..=Limits::DEFAULT.fetch_max_bytes;
 
 /// All of it, checked.
 #[derive(Clone, Debug)]
 pub struct Chosen {
     auto_create_topics: bool,
     default_partitions: u32,
+    fetch_max_bytes: usize,
     settings: Settings,
 }
 
@@ -20,6 +32,7 @@ impl Chosen {
         let mut chosen = Chosen {
             auto_create_topics: true,
             default_partitions: 1,
+            fetch_max_bytes: FETCH_MAX_DEFAULT,
             settings: Settings::DEFAULT,
         };
         for text in texts {
@@ -33,13 +46,11 @@ impl Chosen {
                     )))?
                 }
                 (PARTITIONS, value) => {
-                    let count = value
-                        .parse()
-                        .ok()
-                        .filter(|it| (1..=ADDED_MAX as u32).contains(it));
-                    chosen.default_partitions = count.ok_or(format!(
-                        "{PARTITIONS} is a number from 1 to {ADDED_MAX}, not '{value}'"
-                    ))?
+                    chosen.default_partitions =
+                        number(PARTITIONS, value, 1..=ADDED_MAX as usize)? as u32
+                }
+                (FETCH_MAX, value) => {
+                    chosen.fetch_max_bytes = number(FETCH_MAX, value, FETCH_MAX_RANGE)?
                 }
                 (name, value) => {
                     let known = chosen.settings.with(name, value);
@@ -59,12 +70,17 @@ impl Chosen {
         let Chosen {
             auto_create_topics,
             default_partitions,
+            fetch_max_bytes,
             settings,
         } = *self;
         Config {
             auto_create_topics,
             default_partitions,
             settings,
+            limits: Limits {
+                fetch_max_bytes,
+                ..config.limits
+            },
             ..config
         }
     }
@@ -77,8 +93,16 @@ impl Chosen {
             .map(|it| format!("  {}={}\n      {}\n", it.name, it.default, it.documentation));
         format!(
             "Settings for --config, with their defaults:\n  {AUTO_CREATE}=true\n      Topics are made when they are first named.\n  \
-             {PARTITIONS}=1\n      Partitions of a topic that names no number.\n{}",
+             {PARTITIONS}=1\n      Partitions of a topic that names no number.\n  \
+             {FETCH_MAX}={FETCH_MAX_DEFAULT}\n      The largest answer to a Fetch, its first batch excepted.\n{}",
             String::from_iter(settings)
         )
     }
+}
+
+/// The value of the setting `name`, which must lie in `range`.
+fn number(name: &str, value: &str, range: RangeInclusive<usize>) -> Result<usize, String> {
+    let (least, most) = (range.start(), range.end());
+    let number = value.parse().ok().filter(|it| range.contains(it));
+    number.ok_or_else(|| format!("{name} is a number from {least} to {most}, not '{value}'"))
 }

@@ -479,6 +479,40 @@ fn answers(stream: &mut TcpStream, codec: &mut Connection, count: usize) -> Vec<
 }
 
 #[test]
+fn an_answer_holds_no_more_than_fetch_max_bytes() {
+    const LINE: usize = 200_000;
+    let data = folder("fetch-max");
+    // An answer ends where the segment does, and 8 of these 36 MB at most stay in the journal. One shard has the whole pool.
+    let start = |settings: &str| {
+        let mut command = dev_with_journal(&data, "8MiB");
+        command.args(words("--journal-max-bytes 8MiB --shards 1"));
+        started(command.args(settings.split_whitespace()))
+    };
+    let mut broker = start("");
+    let lines = [vec![b'x'; LINE], vec![b'\n']].concat().repeat(180);
+    client_with(&broker, &["produce", "large"], &lines);
+    for (settings, most) in [
+        ("", 16 << 20),
+        ("--config fetch.max.bytes=20000000", 20_000_000),
+    ] {
+        assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+        broker = start(settings);
+        let Response::Fetch(answer) = ask(&broker, &fetch("large", 10_000)) else {
+            panic!("another answer");
+        };
+        let bytes = answer.topics[0].partitions[0].bytes();
+        // A batch has 1 MiB at most.
+        assert!((most - (2 << 20)..=most).contains(&bytes), "{bytes}");
+    }
+    drop(broker);
+    let out = output_of(dev(&data).args(["--config", "fetch.max.bytes=1023"]));
+    let said = String::from_utf8_lossy(&out.stderr);
+    assert_eq!(out.status.code(), Some(2), "{said}");
+    assert!(said.contains("from 1024 to 57671680"), "{said}");
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
 fn a_stop_answers_who_waits() {
     let data = folder("parked");
     let mut broker = start(&data);
