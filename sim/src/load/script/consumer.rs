@@ -47,6 +47,9 @@ impl Member {
         };
         // It says what has changed, and all after an error. Once it has missed an answer it does so again and again,
         // as that request may still arrive.
+        if me.since_missed == Some(0) {
+            me.retried_us = Some(scene.at.now_us);
+        }
         me.since_missed = me.since_missed.map(|it| it + 1);
         let says = (
             me.topics.clone(),

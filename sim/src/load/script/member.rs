@@ -279,6 +279,13 @@ impl Member {
         };
         let has_rival = claims.iter().any(is_rival);
         let is_alive = |at_us| scene.at.now_us - at_us < SESSION_US * 9 / 10;
+        // A heartbeat whose connection broke may arrive after its retry, and take the member to its next epoch unseen.
+        // Kafka forgives the epoch before only to one who lists its partitions (`GroupMetadataManager.isSubset`).
+        let may_be_overtaken = error == ErrorCode::FencedMemberEpoch
+            && matches!(request, Request::ConsumerGroupHeartbeat(it) if it.owned.is_none())
+            && me
+                .retried_us
+                .is_some_and(|at_us| scene.at.sent_us < at_us + SLOW_US);
         let is_wrong = match &scene.history.groups.drill {
             Some(_) if error == ErrorCode::UnreleasedInstanceId => false,
             // An id that a consumer group has given out is in no record, and ends with its last member of that kind.
@@ -294,7 +301,7 @@ impl Member {
                 error == ErrorCode::FencedInstanceId
                     || !drill.may_evict((self.group, self.slot), scene.history.life)
             }
-            None => !has_rival && me.alive_us.is_some_and(is_alive),
+            None => !has_rival && !may_be_overtaken && me.alive_us.is_some_and(is_alive),
         };
         if is_wrong {
             let text = format!(

@@ -64,6 +64,8 @@ pub(super) struct Process {
     pub said: Option<(BTreeSet<usize>, bool, BTreeSet<Feed>)>,
     /// Heartbeats since it has missed an answer, if it ever has.
     pub since_missed: Option<u64>,
+    /// When it sent the first of those, microseconds.
+    pub retried_us: Option<u64>,
 }
 
 /// What a process subscribes to by name.
