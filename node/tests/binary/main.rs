@@ -604,6 +604,7 @@ fn a_second_signal_stops_at_once() {
     let mut command = dev_with_journal(&data, "671088640");
     // One shard has all the room for fetched records; an answer takes a quarter of it.
     command.args(["--shards", "1", "--journal-max-bytes", "671088640"]);
+    command.args(["--config", "fetch.max.bytes=57671680"]);
     let mut broker = started(command.stderr(Stdio::piped()));
     client(&broker, &["topic", "create", "large"]);
     let line = "x".repeat(100_000);
