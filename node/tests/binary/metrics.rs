@@ -35,8 +35,8 @@ fn health_and_lag_are_served_and_a_scrape_makes_no_topic() {
         )
     });
     let address = &address.expect("an address");
-    // Those who say nothing are let go in the end.
-    let silent = [(); 2].map(|()| TcpStream::connect(address).expect("connected"));
+    // Those who say nothing are let go in the end, also where they are more than there are places.
+    let silent = [(); 40].map(|()| TcpStream::connect(address).expect("connected"));
     for (path, status, end) in [
         ("/livez", 200, "\nok\n"),
         ("/readyz", 200, "\nok\n"),
