@@ -195,12 +195,12 @@ impl Folder {
         let lock = lock(path)?;
         let stamp = match read_stamp(path)? {
             Some((stamp, bad)) => {
-                if bad.is_some() {
+                if let Some(bad) = bad {
                     log(
                         Level::WARN,
                         &format!("{name}: one copy of the stamp was bad and is written anew"),
                     );
-                    write_stamp(path, &stamp)?;
+                    write_stamp(path, &stamp, &[bad])?;
                 }
                 stamp
             }
@@ -381,12 +381,13 @@ fn format(path: &Path) -> Result<Stamp, String> {
         directory: draw()?,
         node: NodeId(0),
     };
-    write_stamp(path, &stamp)?;
+    write_stamp(path, &stamp, &COPIES)?;
     Ok(stamp)
 }
 
-fn write_stamp(path: &Path, stamp: &Stamp) -> Result<(), String> {
-    for copy in COPIES {
+/// Write these copies. Each gets its name only once its bytes are durable, so a power cut leaves it whole or as it was.
+fn write_stamp(path: &Path, stamp: &Stamp, copies: &[&str]) -> Result<(), String> {
+    for copy in copies {
         let (file, fresh) = (path.join(copy), path.join(format!("{copy}.new")));
         let write = || -> std::io::Result<()> {
             // What has that name may be a link out of here, or a pipe.
@@ -397,12 +398,12 @@ fn write_stamp(path: &Path, stamp: &Stamp) -> Result<(), String> {
             let mut out = File::create_new(&fresh)?;
             out.write_all(&encode(stamp))?;
             out.sync_all()?;
-            fs::rename(&fresh, &file)?;
-            File::open(path)?.sync_all()
+            fs::rename(&fresh, &file)
         };
         write().map_err(|e| format!("{}: {e}", file.display()))?;
     }
-    Ok(())
+    let synced = File::open(path).and_then(|folder| folder.sync_all());
+    synced.map_err(|e| format!("{}: {e}", path.display()))
 }
 
 #[cfg(test)]
