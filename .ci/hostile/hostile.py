@@ -23,6 +23,8 @@ MIB = 1 << 20
 # name: (case, most MiB of growth, options of the broker, descriptors, the good client also produces,
 # partitions of topics that the good client does not ask for)
 ORDINARY = dict(options=(), files=None, produces=True, crowded=0)
+# The most that an operator may allow, which is more than the default.
+LARGEST_ANSWERS = ("--config", "fetch.max.bytes=57671680")
 CASES = {
     "pipelined": (cases.pipelined, 64, ORDINARY),
     "behind-for-ever": (cases.behind_for_ever, 64, ORDINARY),
@@ -114,7 +116,7 @@ def prepare(port, crowded):
 
 def run(name, binary, folder, full):
     case, bound, how = CASES[name]
-    broker = Broker(binary, folder, options=how["options"], files=how["files"])
+    broker = Broker(binary, folder, options=LARGEST_ANSWERS + how["options"], files=how["files"])
     prepare(broker.port, how["crowded"])
     # What builds and earlier cases left for the disk to write would hold up this broker's flushes.
     os.sync()
