@@ -23,6 +23,7 @@ use crate::event::Event;
 use crate::executor::Executor;
 use crate::folder::{Folder, Seen};
 use crate::limits::{raise_open_files, Descriptors};
+use crate::memory;
 use crate::metrics::{self, Health};
 use crate::operator::log;
 use crate::shard_loop::{self, Lanes};
@@ -34,7 +35,7 @@ use crate::throttle::Throttle;
 const CONNECTIONS_MAX: usize = 20_000;
 /// Connections that may wait to be accepted; the system's own bound (`net.core.somaxconn`) is below.
 const BACKLOG: u32 = 4096;
-/// How often the data folder is looked at.
+/// How often the data folder is looked at, and free memory is given back if that is due.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// What a broker is started with.
@@ -244,6 +245,7 @@ impl Shards {
                     let journals = if serving == wanted { self.wanted } else { 0 };
                     folder.is_still_there(&mut seen, journals)?;
                     self.space.refresh(&folder.path);
+                    memory::purge_if_due();
                 }
                 () = over_at(stopping) => return Err(format!(
                     "the disk, or what clients had asked for, did not let a clean stop end within {} s; what was acknowledged is kept",

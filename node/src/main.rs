@@ -16,6 +16,7 @@ mod folder;
 mod group;
 mod inspect;
 mod limits;
+mod memory;
 mod metrics;
 mod notes;
 mod open_files;
@@ -34,11 +35,7 @@ mod work;
 
 use std::process::ExitCode;
 
-/// Buffers of megabytes come and go: with glibc's allocator a consumer costs the broker twice the CPU time (page
-/// faults), and memory after a load is twice as large (node/BENCHMARKS.md).
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> ExitCode {
+    memory::delay_purges();
     cli::run()
 }

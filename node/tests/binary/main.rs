@@ -5,6 +5,7 @@ mod commands;
 mod formats;
 mod groups;
 mod inspect;
+mod memory;
 mod metrics;
 mod process;
 

@@ -1,0 +1,47 @@
+//! The allocator, and when it gives free memory back to the system.
+#![allow(
+    unsafe_code,
+    reason = "mimalloc's options and its purge can be reached through its C interface only"
+)]
+
+use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
+
+/// Buffers of megabytes come and go: with glibc's allocator a consumer costs the broker twice the CPU time (page
+/// faults), and memory after a load is twice as large (BENCHMARKS.md).
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// `mi_option_purge_delay` of `mimalloc.h`, for which the bindings have no name.
+const PURGE_DELAY: mi_option_t = 15;
+/// Milliseconds between two purges. A purge gives back all that is free at that moment, also buffers that the next
+/// request needs again. With mimalloc's own 1,000, faulting them in again is a sixth of a producer's cost
+/// (BENCHMARKS.md).
+const PURGE_DELAY_MS: i32 = 10_000;
+
+/// Keep free memory for [`PURGE_DELAY_MS`], unless `MIMALLOC_PURGE_DELAY` says otherwise. Call it before the first
+/// thread is started.
+pub fn delay_purges() {
+    // SAFETY: it takes no pointer. Options are not synchronised, and no other thread runs yet.
+    unsafe { mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS.into()) }
+}
+
+/// Give back what has been free for that long. mimalloc looks only while it allocates, so a broker that has become
+/// idle would keep the memory of its last load.
+pub fn purge_if_due() {
+    // SAFETY: any thread may call it at any time, and it touches only memory that is free.
+    unsafe { mi_collect(false) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_option_is_the_one_that_is_meant() {
+        // SAFETY: it only reads; nothing in these tests sets an option.
+        let delay = unsafe { libmimalloc_sys::mi_option_get(PURGE_DELAY) };
+        let chosen = std::env::var("MIMALLOC_PURGE_DELAY");
+        // No other option has this default.
+        assert_eq!(delay.to_string(), chosen.unwrap_or("1000".into()));
+    }
+}
