@@ -8,6 +8,7 @@ mod describing;
 #[allow(dead_code, reason = "the stories break it")]
 #[path = "../memory_broker/disk.rs"]
 mod disk;
+mod downgrades;
 mod expiry;
 mod joining;
 mod members;

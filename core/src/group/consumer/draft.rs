@@ -14,7 +14,7 @@ use crate::group::step::{millis, Due, Step};
 use crate::metadata::GroupConfig;
 
 /// The epoch of the empty assignment that a group begins with: a member that is told 0 would take itself for new.
-const FIRST_EPOCH: i32 = 1;
+pub(super) const FIRST_EPOCH: i32 = 1;
 /// After a target assignment the next waits a millisecond for so many partitions and subscriptions that it had: a large
 /// group that changes all the time leaves the shard to others (Kafka waits a second, KIP-1263).
 const WORK_PER_MS: usize = 100;

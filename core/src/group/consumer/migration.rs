@@ -6,11 +6,11 @@
 
 use std::sync::Arc;
 
-use super::draft::{key_bytes, Draft};
+use super::draft::{key_bytes, Draft, FIRST_EPOCH};
 use super::heartbeat::{rising, Refusal};
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::group::assignment::{by_topic, Current, Progress};
+use crate::group::assignment::{by_topic, Current, Partitions, Progress};
 use crate::group::classic::{joined_with, ClassicGroup};
 use crate::group::embedded::{self, by_id, Assignment, Subscription, CONSUMER};
 use crate::group::record::*;
@@ -142,15 +142,21 @@ impl Draft<'_> {
                 .as_ref()
                 .and_then(|name| offers(member, name))
                 .unwrap_or_default(),
-            assignment: embedded::assignment(step.image(), group.current_of(id).assigned.keys()),
+            // With what it has yet to give up: an upgrade right after this would hand that to another member.
+            assignment: embedded::assignment(
+                step.image(),
+                &Partitions::from_iter(group.current_of(id).owned().copied()),
+            ),
         });
         let value = Arc::new(ClassicValue {
             protocol_type: CONSUMER.into(),
-            // Most members are in the newest epoch that any has, and can commit before they join again.
+            // Most members are in the newest epoch that any has, and can commit before they join again. A static
+            // member that is just back has none yet.
             generation: group
                 .current
                 .values()
                 .map(|it| it.epoch)
+                .filter(|epoch| *epoch >= FIRST_EPOCH)
                 .max()
                 .unwrap_or(group.epoch()),
             members: members.collect(),
