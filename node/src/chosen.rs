@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use seedlog_core::config::{Config, Settings};
+use seedlog_core::config::{number, Config, Settings};
 use seedlog_core::limits::Limits;
 use seedlog_core::metadata::ADDED_MAX;
 
@@ -15,7 +15,7 @@ const FETCH_MAX: &str = "fetch.max.bytes";
 /// and reads a third slower (BENCHMARKS.md).
 const FETCH_MAX_DEFAULT: usize = 16 << 20;
 /// From Kafka's least value (`ServerConfigs.java`) to its default, which core's pools are sized for.
-const FETCH_MAX_RANGE: RangeInclusive<usize> = 1024..=Limits::DEFAULT.fetch_max_bytes;
+const FETCH_MAX_RANGE: RangeInclusive<u64> = 1024..=Limits::DEFAULT.fetch_max_bytes as u64;
 
 /// All of it, checked.
 #[derive(Clone, Debug)]
@@ -47,10 +47,10 @@ impl Chosen {
                 }
                 (PARTITIONS, value) => {
                     chosen.default_partitions =
-                        number(PARTITIONS, value, 1..=ADDED_MAX as usize)? as u32
+                        number(PARTITIONS, value, 1..=ADDED_MAX as u64)? as u32
                 }
                 (FETCH_MAX, value) => {
-                    chosen.fetch_max_bytes = number(FETCH_MAX, value, FETCH_MAX_RANGE)?
+                    chosen.fetch_max_bytes = number(FETCH_MAX, value, FETCH_MAX_RANGE)? as usize
                 }
                 (name, value) => {
                     let known = chosen.settings.with(name, value);
@@ -98,11 +98,4 @@ impl Chosen {
             String::from_iter(settings)
         )
     }
-}
-
-/// The value of the setting `name`, which must lie in `range`.
-fn number(name: &str, value: &str, range: RangeInclusive<usize>) -> Result<usize, String> {
-    let (least, most) = (range.start(), range.end());
-    let number = value.parse().ok().filter(|it| range.contains(it));
-    number.ok_or_else(|| format!("{name} is a number from {least} to {most}, not '{value}'"))
 }

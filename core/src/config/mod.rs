@@ -6,4 +6,4 @@ mod settings;
 
 pub use broker::Config;
 pub use knobs::Knobs;
-pub use settings::{Setting, Settings};
+pub use settings::{number, Setting, Settings};

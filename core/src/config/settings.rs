@@ -91,7 +91,15 @@ settings! {
     offsets_segment_bytes = "offsets.topic.segment.bytes", 100 << 20, 1_024..=INT;
 }
 
-fn number(name: &str, value: &str, range: std::ops::RangeInclusive<u64>) -> Result<u64, String> {
+/// The value of the setting `name`, which must lie in `range`.
+///
+/// # Errors
+/// A text for the operator that names the setting and its range.
+pub fn number(
+    name: &str,
+    value: &str,
+    range: std::ops::RangeInclusive<u64>,
+) -> Result<u64, String> {
     let number = value.trim().parse().ok().filter(|it| range.contains(it));
     let (low, high) = range.into_inner();
     number.ok_or_else(|| format!("{name} is a number from {low} to {high}, not '{value}'"))
