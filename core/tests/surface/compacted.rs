@@ -1,8 +1,10 @@
 //! What a consumer reads of a compacted topic.
 
+use bytes::Bytes;
 use seedlog_core::api::*;
-use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
+use seedlog_core::batch::*;
 use seedlog_core::error_code::ErrorCode;
+use seedlog_core::limits::Limits;
 
 use super::broker::{ask, fetch_of, Broker};
 
@@ -42,4 +44,64 @@ fn a_fetch_begins_behind_segments_that_hold_only_emptied_batches() {
         assert_eq!(firsts, [(4, 1), (4, 1), (4, 1), (5, 1)]);
         broker.restart();
     }
+}
+
+/// A broker whose passes hold eight keys and read one batch at once. Its topic `t` has these batches, is compacted
+/// at the next look, and keeps tombstones for five minutes.
+fn cramped(batches: &[Bytes]) -> Broker {
+    let limits = Limits {
+        key_bytes: 128,
+        ..Limits::DEFAULT
+    };
+    let mut broker = Broker::with(&[], limits);
+    let configs = [
+        ("cleanup.policy", "compact"),
+        ("max.compaction.lag.ms", "1000"),
+        ("delete.retention.ms", "300000"),
+    ];
+    broker.create("t", 1, &configs);
+    for batch in batches {
+        assert_eq!(broker.produce("t", 0, batch).error, ErrorCode::None);
+    }
+    broker
+}
+
+/// A batch with a record for each of these keys: of this value, or a tombstone.
+fn batch_of(keys: &[u8], value: Option<&[u8]>) -> Bytes {
+    let records = Vec::from_iter(keys.chunks(1).map(|key| (Some(key), value)));
+    build_nullable(BatchSpec::plain(1_700_000_000_000), &records)
+}
+
+#[test]
+fn every_replaced_record_goes_where_keys_take_several_passes() {
+    let keys = Vec::from_iter(0..20);
+    let mut broker = cramped(&[batch_of(&keys, Some(b"old")), batch_of(&keys, Some(b"new"))]);
+    broker.pass(120_000);
+    assert_eq!(first_batch(&mut broker, 0), (20, 20));
+}
+
+#[test]
+fn a_tombstone_stays_for_its_time_whatever_horizon_its_producer_has_set() {
+    let batch = batch_of(b"k", None);
+    let head = BatchHeader {
+        attributes: ATTRIBUTE_DELETE_HORIZON,
+        ..parse_header(&batch).expect("a batch")
+    };
+    let marked = with_records(&batch, &head, &batch[HEAD_LEN..]);
+    let mut broker = cramped(&[
+        batch_of(b"k", Some(b"v")),
+        marked,
+        batch_of(b"l", Some(b"v")),
+    ]);
+    broker.pass(120_000);
+    assert_eq!(first_batch(&mut broker, 0), (1, 1));
+}
+
+#[test]
+fn a_tombstone_goes_in_its_time_also_from_the_front_of_a_long_segment() {
+    let mut broker = cramped(&[batch_of(b"k", None), batch_of(b"l", Some(&[7; 200]))]);
+    broker.pass(120_000);
+    assert_eq!(first_batch(&mut broker, 0), (0, 1));
+    broker.pass(360_000);
+    assert_eq!(first_batch(&mut broker, 0), (1, 1));
 }

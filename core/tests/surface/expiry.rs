@@ -4,6 +4,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use super::broker::{ask, named, Broker};
+use super::joining::join_of;
 use super::members::{coordinator, listed, Classic, Consumer};
 
 /// Offsets are kept for a minute.
@@ -167,5 +168,23 @@ fn no_offset_goes_because_the_wall_clock_was_ahead_for_one_sweep() {
     broker.pass(1_000);
     broker.move_wall_clock(-3_600_000);
     broker.pass(2_000);
+    assert_eq!(committed(&mut broker), ["t"]);
+}
+
+#[test]
+fn old_offsets_of_what_a_member_reads_stay_while_its_group_rebalances() {
+    let mut broker = coordinator(&BRIEF);
+    let mut member = Classic::default();
+    member.join(&mut broker);
+    commit(&mut broker, "t", Some(&member));
+    for _ in 0..4 {
+        broker.pass(20_000);
+        assert_eq!(member.beat(&mut broker), ErrorCode::None);
+    }
+    let mut other = join_of("g", 1);
+    other.protocols[0].name = "range".into();
+    broker.send(1, Request::JoinGroup(other));
+    broker.pass(5_000);
+    assert_eq!(listed(&mut broker), "classic PreparingRebalance");
     assert_eq!(committed(&mut broker), ["t"]);
 }

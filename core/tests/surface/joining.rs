@@ -6,10 +6,11 @@ use seedlog_core::group::embedded::{self, Subscription};
 use seedlog_core::limits::Limits;
 
 use super::broker::ask;
-use super::members::{coordinator, coordinator_within, Classic};
+use super::expiry::commit_of;
+use super::members::{coordinator, coordinator_within, listed, Classic};
 
 /// A new member that reads `t` and offers so many protocols.
-fn join_of(group: &str, protocols: usize) -> JoinGroupRequest {
+pub fn join_of(group: &str, protocols: usize) -> JoinGroupRequest {
     let subscription = Subscription {
         topics: vec!["t".into()],
         ..Default::default()
@@ -102,6 +103,7 @@ fn a_member_that_never_syncs_is_removed_after_the_rebalance_timeout() {
     let member = Classic {
         id: joined.member_id,
         generation: joined.generation_id,
+        instance: None,
     };
     broker.pass(4_000);
     assert_eq!(member.beat(&mut broker), ErrorCode::None);
@@ -178,4 +180,40 @@ fn a_member_that_waits_for_others_is_told_to_ask_again_once_its_client_sends_no_
         panic!("an answer to something else");
     };
     assert_eq!(told.error, ErrorCode::CoordinatorNotAvailable);
+}
+
+#[test]
+fn a_static_member_that_is_back_in_a_stable_group_keeps_its_new_id_over_a_restart() {
+    let mut broker = coordinator(&[]);
+    let (mut old, mut new) = (Classic::of_instance("i"), Classic::of_instance("i"));
+    assert_eq!(old.join(&mut broker), new.join(&mut broker));
+    assert_eq!(old.generation, new.generation);
+    broker.restart();
+    assert_eq!(new.beat(&mut broker), ErrorCode::None);
+    assert_eq!(old.beat(&mut broker), ErrorCode::FencedInstanceId);
+}
+
+#[test]
+fn a_leader_that_joins_again_with_nothing_new_has_its_group_rebalance() {
+    let mut broker = coordinator(&[]);
+    let mut leader = Classic::default();
+    leader.join(&mut broker);
+    let before = leader.generation;
+    leader.join(&mut broker);
+    assert_eq!(leader.generation, before + 1);
+}
+
+#[test]
+fn only_members_commit_while_a_group_rebalances() {
+    let mut broker = coordinator(&[]);
+    broker.send(1, Request::JoinGroup(join_of("g", 1)));
+    for state in ["classic PreparingRebalance", "classic CompletingRebalance"] {
+        broker.pass(2_000);
+        assert_eq!(listed(&mut broker), state);
+        let told = ask!(broker, OffsetCommit, commit_of("t", None));
+        assert_eq!(
+            told.topics[0].partitions[0].error,
+            ErrorCode::UnknownMemberId
+        );
+    }
 }

@@ -94,9 +94,18 @@ impl Consumer {
 pub struct Classic {
     pub id: String,
     pub generation: i32,
+    pub instance: Option<String>,
 }
 
 impl Classic {
+    /// A static member.
+    pub fn of_instance(instance: &str) -> Classic {
+        Classic {
+            instance: Some(instance.into()),
+            ..Classic::default()
+        }
+    }
+
     /// Join and sync. The partitions that it is given.
     pub fn join(&mut self, broker: &mut Broker) -> Vec<i32> {
         let subscription = Subscription {
@@ -108,6 +117,7 @@ impl Classic {
             session_timeout_ms: 30_000,
             rebalance_timeout_ms: 60_000,
             member_id: self.id.clone(),
+            group_instance_id: self.instance.clone(),
             protocol_type: embedded::CONSUMER.into(),
             protocols: vec![Protocol {
                 name: "range".into(),
@@ -151,7 +161,7 @@ impl Classic {
             group_id: "g".into(),
             generation_id: self.generation,
             member_id: self.id.clone(),
-            group_instance_id: None,
+            group_instance_id: self.instance.clone(),
         };
         ask!(broker, Heartbeat, request).error
     }
@@ -306,4 +316,59 @@ fn an_older_epoch_commits_only_partitions_that_the_member_had_then() {
         let told = ask!(broker, OffsetCommit, request);
         assert_eq!(told.topics[0].partitions[0].error, error, "{topic}");
     }
+}
+
+#[test]
+fn a_heartbeat_that_names_no_partitions_gives_up_none() {
+    let mut broker = coordinator(&[]);
+    let (mut first, mut second) = (Consumer::new("first", None), Consumer::new("second", None));
+    assert_eq!(first.settle(&mut broker).len(), 4);
+    assert_eq!(second.settle(&mut broker), []);
+    // One heartbeat tells it what to give up, and it sends another while it does so.
+    for _ in 0..2 {
+        let request = ConsumerGroupHeartbeatRequest {
+            owned: None,
+            ..first.request.clone()
+        };
+        let told = ask!(broker, ConsumerGroupHeartbeat, request);
+        assert_eq!(told.error, ErrorCode::None);
+        assert_eq!(second.settle(&mut broker), []);
+    }
+    assert_eq!(first.settle(&mut broker).len(), 2);
+    assert_eq!(second.settle(&mut broker).len(), 2);
+}
+
+#[test]
+fn a_member_that_has_given_up_partitions_in_time_stays() {
+    let mut broker = coordinator(&[]);
+    let (mut first, mut second) = (Consumer::new("first", None), Consumer::new("second", None));
+    first.request.rebalance_timeout_ms = 5_000;
+    assert_eq!(first.settle(&mut broker).len(), 4);
+    assert_eq!(second.settle(&mut broker), []);
+    assert_eq!(first.settle(&mut broker).len(), 2);
+    broker.pass(6_000);
+    assert_eq!(first.beat(&mut broker), ErrorCode::None);
+}
+
+#[test]
+fn a_static_member_keeps_its_instance_id_when_its_group_becomes_a_classic_one_again() {
+    let mut broker = coordinator(&[]);
+    let (mut old, mut new) = (Classic::of_instance("i"), Consumer::new("new", None));
+    old.join(&mut broker);
+    new.settle(&mut broker);
+    new.leave(&mut broker);
+    assert_eq!(old.beat(&mut broker), ErrorCode::RebalanceInProgress);
+    assert_eq!(old.join(&mut broker), [0, 1, 2, 3]);
+}
+
+#[test]
+fn a_classic_member_is_told_to_join_again_once_what_it_waits_for_is_given_up() {
+    let mut broker = coordinator(&[]);
+    let (mut old, mut new) = (Classic::default(), Consumer::new("new", None));
+    assert_eq!(new.settle(&mut broker).len(), 4);
+    assert_eq!(old.join(&mut broker), [0; 0]);
+    assert_eq!(old.beat(&mut broker), ErrorCode::None);
+    assert_eq!(new.settle(&mut broker).len(), 2);
+    assert_eq!(old.beat(&mut broker), ErrorCode::RebalanceInProgress);
+    assert_eq!(old.join(&mut broker).len(), 2);
 }
