@@ -14,8 +14,8 @@ import time
 
 from bench import HERE, create, wire
 
-# Longer than the broker's slowest timer at rest, retention's 5 s.
-IDLE_SECONDS = 7
+# Longer than the broker's slowest timer at rest, the allocator's 10 s.
+IDLE_SECONDS = 13
 
 
 def called(binary, folder):
