@@ -46,8 +46,7 @@ impl Chosen {
                     )))?
                 }
                 (PARTITIONS, value) => {
-                    chosen.default_partitions =
-                        number(PARTITIONS, value, 1..=ADDED_MAX as u64)? as u32
+                    chosen.default_partitions = number(PARTITIONS, value, 1..=ADDED_MAX)? as u32
                 }
                 (FETCH_MAX, value) => {
                     chosen.fetch_max_bytes = number(FETCH_MAX, value, FETCH_MAX_RANGE)? as usize
