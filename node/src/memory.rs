@@ -14,7 +14,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// `mi_option_purge_delay` of `mimalloc.h`, for which the bindings have no name.
 const PURGE_DELAY: mi_option_t = 15;
 /// Milliseconds between two purges. A purge gives back all that is free at that moment, also buffers that the next
-/// request needs again. With mimalloc's own 1,000, faulting them in again is a sixth of a producer's cost
+/// request needs again. With mimalloc's own 1,000, a producer costs 110,000 page faults per GB for that
 /// (BENCHMARKS.md).
 const PURGE_DELAY_MS: i32 = 10_000;
 
