@@ -17,6 +17,10 @@ const PURGE_DELAY: mi_option_t = 15;
 /// request needs again. With mimalloc's own 1,000, a producer costs 110,000 page faults per GB for that
 /// (BENCHMARKS.md).
 const PURGE_DELAY_MS: i32 = 10_000;
+/// Above so many resident KiB nothing free is kept. Large requests leave free pieces that the next ones do not fit
+/// into: kept for the whole delay they added 180 MiB to a flood (`undecoded` of .ci/hostile). Producers at full speed
+/// stay below.
+const KEPT_UP_TO_KIB: u64 = 320 << 10;
 
 /// Keep free memory for [`PURGE_DELAY_MS`], unless `MIMALLOC_PURGE_DELAY` says otherwise. Call it before the first
 /// thread is started.
@@ -25,11 +29,19 @@ pub fn delay_purges() {
     unsafe { mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS.into()) }
 }
 
-/// Give back what has been free for that long. mimalloc looks only while it allocates, so a broker that has become
-/// idle would keep the memory of its last load.
+/// Give back what has been free for that long, or all that is free if the process is large. mimalloc looks only while
+/// it allocates, so a broker that has become idle would keep the memory of its last load.
 pub fn purge_if_due() {
+    let is_large = resident_kib().is_some_and(|kib| kib > KEPT_UP_TO_KIB);
     // SAFETY: any thread may call it at any time, and it touches only memory that is free.
-    unsafe { mi_collect(false) }
+    unsafe { mi_collect(is_large) }
+}
+
+/// What Linux says of this process; nothing without `/proc`.
+fn resident_kib() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|it| it.strip_prefix("VmRSS:"))?;
+    line.trim_end_matches("kB").trim().parse().ok()
 }
 
 #[cfg(test)]
