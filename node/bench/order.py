@@ -36,10 +36,11 @@ def called(binary, folder):
 
 
 def pattern(name):
-    """The name without what changes from build to build: hashes of functions and crates, and numbers of copies."""
-    name = re.sub(r"17h[0-9a-f]{16}E.*", "17h*", name)
+    """A v0 name (RFC 2603) without what changes from build to build: numbers of copies, hashes of crates, and
+    back references, which are positions in the name and so move with the length of a hash."""
     name = re.sub(r"(\.(llvm|part|isra|constprop))?\.\d+$", "*", name)
-    return re.sub(r"Cs[0-9a-zA-Z]{9,11}_", "Cs*_", name)
+    name = re.sub(r"Cs[0-9a-zA-Z]{9,11}_", "Cs*_", name)
+    return re.sub(r"B[0-9a-zA-Z]{1,2}_", "B*_", name)
 
 
 def main(binary):
