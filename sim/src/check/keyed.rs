@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::groups::Broken;
+use crate::plan::{HOUR_US, MISLED_HOURS, PRODUCER_HOURS};
 
 /// The topic's `delete.retention.ms`, microseconds.
 pub const TOMBSTONES_US: u64 = 1_500_000;
@@ -49,6 +50,14 @@ pub struct Keyed {
 }
 
 impl Keyed {
+    /// The first offset from this one on at which a batch ends that must stay, even without records: it is the last of a
+    /// producer that cannot have expired yet.
+    pub fn next_producer_head(&self, from: i64, now_us: u64) -> Option<i64> {
+        let known_us = (PRODUCER_HOURS - MISLED_HOURS) * HOUR_US;
+        let mut lasts = self.last_of_producers.range(from..).copied();
+        lasts.find(|last| now_us < self.log[*last as usize].sent_us + known_us)
+    }
+
     fn is_replaced(&self, offset: usize) -> bool {
         self.log[offset + 1..]
             .iter()
@@ -138,6 +147,24 @@ mod tests {
             .into_iter()
             .map(|it| keyed.judge(&mut scan, it, (now_us, now_us), true));
         verdicts.find_map(Result::err).map(|(rule, _)| rule)
+    }
+
+    #[test]
+    fn the_last_batch_of_a_producer_is_owed_until_that_may_have_expired() {
+        let sent = |sent_us| Entry {
+            key: 1,
+            deletes: false,
+            sent_us,
+        };
+        let keyed = Keyed {
+            log: vec![sent(0), sent(0), sent(HOUR_US)],
+            last_of_producers: [1, 2].into(),
+            ..Keyed::default()
+        };
+        assert_eq!(keyed.next_producer_head(0, 21 * HOUR_US - 1), Some(1));
+        assert_eq!(keyed.next_producer_head(2, HOUR_US), Some(2));
+        assert_eq!(keyed.next_producer_head(0, 21 * HOUR_US), Some(2));
+        assert_eq!(keyed.next_producer_head(0, 22 * HOUR_US), None);
     }
 
     #[test]

@@ -20,6 +20,10 @@ pub use text::{TextError, VERSION};
 pub use crate::choices::Choices;
 
 pub(crate) const HOUR_US: u64 = 3_600_000_000;
+/// Kafka's `producer.id.expiration.ms`.
+pub(crate) const PRODUCER_HOURS: u64 = 24;
+/// A broker may have believed a wall clock that was off by less than this, in all (`world/clock.rs`).
+pub(crate) const MISLED_HOURS: u64 = 3;
 
 /// One fault of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

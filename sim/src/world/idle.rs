@@ -7,13 +7,10 @@ use super::cluster::Rest;
 use super::event::Event;
 use super::paths::part_of;
 use super::view::View;
+use crate::plan::{MISLED_HOURS, PRODUCER_HOURS};
 
 /// Kafka's `connections.max.idle.ms`, microseconds.
 const CONNECTION_IDLE_US: u64 = 600_000_000;
-/// Kafka's `producer.id.expiration.ms`.
-const PRODUCER_HOURS: u64 = 24;
-/// A broker may have believed a wall clock that was off by less than this, in all (`clock.rs`).
-const MISLED_HOURS: u64 = 3;
 
 impl View<'_> {
     /// The plan has idle hours, and they are yet to pass.

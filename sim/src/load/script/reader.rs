@@ -107,13 +107,9 @@ impl Reader {
                 .map_err(|it| wrong(format!("{it:?}")))?;
             let keyed = &scene.history.keyed;
             // An answer may begin behind batches without records, and leaves out none after that.
-            let is_left_out = |last: &&i64| **last < head.base_offset && self.scan.next > asked;
-            if let Some(last) = keyed
-                .last_of_producers
-                .range(self.scan.next..)
-                .next()
-                .filter(is_left_out)
-            {
+            let is_left_out = |last: &i64| *last < head.base_offset && self.scan.next > asked;
+            let owed = keyed.next_producer_head(self.scan.next, scene.at.now_us);
+            if let Some(last) = owed.filter(is_left_out) {
                 return Err((
                     "producer-head",
                     format!("the batch that ends at {last} is its producer's last, and is gone"),
