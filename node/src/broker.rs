@@ -212,7 +212,7 @@ impl Shards {
         let mut stopping = None;
         let mut last = Halt::Clean;
         let (mut over, mut serving, mut next) = (0, 0, 0);
-        let mut look = tokio::time::interval(LOOK_EVERY);
+        let mut look = tokio::time::interval_at(Instant::now() + LOOK_EVERY, LOOK_EVERY);
         let mut seen = Seen::default();
         while over < self.lanes.len() {
             tokio::select! {

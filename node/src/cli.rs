@@ -27,7 +27,9 @@ struct Cli {
     command: Command,
 }
 
+// Only the command that is named gets its arguments built: all of them are 0.5 ms of a start.
 #[derive(Debug, Subcommand)]
+#[command(defer = true)]
 enum Command {
     /// Start one broker on this machine, its data kept in a folder.
     #[command(after_long_help = Chosen::help())]

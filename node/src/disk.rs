@@ -1,11 +1,11 @@
 //! One thread that carries out disk operations (`executor.rs`). An error is the answer, never retried.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, IoSlice};
+use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Receiver;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use memmap2::MmapMut;
@@ -17,21 +17,16 @@ use tokio::sync::mpsc::UnboundedSender;
 use tracing::Level;
 
 use crate::event::Event;
+use crate::handle::{Failure, Handle, WriteBuffer, ALIGNED};
 use crate::open_files::OpenFiles;
 use crate::operator::Rarely;
 use crate::syncs::Syncs;
 use crate::throttle::Throttle;
 
-/// Slices in one system call (IOV_MAX).
-const SLICES_MAX: usize = 1024;
-/// What direct I/O wants file offsets, lengths and memory to be a multiple of.
-const ALIGNED: usize = 4096;
 /// One line at most in so long about what a thread's operations met.
 const TELL_EVERY: Duration = Duration::from_secs(10);
 /// Reads from this size on are held against the machine's memory: a journal's, at a start.
 const LARGE_READ: usize = 1 << 30;
-/// Bytes of one direct write.
-const DIRECT_BYTES: usize = 2 << 20;
 /// Zeroes of one write where a file system takes no room otherwise.
 const ZEROES_AT_ONCE: usize = 1 << 20;
 
@@ -70,25 +65,12 @@ pub struct Worker {
     root: PathBuf,
     syncs: Syncs,
     open: OpenFiles,
-    /// The file last written past the page cache, by name; `None` where the file system has no
-    /// direct I/O.
-    direct: Option<(String, Option<File>)>,
     /// A failed growth of the journal was told that something written before is lost: nobody else will be.
     lost: bool,
-    /// Memory for direct writes, used again and again.
-    buffer: Vec<u8>,
+    buffer: WriteBuffer,
     throttle: Throttle,
     /// A disk that fails fails many operations.
     told: Rarely,
-}
-
-/// Why an operation failed, as the system says it.
-#[derive(Debug)]
-pub enum Failure {
-    /// An error of the system.
-    System(io::Error),
-    /// A write ended after so many bytes.
-    Short(u64),
 }
 
 type Outcome = Result<DiskDone, Failure>;
@@ -164,12 +146,6 @@ pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, Failure> {
     Ok(files)
 }
 
-impl<E: Into<io::Error>> From<E> for Failure {
-    fn from(error: E) -> Failure {
-        Failure::System(error.into())
-    }
-}
-
 impl Failure {
     /// What the core is told, and what the operator is told beside it: absence is an answer, no fault.
     pub fn split(self) -> (DiskError, Option<String>) {
@@ -215,9 +191,8 @@ impl Worker {
             root: root.to_path_buf(),
             syncs: Syncs::of(root)?,
             open: OpenFiles::new(files),
-            direct: None,
             lost: false,
-            buffer: Vec::new(),
+            buffer: WriteBuffer::default(),
             throttle: Throttle::default(),
             told: Rarely::every(TELL_EVERY),
         })
@@ -267,27 +242,25 @@ impl Worker {
                 pieces,
                 sync,
             } => return self.write(file, *offset, pieces, *sync),
-            DiskRequest::Sync { file } => self.file(file, false).and_then(|file| file.sync_data()),
+            DiskRequest::Sync { file } => self
+                .handle(file, false)
+                .and_then(|it| it.file().sync_data()),
             DiskRequest::SyncMany { files, dirs } => self.syncs.many(files, dirs),
             DiskRequest::SyncDir { dir } => self.syncs.dir(dir),
             DiskRequest::Allocate { file, len } => {
                 let mut lost = false;
                 let done = self
-                    .file(file, true)
-                    .and_then(|file| allocate_all(file, *len, &mut lost));
+                    .handle(file, true)
+                    .and_then(|it| allocate_all(it.buffered()?, *len, &mut lost));
                 self.lost |= lost;
-                if done.is_err() {
-                    // It would be told of them as well.
-                    self.direct = None;
-                }
                 done
             }
-            DiskRequest::Truncate { file, len } => {
-                self.file(file, false).and_then(|file| file.set_len(*len))
-            }
+            DiskRequest::Truncate { file, len } => self
+                .handle(file, false)
+                .and_then(|it| it.file().set_len(*len)),
             DiskRequest::Rename { from, to } => {
-                self.forget(from);
-                self.forget(to);
+                self.open.remove(from);
+                self.open.remove(to);
                 fs::rename(self.root.join(&**from), self.root.join(&**to))
             }
             DiskRequest::RemoveDir { dir } => match fs::remove_dir(self.root.join(&**dir)) {
@@ -295,7 +268,7 @@ impl Worker {
                 other => other,
             },
             DiskRequest::Unlink { file } => {
-                self.forget(file);
+                self.open.remove(file);
                 match fs::remove_file(self.root.join(&**file)) {
                     Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
                     other => other,
@@ -305,39 +278,8 @@ impl Worker {
         done.map(|()| DiskDone::Done).map_err(Failure::from)
     }
 
-    /// The name will mean another file, or none.
-    fn forget(&mut self, name: &str) {
-        self.open.remove(name);
-        self.direct = self.direct.take().filter(|(known, _)| known != name);
-    }
-
-    /// The open file; `create` makes it, and its folders, when absent.
-    fn file(&mut self, name: &str, create: bool) -> io::Result<&mut File> {
-        if self.open.get(name).is_none() {
-            self.open.make_room();
-            let path = self.root.join(name);
-            let mut options = OpenOptions::new();
-            // Opened this way a pipe makes nobody wait.
-            options
-                .read(true)
-                .write(true)
-                .create(create)
-                .truncate(false);
-            let file = match options.open(&path) {
-                Err(error) if create && error.kind() == io::ErrorKind::NotFound => {
-                    fs::create_dir_all(path.parent().unwrap_or(&self.root))?;
-                    options.open(&path)?
-                }
-                other => other?,
-            };
-            if !file.metadata()?.is_file() {
-                return Err(no_file(name));
-            }
-            self.open.keep(name, file);
-        }
-        self.open
-            .get(name)
-            .ok_or_else(|| io::ErrorKind::NotFound.into())
+    fn handle(&mut self, name: &str, create: bool) -> io::Result<&mut Handle> {
+        open(&mut self.open, &self.root, name, create)
     }
 
     fn read(&mut self, name: &str, offset: u64, len: u64, past_cache: bool) -> Outcome {
@@ -347,25 +289,27 @@ impl Worker {
             }
         }
         let path = self.root.join(name);
-        let only_read;
-        let file = match self.file(name, false) {
+        let mut only_read;
+        let handle = match self.handle(name, false) {
             // After an error a file system may be mounted anew, and takes nothing any more.
             Err(error) if forbids_writing(&error) => {
-                only_read = open_to_read(&path, OFlags::NONBLOCK)?;
-                &only_read
+                only_read = Handle::new(open_to_read(&path, OFlags::NONBLOCK)?);
+                &mut only_read
             }
-            file => &*file?,
+            handle => handle?,
         };
-        let size = file.metadata()?.len();
+        let size = handle.file().metadata()?.len();
         if past_cache {
             // Clean pages are dropped, so that the bytes come from the device.
-            rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?;
+            rustix::fs::fadvise(handle.file(), 0, None, rustix::fs::Advice::DontNeed)?;
         }
         let wanted = len.min(size.saturating_sub(offset)) as usize;
         check_memory(name, size, wanted)?;
-        let mut bytes = vec![0; wanted];
-        file.read_exact_at(&mut bytes, offset)?;
-        Ok(DiskDone::Data(Bytes::from(bytes)))
+        Ok(DiskDone::Data(handle.read(
+            offset,
+            wanted,
+            Instant::now(),
+        )?))
     }
 
     /// Read past the page cache. `None` where that does not work: the caller reads otherwise, and it
@@ -397,72 +341,56 @@ impl Worker {
             return Err(io::Error::other(text).into());
         }
         let whole = size.is_multiple_of(ALIGNED) && offset.is_multiple_of(ALIGNED as u64);
-        if whole && sync && name.ends_with(".ring") {
-            if let Some(done) = self.write_direct(name, offset, pieces) {
-                return done;
-            }
-        }
-        let file = self.file(name, true)?;
+        let handle = open(&mut self.open, &self.root, name, true)?;
         if name.ends_with(".log") || name.ends_with(".seal") {
-            check_continues(file, offset)?;
+            check_continues(handle.file(), offset)?;
         }
-        let mut at = offset;
-        let mut written = 0;
-        for group in pieces.chunks(SLICES_MAX) {
-            let mut slices: Vec<IoSlice<'_>> =
-                group.iter().map(|piece| IoSlice::new(piece)).collect();
-            let mut rest = &mut slices[..];
-            IoSlice::advance_slices(&mut rest, 0);
-            while !rest.is_empty() {
-                match rustix::io::pwritev(&*file, rest, at) {
-                    Ok(0) => return Err(Failure::Short(written)),
-                    Ok(taken) => {
-                        at += taken as u64;
-                        written += taken as u64;
-                        IoSlice::advance_slices(&mut rest, taken);
-                    }
-                    Err(Errno::INTR) => {}
-                    Err(error) => return Err(error.into()),
-                }
-            }
+        if name.ends_with(".log") {
+            handle.append(offset, pieces, &mut self.buffer, Instant::now())?;
+        } else if whole && sync && name.ends_with(".ring") {
+            handle.write_blocks(offset, pieces, &mut self.buffer)?;
+        } else {
+            handle.write(offset, pieces)?;
         }
         if sync {
-            file.sync_data()?;
+            handle.file().sync_data()?;
         }
         Ok(DiskDone::Done)
     }
+}
 
-    /// Write whole blocks past the page cache and sync them; `None` if this file system cannot.
-    ///
-    /// A page that is new to the page cache costs up to 3 us on a virtual machine, more than the
-    /// checksums of what it holds; the ring is written once and read only at a start.
-    fn write_direct(&mut self, name: &str, offset: u64, pieces: &[Bytes]) -> Option<Outcome> {
-        if self.direct.as_ref().is_none_or(|(known, _)| known != name) {
-            let mut options = OpenOptions::new();
-            options
-                .write(true)
-                .custom_flags(rustix::fs::OFlags::DIRECT.bits() as i32);
-            let file = options.open(self.root.join(name)).ok();
-            self.direct = Some((name.to_string(), file));
-        }
-        let (_, file) = self.direct.as_mut()?;
-        let direct = file.as_ref()?;
-        if self.buffer.is_empty() {
-            self.buffer = vec![0; DIRECT_BYTES + ALIGNED];
-        }
-        let start = self.buffer.as_ptr().align_offset(ALIGNED);
-        let buffer = self.buffer.get_mut(start..start + DIRECT_BYTES)?;
-        match write_through(direct, buffer, offset, pieces) {
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-                *file = None;
-                None
+/// The open file; `create` makes it, and its folders, when absent.
+fn open<'a>(
+    files: &'a mut OpenFiles,
+    root: &Path,
+    name: &str,
+    create: bool,
+) -> io::Result<&'a mut Handle> {
+    if files.get(name).is_none() {
+        files.make_room();
+        let path = root.join(name);
+        let mut options = OpenOptions::new();
+        // Opened this way a pipe makes nobody wait.
+        options
+            .read(true)
+            .write(true)
+            .create(create)
+            .truncate(false);
+        let file = match options.open(&path) {
+            Err(error) if create && error.kind() == io::ErrorKind::NotFound => {
+                fs::create_dir_all(path.parent().unwrap_or(root))?;
+                options.open(&path)?
             }
-            written => {
-                let synced = written.and_then(|()| direct.sync_data());
-                Some(synced.map(|()| DiskDone::Done).map_err(Failure::from))
-            }
+            other => other?,
+        };
+        if !file.metadata()?.is_file() {
+            return Err(no_file(name));
         }
+        files.keep(name, Handle::new(file));
     }
+    files
+        .get(name)
+        .ok_or_else(|| io::ErrorKind::NotFound.into())
 }
 
 /// A segment's file is still there, with all that was written before `offset`. Records that went on into one which
@@ -512,24 +440,6 @@ fn fill_up(file: &File, len: u64) -> io::Result<()> {
         at += piece;
     }
     Ok(())
-}
-
-/// Write the pieces one after the other from `at`, as much at a time as fits into `buffer`.
-fn write_through(file: &File, buffer: &mut [u8], mut at: u64, pieces: &[Bytes]) -> io::Result<()> {
-    let mut filled = 0;
-    for piece in pieces {
-        let mut rest = &piece[..];
-        while !rest.is_empty() {
-            if filled == buffer.len() {
-                file.write_all_at(buffer, at)?;
-                (at, filled) = (at + filled as u64, 0);
-            }
-            let (now, later) = rest.split_at(rest.len().min(buffer.len() - filled));
-            buffer[filled..filled + now.len()].copy_from_slice(now);
-            (filled, rest) = (filled + now.len(), later);
-        }
-    }
-    file.write_all_at(&buffer[..filled], at)
 }
 
 #[cfg(test)]

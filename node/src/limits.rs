@@ -6,7 +6,7 @@
 //! | part of `RLIMIT_NOFILE` | for |
 //! |---|---|
 //! | [`PROCESS`] | stamps, lock, listener, standard streams, the runtime that accepts |
-//! | [`PER_SHARD`] for each shard | its runtime, a handle on the data folder for each disk thread, the journal twice (direct and not), the file that is being synced |
+//! | [`PER_SHARD`] for each shard | its runtime, a handle on the data folder for each disk thread, the journal and one that is being made, the file that is being synced |
 //! | a quarter of the rest, [`SEGMENTS_MAX`] at most | segments and side files kept open, an even share for each thread that opens them |
 //! | what is left | clients' sockets |
 

@@ -14,6 +14,7 @@ mod event;
 mod executor;
 mod folder;
 mod group;
+mod handle;
 mod inspect;
 mod limits;
 mod memory;
@@ -37,5 +38,6 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     memory::delay_purges();
+    memory::share_one_arena();
     cli::run()
 }

@@ -1,7 +1,7 @@
 //! The allocator, and when it gives free memory back to the system.
 #![allow(
     unsafe_code,
-    reason = "mimalloc's options and its purge can be reached through its C interface only"
+    reason = "the allocators' options and the purge can be reached through C interfaces only"
 )]
 
 use libmimalloc_sys::{mi_collect, mi_option_set_default, mi_option_t};
@@ -27,6 +27,16 @@ const KEPT_UP_TO_KIB: u64 = 320 << 10;
 pub fn delay_purges() {
     // SAFETY: it takes no pointer. Options are not synchronised, and no other thread runs yet.
     unsafe { mi_option_set_default(PURGE_DELAY, PURGE_DELAY_MS.into()) }
+}
+
+/// Have all threads share one arena of glibc's allocator. Only the C library and zstd use it, yet every new thread would
+/// map an arena of its own, which takes 0.8 ms of a start in all. Call it before the first thread is started.
+pub fn share_one_arena() {
+    // SAFETY: it takes no pointer, and no other thread runs yet.
+    #[cfg(target_env = "gnu")]
+    unsafe {
+        libc::mallopt(libc::M_ARENA_MAX, 1);
+    }
 }
 
 /// Give back what has been free for that long, or all that is free if the process is large. mimalloc looks only while

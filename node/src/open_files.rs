@@ -1,13 +1,14 @@
 //! Files that a disk thread keeps open, so many at most: the one unused for longest is closed first.
 
 use std::collections::BTreeMap;
-use std::fs::File;
+
+use crate::handle::Handle;
 
 /// Open files by name.
 #[derive(Debug)]
 pub struct OpenFiles {
     most: usize,
-    files: BTreeMap<String, (File, u64)>,
+    files: BTreeMap<String, (Handle, u64)>,
     /// Names by last use.
     by_use: BTreeMap<u64, String>,
     uses: u64,
@@ -25,7 +26,7 @@ impl OpenFiles {
     }
 
     /// The file, if it is open; it counts as used now.
-    pub fn get(&mut self, name: &str) -> Option<&mut File> {
+    pub fn get(&mut self, name: &str) -> Option<&mut Handle> {
         let (file, used) = self.files.get_mut(name)?;
         let name = self.by_use.remove(used)?;
         self.uses += 1;
@@ -45,7 +46,7 @@ impl OpenFiles {
     }
 
     /// Keep a file open that is not yet.
-    pub fn keep(&mut self, name: &str, file: File) {
+    pub fn keep(&mut self, name: &str, file: Handle) {
         self.remove(name);
         self.make_room();
         self.uses += 1;
@@ -67,7 +68,7 @@ mod tests {
 
     #[test]
     fn the_file_unused_for_longest_is_closed() {
-        let file = || File::open("/dev/null").expect("open");
+        let file = || Handle::new(std::fs::File::open("/dev/null").expect("open"));
         let mut open = OpenFiles::new(3);
         for name in ["z", "a", "m"] {
             open.keep(name, file());

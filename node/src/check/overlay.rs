@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use seedlog_core::disk::{DiskDone, DiskRequest, DiskResult};
 
-use crate::disk::{self, Failure};
+use crate::disk;
+use crate::handle::Failure;
 
 /// Changes are kept in pieces of so many bytes.
 const PAGE: usize = 4096;

@@ -1,0 +1,383 @@
+//! An open file, and how its bytes stay out of the page cache (`O_DIRECT`, open(2); posix_fadvise(2)).
+//!
+//! A page that is new to the page cache costs up to 10 us on a virtual machine, as much as all else that the broker does
+//! with its bytes (BENCHMARKS.md). So what nobody is likely to read soon takes none: the blocks of a ring, which only
+//! a start reads, and large appends to a segment while no consumer is reading that file. Consumers that keep up are
+//! served from the shard's memory and read no file.
+//!
+//! The way that bytes take changes nothing of what is promised: either way they are durable only after a sync. One
+//! thread uses a handle, so direct and buffered writes never overlap, which open(2) warns of.
+
+use std::fs::File;
+use std::io::{self, IoSlice};
+use std::num::NonZeroU64;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use rustix::fs::{fadvise, fcntl_setfl, Advice, OFlags};
+use rustix::io::Errno;
+
+/// What direct I/O wants file offsets, lengths and memory to be a multiple of.
+pub const ALIGNED: usize = 4096;
+/// Slices in one system call (IOV_MAX).
+const SLICES_MAX: usize = 1024;
+/// Bytes of one direct write.
+const DIRECT_BYTES: usize = 2 << 20;
+/// Smaller appends go through the page cache: the thread would wait for the device each time, where the kernel gathers
+/// them.
+const DIRECT_FROM: u64 = 256 << 10;
+/// For so long after a read of a segment its appends stay in the page cache, since that consumer will come to them.
+const FOLLOWED_FOR: Duration = Duration::from_secs(10);
+/// Pages behind a reader are given back in aligned pieces of this size, that of the largest folio: Linux keeps a folio
+/// of which only a part is named.
+const RELEASED_AT_ONCE: u64 = 2 << 20;
+/// So many bytes behind a reader stay, for a fetch that is repeated and for consumers that are close behind.
+const KEPT_BEHIND: u64 = 8 << 20;
+
+/// Why an operation failed, as the system says it.
+#[derive(Debug)]
+pub enum Failure {
+    /// An error of the system.
+    System(io::Error),
+    /// A write ended after so many bytes.
+    Short(u64),
+}
+
+impl<E: Into<io::Error>> From<E> for Failure {
+    fn from(error: E) -> Failure {
+        Failure::System(error.into())
+    }
+}
+
+/// Aligned memory for the direct writes of one thread, taken at the first of them.
+#[derive(Debug, Default)]
+pub struct WriteBuffer(Vec<u8>);
+
+impl WriteBuffer {
+    fn aligned(&mut self) -> &mut [u8] {
+        if self.0.is_empty() {
+            // Unlike `resize` this touches no page: a start would take 2.5 ms more for each ring.
+            self.0 = vec![0; DIRECT_BYTES + ALIGNED];
+        }
+        let start = self.0.as_ptr().align_offset(ALIGNED);
+        &mut self.0[start..start + DIRECT_BYTES]
+    }
+}
+
+/// A file that one disk thread has open.
+#[derive(Debug)]
+pub struct Handle {
+    file: File,
+    /// `O_DIRECT` is set on the descriptor now.
+    is_direct: bool,
+    /// Its file system has not refused direct I/O so far.
+    may_be_direct: bool,
+    /// From the first to the last byte that was appended past the page cache.
+    uncached: Range<u64>,
+    read_at: Option<Instant>,
+}
+
+impl Handle {
+    /// Of a file that was opened without status flags.
+    pub fn new(file: File) -> Handle {
+        Handle {
+            file,
+            is_direct: false,
+            may_be_direct: true,
+            uncached: 0..0,
+            read_at: None,
+        }
+    }
+
+    /// The file, for calls that move no bytes: a sync, its length.
+    pub fn file(&self) -> &File {
+        &self.file
+    }
+
+    /// The file, for reads and writes through the page cache.
+    pub fn buffered(&mut self) -> io::Result<&File> {
+        if self.is_direct {
+            fcntl_setfl(&self.file, OFlags::empty())?;
+            self.is_direct = false;
+        }
+        Ok(&self.file)
+    }
+
+    /// The file, for direct I/O; `None` where its file system has none.
+    fn direct(&mut self) -> Option<&File> {
+        if self.may_be_direct && !self.is_direct {
+            self.is_direct = fcntl_setfl(&self.file, OFlags::DIRECT).is_ok();
+            self.may_be_direct = self.is_direct;
+        }
+        self.may_be_direct.then_some(&self.file)
+    }
+
+    /// Read `len` bytes, all of which the file has. Reads go through the page cache, since the kernel reads ahead there.
+    /// Where the appends took no pages, those behind the reader are given back, so that it uses the same ones again.
+    pub fn read(&mut self, offset: u64, len: usize, now: Instant) -> io::Result<Bytes> {
+        self.read_at = Some(now);
+        let mut bytes = vec![0; len];
+        self.buffered()?.read_exact_at(&mut bytes, offset)?;
+        let behind = |at: u64| at.saturating_sub(KEPT_BEHIND) / RELEASED_AT_ONCE * RELEASED_AT_ONCE;
+        let from = behind(offset).max(self.uncached.start);
+        let to = behind(offset + len as u64).min(self.uncached.end);
+        if let Some(len) = NonZeroU64::new(to.saturating_sub(from)) {
+            // It is only advice.
+            let _ = fadvise(&self.file, from, Some(len), Advice::DontNeed);
+        }
+        Ok(bytes.into())
+    }
+
+    /// Write the pieces one after the other from `offset`, through the page cache.
+    pub fn write(&mut self, offset: u64, pieces: &[Bytes]) -> Result<(), Failure> {
+        let file = self.buffered()?;
+        let mut written = 0;
+        for group in pieces.chunks(SLICES_MAX) {
+            let mut slices: Vec<_> = group.iter().map(|piece| IoSlice::new(piece)).collect();
+            let mut rest = &mut slices[..];
+            IoSlice::advance_slices(&mut rest, 0);
+            while !rest.is_empty() {
+                match rustix::io::pwritev(file, rest, offset + written) {
+                    Ok(0) => return Err(Failure::Short(written)),
+                    Ok(taken) => {
+                        written += taken as u64;
+                        IoSlice::advance_slices(&mut rest, taken);
+                    }
+                    Err(Errno::INTR) => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Write whole blocks: past the page cache, if the file system can.
+    pub fn write_blocks(
+        &mut self,
+        offset: u64,
+        pieces: &[Bytes],
+        buffer: &mut WriteBuffer,
+    ) -> Result<(), Failure> {
+        if let Some(file) = self.direct() {
+            match write_through(file, buffer.aligned(), offset, pieces) {
+                // It wants another alignment.
+                Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+                    self.may_be_direct = false;
+                }
+                written => return Ok(written?),
+            }
+        }
+        self.write(offset, pieces)
+    }
+
+    /// Write at the end of a segment. The parts of blocks at both ends always go through the page cache, so that the
+    /// file has its exact length and no byte is written twice.
+    pub fn append(
+        &mut self,
+        offset: u64,
+        pieces: &[Bytes],
+        buffer: &mut WriteBuffer,
+        now: Instant,
+    ) -> Result<(), Failure> {
+        let end = offset + pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
+        let from = offset.next_multiple_of(ALIGNED as u64);
+        let to = end - end % ALIGNED as u64;
+        let is_followed = self.read_at.is_some_and(|at| now < at + FOLLOWED_FOR);
+        if is_followed || to < from + DIRECT_FROM {
+            return self.write(offset, pieces);
+        }
+        if self.uncached.is_empty() {
+            self.uncached.start = from;
+        }
+        self.uncached.end = to;
+        let part = |from: u64, to: u64| slice(pieces, from - offset..to - offset);
+        let counted_from = |at: u64| {
+            move |failure| match failure {
+                Failure::Short(written) => Failure::Short(at - offset + written),
+                other => other,
+            }
+        };
+        self.write(offset, &part(offset, from))?;
+        self.write_blocks(from, &part(from, to), buffer)
+            .map_err(counted_from(from))?;
+        self.write(to, &part(to, end)).map_err(counted_from(to))
+    }
+}
+
+/// These bytes of the pieces, counted through all of them.
+fn slice(pieces: &[Bytes], wanted: Range<u64>) -> Vec<Bytes> {
+    let mut parts = Vec::new();
+    let mut at = 0;
+    for piece in pieces {
+        let end = at + piece.len() as u64;
+        let (from, to) = (wanted.start.max(at), wanted.end.min(end));
+        if from < to {
+            parts.push(piece.slice((from - at) as usize..(to - at) as usize));
+        }
+        at = end;
+    }
+    parts
+}
+
+/// Write the pieces one after the other from `at`, as much at a time as fits into `buffer`.
+fn write_through(file: &File, buffer: &mut [u8], mut at: u64, pieces: &[Bytes]) -> io::Result<()> {
+    let mut filled = 0;
+    for piece in pieces {
+        let mut rest = &piece[..];
+        while !rest.is_empty() {
+            if filled == buffer.len() {
+                file.write_all_at(buffer, at)?;
+                (at, filled) = (at + filled as u64, 0);
+            }
+            let (now, later) = rest.split_at(rest.len().min(buffer.len() - filled));
+            buffer[filled..filled + now.len()].copy_from_slice(now);
+            (filled, rest) = (filled + now.len(), later);
+        }
+    }
+    file.write_all_at(&buffer[..filled], at)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    /// A segment, and what it must hold.
+    struct Segment {
+        handle: Handle,
+        /// Beside the handle, so that a look at the cache reads nothing ahead.
+        other: File,
+        held: Vec<u8>,
+        buffer: WriteBuffer,
+    }
+
+    impl Segment {
+        /// Beside the test's binary: the folder for temporary files may be in memory, where all is cached.
+        fn new(name: &str) -> Segment {
+            let binary = std::env::current_exe().expect("known");
+            let path = binary.with_extension(format!("{name}-{}", std::process::id()));
+            let mut options = File::options();
+            let file = options.read(true).write(true).create_new(true).open(&path);
+            let other = File::open(&path).expect("open");
+            fadvise(&other, 0, None, Advice::Random).expect("advised");
+            std::fs::remove_file(path).expect("removed");
+            Segment {
+                handle: Handle::new(file.expect("made")),
+                other,
+                held: Vec::new(),
+                buffer: WriteBuffer::default(),
+            }
+        }
+
+        /// Append pieces of these sizes, in which a byte at a wrong place shows.
+        fn append(&mut self, sizes: &[u64], now: Instant) {
+            let offset = self.held.len() as u64;
+            let pieces = sizes.iter().map(|size| {
+                let from = self.held.len();
+                self.held
+                    .extend((from..from + *size as usize).map(|at| (at % 251) as u8));
+                Bytes::copy_from_slice(&self.held[from..])
+            });
+            let pieces: Vec<_> = pieces.collect();
+            let done = self.handle.append(offset, &pieces, &mut self.buffer, now);
+            done.expect("written");
+        }
+
+        /// Whether these bytes come from the page cache. They are there afterwards.
+        fn are_cached<const N: usize>(&self, places: [u64; N]) -> [bool; N] {
+            places.map(|at| {
+                let before = read_from_devices();
+                self.other.read_exact_at(&mut [0], at).expect("read");
+                read_from_devices() == before
+            })
+        }
+    }
+
+    /// What Linux has counted for this thread (proc_pid_io(5)), where it counts.
+    fn read_from_devices() -> Option<String> {
+        let counts = std::fs::read_to_string("/proc/thread-self/io").ok()?;
+        let line = counts.lines().find(|it| it.starts_with("read_bytes"))?;
+        Some(line.to_string())
+    }
+
+    /// A page that is dropped is seen to be read again. Not so on tmpfs or ZFS: all seems cached there.
+    fn cache_can_be_seen(name: &str) -> bool {
+        let mut segment = Segment::new(name);
+        segment.append(&[ALIGNED as u64], Instant::now());
+        segment.other.sync_all().expect("synced");
+        fadvise(&segment.other, 0, None, Advice::DontNeed).expect("advised");
+        segment.are_cached([0]) == [false] && segment.handle.direct().is_some()
+    }
+
+    #[test]
+    fn appends_of_any_size_leave_exactly_their_bytes() {
+        let block = ALIGNED as u64;
+        for may_be_direct in [true, false] {
+            let mut segment = Segment::new("bytes");
+            segment.handle.may_be_direct = may_be_direct;
+            for sizes in [
+                &[DIRECT_FROM][..],
+                &[DIRECT_FROM + 1],
+                &[61, 0, 2 * MIB + 7, 61, 3 * MIB],
+                &[5],
+                &[block - 135 + DIRECT_FROM],
+                &[1],
+                &[block - 2, 1, DIRECT_FROM, 1, 1],
+                &[300; 2 * SLICES_MAX],
+            ] {
+                segment.append(sizes, Instant::now());
+                let len = segment.other.metadata().expect("there").len();
+                assert_eq!(len, segment.held.len() as u64, "after {sizes:?}");
+            }
+            let read = segment.handle.read(0, segment.held.len(), Instant::now());
+            assert!(read.expect("read") == segment.held, "{may_be_direct}");
+        }
+    }
+
+    #[test]
+    fn a_read_that_follows_a_direct_write_needs_no_alignment() {
+        let mut segment = Segment::new("unaligned");
+        segment.append(&[MIB], Instant::now());
+        let read = segment.handle.read(7, 9, Instant::now()).expect("read");
+        assert_eq!(read, segment.held[7..16]);
+    }
+
+    #[test]
+    fn pages_are_taken_for_small_appends_and_for_a_consumer_that_follows() {
+        let mut segment = Segment::new("cached");
+        let now = Instant::now();
+        segment.append(&[MIB + 1], now);
+        segment.append(&[DIRECT_FROM], now);
+        segment.handle.read(MIB, 1, now).expect("read");
+        segment.append(&[2 * MIB], now + FOLLOWED_FOR / 2);
+        segment.append(&[2 * MIB], now + FOLLOWED_FOR);
+        assert_eq!(segment.handle.uncached, 0..5 * MIB + DIRECT_FROM);
+        let blind = !cache_can_be_seen("appends");
+        let places = [MIB / 2, MIB + DIRECT_FROM / 2, 3 * MIB, 5 * MIB];
+        assert_eq!(segment.are_cached(places), [blind, true, true, blind]);
+    }
+
+    #[test]
+    fn pages_behind_a_reader_go_only_where_the_appends_took_none() {
+        let mut segment = Segment::new("behind");
+        let now = Instant::now();
+        for _ in 0..32 {
+            segment.append(&[MIB / 8], now);
+        }
+        segment.append(&[16 * MIB], now);
+        // Dirty pages would stay whatever is advised.
+        segment.other.sync_all().expect("synced");
+        for at in 0..20 {
+            segment
+                .handle
+                .read(at * MIB, MIB as usize, now)
+                .expect("read");
+        }
+        let blind = !cache_can_be_seen("reads");
+        let cached = segment.are_cached([MIB, 7 * MIB, 9 * MIB, 15 * MIB]);
+        assert_eq!(cached, [true, blind, blind, true]);
+    }
+}
