@@ -5,7 +5,8 @@ power.py BROKER [--images N] [--seed N]
 Records every file system call of a broker under load, builds the disks that a power cut at the very
 moment of an answer may leave, starts the broker on each, and looks for everything that had been
 promised by then. The same at every moment of a start that moves partitions to another number of
-shards. And on a topic that opted out of syncing it must lose records: else this harness sees nothing.
+shards, and while large appends to segments go past the page cache. And on a topic that opted out of
+syncing it must lose records: else this harness sees nothing.
 """
 import argparse
 import collections
@@ -26,15 +27,18 @@ import wire
 PARTITIONS = 4
 # A ring that wraps often, so that cuts fall into write-behind, manifests and reuse.
 RING = ["--journal-initial-bytes", "262144", "--journal-max-bytes", "1048576"]
+# One that gathers enough for direct appends (DIRECT_FROM in node/src/handle.rs).
+LARGE_RING = ["--journal-initial-bytes", "4194304", "--journal-max-bytes", "4194304"]
 SHARDS = 2
 
 # Images need no device: where they lie in memory, many fit into a minute.
 MEMORY = "/dev/shm" if os.path.isdir("/dev/shm") else None
 SMALL_SEGMENTS = [("internal.segment.bytes", "100000")]
+LARGE_SEGMENTS = [("segment.bytes", "2000000")]
 
 
-def with_shards(count):
-    return ["--shards", str(count), *RING]
+def with_shards(count, ring=RING):
+    return ["--shards", str(count), *ring]
 
 
 def start(binary, data, log, before=(), options=tuple(with_shards(SHARDS))):
@@ -52,9 +56,9 @@ def start(binary, data, log, before=(), options=tuple(with_shards(SHARDS))):
     return process, int(line.split("ready on ")[1].split(",")[0].rsplit(":", 1)[1])
 
 
-def record(binary, data, log, load, shards=SHARDS):
+def record(binary, data, log, load, options):
     """Run a broker under strace, and `load(port)` on it, then kill it: the trace's events, and what the load returned."""
-    process, port = start(binary, data, log, [*trace.COMMAND, "-o", log], with_shards(shards))
+    process, port = start(binary, data, log, [*trace.COMMAND, "-o", log], options)
     try:
         told = load(port)
     finally:
@@ -101,14 +105,14 @@ def read_back(port, topic):
     return records, names
 
 
-def judge(binary, image, root, topic, owed, shards):
+def judge(binary, image, root, topic, owed, options):
     """Start the broker on an image: (what is missing there or None, whether it warned of losses)."""
     with tempfile.TemporaryDirectory(dir=MEMORY) as work:
         data, log = os.path.join(work, "data"), os.path.join(work, "log")
         os.mkdir(data)
         lay_out(image, root, data)
         try:
-            process, port = start(binary, data, log, options=with_shards(shards))
+            process, port = start(binary, data, log, options=options)
         except AssertionError as failure:
             return str(failure), False
         try:
@@ -125,8 +129,10 @@ def judge(binary, image, root, topic, owed, shards):
 class Cuts:
     """Images of one recorded run, drawn from a seed, judged by two threads."""
 
+    ring = RING
+
     def __init__(self, binary, topic, events, promised, root, seed):
-        self.promised, self.root = promised, root
+        self.events, self.promised, self.root = events, promised, root
         self.binary, self.topic, self.seed = binary, topic, seed
         self.model = disk.Model(events, self.root)
         self.departed = promises.departures(events)
@@ -177,7 +183,8 @@ class Cuts:
                 with self.lock:
                     self.skipped += 1
                 continue
-            missing, warned = judge(self.binary, image, self.root, self.topic, owed, self.shards(number))
+            options = with_shards(self.shards(number), self.ring)
+            missing, warned = judge(self.binary, image, self.root, self.topic, owed, options)
             with self.lock:
                 self.images += 1
                 self.styles[style] += 1
@@ -210,6 +217,29 @@ class Moves(Cuts):
         return [SHARDS, SHARDS + 1, 1, SHARDS + 2][number % 4]
 
 
+class DirectAppends(Cuts):
+    """Cuts from the first append on that went past the page cache."""
+
+    ring = LARGE_RING
+
+    def points(self):
+        appends = self.model.direct_appends
+        assert len(appends) >= 8, f"only {len(appends)} appends to segments went past the page cache"
+        answers = [at for at in super().points() if at > appends[0].start]
+        # As often inside such an append, or before the part of a block that follows it, as at an answer.
+        return answers + [event.start + 1 for event in appends] * (len(answers) // len(appends))
+
+    def check_model(self):
+        """And records are missed if segments are taken as never synced: else the journal still held them all."""
+        super().check_model()
+        events = [it for it in self.events if not (it.name == "fdatasync" and it.path.endswith(".log"))]
+        image, _ = disk.Model(events, self.root).cut(1 << 61, None, "nothing")
+        owed = promises.Owed(self.promised, self.promised)
+        missing, _ = judge(self.binary, image, self.root, self.topic, owed, with_shards(SHARDS, self.ring))
+        assert missing, "segments that were never synced lost nothing: the harness is wrong"
+        print(f"   {self.topic}: {len(self.model.direct_appends)} direct appends; without their syncs: {missing}")
+
+
 def follow(events, later):
     """One trace after the other; what a killed process left in the page cache is still there."""
     last = max(event.end for event in events) + 1
@@ -219,19 +249,19 @@ def follow(events, later):
     events += later
 
 
-def campaign(binary, topic, configs, images, seed, rounds, moves=()):
+def campaign(binary, topic, configs, images, seed, rounds, moves=(), kind=Cuts):
     with tempfile.TemporaryDirectory() as work:
         began = time.time()
         data, log = os.path.join(work, "data"), os.path.join(work, "strace")
         os.mkdir(data)
-        events, promised = record(binary, data, log, produced(topic, configs, rounds, seed))
+        events, promised = record(binary, data, log, produced(topic, configs, rounds, seed), with_shards(SHARDS, kind.ring))
         first = len(events)
         for shards in moves:
-            follow(events, record(binary, data, log, lambda port: None, shards)[0])
+            follow(events, record(binary, data, log, lambda port: None, with_shards(shards))[0])
         if moves:
             cuts = Moves(binary, topic, events, promised, data, seed, first)
         else:
-            cuts = Cuts(binary, topic, events, promised, data, seed)
+            cuts = kind(binary, topic, events, promised, data, seed)
         cuts.check_model()
         syncs = sum(event.name in ("fsync", "fdatasync") for event in events)
         segments = sum(path.endswith(".log") for path in cuts.model.names)
@@ -255,6 +285,7 @@ def main():
     print(f"   seed {args.seed}")
     lost = campaign(args.binary, "synced", SMALL_SEGMENTS, args.images, args.seed, 500)
     lost += campaign(args.binary, "moving", SMALL_SEGMENTS, args.images // 5, args.seed, 100, moves=[SHARDS + 1, 1])
+    lost += campaign(args.binary, "direct", LARGE_SEGMENTS, args.images // 5, args.seed, 1200, kind=DirectAppends)
     for number, style, missing, _ in lost[:10]:
         print(f"   image {number} ({style}): {missing}")
     opted_out = [*SMALL_SEGMENTS, ("flush.messages", "1000000")]
