@@ -13,6 +13,8 @@ use crate::codec::Malformed;
 /// the topic's level does, and without a bound megabytes become gigabytes in memory. Leaving such a batch as it is
 /// would let a value outlive its tombstone, so the pass fails there.
 const GROWTH_MAX: (usize, usize) = (4, 16 << 20);
+/// Records whose keys are looked up together: more than a processor has reads of memory under way.
+const KEYS_AT_ONCE: i32 = 64;
 
 /// The head of a verified batch, and its records without their compression.
 fn unpack(batch: &Bytes) -> Option<(BatchHeader, Bytes)> {
@@ -99,27 +101,28 @@ impl Filter {
         // A producer can set the mark too.
         let horizon = horizon_of(head).filter(|_| head.next_offset() <= self.map.first);
         let is_over = horizon.is_some_and(|it| it <= self.now_ms) || self.drops_tombstones_at_once;
-        let mut kept = Vec::new();
-        for _ in 0..head.record_count {
-            let whole = records;
-            let record = take_record(&mut records)?;
-            let (offset, is_tombstone) = (
-                head.base_offset + record.offset_delta,
-                record.key.is_some() && record.value.is_none(),
-            );
-            if (is_tombstone && is_over)
-                || record
-                    .key
-                    .is_some_and(|key| self.map.is_replaced(key, offset))
-            {
-                continue;
+        let (mut kept, mut some) = (Vec::new(), Vec::new());
+        for done in (0..head.record_count).step_by(KEYS_AT_ONCE as usize) {
+            some.clear();
+            for _ in 0..KEYS_AT_ONCE.min(head.record_count - done) {
+                let rest = records;
+                let record = take_record(&mut records)?;
+                some.push((record, &rest[..rest.len() - records.len()]));
             }
-            let time = head.base_timestamp.wrapping_add(record.time_delta);
-            kept.push(Kept {
-                time,
-                is_tombstone,
-                rest: behind_timestamp(&whole[..whole.len() - records.len()]),
-            });
+            let last_offsets = self.map.last_offsets(some.iter().map(|(it, _)| it.key));
+            for ((record, whole), last) in some.iter().zip(last_offsets) {
+                let is_tombstone = record.key.is_some() && record.value.is_none();
+                let is_replaced =
+                    last.is_some_and(|it| it > head.base_offset + record.offset_delta);
+                if (is_tombstone && is_over) || is_replaced {
+                    continue;
+                }
+                kept.push(Kept {
+                    time: head.base_timestamp.wrapping_add(record.time_delta),
+                    is_tombstone,
+                    rest: behind_timestamp(whole),
+                });
+            }
         }
         let has_tombstone =
             head.next_offset() <= self.map.end && kept.iter().any(|it| it.is_tombstone);
@@ -203,16 +206,21 @@ mod tests {
 
     const NOW_MS: i64 = 1_700_000_000_000;
 
-    /// Nothing in these batches is replaced, and their tombstones are due a horizon.
+    /// What stays of these batches by their own keys; their tombstones are due a horizon.
     fn filtered(batches: Vec<Bytes>, levels: Compression) -> Option<WorkResult> {
+        let mut map = KeyMap {
+            secret: [7; 16],
+            first: 0,
+            end: 0,
+            leaves: Vec::new(),
+        };
+        let Some(WorkResult::Keys { entries, end, .. }) = index(&batches, &map, usize::MAX) else {
+            panic!("no keys");
+        };
+        (map.leaves, map.end) = (vec![entries], end);
         let filter = Filter {
             batches: batches.into_iter().map(|it| (it, false)).collect(),
-            map: KeyMap {
-                secret: [7; 16],
-                first: 0,
-                end: 10,
-                leaves: Vec::new(),
-            },
+            map,
             now_ms: NOW_MS,
             horizon_ms: NOW_MS + 1,
             levels,
@@ -239,6 +247,29 @@ mod tests {
         assert!(filtered(vec![batch.clone(); 32], Compression::DEFAULT).is_some());
         assert!(filtered(vec![batch.clone(); 8], loose).is_some());
         assert!(filtered(vec![batch; 32], loose).is_none());
+    }
+
+    #[test]
+    fn last_and_keyless_records_stay_however_many_a_batch_has() {
+        for count in 1..=3 * KEYS_AT_ONCE as usize + 1 {
+            let keys =
+                Vec::from_iter((0..count).map(|at| (at % 7 != 3).then_some([(at % 50) as u8])));
+            let records = keys
+                .iter()
+                .map(|it| (it.as_ref().map(|key| &key[..]), &b"v"[..]));
+            let batch = build_batch(BatchSpec::plain(NOW_MS), &Vec::from_iter(records));
+            let Some(WorkResult::Filtered { batches, .. }) =
+                filtered(vec![batch], Compression::DEFAULT)
+            else {
+                panic!("the job has failed");
+            };
+            let mut rest = &batches[0][HEAD_LEN..];
+            let stayed =
+                std::iter::from_fn(|| Some(take_record(&mut rest).ok()?.offset_delta as usize));
+            let wanted =
+                (0..count).filter(|at| keys[*at].is_none() || !keys[at + 1..].contains(&keys[*at]));
+            assert_eq!(Vec::from_iter(stayed), Vec::from_iter(wanted), "of {count}");
+        }
     }
 
     #[test]

@@ -15,6 +15,8 @@ pub type Run = Arc<[u128]>;
 pub const ENTRY_BYTES: u64 = 16;
 /// The bits of an entry that hold its offset.
 const OFFSET: u128 = u32::MAX as u128;
+/// Each guess leaves about the square root of the distance before: of 2^17 entries, four leave one or two.
+const GUESSES: usize = 4;
 
 /// The last offsets of the keys of some adjacent records.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -41,17 +43,21 @@ impl KeyMap {
             .map(|delta| self.hash(key) | u128::from(delta))
     }
 
-    /// A later record has this key.
-    pub fn is_replaced(&self, key: &[u8], offset: i64) -> bool {
-        let hash = self.hash(key);
-        let leaf = self
-            .leaves
-            .partition_point(|leaf| leaf[leaf.len() - 1] < hash);
-        let entry = self
-            .leaves
-            .get(leaf)
-            .and_then(|leaf| leaf.get(find(leaf, hash)));
-        entry.is_some_and(|it| it & !OFFSET == hash && self.first + (it & OFFSET) as i64 > offset)
+    /// For each of these keys the offset of its last record, if the map has one.
+    ///
+    /// A map of 100 MB is in no cache of the processor, and each step of a search needs what the last one has read. So
+    /// all keys take a step in turn, and their reads of memory overlap (group prefetching: Chen and others, ICDE 2004).
+    pub fn last_offsets<'a>(
+        &self,
+        keys: impl Iterator<Item = Option<&'a [u8]>>,
+    ) -> impl Iterator<Item = Option<i64>> + '_ {
+        let begin = |key: Option<&[u8]>| Search::begin(&self.leaves, self.hash(key?));
+        let mut searches = Vec::from_iter(keys.map(begin));
+        for _ in 0..GUESSES {
+            searches.iter_mut().flatten().for_each(Search::guess);
+        }
+        let offset = |search: Option<Search>| Some(self.first + (search?.end()? & OFFSET) as i64);
+        searches.into_iter().map(offset)
     }
 
     /// The entries that this leaf is for: from its own first, or from 0, up to those of the next.
@@ -64,21 +70,47 @@ impl KeyMap {
     }
 }
 
-/// The place of the first entry that is not below `hash`. Hashes are spread evenly, so its distance from a known entry
-/// tells nearly where it is: three guesses touch fewer lines of the cache than halving does, which a map of 100 MB has
-/// none of.
-fn find(leaf: &[u128], hash: u128) -> usize {
-    let top = |entry: u128| (entry >> 66) as i64;
-    let last = leaf.len() - 1;
-    let apart = ((top(leaf[last]) - top(leaf[0])) / leaf.len() as i64).max(1);
-    let guess = |at: usize| {
-        (at as i64 + (top(hash) - top(leaf[at])) / apart).clamp(0, last as i64) as usize
-    };
-    let at = guess(guess(guess(0)));
-    let (from, to) = (at.saturating_sub(16), (at + 16).min(last));
-    match leaf[from] < hash && hash <= leaf[to] {
-        true => from + leaf[from..to].partition_point(|it| *it < hash),
-        false => leaf.partition_point(|it| *it < hash),
+/// An interpolation search for one hash. Hashes are spread evenly whatever the keys are, so the distance from a known
+/// entry tells nearly where it is.
+struct Search<'a> {
+    hash: u128,
+    /// Its last entry is not below the hash.
+    leaf: &'a [u128],
+    /// The mean distance of two entries, by [`top`].
+    apart: i64,
+    at: usize,
+}
+
+/// So many of an entry's highest bits that no difference overflows.
+fn top(entry: u128) -> i64 {
+    (entry >> 66) as i64
+}
+
+impl Search<'_> {
+    /// `None` if all entries are below the hash.
+    fn begin(leaves: &[Run], hash: u128) -> Option<Search<'_>> {
+        let last = |leaf: &Run| leaf[leaf.len() - 1];
+        let leaf = leaves.get(leaves.partition_point(|it| last(it) < hash))?;
+        let apart = ((top(last(leaf)) - top(leaf[0])) / leaf.len() as i64).max(1);
+        Some(Search {
+            hash,
+            leaf,
+            apart,
+            at: 0,
+        })
+    }
+
+    fn guess(&mut self) {
+        let away = (top(self.hash) - top(self.leaf[self.at])) / self.apart;
+        self.at = (self.at as i64 + away).clamp(0, self.leaf.len() as i64 - 1) as usize;
+    }
+
+    /// The entry of the hash. It is found from any place: guesses only shorten the way.
+    fn end(self) -> Option<u128> {
+        let below = self.leaf[..self.at].iter().rposition(|it| *it < self.hash);
+        let rest = &self.leaf[below.unwrap_or(0)..];
+        let entry = rest.iter().copied().find(|it| *it >= self.hash)?;
+        (entry & !OFFSET == self.hash).then_some(entry)
     }
 }
 
@@ -111,9 +143,21 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn a_search_ends_right_wherever_its_guesses_have_led() {
+        // Offset 0 makes an entry equal to its hash.
+        let leaf = [1 << 32, 3 << 32 | OFFSET, 4 << 32, 6 << 32 | 9];
+        for (hash, at) in (0..7).flat_map(|hash| (0..4).map(move |at| (hash << 32, at))) {
+            let leaves = [Run::from(leaf)];
+            let search = Search::begin(&leaves, hash).expect("a leaf");
+            let wanted = leaf.into_iter().find(|it| it & !OFFSET == hash);
+            assert_eq!(Search { at, ..search }.end(), wanted, "{hash:x} from {at}");
+        }
+    }
+
     proptest::proptest! {
         #[test]
-        fn a_record_is_replaced_if_a_table_of_its_keys_says_so(
+        fn a_key_has_the_last_offset_that_a_table_has_for_it(
             keys in proptest::collection::vec(0..3_000u16, 1..4_000), leaf_max in 1..2_000usize,
         ) {
             let mut map = KeyMap { secret: [7; 16], first: 10, end: 10, leaves: Vec::new() };
@@ -129,9 +173,10 @@ mod tests {
                 map.leaves = merged.collect();
             }
             let table = BTreeMap::from_iter(records.iter().copied());
-            for (key, offset) in records.into_iter().chain((0..3_100u16).map(|it| (it.to_be_bytes(), 0))) {
-                assert_eq!(map.is_replaced(&key, offset), table.get(&key).is_some_and(|last| *last > offset));
-            }
+            let asked = Vec::from_iter((0..3_100u16).flat_map(|it| [Some(it.to_be_bytes()), None]));
+            let found = map.last_offsets(asked.iter().map(|it| Some(&it.as_ref()?[..])));
+            let wanted = asked.iter().map(|it| table.get(it.as_ref()?).copied());
+            assert_eq!(Vec::from_iter(found), Vec::from_iter(wanted));
             assert_eq!(map.entry(b"far", 10 + (1 << 32)), None);
         }
     }
