@@ -3,6 +3,7 @@
 //! `cargo run --release --example compaction -- target/release/seedlog`. The topic is filled first and then altered
 //! to be compacted, so that the cleaner is timed alone. Each record that is ever read is held against its offset.
 //! The time includes the wait until the broker next looks for logs that are due: some seconds, which small runs feel.
+//! With `--kills` the keys are then written again and again, and the broker is killed while it compacts them.
 
 mod rig;
 
@@ -19,7 +20,7 @@ use seedlog_net::records::{self, Record};
 
 use rig::{call, topic, Broker, Scratch, Wire, PATIENCE, TOPIC};
 
-/// Times that each key is written.
+/// Times that each key is written before the cleaner is timed.
 const ROUNDS: i64 = 3;
 /// Records in a batch.
 const BATCH: i64 = 4000;
@@ -39,6 +40,9 @@ struct Options {
     /// Between two fetches of the reader, which would else take a core from the broker.
     #[arg(long, default_value_t = 10)]
     reader_pause_ms: u64,
+    /// Afterwards, kill the broker (SIGKILL) so many times before it has compacted all.
+    #[arg(long, default_value_t = 0)]
+    kills: u32,
     /// Below which the data is kept: some 500 bytes for each key.
     #[arg(long, default_value_os_t = std::env::temp_dir())]
     scratch: PathBuf,
@@ -49,6 +53,8 @@ struct Options {
 struct Partition {
     index: i32,
     keys: i64,
+    /// Times that each key has been written.
+    rounds: i64,
 }
 
 impl Partition {
@@ -63,16 +69,18 @@ impl Partition {
 
     /// Where the last values stand.
     fn last_round(self) -> std::ops::Range<i64> {
-        (ROUNDS - 1) * self.keys..ROUNDS * self.keys
+        (self.rounds - 1) * self.keys..self.rounds * self.keys
     }
 
-    /// Returns the bytes written.
-    fn fill(self, wire: &mut Wire) -> usize {
+    /// Write each key so many times more. Returns the bytes written.
+    fn fill(&mut self, wire: &mut Wire, rounds: i64) -> usize {
+        let first = self.last_round().end;
+        self.rounds += rounds;
         let now = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .expect("a clock");
         let (end, mut bytes) = (self.last_round().end, 0);
-        for base in (0..end).step_by(BATCH as usize) {
+        for base in (first..end).step_by(BATCH as usize) {
             let contents = (base..end.min(base + BATCH)).map(|offset| self.content(offset));
             let records = contents.map(|(key, value)| Record {
                 timestamp: now.as_millis() as i64,
@@ -155,16 +163,30 @@ impl Partition {
         count
     }
 
-    /// Wait until its first record is a last value.
-    fn await_compaction(self, wire: &mut Wire) {
-        let (began, mut next) = (Instant::now(), 0);
-        while next < self.last_round().start {
-            assert!(began.elapsed() < PATIENCE, "the record at {next} stays");
+    /// Its first record is a last value.
+    fn is_compacted(self, wire: &mut Wire) -> bool {
+        let mut next = 0;
+        loop {
+            assert!(next < self.last_round().end, "no record is left");
             if let Some(first) = self.read(wire, &mut next, 1).first() {
-                next = *first;
-                thread::sleep(Duration::from_millis(20));
+                return *first >= self.last_round().start;
             }
         }
+    }
+
+    fn await_compaction(self, wire: &mut Wire) {
+        let began = Instant::now();
+        while !self.is_compacted(wire) {
+            assert!(began.elapsed() < PATIENCE, "replaced records stay");
+            thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    /// Every key comes to have its last value, and no other.
+    fn check_compacted(self, wire: &mut Wire) {
+        self.await_compaction(wire);
+        let count = self.read_all(wire, Duration::ZERO, &AtomicBool::new(false));
+        assert_eq!(count, self.keys);
     }
 }
 
@@ -201,6 +223,62 @@ impl Drop for Stop<'_> {
     }
 }
 
+/// Do something beside a reader. Returns how long it took, and how many records were read.
+fn while_reading(
+    options: &Options,
+    broker: &Broker,
+    partitions: &[Partition],
+    act: impl FnOnce(),
+) -> (Duration, i64) {
+    let stop = AtomicBool::new(false);
+    let pause = Duration::from_millis(options.reader_pause_ms);
+    thread::scope(|scope| {
+        let reader = scope.spawn(|| {
+            let mut wire = Wire::to(&broker.address);
+            let turns = partitions
+                .iter()
+                .cycle()
+                .take_while(|_| !stop.load(Relaxed));
+            turns
+                .map(|it| it.read_all(&mut wire, pause, &stop))
+                .sum::<i64>()
+        });
+        let (began, stops) = (Instant::now(), Stop(&stop));
+        act();
+        let took = began.elapsed();
+        drop(stops);
+        (took, reader.join().expect("all that was read is right"))
+    })
+}
+
+/// Start and kill brokers, each of which lives for up to `longest`. All keys are looked for before they are written
+/// again, as that would hide a loss.
+fn kill_often(options: &Options, data: &Scratch, partitions: &mut [Partition], longest: Duration) {
+    let (mut kills, mut share) = (0, 0.0);
+    while kills < options.kills {
+        let broker = Broker::start(&options.binary, data, &[]);
+        let wire = &mut Wire::to(&broker.address);
+        for partition in partitions.iter_mut() {
+            if partition.is_compacted(wire) {
+                partition.check_compacted(wire);
+                partition.fill(wire, ROUNDS - 1);
+            }
+        }
+        // Steps of the golden ratio spread the moments evenly, however many there are.
+        share = (share + 0.618_034) % 1.0;
+        let (lived, _) = while_reading(options, &broker, partitions, || {
+            thread::sleep(longest.mul_f64(share))
+        });
+        if !partitions.iter().all(|it| it.is_compacted(wire)) {
+            kills += 1;
+            println!(
+                "kill -9 number {kills} after {lived:.2?}, with {} rounds written",
+                partitions[0].rounds
+            );
+        }
+    }
+}
+
 fn main() {
     let options = Options::parse();
     let data = Scratch::below(&options.scratch);
@@ -209,10 +287,18 @@ fn main() {
         &mut Wire::to(&broker.address),
         (options.keys / i64::from(options.partitions)).max(1),
     );
-    let partitions = Vec::from_iter((0..options.partitions).map(|index| Partition { index, keys }));
+    let mut partitions = Vec::from_iter((0..options.partitions).map(|index| Partition {
+        index,
+        keys,
+        rounds: 0,
+    }));
     wire.create_topic(partitions.len());
     let began = Instant::now();
-    let written = partitions.iter().map(|it| it.fill(wire)).sum::<usize>() as f64 / 1e6;
+    let written = partitions
+        .iter_mut()
+        .map(|it| it.fill(wire, ROUNDS))
+        .sum::<usize>() as f64
+        / 1e6;
     let (took, peak, resident) = (
         began.elapsed(),
         broker.megabytes("VmHWM:"),
@@ -225,35 +311,16 @@ fn main() {
     if fs::write(format!("/proc/{}/clear_refs", broker.process.id()), "5").is_err() {
         println!("the next peak includes that one");
     }
-    let (stop, pause) = (
-        AtomicBool::new(false),
-        Duration::from_millis(options.reader_pause_ms),
-    );
-    let (took, read) = thread::scope(|scope| {
-        let reader = scope.spawn(|| {
-            let mut wire = Wire::to(&broker.address);
-            let turns = partitions
-                .iter()
-                .cycle()
-                .take_while(|_| !stop.load(Relaxed));
-            turns
-                .map(|it| it.read_all(&mut wire, pause, &stop))
-                .sum::<i64>()
-        });
-        let (began, stops) = (Instant::now(), Stop(&stop));
+    let (took, read) = while_reading(&options, &broker, &partitions, || {
         compact(wire);
         partitions.iter().for_each(|it| it.await_compaction(wire));
-        let took = began.elapsed();
-        drop(stops);
-        (took, reader.join().expect("all that was read is right"))
     });
     let (rate, peak) = (written / took.as_secs_f64(), broker.megabytes("VmHWM:"));
     println!("compacted in {took:.2?} from the alter on: {rate:.0} MB/s, peak {peak:.0} MB; {read} records read meanwhile");
-    for partition in &partitions {
-        assert_eq!(
-            partition.read_all(wire, Duration::ZERO, &AtomicBool::new(false)),
-            keys
-        );
-    }
+    drop(broker);
+    kill_often(&options, &data, &mut partitions, took / 2);
+    let broker = Broker::start(&options.binary, &data, &[]);
+    let wire = &mut Wire::to(&broker.address);
+    partitions.iter().for_each(|it| it.check_compacted(wire));
     println!("every key has its last value, and no other");
 }
