@@ -14,7 +14,7 @@ import time
 
 from bench import HERE, create, wire
 
-# Longer than the broker's slowest timer at rest, the allocator's 10 s.
+# Longer than the broker's timers at rest.
 IDLE_SECONDS = 13
 
 

@@ -37,7 +37,6 @@ mod work;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    memory::delay_purges();
     memory::share_one_arena();
     cli::run()
 }
