@@ -16,6 +16,7 @@ use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use rustix::buffer::spare_capacity;
 use rustix::fs::{fadvise, fcntl_setfl, Advice, OFlags};
 use rustix::io::Errno;
 
@@ -118,8 +119,7 @@ impl Handle {
     /// Where the appends took no pages, those behind the reader are given back, so that it uses the same ones again.
     pub fn read(&mut self, offset: u64, len: usize, now: Instant) -> io::Result<Bytes> {
         self.read_at = Some(now);
-        let mut bytes = vec![0; len];
-        self.buffered()?.read_exact_at(&mut bytes, offset)?;
+        let bytes = read_exact(self.buffered()?, offset, len)?;
         let behind = |at: u64| at.saturating_sub(KEPT_BEHIND) / RELEASED_AT_ONCE * RELEASED_AT_ONCE;
         let from = behind(offset).max(self.uncached.start);
         let to = behind(offset + len as u64).min(self.uncached.end);
@@ -204,6 +204,22 @@ impl Handle {
             .map_err(counted_from(from))?;
         self.write(to, &part(to, end)).map_err(counted_from(to))
     }
+}
+
+/// Like `read_exact_at`, but into memory that is not filled with zeroes first.
+fn read_exact(file: &File, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(len);
+    while bytes.len() < len {
+        let at = offset + bytes.len() as u64;
+        match rustix::io::pread(file, spare_capacity(&mut bytes), at) {
+            Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
+            Ok(_) | Err(Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    // A vector may have more capacity than was asked for.
+    bytes.truncate(len);
+    Ok(bytes)
 }
 
 /// These bytes of the pieces, counted through all of them.
@@ -343,6 +359,17 @@ mod tests {
         segment.append(&[MIB], Instant::now());
         let read = segment.handle.read(7, 9, Instant::now()).expect("read");
         assert_eq!(read, segment.held[7..16]);
+    }
+
+    #[test]
+    fn a_read_beyond_the_end_fails_and_is_never_short() {
+        let mut segment = Segment::new("short");
+        segment.append(&[100], Instant::now());
+        let read = segment.handle.read(90, 11, Instant::now());
+        assert_eq!(
+            read.map_err(|it| it.kind()),
+            Err(io::ErrorKind::UnexpectedEof)
+        );
     }
 
     #[test]
