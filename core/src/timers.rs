@@ -26,14 +26,19 @@ impl<K: Ord> Timers<K> {
     }
 
     /// It is due at another time than before, or only one of the two.
-    pub fn shift(&mut self, from: Option<Instant>, to: Option<Instant>, what: K)
-    where
-        K: Clone,
-    {
-        if from != to {
-            from.map(|at| self.0.remove(&(at, what.clone())));
-            self.0.extend(to.map(|at| (at, what)));
+    pub fn shift(&mut self, from: Option<Instant>, to: Option<Instant>, what: K) {
+        if from == to {
+            return;
         }
+        // The row keeps its key, and the new one is dropped: its memory is in the cache for whoever allocates next.
+        let what = match from {
+            Some(at) => {
+                let row = (at, what);
+                self.0.take(&row).unwrap_or(row).1
+            }
+            None => what,
+        };
+        self.0.extend(to.map(|at| (at, what)));
     }
 
     /// This is set for that time.

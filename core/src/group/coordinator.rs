@@ -88,17 +88,15 @@ impl<'a> Deciding<'a> {
         offsets: bool,
         act: impl FnOnce(&mut Standing, &mut Step) -> T,
     ) -> T {
-        let (id, mut live) = self
-            .soft
-            .groups
-            .remove_entry(id)
-            .unwrap_or_else(|| (id.into(), Live::default()));
+        let known = self.soft.groups.get_key_value(id);
+        let id = known.map_or_else(|| id.into(), |(id, _)| id.clone());
+        let live = self.soft.groups.entry(id.clone()).or_default();
         let hard = self.hard.get(&id);
         let memory = |live: &Live| match live.memory() {
             0 => 0,
             bytes => bytes + id.len() as u64,
         };
-        self.soft.bytes -= memory(&live);
+        self.soft.bytes -= memory(live);
         let mut step = Step {
             context: self.context,
             group: id.clone(),
@@ -108,21 +106,15 @@ impl<'a> Deciding<'a> {
             records: &mut self.records,
             replies: &mut self.replies,
         };
-        let outcome = act(
-            &mut Standing {
-                hard,
-                live: &mut live,
-            },
-            &mut step,
-        );
+        let outcome = act(&mut Standing { hard, live }, &mut step);
         self.reads.extend(
             [(id.clone(), false)]
                 .into_iter()
                 .chain(offsets.then(|| (id.clone(), true))),
         );
-        if let Some(live) = live.kept() {
-            self.soft.bytes += memory(&live);
-            self.soft.groups.insert(id, live);
+        match live.prune() {
+            true => self.soft.bytes += memory(live),
+            false => drop(self.soft.groups.remove(&id)),
         }
         outcome
     }

@@ -25,10 +25,10 @@ impl Live {
         self.classic.as_ref().map_or(0, |it| it.memory()) + self.subscribed.memory()
     }
 
-    /// This, without what is over; `None` if nothing is left.
-    pub fn kept(mut self) -> Option<Live> {
+    /// Drop what is over. False if nothing is left.
+    pub fn prune(&mut self) -> bool {
         self.classic.take_if(|it| it.is_over());
-        (self.classic.is_some() || self.subscribed.is_used()).then_some(self)
+        self.classic.is_some() || self.subscribed.is_used()
     }
 }
 

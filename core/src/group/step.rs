@@ -34,9 +34,10 @@ pub struct Deadlines {
 
 impl Deadlines {
     fn set(&mut self, key: (Arc<str>, Due), at: Option<Instant>) {
-        let before = match at {
-            Some(at) => self.by_key.insert(key.clone(), at),
-            None => self.by_key.remove(&key),
+        let before = match (self.by_key.get_mut(&key), at) {
+            (Some(set), Some(at)) => Some(std::mem::replace(set, at)),
+            (None, Some(at)) => self.by_key.insert(key.clone(), at),
+            (_, None) => self.by_key.remove(&key),
         };
         self.due.shift(before, at, key);
     }
