@@ -251,8 +251,22 @@ fn while_reading(
     })
 }
 
-/// Start and kill brokers, each of which lives for up to `longest`. All keys are looked for before they are written
-/// again, as that would hide a loss.
+/// A thread for jobs has had 10 ms of a core (sched-stats.rst of Linux). Nothing here is compressed, so only the cleaner
+/// has jobs.
+fn has_begun_cleaning(broker: &Broker) -> bool {
+    let threads = fs::read_dir(format!("/proc/{}/task", broker.process.id())).expect("/proc");
+    threads.flatten().any(|thread| {
+        let read = |name| fs::read_to_string(thread.path().join(name)).expect("/proc");
+        let ns = read("schedstat")
+            .split(' ')
+            .next()
+            .and_then(|it| it.parse().ok());
+        read("comm") == "work\n" && ns > Some(10_000_000_u64)
+    })
+}
+
+/// Start brokers, and kill each up to `longest` after its cleaner has begun. All keys are looked for before they are
+/// written again, as that would hide a loss.
 fn kill_often(options: &Options, data: &Scratch, partitions: &mut [Partition], longest: Duration) {
     let (mut kills, mut share) = (0, 0.0);
     while kills < options.kills {
@@ -263,6 +277,11 @@ fn kill_often(options: &Options, data: &Scratch, partitions: &mut [Partition], l
                 partition.check_compacted(wire);
                 partition.fill(wire, ROUNDS - 1);
             }
+        }
+        let began = Instant::now();
+        while !has_begun_cleaning(&broker) {
+            assert!(began.elapsed() < PATIENCE, "the cleaner does not begin");
+            thread::sleep(Duration::from_millis(5));
         }
         // Steps of the golden ratio spread the moments evenly, however many there are.
         share = (share + 0.618_034) % 1.0;
@@ -318,7 +337,7 @@ fn main() {
     let (rate, peak) = (written / took.as_secs_f64(), broker.megabytes("VmHWM:"));
     println!("compacted in {took:.2?} from the alter on: {rate:.0} MB/s, peak {peak:.0} MB; {read} records read meanwhile");
     drop(broker);
-    kill_often(&options, &data, &mut partitions, took / 2);
+    kill_often(&options, &data, &mut partitions, took / 3);
     let broker = Broker::start(&options.binary, &data, &[]);
     let wire = &mut Wire::to(&broker.address);
     partitions.iter().for_each(|it| it.check_compacted(wire));
