@@ -479,9 +479,6 @@ impl Link {
             };
             let read = self.stream.try_read(&mut buffer[..most]);
             if let Ok(size) = read {
-                if size < most {
-                    self.set_readable_no_more();
-                }
                 if let Err(close) = codec.arrived(&buffer[..size]) {
                     *self.broken.borrow_mut() = Some(close);
                     return Ok(Some(0));
@@ -500,17 +497,6 @@ impl Link {
                 Some(size)
             }),
         }
-    }
-
-    /// A read that gets less than it asks for has emptied the socket (epoll(7), answer 9): no second one need find that
-    /// out. What arrives meanwhile is a new event, which this thread's runtime has not taken yet.
-    fn set_readable_no_more(&self) {
-        let would_block = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
-        let _ = self.stream.try_io(Interest::READABLE, would_block);
-    }
-
-    fn is_readable(&self) -> bool {
-        self.stream.try_io(Interest::READABLE, || Ok(())).is_ok()
     }
 
     fn may_read_now(&self) -> bool {
@@ -533,8 +519,7 @@ impl Link {
 }
 
 async fn read_all(link: Rc<Link>) {
-    // A socket that is closed or broken is readable too.
-    while !link.ended.get() && link.stream.readable().await.is_ok() {
+    while !link.ended.get() {
         if !link.may_read_now() {
             tokio::select! {
                 () = link.may_read.notified() => {}
@@ -543,15 +528,16 @@ async fn read_all(link: Rc<Link>) {
             }
             continue;
         }
+        if link.stream.readable().await.is_err() {
+            break;
+        }
         match link.read_some() {
             Ok(None) => continue,
             Ok(Some(0)) | Err(_) => break,
             Ok(Some(_)) => link.note(),
         }
-        if link.is_readable() {
-            // Others have their turn.
-            tokio::task::yield_now().await;
-        }
+        // Others have their turn.
+        tokio::task::yield_now().await;
     }
     link.end();
     look_after_end(link).await;
