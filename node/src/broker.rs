@@ -27,7 +27,7 @@ use crate::memory;
 use crate::metrics::{self, Health};
 use crate::operator::log;
 use crate::shard_loop::{self, Lanes};
-use crate::signals::Signals;
+use crate::signals::{survive_file_size_limit, Signals};
 use crate::space::Space;
 use crate::throttle::Throttle;
 
@@ -102,6 +102,7 @@ async fn serve(
     let listen = options.listen;
     let listener = bind(listen).map_err(|e| format!("{listen}: {e}"))?;
     let mut signals = Signals::listen().map_err(|e| e.to_string())?;
+    survive_file_size_limit().map_err(|e| e.to_string())?;
     let health = Arc::<Health>::default();
     if let Some(at) = options.metrics {
         let started = listener

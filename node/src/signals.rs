@@ -1,4 +1,4 @@
-//! Signals that ask for a stop.
+//! Signals that ask for a stop, and one that must not bring one about.
 
 use std::os::unix::net::UnixStream;
 use std::process::exit;
@@ -50,6 +50,12 @@ impl Signals {
         // The shell tells of a terminal that is gone, and then the system does: nobody asks for haste by that.
         self.hangup = None;
     }
+}
+
+/// Have a write beyond `ulimit -f` fail like any other (EFBIG). SIGXFSZ would end the process without a word. Call it in a
+/// runtime; tokio keeps a handler for good.
+pub fn survive_file_size_limit() -> io::Result<()> {
+    signal(SignalKind::from_raw(libc::SIGXFSZ)).map(drop)
 }
 
 /// For a command that waits for other things as well: what is given can be read once a signal has come. A second

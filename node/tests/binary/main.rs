@@ -73,6 +73,16 @@ fn both_signals_stop_cleanly_and_topics_stay() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
+#[test]
+fn a_limit_on_the_size_of_files_is_an_error_with_its_reason() {
+    let data = folder("fsize");
+    let mut command = Command::new("sh");
+    command.args(["-c", "ulimit -f 16 && exec \"$@\"", "sh", SEEDLOG]);
+    let told = failed(&output_of(command.args(dev(&data).get_args())));
+    assert!(told.contains(".ring.new: File too large"), "{told}");
+    fs::remove_dir_all(&data).expect("removed");
+}
+
 /// `nohup` has the signal ignored, and a terminal has not.
 #[test]
 fn a_terminal_that_is_gone_stops_cleanly_unless_that_is_ignored() {
