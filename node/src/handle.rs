@@ -353,6 +353,26 @@ mod tests {
         }
     }
 
+    /// As on a device whose blocks are larger than [`ALIGNED`].
+    #[test]
+    fn blocks_that_are_refused_for_their_alignment_are_written_all_the_same() {
+        let mut segment = Segment::new("refused");
+        let pieces = [Bytes::from_static(b"no whole block")];
+        let done = segment.handle.write_blocks(1, &pieces, &mut segment.buffer);
+        done.expect("written");
+        let read = segment.handle.read(1, pieces[0].len(), Instant::now());
+        assert_eq!(read.expect("read"), pieces[0]);
+    }
+
+    #[test]
+    fn an_append_fails_whose_direct_write_does() {
+        let mut segment = Segment::new("failed");
+        let mut read_only = Handle::new(segment.other);
+        let pieces = [Bytes::from(vec![1; DIRECT_FROM as usize])];
+        let done = read_only.append(0, &pieces, &mut segment.buffer, Instant::now());
+        assert!(matches!(done, Err(Failure::System(_))), "{done:?}");
+    }
+
     #[test]
     fn a_read_that_follows_a_direct_write_needs_no_alignment() {
         let mut segment = Segment::new("unaligned");

@@ -272,6 +272,32 @@ mod tests {
         }
     }
 
+    /// What stays of one batch, and its horizon.
+    fn passed(batch: Bytes) -> (Bytes, Option<i64>) {
+        match filtered(vec![batch], Compression::DEFAULT) {
+            Some(WorkResult::Filtered {
+                batches,
+                horizon_ms,
+            }) => (batches.concat().into(), horizon_ms),
+            _ => panic!("the job has failed"),
+        }
+    }
+
+    #[test]
+    fn a_record_behind_a_gap_does_not_replace_itself() {
+        let records = [b"a", b"b", b"b"].map(|key| (Some(&key[..]), &b"v"[..]));
+        let (once, _) = passed(build_batch(BatchSpec::plain(NOW_MS), &records));
+        assert_eq!(verify(&once).expect("a batch").record_count, 2);
+        assert_eq!(passed(once.clone()), (once, None));
+    }
+
+    #[test]
+    fn a_record_with_neither_key_nor_value_is_no_tombstone() {
+        let records = [(None, None), (Some(&b"k"[..]), Some(&b"v"[..]))];
+        let batch = build_nullable(BatchSpec::plain(NOW_MS), &records);
+        assert_eq!(passed(batch.clone()), (batch, None));
+    }
+
     #[test]
     fn no_horizon_is_reported_that_its_batch_cannot_hold() {
         for (time, wanted) in [(NOW_MS, Some(NOW_MS + 1)), (i64::MIN + 300, None)] {
