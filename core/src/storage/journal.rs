@@ -1,8 +1,8 @@
 //! The journal as a shard drives it: frames that are staged, the one block in flight, and who has room.
 //!
 //! The ring cannot wedge. What frees a block is written beside the ring, and one page tells that it is free; no
-//! frame gets the last few. A truncation alone keeps blocks until its own frame is durable, so it is staged only where
-//! that frame is sure to go out.
+//! frame gets the last few. A truncation keeps blocks until its own frame is durable, so it is staged only where
+//! that frame is sure to go out. A staged carry keeps them too, and is taken back when frames wait.
 
 use std::collections::VecDeque;
 
@@ -231,14 +231,18 @@ impl Journal {
         }
     }
 
-    /// A carried tail for which there is no room any more does not go out: the frames behind it must not wait.
+    /// Once frames wait for the ring to be freed, no carried tail stays among them. It would hold up those behind it, and
+    /// its log is not written behind meanwhile: that may keep the very block for which those before it wait.
     pub fn take_back_carry(&mut self) -> Option<PartitionId> {
-        let &((id, Change::Carried(_)), _, bytes) =
-            self.changes.front().filter(|_| self.is_stuck())?
-        else {
+        if !self.is_stuck() {
             return None;
-        };
-        self.take_staged(0, bytes);
+        }
+        let mut changes = self.changes.iter();
+        let at = changes.position(|((_, change), ..)| matches!(change, Change::Carried(_)))?;
+        let first: usize = self.changes.range(..at).map(|(_, pieces, _)| pieces).sum();
+        let ((id, _), pieces, bytes) = self.changes.remove(at)?;
+        self.staged.drain(first..first + pieces);
+        self.staged_bytes -= bytes;
         Some(id)
     }
 
@@ -439,6 +443,30 @@ mod tests {
         let straight = journal(4, 9);
         assert_eq!(straight.used(), 64 - 55 - (4 - FIRST_PAGE - 1));
         assert!(!straight.is_pressed());
+    }
+
+    #[test]
+    fn a_carry_behind_frames_that_wait_is_taken_back_and_they_stay_whole() {
+        let (mut journal, id) = (journal(9, 5), PartitionId::default());
+        let carried = Change::Carried(Position {
+            generation: 0,
+            end: 1,
+        });
+        journal.stage(id, ["a", "bb"].map(Bytes::from), Change::Noted);
+        journal.stage(id, ["x", "y", "z"].map(Bytes::from), carried);
+        journal.stage(id, [Bytes::from("c")], Change::Dropped);
+        assert_eq!(journal.take_back_carry(), Some(id));
+        assert_eq!(journal.take_back_carry(), None);
+        journal.block_durable(20, 20);
+        journal.stage(id, [Bytes::from("d")], carried);
+        assert_eq!(journal.take_back_carry(), None, "there is room");
+        let frames = journal.take_frames().expect("there is room");
+        assert_eq!(frames.pieces.concat(), b"abbcd");
+        assert_eq!(
+            frames.changes,
+            [Change::Noted, Change::Dropped, carried].map(|it| (id, it))
+        );
+        assert_eq!(journal.staged_bytes, 0);
     }
 
     #[test]

@@ -261,8 +261,9 @@ mod tests {
 
     #[test]
     fn replicas_and_the_toy_ledger_hold_while_leaders_change() {
-        // With the last, a truncation once waited for room in the ring and kept the block that would have made it.
-        for seed in (0..300).chain([10219701923504]) {
+        // With the last two, a truncation and a carry once waited for room in the ring, and kept the block that would
+        // have made it.
+        for seed in (0..300).chain([10219701923504, 921347668660]) {
             assert_eq!(run(seed, Knobs::default()).err(), None, "seed {seed}");
         }
         assert_eq!(run(7, Knobs::default()), run(7, Knobs::default()));
