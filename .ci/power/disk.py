@@ -166,7 +166,8 @@ def effect(event, root):
         with open(event.path, "rb") as file:
             file.seek(at)
             there = file.read(len(data))
-        lengths = [len(data), *range(len(data) // PAGE * PAGE, 0, -PAGE)]
+        # A kill ends a write between two pages of the file, wherever the write began.
+        lengths = [len(data), *range((at + len(data)) // PAGE * PAGE - at, 0, -PAGE)]
         return next((length for length in lengths if there[:length] == data[:length]), -1)
     if event.name in ("fallocate", "ftruncate") and os.path.isfile(event.path):
         size = os.path.getsize(event.path)
