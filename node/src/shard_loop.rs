@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant as StdInstant, SystemTime, UNIX_EPOCH};
@@ -14,6 +15,7 @@ use seedlog_core::time::{Instant, Now};
 use seedlog_net::server::{Connection, Waiting};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
+use tokio::time::Sleep;
 use tracing::Level;
 
 use crate::acceptor::Place;
@@ -38,6 +40,8 @@ const UNTOLD_BYTES: usize = 16 << 10;
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 /// Sockets are looked at once in so many turns at least.
 const SOCKETS_EVERY: u64 = 8;
+/// Memory for so many events is kept from turn to turn.
+const EVENTS_KEPT: usize = 64;
 /// Invariants are checked once in this many turns.
 const CHECK_EVERY: u64 = 4096;
 
@@ -85,6 +89,10 @@ struct Loop {
     started: StdInstant,
     shard: Shard,
     lanes: Lanes,
+    /// The events of a turn; empty between turns.
+    events: Vec<Event>,
+    /// Set to the core's deadline. Moving it to a later time costs next to nothing, and a new one may cost a system call.
+    timer: Pin<Box<Sleep>>,
     intake: Rc<Intake>,
     clients: BTreeMap<ConnId, Client>,
     /// Connections whose next request waits for room in its pool, by [`KINDS`].
@@ -130,6 +138,8 @@ pub async fn run(config: Config, seed: [u8; 32], lanes: Lanes) {
         started,
         shard,
         lanes,
+        events: Vec::new(),
+        timer: Box::pin(tokio::time::sleep_until(started.into())),
         intake: Intake::new(),
         clients: BTreeMap::new(),
         blocked: Default::default(),
@@ -159,39 +169,50 @@ pub async fn run(config: Config, seed: [u8; 32], lanes: Lanes) {
 }
 
 impl Loop {
-    /// Wait for something to do and do it. Says how, when the shard is over.
-    async fn turn(&mut self, out: &mut Effects) -> Option<Halt> {
-        let deadline = self.shard.next_deadline();
-        let wait = deadline.map(|at| {
-            let past = self.started.elapsed().as_nanos() as u64;
-            Duration::from_nanos(at.0.saturating_sub(past))
-        });
-        let mut events = Vec::new();
+    /// Wait until there is something to do. Returns the event that ended the wait, if one did.
+    async fn wait(&mut self) -> Option<Event> {
         if self.turns.is_multiple_of(SOCKETS_EVERY) {
             // While events are always there, sockets would wait for up to 128 of them (tokio's budget).
             tokio::task::yield_now().await;
         }
-        if self.intake.is_stirred() || wait == Some(Duration::ZERO) {
+        let deadline = self.shard.next_deadline();
+        let deadline = deadline.map(|at| self.started + Duration::from_nanos(at.0));
+        if self.intake.has_noted() || deadline.is_some_and(|at| at <= StdInstant::now()) {
             // Sockets and timers are looked at all the same.
             tokio::task::yield_now().await;
-        } else {
-            tokio::select! {
-                biased;
-                event = self.lanes.events.recv() => events.extend(event),
-                () = self.intake.stirred.notified() => {}
-                () = tokio::time::sleep(wait.unwrap_or_default()), if wait.is_some() => {}
-            }
+            return None;
         }
+        if self.intake.has_sent() {
+            // This follows every answer, and asking the system about sockets first would cost more than the turn.
+            return None;
+        }
+        if let Some(at) = deadline.filter(|at| *at != self.timer.deadline().into_std()) {
+            self.timer.as_mut().reset(at.into());
+        }
+        tokio::select! {
+            biased;
+            event = self.lanes.events.recv() => event,
+            () = self.intake.stirred.notified() => None,
+            () = &mut self.timer, if deadline.is_some() => None,
+        }
+    }
+
+    /// Wait for something to do and do it. Says how, when the shard is over.
+    async fn turn(&mut self, out: &mut Effects) -> Option<Halt> {
+        let mut events = std::mem::take(&mut self.events);
+        events.extend(self.wait().await);
         while let Ok(event) = self.lanes.events.try_recv() {
             events.push(event);
         }
         let now = now(self.started);
-        for event in events {
+        for event in events.drain(..) {
             match event {
                 Event::Input(input) => self.shard.handle(now, input, out),
                 Event::Accepted(stream, place) => self.accept(now, stream, place, out),
             }
         }
+        events.shrink_to(EVENTS_KEPT);
+        self.events = events;
         for (conn, bytes) in self.intake.take_sent() {
             self.shard.handle(now, Input::Sent { conn, bytes }, out);
         }

@@ -95,9 +95,14 @@ impl Intake {
         self.noted.take()
     }
 
-    /// Something is to be done before the loop may sleep.
-    pub fn is_stirred(&self) -> bool {
-        !self.noted.borrow().is_empty() || !self.sent.borrow().is_empty()
+    /// There are connections to look at.
+    pub fn has_noted(&self) -> bool {
+        !self.noted.borrow().is_empty()
+    }
+
+    /// Sockets took something that the core is yet to be told of.
+    pub fn has_sent(&self) -> bool {
+        !self.sent.borrow().is_empty()
     }
 
     /// What sockets took since this was last asked.
@@ -394,9 +399,11 @@ impl Link {
                 .take(SLICES)
                 .map(|piece| IoSlice::new(piece))
                 .collect();
-            let written = match slices.is_empty() {
-                true => Ok(0),
-                false => self.stream.try_write_vectored(&slices),
+            let written = match &slices[..] {
+                [] => Ok(0),
+                // `send` goes straight to the socket, and `writev` through the kernel's layer of files.
+                [one] => self.stream.try_write(one),
+                many => self.stream.try_write_vectored(many),
             };
             match written {
                 Ok(size) => self.written(&mut answers, size),
