@@ -51,7 +51,8 @@ impl Log {
             let horizons = segments
                 .iter()
                 .map(|it| it.horizon_ms)
-                .filter(|it| *it >= 0 && !self.knobs.has(531));
+                .filter(|it| *it >= 0 && !self.knobs.has(531))
+                .map(|it| it.saturating_add(self.horizon_delay_ms));
             horizons
                 .chain(segments.iter().find(is_dirty).map(overdue_ms))
                 .min()
@@ -172,6 +173,18 @@ impl Log {
             self.forget_rows();
         }
         true
+    }
+
+    /// How long tombstones outlast their horizons, ms: the longest that making a segment has taken in this life. A
+    /// horizon is written while readers still get the values that its tombstone replaces, until the swap, and
+    /// `delete.retention.ms` is owed to the last of those readers too.
+    pub(crate) fn horizon_delay_ms(&self) -> i64 {
+        self.horizon_delay_ms
+    }
+
+    /// A segment was swapped in so long after it was begun.
+    pub(crate) fn segment_took(&mut self, millis: u64) {
+        self.horizon_delay_ms = self.horizon_delay_ms.max(millis as i64);
     }
 
     /// No start would list these any more, or never has: their files may go.

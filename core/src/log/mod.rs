@@ -169,6 +169,8 @@ pub struct Log {
     /// The last number that compaction has given to a segment, and how often it has swapped one in, in this life.
     cleanings: u32,
     swaps: u64,
+    /// See [`Log::horizon_delay_ms`].
+    horizon_delay_ms: i64,
     /// See [`Log::cleaned_to`].
     cleaned_to: i64,
     /// Below this offset batches may count as held without being durable: their topic has opted out of syncing.

@@ -15,6 +15,8 @@ pub struct Running {
     /// Completions of another pass are ignored.
     pub(super) number: u64,
     pub(super) pass: Pass,
+    /// When the pass began, or last swapped a segment in.
+    pub(super) segment_begun: Instant,
     /// A read, a job or a sync is under way.
     pub(super) waits: bool,
     pub(super) work: Option<WorkId>,

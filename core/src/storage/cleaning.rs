@@ -75,6 +75,7 @@ impl Storage {
             id,
             number: self.cleaner.passes,
             pass: Pass::begin(log, to, secret),
+            segment_begun: turn.now.mono,
             waits: false,
             work: None,
             writes: 0,
@@ -227,7 +228,8 @@ impl Storage {
                 let Some(old) = running.pass.swap(log) else {
                     return self.end_pass(turn, None);
                 };
-                running.waits = false;
+                log.segment_took(turn.now.mono.millis_since(running.segment_begun));
+                (running.waits, running.segment_begun) = (false, turn.now.mono);
                 self.cleaner
                     .replaced
                     .push_back((self.checkpoints.next_place(), id, old));

@@ -197,7 +197,7 @@ impl Pass {
         WorkRequest::Filter(Box::new(Filter {
             batches: batches.collect(),
             map: self.map.clone(),
-            now_ms: earliest_ms,
+            now_ms: earliest_ms.saturating_sub(log.horizon_delay_ms()),
             horizon_ms: latest_ms.saturating_add(log.config().tombstone_ms).max(0),
             levels: log.config().compression,
             drops_tombstones_at_once: config.knobs.has(537),
