@@ -4,7 +4,7 @@
 //! the highest attested sequence is damage, and only above it is it torn and cut.
 
 use bytes::{Buf, Bytes};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::frame::Frame;
 use super::journal::{
@@ -35,6 +35,9 @@ pub struct Recovered {
     pub proof: Proof,
     /// Blocks cut off as torn.
     pub torn: u64,
+    /// The pages with their headers, to be erased before anything is said of the logs: a later write that is torn too
+    /// may bring just the sectors that such a block lacks, and the next start would find records that this one has not.
+    pub torn_pages: Vec<u64>,
     /// A topic that opted out of syncing may have lost its last acknowledged records.
     pub unsynced_acks: bool,
     /// Copies of the file's header that are damaged or name fewer pages than there are, the worst first.
@@ -211,6 +214,7 @@ fn is_whole(file: &Pieces, header: &BlockHeader, page: u64) -> bool {
 struct Chain {
     live: Vec<(BlockHeader, u64)>,
     torn: u64,
+    torn_pages: Vec<u64>,
     attested: u64,
 }
 
@@ -260,6 +264,7 @@ fn chain(file: &Pieces, blocks: &Blocks, knobs: RecoveryKnobs) -> Result<Chain, 
             }
             let torn = last.saturating_sub(seq);
             return Ok(Chain {
+                torn_pages: headers_after(blocks, seq, &live),
                 live,
                 torn,
                 attested,
@@ -276,8 +281,19 @@ fn chain(file: &Pieces, blocks: &Blocks, knobs: RecoveryKnobs) -> Result<Chain, 
     Ok(Chain {
         live: Vec::new(),
         torn: blocks.len() as u64,
+        torn_pages: headers_after(blocks, 0, &[]),
         attested,
     })
+}
+
+/// The pages at which blocks after `seq` begin. What looks like a header inside a live block is its payload.
+fn headers_after(blocks: &Blocks, seq: u64, live: &[(BlockHeader, u64)]) -> Vec<u64> {
+    let later = blocks.range(seq + 1..).flat_map(|(_, here)| here);
+    let mut pages = BTreeSet::from_iter(later.map(|(_, page)| *page));
+    for page in live.iter().flat_map(|(block, at)| *at..at + block.pages()) {
+        pages.remove(&page);
+    }
+    Vec::from_iter(pages)
 }
 
 /// How far down each block is linked to whole ones. Found once for all, in ascending order, so that a
@@ -407,6 +423,7 @@ fn assemble(
         ring: out,
         blocks,
         torn: chain.torn,
+        torn_pages: chain.torn_pages,
         proof: last.map(|block| block.proof).unwrap_or_default(),
         unsynced_acks: last.is_some_and(|block| block.unsynced_acks),
         stale_headers,
@@ -589,6 +606,7 @@ mod tests {
             panic!("journal")
         };
         assert_eq!((found.frames().len(), found.torn), (3, 2));
+        assert_eq!(found.torn_pages.last(), Some(&(FIRST_PAGE + 4)));
         let (_, pieces) = found
             .ring
             .next_block(FIRST_PAGE + 3, vec![frame(3).encode()], spec(6));

@@ -3,7 +3,7 @@
 use super::journal::{Journal, RETRY_AFTER_MS};
 use super::{shards_to_run, DiskTask, Stage, Storage};
 use crate::disk::{DiskError, DiskRequest, DiskResult, Path};
-use crate::log::journal::{file_header, Owner, Ring, PAGE};
+use crate::log::journal::{file_header, Owner, Ring, FIRST_PAGE, PAGE};
 use crate::turn::Turn;
 
 /// What a journal's name ends with while it is being made.
@@ -17,14 +17,17 @@ impl Storage {
     }
 
     /// Files of shards that do not run are the quorum's to remove: a journal that was never whole, and the checkpoints of
-    /// one that is gone.
+    /// one that is gone. So is a draft beside its journal, which a power cut can leave: that shard makes none again.
     pub(super) fn note_leftovers(&mut self, turn: &Turn, files: &[(String, u64)]) {
         for (name, _) in files.iter().filter(|_| turn.config.is_quorum()) {
             let endings = [".ring.new", ".checkpoints0", ".checkpoints1"];
             let journal = endings
                 .iter()
                 .find_map(|it| Some(format!("{}.ring", name.strip_suffix(it)?)));
-            if shards_to_run(0, journal.as_deref()) > turn.config.running {
+            let is_made = |journal| files.iter().any(|(other, _)| other == journal);
+            if (name.ends_with(".ring.new") && journal.as_ref().is_some_and(is_made))
+                || shards_to_run(0, journal.as_deref()) > turn.config.running
+            {
                 self.leftovers.push(format!("journal/{name}").into());
             }
         }
@@ -169,7 +172,7 @@ impl Storage {
 
     /// Write these copies of the file's header, which say that there are so many pages: one after the
     /// other, so that a crash spares the next. Then the ring may use the pages, or what was recovered is
-    /// opened.
+    /// opened. A page of the ring among them has the header of a torn block, and is erased.
     pub(super) fn write_headers(&mut self, turn: &mut Turn, mut copies: Vec<u64>, pages: u64) {
         if copies.is_empty() {
             return match self.stage {
@@ -180,14 +183,15 @@ impl Storage {
                 }
             };
         }
+        let page = copies.remove(0);
+        let bytes = match page < FIRST_PAGE {
+            true => file_header(self.journal.ring().id(), pages, &self.owner(turn)),
+            false => vec![0; PAGE as usize].into(),
+        };
         let request = DiskRequest::Write {
             file: self.journal.path().clone(),
-            offset: copies.remove(0) * PAGE,
-            pieces: vec![file_header(
-                self.journal.ring().id(),
-                pages,
-                &self.owner(turn),
-            )],
+            offset: page * PAGE,
+            pieces: vec![bytes],
             sync: true,
         };
         let left = copies;

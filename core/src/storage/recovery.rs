@@ -226,7 +226,7 @@ impl Storage {
         };
         self.write_headers(
             turn,
-            recovered.stale_headers,
+            [recovered.stale_headers, recovered.torn_pages].concat(),
             self.journal.ring().capacity(),
         );
         Ok(())

@@ -261,9 +261,9 @@ mod tests {
 
     #[test]
     fn replicas_and_the_toy_ledger_hold_while_leaders_change() {
-        // With the last two, a truncation and a carry once waited for room in the ring, and kept the block that would
-        // have made it.
-        for seed in (0..300).chain([10219701923504, 921347668660]) {
+        // A truncation and a carry once waited for room in the ring, and kept the block that would have made it. With
+        // the last seed a block that one start had cut off as torn was whole at the next.
+        for seed in (0..300).chain([10219701923504, 921347668660, 612271408617]) {
             assert_eq!(run(seed, Knobs::default()).err(), None, "seed {seed}");
         }
         assert_eq!(run(7, Knobs::default()), run(7, Knobs::default()));

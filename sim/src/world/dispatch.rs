@@ -46,10 +46,11 @@ impl View<'_> {
 
     /// An event is due.
     pub(super) fn take(&mut self, event: Event) {
-        // Retention by time may take minutes after a clock was wrong.
+        // Retention by time may take minutes after a clock was wrong. Coming to rest has a bound of its own, and to miss
+        // that is a failure.
         let expires = matches!(
             self.progress.rest,
-            Rest::Expires | Rest::Emptied(_) | Rest::Idle
+            Rest::By(_) | Rest::Expires | Rest::Emptied(_) | Rest::Idle
         );
         if self.now_us > self.history.round_us + END_US && !expires {
             (self.report.undecided, self.progress.over) = (true, true);
