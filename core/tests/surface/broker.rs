@@ -7,7 +7,7 @@ use seedlog_core::api::*;
 use seedlog_core::batch::{build_batch, BatchSpec};
 use seedlog_core::config::{Config, Settings};
 use seedlog_core::contract::{Effects, Input};
-use seedlog_core::disk::DiskOp;
+use seedlog_core::disk::{DiskOp, DiskRequest};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, Uuid};
 use seedlog_core::limits::Limits;
@@ -39,8 +39,8 @@ pub struct Broker {
     shards: Vec<Shard>,
     inputs: Inputs,
     disk: Disk,
-    /// What the disk does not answer, while it stalls.
-    stalled: Option<Vec<(usize, DiskOp)>>,
+    /// While the disk stalls: which requests it does not answer, and those that wait.
+    stalled: Option<(fn(&DiskRequest) -> bool, Vec<(usize, DiskOp)>)>,
     connected: BTreeSet<u64>,
     /// Connections whose sockets take nothing.
     pub unread: BTreeSet<u64>,
@@ -134,8 +134,8 @@ impl Broker {
 
     fn disk_op(&mut self, shard: usize, op: DiskOp) {
         match &mut self.stalled {
-            Some(stalled) => stalled.push((shard, op)),
-            None => {
+            Some((stalls, waiting)) if stalls(&op.request) => waiting.push((shard, op)),
+            _ => {
                 let result = self.disk.run(op.request);
                 self.inputs
                     .push_back((shard, Input::Disk { op: op.op, result }));
@@ -145,9 +145,18 @@ impl Broker {
 
     /// The disk answers nothing meanwhile.
     pub fn with_stalled_disk<T>(&mut self, meanwhile: impl FnOnce(&mut Broker) -> T) -> T {
-        self.stalled = Some(Vec::new());
+        self.with_stalled(|_| true, meanwhile)
+    }
+
+    /// The disk answers none of these requests meanwhile.
+    pub fn with_stalled<T>(
+        &mut self,
+        stalls: fn(&DiskRequest) -> bool,
+        meanwhile: impl FnOnce(&mut Broker) -> T,
+    ) -> T {
+        self.stalled = Some((stalls, Vec::new()));
         let outcome = meanwhile(self);
-        for (shard, op) in self.stalled.take().into_iter().flatten() {
+        for (shard, op) in self.stalled.take().into_iter().flat_map(|it| it.1) {
             self.disk_op(shard, op);
         }
         turns::run(self);

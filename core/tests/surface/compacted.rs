@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::*;
+use seedlog_core::disk::DiskRequest;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 
@@ -104,4 +105,24 @@ fn a_tombstone_goes_in_its_time_also_from_the_front_of_a_long_segment() {
     assert_eq!(first_batch(&mut broker, 0), (0, 1));
     broker.pass(360_000);
     assert_eq!(first_batch(&mut broker, 0), (1, 1));
+}
+
+#[test]
+fn the_last_reader_of_a_value_has_its_tombstones_whole_time_however_slow_the_swap() {
+    let mut broker = cramped(&[
+        batch_of(b"k", Some(b"v")),
+        batch_of(b"k", None),
+        batch_of(b"l", Some(b"v")),
+    ]);
+    broker.with_stalled(
+        |request| matches!(request, DiskRequest::Write { file, .. } if file.ends_with(".1.log")),
+        |broker| {
+            broker.pass(240_000);
+            assert_eq!(first_batch(broker, 0), (0, 1));
+        },
+    );
+    broker.pass(299_000);
+    assert_eq!(first_batch(&mut broker, 0), (1, 1));
+    broker.pass(120_000);
+    assert_eq!(first_batch(&mut broker, 0), (2, 1));
 }
