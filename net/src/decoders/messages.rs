@@ -3,6 +3,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use seedlog_core::api::table::{find, Api, API_VERSIONS};
 use seedlog_core::api::{ProduceRequest, Request, Response};
+use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 
 use crate::{client, compat, server};
@@ -113,6 +114,13 @@ pub fn response(key: i16, input: &[u8]) {
     let mut meant = response.clone();
     if matches!(meant, Response::Fetch(_)) {
         compat::response_to_write(&mut meant, version, &compat::Address::default());
+    }
+    // From version 2 on a group's error comes without topics.
+    if let (Response::OffsetFetch(meant), 2..) = (&mut meant, version) {
+        let groups = meant.groups.iter_mut();
+        for group in groups.filter(|it| it.error != ErrorCode::None) {
+            group.topics.clear();
+        }
     }
     assert_eq!(sent_back(key, version, &response), meant);
 }
