@@ -46,6 +46,11 @@ impl<K: Ord> Timers<K> {
         self.0.contains(&(at, what))
     }
 
+    /// The first, and when it is due.
+    pub fn first(&self) -> Option<&(Instant, K)> {
+        self.0.first()
+    }
+
     /// When the first is due.
     pub fn next(&self) -> Option<Instant> {
         self.0.first().map(|(at, _)| *at)

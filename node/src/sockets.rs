@@ -29,6 +29,8 @@ const DIRECT_FROM: usize = 16 << 10;
 const SMALL_BYTES: usize = 16 << 10;
 /// Slices of one write.
 const SLICES: usize = 64;
+/// Up to so many bytes are written as one slice.
+const JOINED_BYTES: usize = 512;
 /// While nothing is read, so often it is looked whether the client is still there.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// A client that sends no more is still answered. It may as well be gone, which only an answer shows: after so many
@@ -395,17 +397,7 @@ impl Link {
         loop {
             let mut answers = self.answers.borrow_mut();
             let pieces = answers.iter().flat_map(|answer| &answer.pieces);
-            let slices: Vec<IoSlice<'_>> = pieces
-                .take(SLICES)
-                .map(|piece| IoSlice::new(piece))
-                .collect();
-            let written = match &slices[..] {
-                [] => Ok(0),
-                // `send` goes straight to the socket, and `writev` through the kernel's layer of files.
-                [one] => self.stream.try_write(one),
-                many => self.stream.try_write_vectored(many),
-            };
-            match written {
+            match self.write(pieces.take(SLICES)) {
                 Ok(size) => self.written(&mut answers, size),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return false,
                 Err(_) => {
@@ -416,6 +408,24 @@ impl Link {
             if answers.is_empty() {
                 return true;
             }
+        }
+    }
+
+    /// One system call at most. `send` goes straight to the socket, and `writev` through the kernel's layer of files,
+    /// which costs more than copying a few bytes together.
+    fn write<'a>(&self, pieces: impl Iterator<Item = &'a Bytes> + Clone) -> io::Result<usize> {
+        let (mut joined, mut size) = ([0; JOINED_BYTES], 0);
+        for piece in pieces.clone() {
+            let Some(room) = joined.get_mut(size..size + piece.len()) else {
+                let slices = Vec::from_iter(pieces.map(|piece| IoSlice::new(piece)));
+                return self.stream.try_write_vectored(&slices);
+            };
+            room.copy_from_slice(piece);
+            size += piece.len();
+        }
+        match size {
+            0 => Ok(0),
+            _ => self.stream.try_write(&joined[..size]),
         }
     }
 

@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::deadlines::{Deadlines, Due, Schedule};
 use super::record::{Change, Record};
 use super::routing::{group_of, refusal, unfetched};
 use super::standing::{Live, Standing};
 use super::state::Groups;
-use super::step::{Deadlines, Due, Step};
+use super::step::Step;
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::ledger::{Context, Decision, Ledger, Reads, Ticket};
+use crate::ledger::{Context, Decision, Ledger, Reads, Ticket, LOOK_MS};
 use crate::seed::Stream;
 use crate::time::{Instant, Now};
 use crate::turn::Turn;
@@ -45,13 +46,31 @@ struct Sweep {
 /// The soft state of the groups of one partition.
 #[derive(Clone, Debug)]
 pub struct Sessions {
-    groups: BTreeMap<Arc<str>, Live>,
+    groups: BTreeMap<Arc<str>, (Live, Deadlines)>,
     bytes: u64,
-    deadlines: Deadlines,
+    schedule: Schedule,
     sweep: Sweep,
     /// The partition has a group: without one nothing is swept, and an idle broker sleeps.
     has_groups: bool,
     draws: Stream,
+}
+
+impl Sessions {
+    /// Move rows to their timers' times, until the first is at its own or behind the next reading of the clock. No turn
+    /// is then taken for a timer that was put off.
+    fn reschedule(&mut self, now: Instant) {
+        let soon = now.plus_millis(LOOK_MS);
+        while let Some((row, (id, due))) = self.schedule.first().filter(|it| it.0 <= soon) {
+            let own = self.groups.get_mut(id).map(|(_, own)| (own.get(due), own));
+            match own {
+                Some((Some(at), own)) if at > *row => {
+                    let due = due.clone();
+                    own.put(&mut self.schedule, due, at);
+                }
+                _ => return,
+            }
+        }
+    }
 }
 
 /// The rules of the ledger of groups.
@@ -88,9 +107,15 @@ impl<'a> Deciding<'a> {
         offsets: bool,
         act: impl FnOnce(&mut Standing, &mut Step) -> T,
     ) -> T {
-        let known = self.soft.groups.get_key_value(id);
-        let id = known.map_or_else(|| id.into(), |(id, _)| id.clone());
-        let live = self.soft.groups.entry(id.clone()).or_default();
+        let (live, deadlines) = match self.soft.groups.get_mut(id) {
+            Some(known) => known,
+            None => self
+                .soft
+                .groups
+                .entry(id.into())
+                .or_insert_with_key(|id| (Live::default(), Deadlines::new(id.clone()))),
+        };
+        let id = deadlines.group().clone();
         let hard = self.hard.get(&id);
         let memory = |live: &Live| match live.memory() {
             0 => 0,
@@ -101,7 +126,8 @@ impl<'a> Deciding<'a> {
             context: self.context,
             group: id.clone(),
             stored: hard.map_or(0, |it| it.bytes - it.offset_bytes),
-            deadlines: &mut self.soft.deadlines,
+            deadlines,
+            schedule: &mut self.soft.schedule,
             draws: &mut self.soft.draws,
             records: &mut self.records,
             replies: &mut self.replies,
@@ -114,7 +140,8 @@ impl<'a> Deciding<'a> {
         );
         match live.prune() {
             true => self.soft.bytes += memory(live),
-            false => drop(self.soft.groups.remove(&id)),
+            false if deadlines.is_empty() => drop(self.soft.groups.remove(&id)),
+            false => *live = Live::default(),
         }
         outcome
     }
@@ -201,8 +228,9 @@ impl<'a> Deciding<'a> {
                 let unsaved = self
                     .soft
                     .groups
-                    .keys()
-                    .filter(|id| self.hard.get(id).is_none());
+                    .iter()
+                    .filter(|(id, (live, _))| live.is_used() && self.hard.get(id).is_none())
+                    .map(|(id, _)| id);
                 let ids = Vec::from_iter(self.hard.all().keys().chain(unsaved).cloned());
                 let groups = ids
                     .iter()
@@ -302,7 +330,7 @@ impl Ledger for GroupCoordinator {
         let mut soft = Sessions {
             groups: BTreeMap::new(),
             bytes: 0,
-            deadlines: Deadlines::default(),
+            schedule: Schedule::default(),
             sweep: Sweep {
                 at,
                 from: Unbounded,
@@ -350,6 +378,7 @@ impl Ledger for GroupCoordinator {
             reads,
             ..
         } = deciding;
+        soft.reschedule(context.now);
         soft.has_groups = !hard.all().is_empty() || !records.is_empty();
         // A list rests also on the groups that are not in it.
         let lists =
@@ -388,22 +417,26 @@ impl Ledger for GroupCoordinator {
     }
 
     fn deadline(soft: &Sessions) -> Option<Instant> {
-        soft.deadlines
+        soft.schedule
             .next()
             .into_iter()
             .chain(soft.has_groups.then_some(soft.sweep.at))
             .min()
     }
 
-    fn timer(soft: &mut Sessions) -> Option<Command> {
-        match soft.deadlines.next() == Self::deadline(soft) {
-            true => soft.deadlines.pop().map(|(id, due)| Command::Due(id, due)),
-            false => Some(Command::Sweep),
-        }
+    fn timer(soft: &mut Sessions, now: Instant) -> Option<Command> {
+        soft.reschedule(now);
+        let first = Self::deadline(soft).filter(|at| *at <= now)?;
+        let Some((id, due)) = soft.schedule.pop_due(first) else {
+            return Some(Command::Sweep);
+        };
+        let (_, own) = soft.groups.get_mut(&id)?;
+        own.cancel(&mut soft.schedule, due.clone());
+        Some(Command::Due(id, due))
     }
 
     fn has_sessions(soft: &Sessions) -> bool {
-        soft.deadlines.next().is_some()
+        soft.schedule.next().is_some()
     }
 
     fn bytes(hard: &Groups, soft: &Sessions) -> u64 {

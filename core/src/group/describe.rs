@@ -3,9 +3,10 @@
 use super::assignment::{by_topic, Partition, Progress};
 use super::classic::Phase;
 use super::consumer::preferred_assignor;
+use super::deadlines::Due;
 use super::standing::Standing;
 use super::state::ConsumerGroup;
-use super::step::{millis, Due, Step};
+use super::step::{millis, Step};
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::metadata::Image;

@@ -5,7 +5,7 @@
 //! each file names its own, and says where it differs.
 //!
 //! - `record.rs` folds to `state.rs`; `assignment.rs` sets of partitions; `embedded.rs` what consumers put into bytes
-//! - `coordinator.rs` the ledger; `step.rs` one decision, and timers; `standing.rs` which protocol answers
+//! - `coordinator.rs` the ledger; `step.rs` one decision; `deadlines.rs` timers; `standing.rs` which protocol answers
 //! - `classic/` and `consumer/` the two protocols; `offsets.rs` commits and expiry; `describe.rs` for administrators
 //! - `routing.rs` what a gateway needs to know
 
@@ -13,6 +13,7 @@ mod assignment;
 mod classic;
 mod consumer;
 mod coordinator;
+mod deadlines;
 mod describe;
 pub mod embedded;
 mod offsets;

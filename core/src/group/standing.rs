@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use super::classic::{check_join, joined_with, synced_with, ClassicGroup, Phase};
 use super::consumer::{check_heartbeat, Draft, Refusal, Subscribed};
+use super::deadlines::Due;
 use super::embedded::{self, Subscription, CONSUMER};
 use super::state::{ConsumerGroup, Group};
-use super::step::{Due, Step};
+use super::step::Step;
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::ledger::Ticket;
@@ -28,6 +29,11 @@ impl Live {
     /// Drop what is over. False if nothing is left.
     pub fn prune(&mut self) -> bool {
         self.classic.take_if(|it| it.is_over());
+        self.is_used()
+    }
+
+    /// It holds something.
+    pub fn is_used(&self) -> bool {
         self.classic.is_some() || self.subscribed.is_used()
     }
 }

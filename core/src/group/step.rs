@@ -1,59 +1,14 @@
 //! What one decision about one group is made with: its timers, and the records and answers that come of it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::deadlines::{Deadlines, Due, Schedule};
 use super::record::{Change, Record};
 use crate::api::Response;
 use crate::config::Settings;
 use crate::ledger::{Context, Ticket};
 use crate::metadata::Image;
 use crate::seed::Stream;
-use crate::time::Instant;
-use crate::timers::Timers;
-
-/// What a group's timer is for.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Due {
-    /// A classic rebalance waits no longer for members to join, or to sync.
-    Rebalance,
-    /// Regular expressions are held against more topics.
-    Patterns,
-    /// This member has sent no heartbeat.
-    Session(String),
-    /// This member of a consumer group has not given partitions up, or has not joined or synced as it was told to.
-    Revocation(String),
-}
-
-/// The timers of all groups of a partition.
-#[derive(Clone, Debug, Default)]
-pub struct Deadlines {
-    by_key: BTreeMap<(Arc<str>, Due), Instant>,
-    due: Timers<(Arc<str>, Due)>,
-}
-
-impl Deadlines {
-    fn set(&mut self, key: (Arc<str>, Due), at: Option<Instant>) {
-        let before = match (self.by_key.get_mut(&key), at) {
-            (Some(set), Some(at)) => Some(std::mem::replace(set, at)),
-            (None, Some(at)) => self.by_key.insert(key.clone(), at),
-            (_, None) => self.by_key.remove(&key),
-        };
-        self.due.shift(before, at, key);
-    }
-
-    /// When the first is due.
-    pub fn next(&self) -> Option<Instant> {
-        self.due.next()
-    }
-
-    /// Take the first.
-    pub fn pop(&mut self) -> Option<(Arc<str>, Due)> {
-        let key = self.due.pop_due(Instant(u64::MAX))?;
-        self.by_key.remove(&key);
-        Some(key)
-    }
-}
 
 /// A decision about one group while it is made.
 pub struct Step<'a> {
@@ -62,6 +17,7 @@ pub struct Step<'a> {
     /// Bytes that the group's records have, but for its offsets.
     pub(super) stored: u64,
     pub(super) deadlines: &'a mut Deadlines,
+    pub(super) schedule: &'a mut Schedule,
     pub(super) draws: &'a mut Stream,
     pub(super) records: &'a mut Vec<Record>,
     pub(super) replies: &'a mut Vec<(Ticket, Response)>,
@@ -111,29 +67,22 @@ impl<'a> Step<'a> {
     /// Set a timer, in place of the one that was set for the same.
     pub fn set(&mut self, due: Due, after_ms: u64) {
         let at = self.context.now.plus_millis(after_ms);
-        self.deadlines.set((self.group.clone(), due), Some(at));
+        self.deadlines.set(self.schedule, due, at);
     }
 
     pub fn cancel(&mut self, due: Due) {
-        self.deadlines.set((self.group.clone(), due), None);
+        self.deadlines.cancel(self.schedule, due);
     }
 
     /// How long a timer has yet to go, if it is set, ms.
     pub fn left_ms(&self, due: Due) -> Option<u64> {
-        let at = self.deadlines.by_key.get(&(self.group.clone(), due))?;
+        let at = self.deadlines.get(&due)?;
         Some(at.millis_since(self.context.now))
     }
 
     /// Cancel all timers of the group.
     pub fn cancel_all(&mut self) {
-        let keys = self
-            .deadlines
-            .by_key
-            .range((self.group.clone(), Due::Rebalance)..)
-            .map(|it| it.0);
-        let own = Vec::from_iter(keys.take_while(|(group, _)| *group == self.group).cloned());
-        own.into_iter()
-            .for_each(|key| self.deadlines.set(key, None));
+        self.deadlines.cancel_all(self.schedule);
     }
 
     /// A member id that nobody has: what the client calls itself, as far as people read it, and a random part.

@@ -5,7 +5,7 @@
 use crate::time::Instant;
 
 /// While there are sessions the clock is read so often at least, ms, at the same moments in all ledgers.
-const LOOK_MS: u64 = 250;
+pub(crate) const LOOK_MS: u64 = 250;
 /// Of the time between two readings no more than this counts, ms; and a commit that takes longer stops the clock.
 const LATE_MS: u64 = 2 * LOOK_MS;
 

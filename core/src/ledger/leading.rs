@@ -111,8 +111,7 @@ impl<L: Ledger> Leading<L> {
 
     /// Take a timer that is due.
     pub fn timer(&mut self) -> Option<L::Request> {
-        L::deadline(&self.soft).filter(|at| *at <= self.clock.time())?;
-        L::timer(&mut self.soft)
+        L::timer(&mut self.soft, self.clock.time())
     }
 
     fn context<'a>(&self, turn: &'a Turn<'a>, ticket: Ticket, bytes: u64) -> Context<'a> {

@@ -16,6 +16,7 @@ mod loading;
 mod rooms;
 mod rules;
 
+pub(crate) use clock::LOOK_MS;
 pub use leading::Proposal;
 pub use rooms::{Event, Ledgers};
 pub use rules::{Context, Decision, Ledger, Reads, Ticket};

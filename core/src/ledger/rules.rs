@@ -58,13 +58,13 @@ pub trait Ledger: Clone + Debug {
         Vec::new()
     }
 
-    /// When the first timer is due, by [`Context::now`].
+    /// When the first timer is due, by [`Context::now`], or a time before that.
     fn deadline(_soft: &Self::Soft) -> Option<Instant> {
         None
     }
 
-    /// Take the first timer: what it asks.
-    fn timer(_soft: &mut Self::Soft) -> Option<Self::Request> {
+    /// Take the first timer, if it is due: what it asks. If none is, [`Ledger::deadline`] is later than now from here on.
+    fn timer(_soft: &mut Self::Soft, _now: Instant) -> Option<Self::Request> {
         None
     }
 

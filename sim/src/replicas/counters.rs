@@ -101,7 +101,8 @@ impl Ledger for Counters {
         soft.values().min().copied()
     }
 
-    fn timer(soft: &mut Self::Soft) -> Option<(Op, u8)> {
+    fn timer(soft: &mut Self::Soft, now: Instant) -> Option<(Op, u8)> {
+        Self::deadline(soft).filter(|at| *at <= now)?;
         let (_, key) = soft.iter().map(|(key, at)| (*at, *key)).min()?;
         soft.remove(&key).map(|_| (Op::Expire, key))
     }

@@ -9,9 +9,10 @@ use crate::api::*;
 use crate::codec::Wire;
 use crate::config::Settings;
 use crate::error_code::ErrorCode;
+use crate::group::deadlines::Due;
 use crate::group::record::{Change, ClassicMember, ClassicValue};
 use crate::group::state::KEY_BYTES;
-use crate::group::step::{millis, Due, Step};
+use crate::group::step::{millis, Step};
 use crate::ledger::Ticket;
 use crate::time::Instant;
 

@@ -3,7 +3,8 @@
 use super::members::{joined_with, pending_bytes, synced_with, ClassicGroup, Member, Phase};
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::group::step::{Due, Step};
+use crate::group::deadlines::Due;
+use crate::group::step::Step;
 
 impl ClassicGroup {
     /// Members have come, gone or changed: a rebalance begins, or may be complete now.

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use super::members::{joined_with, pending_bytes, synced_with, ClassicGroup, Member, Phase};
 use crate::api::*;
 use crate::error_code::ErrorCode;
+use crate::group::deadlines::Due;
 use crate::group::record::ClassicMember;
-use crate::group::step::{millis, Due, Step};
+use crate::group::step::{millis, Step};
 
 /// A member as this request states it. Its bytes are copied: a slice would keep the whole frame.
 fn stated(request: &JoinGroupRequest, member_id: String) -> Member {

@@ -8,9 +8,10 @@ use super::assignor::{range, uniform, Topics, ASSIGNORS};
 use super::topics::Subscribed;
 use crate::codec::Wire;
 use crate::group::assignment::{by_topic, Current, Held, Partitions, Progress};
+use crate::group::deadlines::Due;
 use crate::group::record::{Change, EpochValue, MemberValue, TargetEpochValue, TargetValue};
 use crate::group::state::{ConsumerGroup, KEY_BYTES};
-use crate::group::step::{millis, Due, Step};
+use crate::group::step::{millis, Step};
 use crate::metadata::GroupConfig;
 
 /// The epoch of the empty assignment that a group begins with: a member that is told 0 would take itself for new.

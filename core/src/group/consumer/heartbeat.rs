@@ -6,8 +6,9 @@ use super::topics::compile;
 use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::group::assignment::{by_topic, partitions_of, Current, Held, Partitions, Progress};
+use crate::group::deadlines::Due;
 use crate::group::record::{Change, MemberValue};
-use crate::group::step::{Due, Step};
+use crate::group::step::Step;
 use crate::metadata::GroupConfig;
 
 /// An error, and why.

@@ -12,9 +12,10 @@ use crate::api::*;
 use crate::error_code::ErrorCode;
 use crate::group::assignment::{by_topic, Current, Partitions, Progress};
 use crate::group::classic::{joined_with, ClassicGroup};
+use crate::group::deadlines::Due;
 use crate::group::embedded::{self, by_id, Assignment, Subscription, CONSUMER};
 use crate::group::record::*;
-use crate::group::step::{millis, Due, Step};
+use crate::group::step::{millis, Step};
 
 /// A classic member that offers these protocols, and what it says that it has.
 fn stated(saved: &ClassicMember, protocols: &[Protocol]) -> Option<(MemberValue, Subscription)> {

@@ -11,9 +11,10 @@ use std::ops::Bound::{Excluded, Unbounded};
 use regex_lite::{Regex, RegexBuilder};
 use siphasher::sip::SipHasher13;
 
+use crate::group::deadlines::Due;
 use crate::group::record::MemberValue;
 use crate::group::state::{ConsumerGroup, KEY_BYTES};
-use crate::group::step::{Due, Step};
+use crate::group::step::Step;
 use crate::ids::Uuid;
 use crate::metadata::Image;
 use crate::time::Instant;

@@ -1,0 +1,109 @@
+//! The timers of groups.
+//!
+//! Nearly every request is a heartbeat, which moves a session's timer to a later time. That changes only the group's
+//! own [`Deadlines`]: its row in the partition's [`Schedule`] stays until its time is near, and moves once for all the
+//! heartbeats since.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::time::Instant;
+use crate::timers::Timers;
+
+/// What a group's timer is for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Due {
+    /// A classic rebalance waits no longer for members to join, or to sync.
+    Rebalance,
+    /// Regular expressions are held against more topics.
+    Patterns,
+    /// This member has sent no heartbeat.
+    Session(String),
+    /// This member of a consumer group has not given partitions up, or has not joined or synced as it was told to.
+    Revocation(String),
+}
+
+/// One row for each timer of all groups of a partition, at the timer's time or before it.
+pub type Schedule = Timers<(Arc<str>, Due)>;
+
+#[derive(Clone, Copy, Debug)]
+struct Timer {
+    at: Instant,
+    /// The time of its row in the schedule.
+    row: Instant,
+}
+
+/// The timers of one group.
+#[derive(Clone, Debug)]
+pub struct Deadlines {
+    group: Arc<str>,
+    timers: BTreeMap<Due, Timer>,
+}
+
+impl Deadlines {
+    /// None is set.
+    pub fn new(group: Arc<str>) -> Deadlines {
+        let timers = BTreeMap::new();
+        Deadlines { group, timers }
+    }
+
+    pub fn group(&self) -> &Arc<str> {
+        &self.group
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.timers.is_empty()
+    }
+
+    /// When this is due, if it is set.
+    pub fn get(&self, due: &Due) -> Option<Instant> {
+        self.timers.get(due).map(|it| it.at)
+    }
+
+    /// Set a timer, in place of the one that was set for the same.
+    pub fn set(&mut self, schedule: &mut Schedule, due: Due, at: Instant) {
+        match self.timers.get_mut(&due) {
+            Some(timer) if timer.row <= at => timer.at = at,
+            _ => self.put(schedule, due, at),
+        }
+    }
+
+    /// Set a timer, and its row to the same time.
+    pub fn put(&mut self, schedule: &mut Schedule, due: Due, at: Instant) {
+        let before = self.timers.insert(due.clone(), Timer { at, row: at });
+        schedule.shift(before.map(|it| it.row), Some(at), (self.group.clone(), due));
+    }
+
+    pub fn cancel(&mut self, schedule: &mut Schedule, due: Due) {
+        if let Some(timer) = self.timers.remove(&due) {
+            schedule.cancel(timer.row, (self.group.clone(), due));
+        }
+    }
+
+    pub fn cancel_all(&mut self, schedule: &mut Schedule) {
+        for (due, timer) in std::mem::take(&mut self.timers) {
+            schedule.cancel(timer.row, (self.group.clone(), due));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timer_has_one_row_and_that_is_never_late() {
+        let (mut own, mut schedule) = (Deadlines::new("g".into()), Schedule::default());
+        for (at, row) in [(5, 5), (9, 5), (7, 5), (3, 3), (8, 3)] {
+            own.set(&mut schedule, Due::Rebalance, Instant(at));
+            assert_eq!(own.get(&Due::Rebalance), Some(Instant(at)));
+            assert_eq!((schedule.next(), schedule.len()), (Some(Instant(row)), 1));
+        }
+        own.set(&mut schedule, Due::Patterns, Instant(4));
+        own.set(&mut schedule, Due::Patterns, Instant(6));
+        own.cancel(&mut schedule, Due::Rebalance);
+        assert_eq!((schedule.next(), schedule.len()), (Some(Instant(4)), 1));
+        own.cancel_all(&mut schedule);
+        assert!(own.is_empty() && schedule.len() == 0);
+    }
+}
