@@ -48,6 +48,7 @@ impl Broker {
         };
         let shards = [0, 1].map(|shard| {
             let config = Config {
+                voters: Vec::new(),
                 journal_initial_bytes: journal_bytes,
                 journal_max_bytes: journal_bytes,
                 ..turns::config(shard, 1)

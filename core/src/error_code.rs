@@ -53,6 +53,8 @@ error_codes! {
     InvalidTopic = 17, "INVALID_TOPIC_EXCEPTION";
     /// The batch is larger than a segment of its topic may be.
     RecordListTooLarge = 18, "RECORD_LIST_TOO_LARGE";
+    /// Fewer replicas are in sync than `min.insync.replicas`: nothing was appended.
+    NotEnoughReplicas = 19, "NOT_ENOUGH_REPLICAS";
     /// `acks` is none of -1, 0, 1.
     InvalidRequiredAcks = 21, "INVALID_REQUIRED_ACKS";
     /// The group is in another generation.
@@ -123,6 +125,8 @@ error_codes! {
     UnknownLeaderEpoch = 75, "UNKNOWN_LEADER_EPOCH";
     /// The compression type is not supported by the version.
     UnsupportedCompressionType = 76, "UNSUPPORTED_COMPRESSION_TYPE";
+    /// A new leader does not know yet how far its log is committed (KIP-207).
+    OffsetNotAvailable = 78, "OFFSET_NOT_AVAILABLE";
     /// The member is to join again with the id that this answer has (KIP-394).
     MemberIdRequired = 79, "MEMBER_ID_REQUIRED";
     /// There is no room for this member.

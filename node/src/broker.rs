@@ -339,6 +339,7 @@ pub fn config(
             .display()
             .to_string(),
         limits: Limits::default().for_shards(wanted),
+        voters: Vec::new(),
         journal_initial_bytes: journal_bytes.0,
         journal_max_bytes: journal_bytes.1,
         knobs: Knobs::default(),

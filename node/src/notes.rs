@@ -14,6 +14,7 @@ pub fn level(note: &Note) -> Level {
         | Note::Compacted
         | Note::Retained { .. }
         | Note::Resharding
+        | Note::Controller { .. }
         | Note::TornTail { .. }
         | Note::DiskFullOver => Level::INFO,
         Note::LossyRestart
@@ -25,6 +26,7 @@ pub fn level(note: &Note) -> Level {
         | Note::ProducersForgotten => Level::WARN,
         Note::CannotWrite { .. }
         | Note::CannotLoad { .. }
+        | Note::CannotReplicate { .. }
         | Note::FaultyRange { .. }
         | Note::DiskFull => Level::ERROR,
     }
@@ -51,6 +53,9 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
             format!("{dir}: what is not needed any more cannot be removed; it is tried again")
         }
         Note::CannotCompact { dir, why } => format!("{dir}: it is not compacted, and is tried again: {why}"),
+        Note::Controller { leader: Some(node), epoch } => format!("broker {} is the controller, in epoch {epoch}", node.0),
+        Note::Controller { leader: None, .. } => "no controller is heard: one is elected once most brokers reach each other".into(),
+        Note::CannotReplicate { why } => format!("a partition is not replicated: {why}"),
         Note::CannotLoad { why } => format!("the groups of a partition are not served until it can be read: {why}"),
         Note::Quarantined { dir } => format!(
             "{dir}: no committed metadata knows this partition, and none says that its topic \

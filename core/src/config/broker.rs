@@ -10,6 +10,9 @@ use crate::limits::Limits;
 pub struct Config {
     /// This broker.
     pub node: NodeId,
+    /// All brokers of its cluster, this one too, in rising order: each is a voter of the metadata quorum. Empty for a
+    /// broker that is alone. They are fixed at a folder's first start.
+    pub voters: Vec<NodeId>,
     /// The cluster's id, from the data folder's stamp.
     pub cluster_id: Uuid,
     /// This data folder's id, from its stamp.
@@ -21,7 +24,7 @@ pub struct Config {
     /// Shards that run for partitions: see [`crate::shard::shards_to_run`]. A driver boots `0..=running`: the last one
     /// is the metadata quorum's, and gets no client.
     pub running: u16,
-    /// The address to tell clients, if not the one they connected to.
+    /// The address to tell clients, if not the one they connected to. A broker of a cluster needs one.
     pub advertised: Option<(String, u16)>,
     /// Topics spring into being when named (`auto.create.topics.enable`).
     pub auto_create_topics: bool,
@@ -46,6 +49,11 @@ impl Config {
     /// what it keeps back. A topic cannot ask for more (`max.message.bytes`).
     pub fn batch_bytes_max(&self) -> u64 {
         self.journal_max_bytes / 8
+    }
+
+    /// It has no peers.
+    pub fn is_alone(&self) -> bool {
+        self.voters.is_empty()
     }
 
     /// The shard of the metadata quorum.
@@ -92,6 +100,7 @@ impl Config {
             settings: Settings::DEFAULT,
             data_dir: "/data".into(),
             limits: Limits::DEFAULT,
+            voters: Vec::new(),
             journal_initial_bytes: 1 << 20,
             journal_max_bytes: 4 << 20,
             knobs: Knobs::default(),

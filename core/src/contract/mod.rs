@@ -4,13 +4,14 @@
 
 mod neighbour;
 mod note;
+pub mod peer;
 
 pub use neighbour::{Answer, Ask, NeighbourMessage, PartitionRequest, PartitionResult};
 pub use note::{Aside, Note};
 
 use crate::api::{Request, Response};
 use crate::disk::{DiskOp, DiskResult};
-use crate::ids::{CallId, ConnId, OpId, ShardId, WorkId};
+use crate::ids::{CallId, ConnId, NodeId, OpId, ShardId, WorkId};
 use crate::work::{WorkJob, WorkResult};
 
 /// Everything that can make a shard work. Closed: no wildcard match on it.
@@ -84,6 +85,11 @@ pub enum Input {
     },
     /// The operator asked for a clean stop: flush, answer parked calls, then halt cleanly.
     Shutdown,
+    /// Another broker speaks, or seems to: see [`peer::Datagram::receiver`].
+    Peer(Box<peer::Datagram>),
+    /// For the quorum's shard: this broker's host refuses connections, so its process is most likely gone. It is only
+    /// a hint that saves waiting for its silence: it may be wrong, late, or never come.
+    PeerLost(NodeId),
 }
 
 /// What a turn asks of the driver, one list per lane. There is no order between lanes.
@@ -99,6 +105,8 @@ pub struct Effects {
     pub closes: Vec<(ConnId, CloseReason)>,
     /// Messages to other shards of this broker, in order per receiver.
     pub neighbours: Vec<(ShardId, NeighbourMessage)>,
+    /// Datagrams for brokers. A driver that has no room for one drops it.
+    pub peers: Vec<peer::Datagram>,
     /// Things worth telling an operator or a test.
     pub notes: Vec<Note>,
     /// This shard is over; one shard's halt is the broker's.
@@ -113,6 +121,7 @@ impl Effects {
         self.replies.clear();
         self.closes.clear();
         self.neighbours.clear();
+        self.peers.clear();
         self.notes.clear();
         self.halt = None;
     }

@@ -81,6 +81,18 @@ pub enum Note {
     DiskFull,
     /// Space is back: writes are accepted again.
     DiskFullOver,
+    /// The metadata quorum has this leader now, as far as this broker knows.
+    Controller {
+        /// `None` while it hears none.
+        leader: Option<crate::ids::NodeId>,
+        /// The quorum's epoch.
+        epoch: i32,
+    },
+    /// A follower cannot go on with its leader's log, or a leader cannot read what a follower lacks.
+    CannotReplicate {
+        /// The partition's folder, and the reason.
+        why: String,
+    },
 }
 
 /// Files that stand aside in a folder.

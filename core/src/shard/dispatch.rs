@@ -48,6 +48,7 @@ impl Shard {
             Input::Neighbour { from, message } => self.neighbour(now, from, message, out),
             Input::Disk { op, result } => self.disk_done(now, op, result, out),
             Input::Work { id, result } => self.work_done(now, id, result, out),
+            Input::Peer(_) | Input::PeerLost(_) => {}
             Input::Shutdown => {
                 self.stopping.ask();
                 self.storage.stop();

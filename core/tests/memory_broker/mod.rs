@@ -150,6 +150,7 @@ impl Broker {
                     producers: 235,
                     ..Limits::DEFAULT
                 },
+                voters: Vec::new(),
                 journal_initial_bytes: 128 << 10,
                 journal_max_bytes: 256 << 10,
                 ..turns::config(shard, running)

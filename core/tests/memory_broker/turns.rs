@@ -100,6 +100,7 @@ pub fn config(shard: u16, shards: u16) -> Config {
         settings: seedlog_core::config::Settings::DEFAULT,
         data_dir: "/data".into(),
         limits: Limits::DEFAULT,
+        voters: Vec::new(),
         journal_initial_bytes: 1 << 20,
         journal_max_bytes: 4 << 20,
         knobs: Knobs::default(),

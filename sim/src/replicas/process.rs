@@ -79,6 +79,7 @@ impl Process {
                 row_bytes: 1 << 10,
                 ..Limits::DEFAULT
             },
+            voters: Vec::new(),
             journal_initial_bytes: 64 << 10,
             journal_max_bytes: 96 << 10,
             knobs,

@@ -179,6 +179,7 @@ pub fn config(node: &Node, running: u16, shard: u16, knobs: Knobs) -> Config {
             light_growth: LIMITS.light_growth * u64::from(shard % 2),
             ..LIMITS
         },
+        voters: Vec::new(),
         journal_initial_bytes: 128 << 10,
         journal_max_bytes: 256 << 10,
         knobs,

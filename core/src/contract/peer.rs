@@ -1,0 +1,267 @@
+//! What brokers tell each other: datagrams that may be lost, repeated, reordered or late (design.md section 4).
+//!
+//! They are our own messages, in the codec's flexible form; `seedlog_net::peer` frames them.
+
+use bytes::Bytes;
+
+use crate::codec::{Malformed, Reader, Wire, Writer};
+use crate::ids::{NodeId, PartitionId, ShardId, Uuid};
+use crate::schema;
+
+/// [`Address::shard`] of a broker's metadata quorum, however many shards it has.
+pub const QUORUM_SHARD: u16 = u16::MAX;
+
+schema! {
+    /// One shard of one process.
+    #[derive(Copy, PartialOrd, Ord)]
+    pub struct Address {
+        /// The broker.
+        node: NodeId;
+        /// Drawn at its start (Kafka's `IncarnationId`); 0 if the sender knows none.
+        incarnation: u64;
+        /// A shard with partitions, or [`QUORUM_SHARD`].
+        shard: u16;
+    }
+
+    /// Every voter tells every other one how it stands, several times a second and whenever that changes. It is Raft's
+    /// heartbeat, vote request and vote, and a broker's registration and heartbeat.
+    pub struct Status {
+        /// One up with each that this process sends.
+        sequence: u64;
+        /// Its epoch in the quorum.
+        epoch: i32;
+        /// The leader of that epoch, while it hears one.
+        leader: NodeId = NodeId(-1);
+        /// Its vote in that epoch. A candidate's is for itself.
+        voted_for: NodeId = NodeId(-1);
+        /// It would stand in the next epoch (pre-vote).
+        is_prospective: bool;
+        /// It would vote for the receiver then.
+        would_vote: bool;
+        /// Epoch of the last batch of its metadata log.
+        last_epoch: i32;
+        /// The end of that log.
+        end: i64;
+        /// Offset of the metadata that it has applied.
+        applied: i64;
+        /// What it wants to be registered as.
+        registration: Registration;
+    }
+
+    /// A broker's process, as it describes itself.
+    pub struct Registration {
+        /// Its data folder.
+        directory: Uuid;
+        /// Its starts on that folder.
+        starts: i32;
+        /// The incarnation that it has found registered, or 0: a late message replaces no newer registration.
+        replaces: u64;
+        /// Its shards with partitions.
+        shards: u16;
+        /// Where clients reach it.
+        host: String;
+        /// And on which port.
+        port: u16;
+    }
+
+    /// The sender's process ends.
+    pub struct Leaving {
+        /// See [`Status::sequence`].
+        sequence: u64;
+    }
+
+    /// A client's request for the controller, or the answer to one.
+    pub struct Forwarded {
+        /// The asker's name for it; these rise.
+        token: u64;
+        /// The quorum's epoch in which it is to be decided.
+        epoch: i32;
+        /// The answer rests on the metadata up to this offset.
+        offset: i64;
+        /// The API; -1 in an answer if the outcome is not known.
+        key: i16;
+        /// The version of `body`.
+        version: i16;
+        /// Kafka's bytes.
+        body: Bytes;
+    }
+
+    /// A leader asks the controller for other in-sync replicas (Kafka's AlterPartition). The answer is the metadata.
+    pub struct AlterIsr {
+        /// Per partition.
+        changes: Vec<IsrChange>;
+    }
+
+    /// One replica joins or leaves.
+    #[derive(Copy)]
+    pub struct IsrChange {
+        /// The partition.
+        id: PartitionId { topic: Uuid; index: u32; }
+        /// The state that is to change.
+        partition_epoch: i32;
+        /// The replica; -1 if only the eligible replicas are to be looked at.
+        node: NodeId;
+        /// Its process that has caught up; 0 if it is to leave.
+        incarnation: u64;
+    }
+
+    /// From a follower's shard to a leader's: what has changed since the last one of this session.
+    pub struct Pull {
+        /// Rises with each session of the sender.
+        session: u64;
+        /// From 0, without a gap. A gap ends the session.
+        sequence: u64;
+        /// Batches are wanted, once.
+        wants_batches: bool;
+        /// Logs that are to go on.
+        positions: Vec<LogPosition>;
+        /// Logs of which more is durable.
+        progress: Vec<Progress>;
+    }
+
+    /// Where a follower's log ends.
+    #[derive(Copy)]
+    pub struct LogPosition {
+        /// The partition.
+        id: PartitionId { topic: Uuid; index: u32; }
+        /// The epoch in which it takes the receiver for the leader; -1 if it does not any more.
+        leader_epoch: i32;
+        /// Offset after its last batch.
+        end: i64;
+        /// Epoch of that batch, by which the leader finds where the logs diverge (KIP-595); -1 if all is committed.
+        last_epoch: i32;
+    }
+
+    /// What is durable at a follower.
+    #[derive(Copy)]
+    pub struct Progress {
+        /// The partition.
+        id: PartitionId { topic: Uuid; index: u32; }
+        /// Its log start.
+        start: i64;
+        /// Its durable end.
+        end: i64;
+    }
+
+    /// From a leader's shard to a follower's.
+    pub struct Pulled {
+        /// The follower's session.
+        session: u64;
+        /// From 0, without a gap; `u64::MAX` if the session is not known here.
+        sequence: u64;
+        /// Answers to positions.
+        continuations: Vec<Continuation>;
+        /// Of logs whose position was found to be in the leader's.
+        watermarks: Vec<LeaderWatermark>;
+    }
+
+    /// How a follower's log goes on.
+    pub struct Continuation {
+        /// What this answers.
+        position: LogPosition;
+        /// The leader's last epoch that is not above the follower's, if the logs diverge.
+        diverging_epoch: i32 = -1;
+        /// Where that ends; -1 if they do not.
+        diverging_end: i64 = -1;
+        /// The leader's log start, if the follower has nothing of its log from there on; else -1.
+        restart_at: i64 = -1;
+        /// Whole batches, in pieces of any size.
+        batches: Vec<Bytes>;
+    }
+
+    /// What a leader has committed, and deleted.
+    #[derive(Copy)]
+    pub struct LeaderWatermark {
+        /// The partition.
+        id: PartitionId { topic: Uuid; index: u32; }
+        /// In this epoch.
+        leader_epoch: i32;
+        /// Its log start.
+        start: i64;
+        /// Its high watermark.
+        offset: i64;
+    }
+}
+
+macro_rules! messages {
+    ($($name:ident($message:ident) = $kind:literal;)*) => {
+        /// What a datagram says.
+        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        pub enum PeerMessage {
+            $(#[doc = concat!("Kind ", $kind, ".")] $name($message),)*
+        }
+
+        impl PeerMessage {
+            fn write(&self, writer: &mut Writer) {
+                match self {$(
+                    PeerMessage::$name(message) => {
+                        writer.raw(&[$kind]);
+                        message.write(writer);
+                    }
+                )*}
+            }
+
+            fn read(reader: &mut Reader) -> Result<PeerMessage, Malformed> {
+                match u8::read(reader)? {
+                    $($kind => Wire::read(reader).map(PeerMessage::$name),)*
+                    _ => Err(Malformed("a message of an unknown kind")),
+                }
+            }
+        }
+    };
+}
+
+messages! {
+    Status(Status) = 1;
+    Leaving(Leaving) = 2;
+    Request(Forwarded) = 3;
+    Response(Forwarded) = 4;
+    AlterIsr(AlterIsr) = 5;
+    Pull(Pull) = 6;
+    Pulled(Pulled) = 7;
+}
+
+/// One message between two shards. They may be of one broker: the driver then hands it over itself.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Datagram {
+    /// The sender.
+    pub from: Address,
+    /// The receiver.
+    pub to: Address,
+    /// What it says.
+    pub message: PeerMessage,
+}
+
+impl Datagram {
+    /// It is about the records of topics, and must not hold up those that are not.
+    pub fn is_bulk(&self) -> bool {
+        self.to.shard != QUORUM_SHARD
+    }
+
+    /// The shard that gets it in a broker whose last shard is `quorum`; `None` if it has no such shard.
+    pub fn receiver(&self, quorum: ShardId) -> Option<ShardId> {
+        match self.to.shard {
+            QUORUM_SHARD => Some(quorum),
+            shard => (shard < quorum.0).then_some(ShardId(shard)),
+        }
+    }
+
+    /// Write it.
+    pub fn write(&self, writer: &mut Writer) {
+        self.from.write(writer);
+        self.to.write(writer);
+        self.message.write(writer);
+    }
+
+    /// Read one.
+    ///
+    /// # Errors
+    /// If these bytes are none.
+    pub fn read(reader: &mut Reader) -> Result<Datagram, Malformed> {
+        Ok(Datagram {
+            from: Address::read(reader)?,
+            to: Address::read(reader)?,
+            message: PeerMessage::read(reader)?,
+        })
+    }
+}
