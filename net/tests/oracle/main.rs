@@ -16,9 +16,10 @@ use kafka_protocol::messages::{self as theirs, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{self, Decodable, Encodable, HeaderVersion};
 use seedlog_core::api::table::{Api, ApiRequest, APIS, CORE_APIS};
 use seedlog_core::codec::{Form, Reader, Type, Wire, Writer};
+use seedlog_core::contract::peer;
 use seedlog_core::limits::Limits;
 use seedlog_core::{api as ours, schema, with_apis};
-use seedlog_net::{client, peer, server};
+use seedlog_net::{client, server};
 
 use compare::{Comparison, Tree};
 use generated::{body, framed, versions, FAULTLESS, PLAIN};
@@ -284,12 +285,15 @@ fn a_value_that_is_written_wrongly_is_seen_however_deep_it_stands() {
 
 /// Kafka has no such message, so the generator is the only other side.
 #[test]
-fn a_peer_position_is_written_as_it_was_read() {
-    let bytes = body(peer::Position::TYPE, 0, true, PLAIN);
-    let position: peer::Position = read_ours(bytes.clone(), 0, Form::Flexible);
-    assert_eq!((bytes.len(), position.partitions.len()), (51, 1));
+fn a_pull_is_written_as_it_was_read() {
+    let bytes = body(peer::Pull::TYPE, 0, true, PLAIN);
+    let pull: peer::Pull = read_ours(bytes.clone(), 0, Form::Flexible);
     assert_eq!(
-        Writer::new(0, Form::Flexible).apart(|writer| position.write(writer)),
+        (bytes.len(), pull.positions.len(), pull.progress.len()),
+        (94, 1, 1)
+    );
+    assert_eq!(
+        Writer::new(0, Form::Flexible).apart(|writer| pull.write(writer)),
         bytes
     );
 }
