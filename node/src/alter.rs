@@ -3,8 +3,9 @@
 use clap::{ArgGroup, Args};
 use seedlog_core::api::*;
 
-use crate::blocking::{ok, Client, Failure, Target};
-use crate::commands::{name_and_value, say, unexpected};
+use crate::blocking::{ok, unexpected, Failure, Target};
+use crate::commands::{name_and_value, say};
+use crate::routing::Client;
 
 /// What to change of a topic.
 #[derive(Args, Debug)]

@@ -24,7 +24,7 @@ const PATIENCE: Duration = Duration::from_secs(40);
 /// Which broker to speak to.
 #[derive(Args, Clone, Debug)]
 pub struct Target {
-    /// A broker's address.
+    /// A broker's address, or several with commas between them.
     #[arg(long, short = 'b', default_value = "127.0.0.1:9092")]
     pub bootstrap: String,
 }
@@ -61,6 +61,32 @@ impl Failure {
         Failure {
             code: 3,
             ..Failure::failed(text)
+        }
+    }
+
+    /// The broker answered `what` with this error.
+    pub fn answered(code: ErrorCode, what: &str, message: Option<&str>) -> Failure {
+        let why = message
+            .map(|message| format!(": {message}"))
+            .unwrap_or_default();
+        let passes = match code {
+            ErrorCode::LeaderNotAvailable
+            | ErrorCode::NotLeaderOrFollower
+            | ErrorCode::CoordinatorNotAvailable
+            | ErrorCode::NotCoordinator
+            | ErrorCode::NotEnoughReplicas
+            | ErrorCode::OffsetNotAvailable
+            | ErrorCode::RequestTimedOut
+            | ErrorCode::CoordinatorLoadInProgress
+            // Codes that this build does not know.
+            | ErrorCode::UnknownServerError => PASSING_MAX,
+            ErrorCode::UnknownTopicOrPartition => KNOWN_WITHIN,
+            _ => Duration::ZERO,
+        };
+        Failure {
+            error: code,
+            passes,
+            ..Failure::failed(format!("{what}{why} [{}]", code.name()))
         }
     }
 
@@ -103,34 +129,18 @@ pub fn patiently<T>(mut ask: impl FnMut() -> Result<T, Failure>) -> Result<T, Fa
 pub fn ok(code: ErrorCode, what: &str, message: Option<&str>) -> Result<(), Failure> {
     match code {
         ErrorCode::None => Ok(()),
-        code => {
-            let why = message
-                .map(|message| format!(": {message}"))
-                .unwrap_or_default();
-            let passes = match code {
-                ErrorCode::LeaderNotAvailable
-                | ErrorCode::NotLeaderOrFollower
-                | ErrorCode::CoordinatorNotAvailable
-                | ErrorCode::NotCoordinator
-                | ErrorCode::RequestTimedOut
-                | ErrorCode::CoordinatorLoadInProgress
-                // Codes that this build does not know.
-                | ErrorCode::UnknownServerError => PASSING_MAX,
-                ErrorCode::UnknownTopicOrPartition => KNOWN_WITHIN,
-                _ => Duration::ZERO,
-            };
-            Err(Failure {
-                error: code,
-                passes,
-                ..Failure::failed(format!("{what}{why} [{}]", code.name()))
-            })
-        }
+        code => Err(Failure::answered(code, what, message)),
     }
+}
+
+/// The broker answered something else than what was asked.
+pub fn unexpected<T>(response: &Response) -> Result<T, Failure> {
+    Err(Failure::failed(format!("the broker answered {response:?}")))
 }
 
 /// A connection to a broker.
 #[derive(Debug)]
-pub struct Client {
+pub struct Line {
     address: String,
     stream: TcpStream,
     codec: Connection,
@@ -168,9 +178,9 @@ fn advice(error: &io::Error) -> &'static str {
     }
 }
 
-impl Client {
+impl Line {
     /// Connect, and agree on versions.
-    pub fn connect(address: &str) -> Result<Client, Failure> {
+    pub fn connect(address: &str) -> Result<Line, Failure> {
         let address = &with_port(address);
         let unreachable = |why: String| Failure::unreachable(format!("{address}: {why}"));
         let resolved = address
@@ -187,7 +197,7 @@ impl Client {
                     set.map_err(|e| unreachable(e.to_string()))?;
                     let codec = Connection::new("seedlog-cli");
                     let address = address.clone();
-                    let mut client = Client {
+                    let mut client = Line {
                         address,
                         stream,
                         codec,
@@ -222,6 +232,11 @@ impl Client {
         taken.map_err(|close| none(io::Error::other(close.reason)))
     }
 
+    /// Where it leads.
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
     /// The version at which the API `key` is asked.
     pub fn version_of(&self, key: i16) -> i16 {
         self.codec.version_of(key)
@@ -237,7 +252,7 @@ impl Client {
     pub fn call_anew(&mut self, request: &Request) -> Result<Response, Failure> {
         let asked = match self.call(request) {
             Err(failure) if failure.is_unreachable() => {
-                Client::connect(&self.address).and_then(|client| {
+                Line::connect(&self.address).and_then(|client| {
                     *self = client;
                     self.call(request)
                 })

@@ -1,8 +1,10 @@
 //! Starting and stopping a broker: the data folder, a thread per shard, the acceptor, signals.
 
+use std::cell::RefCell;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 use std::thread;
@@ -12,8 +14,11 @@ use seedlog_core::config::{Config, Knobs, Settings};
 use seedlog_core::contract::{Halt, Input};
 use seedlog_core::ids::ShardId;
 use seedlog_core::limits::Limits;
+use seedlog_net::peer::frame_bytes_max;
 use tokio::net::{TcpListener, TcpSocket};
+use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
+use tokio::task::{JoinSet, LocalSet};
 use tokio::time::Instant;
 use tracing::Level;
 
@@ -25,7 +30,8 @@ use crate::folder::{Folder, Seen};
 use crate::limits::{raise_open_files, Descriptors};
 use crate::memory;
 use crate::metrics::{self, Health};
-use crate::operator::log;
+use crate::operator::{log, Once};
+use crate::peers::{self, Identity, Peers};
 use crate::shard_loop::{self, Lanes};
 use crate::signals::{survive_file_size_limit, Signals};
 use crate::space::Space;
@@ -59,16 +65,112 @@ pub struct Options {
     pub stop_max: Duration,
     /// For tests: bytes that the disk takes in a second, all shards together.
     pub disk_bytes_per_second: Option<u64>,
+    /// Its cluster, unless it is alone.
+    pub cluster: Option<Membership>,
+}
+
+/// A broker's place in a cluster.
+#[derive(Clone, Debug)]
+pub struct Membership {
+    /// Who it is, and who the others are.
+    pub me: Identity,
+    /// Where they call.
+    pub listener: Arc<std::net::TcpListener>,
+    /// Where clients are sent; port 0 is the one on which it listens.
+    pub advertised: (String, u16),
+    /// Brokers in this process, which share its descriptors and its log.
+    pub in_process: u16,
+}
+
+impl Options {
+    fn open_folder(&self) -> Result<Folder, String> {
+        let owner = self.cluster.as_ref().map(|it| (it.me.cluster, it.me.node));
+        Folder::open(&self.data, self.must_exist, owner)
+    }
+
+    /// What tells its lines from those of other brokers in the process.
+    fn label(&self) -> String {
+        let shares = self.cluster.as_ref().filter(|it| it.in_process > 1);
+        shares.map_or(String::new(), |it| format!("broker {}: ", it.me.node.0))
+    }
+
+    /// A shard's config with these, for a broker that listens on `local`.
+    fn applied_to(&self, mut config: Config, local: SocketAddr) -> Config {
+        if let Some(cluster) = &self.cluster {
+            config.voters = cluster.me.ids();
+            config.advertised = Some(match cluster.advertised.clone() {
+                (host, 0) => (host, local.port()),
+                named => named,
+            });
+        }
+        self.chosen.applied_to(config)
+    }
+
+    fn descriptors(&self, running: u16) -> Result<Descriptors, String> {
+        let (limit, cluster) = (raise_open_files(), self.cluster.as_ref());
+        let share = limit / cluster.map_or(1, |it| u64::from(it.in_process));
+        let apart = self.metrics.map_or(0, |_| metrics::DESCRIPTORS)
+            + cluster.map_or(0, |it| peers::descriptors(&it.me));
+        let files = Descriptors::divide(share.saturating_sub(apart), running + 1);
+        match files.sockets {
+            0 => Err(format!(
+                "{limit} open files (ulimit -n) are too few for {running} shards and a client"
+            )),
+            _ => Ok(files),
+        }
+    }
+}
+
+fn runtime() -> Result<Runtime, String> {
+    let built = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    built.map_err(|e| format!("no runtime: {e}"))
+}
+
+/// Run brokers until they are told to stop, or one fails. `greet` gets their addresses once all are ready.
+pub fn run_all(all: Vec<Options>, greet: impl Fn(&[SocketAddr]) + 'static) -> Result<u8, String> {
+    let shared = Rc::new((RefCell::new(vec![None; all.len()]), greet));
+    LocalSet::new().block_on(&runtime()?, async {
+        let mut brokers = JoinSet::new();
+        // All listen before any starts, or a signal would stop only some.
+        let signals: io::Result<Vec<_>> = all.iter().map(|_| Signals::listen()).collect();
+        let signals = signals.map_err(|e| e.to_string())?;
+        for (at, (options, signals)) in all.into_iter().zip(signals).enumerate() {
+            // Its lock goes with the process, as in `run`.
+            let folder = std::mem::ManuallyDrop::new(options.open_folder()?);
+            let shared = shared.clone();
+            let ready = move |address| {
+                let (addresses, greet) = &*shared;
+                addresses.borrow_mut()[at] = Some(address);
+                if let Some(all) = addresses
+                    .borrow()
+                    .iter()
+                    .copied()
+                    .collect::<Option<Vec<_>>>()
+                {
+                    greet(&all);
+                };
+            };
+            brokers.spawn_local(async move {
+                let over = serve(&options, &folder, signals, ready).await;
+                over.map_err(|why| options.label() + &why)
+            });
+        }
+        while let Some(over) = brokers.join_next().await {
+            over.map_err(|e| e.to_string())??;
+        }
+        Ok(0)
+    })
 }
 
 /// Run a broker until it is told to stop. Returns the process' exit code.
 pub fn run(options: &Options, greet: impl Fn(SocketAddr)) -> Result<u8, String> {
-    let folder = Folder::open(&options.data, options.must_exist)?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|e| format!("no runtime: {e}"))?;
-    let over = runtime.block_on(serve(options, &folder, greet));
+    let folder = options.open_folder()?;
+    let over = runtime()?.block_on(async {
+        let signals = Signals::listen().map_err(|e| e.to_string())?;
+        serve(options, &folder, signals, greet).await
+    });
     if over.is_err() {
         // A write may be on its way to the disk still. The lock goes with the process, which ends once the system
         // is done with that: another broker must not begin before.
@@ -92,6 +194,7 @@ fn bind(listen: SocketAddr) -> io::Result<TcpListener> {
 async fn serve(
     options: &Options,
     folder: &Folder,
+    mut signals: Signals,
     greet: impl Fn(SocketAddr),
 ) -> Result<u8, String> {
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get().min(64) as u16);
@@ -101,18 +204,27 @@ async fn serve(
     };
     let listen = options.listen;
     let listener = bind(listen).map_err(|e| format!("{listen}: {e}"))?;
-    let mut signals = Signals::listen().map_err(|e| e.to_string())?;
+    let local = listener.local_addr().map_err(|e| e.to_string())?;
     survive_file_size_limit().map_err(|e| e.to_string())?;
     let health = Arc::<Health>::default();
     if let Some(at) = options.metrics {
-        let started = listener
-            .local_addr()
-            .and_then(|broker| metrics::start(at, broker, health.clone()));
+        let started = metrics::start(at, local, health.clone());
         started.map_err(|e| format!("metrics at {at}: {e}; --metrics-port names another port"))?;
     }
+    let peers = options.cluster.as_ref().map(|it| {
+        let config = config(folder, 0, (wanted, wanted), options.journal_bytes);
+        peers::start(it.me.clone(), &it.listener, frame_bytes_max(&config))
+    });
+    let peers = peers.transpose().map_err(|e| format!("peers: {e}"))?;
     let mut acceptor = Acceptor::new(listener);
     loop {
-        let shards = Shards::start(options, folder, wanted, health.clone())?;
+        let shards = Shards::start(
+            options,
+            folder,
+            (wanted, local),
+            health.clone(),
+            peers.clone(),
+        )?;
         let live = shards.live(
             folder,
             &mut acceptor,
@@ -120,6 +232,9 @@ async fn serve(
             &greet,
         );
         if live.await? == Halt::Clean {
+            if let Some(peers) = peers {
+                peers.flush().await;
+            }
             return Ok(0);
         }
     }
@@ -135,14 +250,16 @@ struct Shards {
     sockets: usize,
     space: Arc<Space>,
     health: Arc<Health>,
+    peers: Option<Arc<Peers>>,
 }
 
 impl Shards {
     fn start(
         options: &Options,
         folder: &Folder,
-        wanted: u16,
+        (wanted, local): (u16, SocketAddr),
         health: Arc<Health>,
+        peers: Option<Arc<Peers>>,
     ) -> Result<Shards, String> {
         let space = Arc::<Space>::default();
         space.refresh(&folder.path);
@@ -151,24 +268,16 @@ impl Shards {
         let (ready, readies) = unbounded_channel();
         let (sends, receives): (Vec<_>, Vec<_>) =
             (0..=running).map(|_| unbounded_channel()).unzip();
-        let apart = options.metrics.map_or(0, |_| metrics::DESCRIPTORS);
-        let files = Descriptors::divide(raise_open_files().saturating_sub(apart), running + 1);
-        if files.sockets == 0 {
-            let limit = files.limit + apart;
-            return Err(format!(
-                "{limit} open files (ulimit -n) are too few for {running} shards and a client"
-            ));
+        let files = options.descriptors(running)?;
+        if let Some(peers) = &peers {
+            peers.deliver_to(&sends);
         }
         let throttle = Throttle::new(options.disk_bytes_per_second);
         let work = crate::work::start(&sends).map_err(|e| format!("no thread: {e}"))?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
-            let config = options.chosen.applied_to(config(
-                folder,
-                shard,
-                (wanted, running),
-                options.journal_bytes,
-            ));
+            let config = config(folder, shard, (wanted, running), options.journal_bytes);
+            let config = options.applied_to(config, local);
             let disk = Executor::start(
                 &folder.path,
                 (shard, config.is_quorum()),
@@ -180,6 +289,8 @@ impl Shards {
             let lanes = Lanes {
                 events,
                 shards: sends.clone(),
+                peers: peers.clone(),
+                label: options.label(),
                 disk,
                 work: work.clone(),
                 halted: halted.clone(),
@@ -196,6 +307,7 @@ impl Shards {
             sockets: usize::try_from(files.sockets).unwrap_or(usize::MAX),
             space,
             health,
+            peers,
         })
     }
 
@@ -214,7 +326,7 @@ impl Shards {
         let mut last = Halt::Clean;
         let (mut over, mut serving, mut next) = (0, 0, 0);
         let mut look = tokio::time::interval_at(Instant::now() + LOOK_EVERY, LOOK_EVERY);
-        let mut seen = Seen::default();
+        let (mut seen, mut waits) = (Seen::default(), Once::default());
         while over < self.lanes.len() {
             tokio::select! {
                 biased;
@@ -247,6 +359,9 @@ impl Shards {
                     folder.is_still_there(&mut seen, journals)?;
                     self.space.refresh(&folder.path);
                     memory::purge_if_due();
+                    if let Some(peers) = self.peers.as_ref().filter(|_| serving < wanted) {
+                        waits.log(Level::INFO, awaited(peers));
+                    }
                 }
                 () = over_at(stopping) => return Err(format!(
                     "the disk, or what clients had asked for, did not let a clean stop end within {} s; what was acknowledged is kept",
@@ -263,6 +378,15 @@ impl Shards {
             Some(_) => Ok(Halt::Clean),
             None => Ok(last),
         }
+    }
+}
+
+/// What a broker of a cluster that is not ready waits for.
+fn awaited(peers: &Peers) -> String {
+    let me = peers.me.node.0;
+    match peers.unreached().join(", ").as_str() {
+        "" => format!("broker {me} reaches all voters; it recovers, or waits for a controller to register it"),
+        others => format!("broker {me} waits for {others}: a new cluster needs all voters, a founded one most of them"),
     }
 }
 
@@ -303,7 +427,7 @@ fn start_shard(config: Config, lanes: Lanes) -> Result<(), String> {
             .build();
         match runtime {
             Ok(runtime) => {
-                let local = tokio::task::LocalSet::new();
+                let local = LocalSet::new();
                 runtime.block_on(local.run_until(shard_loop::run(config, seed, lanes)));
             }
             Err(error) => panic!("no runtime: {error}"),

@@ -12,6 +12,7 @@ use clap::{Args, CommandFactory, Parser, Subcommand};
 use crate::alter::{self, Alter};
 use crate::blocking::Target;
 use crate::chosen::Chosen;
+use crate::cluster::{self, Seat};
 use crate::consume::Consume;
 use crate::group::{self, Group};
 use crate::inspect::{self, Inspect};
@@ -31,9 +32,17 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 #[command(defer = true)]
 enum Command {
-    /// Start one broker on this machine, its data kept in a folder.
+    /// Start one broker on this machine, or a cluster of them, the data kept in a folder.
     #[command(after_long_help = Chosen::help())]
     Dev(Dev),
+    /// Start one broker of a cluster.
+    #[command(after_long_help = Chosen::help())]
+    Start {
+        #[command(flatten)]
+        seat: Box<Seat>,
+        #[command(flatten)]
+        serving: Serving,
+    },
     /// Look through a data folder that no broker uses, and change nothing in it: every record is read, and what a
     /// start would cut, set aside or refuse is told.
     Check {
@@ -72,15 +81,24 @@ struct Dev {
     /// Port to listen on.
     #[arg(long, default_value_t = 9092)]
     port: u16,
+    /// So many brokers as a cluster in this process, each with the next port and a folder inside --data.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=i64::from(cluster::BROKERS_MAX)))]
+    brokers: u16,
+    /// The data folder must be there, with a broker's data in it: a disk that is not mounted is no new broker.
+    #[arg(long)]
+    must_exist: bool,
+    #[command(flatten)]
+    serving: Serving,
+}
+
+#[derive(Args, Debug)]
+struct Serving {
     /// Serve /metrics, /livez and /readyz over HTTP on this port of 127.0.0.1.
     #[arg(long)]
     metrics_port: Option<u16>,
     /// Data folder.
     #[arg(long, default_value = "./seedlog-data")]
     data: PathBuf,
-    /// The data folder must be there, with a broker's data in it: a disk that is not mounted is no new broker.
-    #[arg(long)]
-    must_exist: bool,
     /// Shards (0: one per core). Another number than at the last start moves partitions first.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=i64::from(folder::SHARDS_MAX)))]
     shards: u16,
@@ -115,6 +133,9 @@ enum Topic {
         /// Partitions.
         #[arg(long, default_value_t = 1)]
         partitions: i32,
+        /// Brokers that hold each partition. Without it the cluster chooses: 3, or as many as it has.
+        #[arg(long, value_parser = clap::value_parser!(i16).range(1..))]
+        replication_factor: Option<i16>,
         /// A config, as name=value; may be repeated.
         #[arg(long = "config")]
         configs: Vec<String>,
@@ -142,7 +163,10 @@ enum Topic {
 /// Parse the command line and run. Exit codes: 0 ok, and those of [`crate::blocking::Failure`].
 pub fn run() -> ExitCode {
     let outcome = match Cli::parse().command {
-        Command::Dev(options) => return dev(options.into()),
+        Command::Dev(options) => return serve(|| dev(options)),
+        Command::Start { seat, serving } => {
+            return serve(|| one(&seat.take(serving.options(0, true))?))
+        }
         Command::Group { command } => group::run(&command),
         Command::Inspect { command } => inspect::run(&command),
         Command::Check { data } => check::check(&data),
@@ -151,9 +175,10 @@ pub fn run() -> ExitCode {
             Topic::Create {
                 name,
                 partitions,
+                replication_factor,
                 configs,
                 target,
-            } => commands::create(&target, &name, partitions, &configs),
+            } => commands::create(&target, &name, partitions, replication_factor, &configs),
             Topic::Alter(options) => alter::alter(&options),
             Topic::Describe { name, target } => commands::describe(&target, &name),
             Topic::Rm { name, target } => commands::remove(&target, &name),
@@ -178,27 +203,29 @@ pub fn run() -> ExitCode {
     }
 }
 
-impl From<Dev> for broker::Options {
-    fn from(dev: Dev) -> broker::Options {
-        let chosen = Chosen::parse(&dev.configs).unwrap_or_else(|why| {
+impl Serving {
+    /// Those of a lone broker on this port.
+    fn options(self, port: u16, must_exist: bool) -> broker::Options {
+        let chosen = Chosen::parse(&self.configs).unwrap_or_else(|why| {
             Cli::command()
                 .error(clap::error::ErrorKind::InvalidValue, why)
                 .exit()
         });
         let loopback = |port| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
         broker::Options {
-            listen: loopback(dev.port),
-            metrics: dev.metrics_port.map(loopback),
-            data: dev.data,
-            must_exist: dev.must_exist,
-            shards: dev.shards,
+            listen: loopback(port),
+            metrics: self.metrics_port.map(loopback),
+            data: self.data,
+            must_exist,
+            cluster: None,
+            shards: self.shards,
             journal_bytes: (
-                dev.journal_initial_bytes.min(dev.journal_max_bytes),
-                dev.journal_max_bytes,
+                self.journal_initial_bytes.min(self.journal_max_bytes),
+                self.journal_max_bytes,
             ),
             chosen,
-            stop_max: Duration::from_secs(dev.stop_max_seconds.into()),
-            disk_bytes_per_second: dev.disk_bytes_per_second,
+            stop_max: Duration::from_secs(self.stop_max_seconds.into()),
+            disk_bytes_per_second: self.disk_bytes_per_second,
         }
     }
 }
@@ -212,10 +239,29 @@ fn journal_bytes(text: &str) -> Result<u64, String> {
     }
 }
 
-fn dev(options: broker::Options) -> ExitCode {
+fn dev(given: Dev) -> Result<u8, String> {
+    let options = given.serving.options(given.port, given.must_exist);
+    if given.brokers == 1 {
+        return one(&options);
+    }
+    let all = cluster::in_one_process(&options, given.brokers)?;
+    let folders = Vec::from_iter(all.iter().map(|it| it.data.display().to_string()));
+    broker::run_all(all, move |addresses| {
+        let rows = (1..).zip(addresses).zip(&folders);
+        let rows =
+            rows.map(|((id, address), folder)| format!("  broker {id}  {address}  {folder}\n"));
+        greet(addresses[0], &options.data, &String::from_iter(rows));
+    })
+}
+
+fn one(options: &broker::Options) -> Result<u8, String> {
+    broker::run(options, |address| greet(address, &options.data, ""))
+}
+
+fn serve(run: impl FnOnce() -> Result<u8, String>) -> ExitCode {
     panics::end_the_process();
     operator::start_log();
-    match broker::run(&options, |address| greet(address, &options.data)) {
+    match run() {
         Ok(code) => ExitCode::from(code),
         Err(reason) => {
             tell(&reason);
@@ -225,7 +271,7 @@ fn dev(options: broker::Options) -> ExitCode {
     }
 }
 
-fn greet(address: SocketAddr, data: &std::path::Path) {
+fn greet(address: SocketAddr, data: &std::path::Path, table: &str) {
     let me = std::env::current_exe().map_or("seedlog".into(), |path| path.display().to_string());
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+".contains(c);
     let me = match me.chars().all(plain) {
@@ -234,13 +280,13 @@ fn greet(address: SocketAddr, data: &std::path::Path) {
         false => format!("'{}'", me.replace('\'', r"'\''")),
     };
     let to = match address.port() {
-        9092 => String::new(),
+        9092 if address.ip() == Ipv4Addr::LOCALHOST => String::new(),
         _ => format!(" -b {address}"),
     };
     let folder = data.display();
     operator::greet(&format!(
         "seedlog is ready on {address}, data in {folder}\n\
-         try:\n  \
+         {table}try:\n  \
          {me} topic create clicks --partitions 3{to}\n  \
          echo 'user1:hello' | {me} produce clicks --key-separator :{to}\n  \
          {me} consume clicks --until-end{to}"

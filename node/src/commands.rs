@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use seedlog_core::api::*;
-use seedlog_core::ids::Uuid;
+use seedlog_core::ids::{NodeId, Uuid};
 
-use crate::blocking::{ok, patiently, Client, Failure, Target};
+use crate::blocking::{ok, patiently, unexpected, Failure, Target};
+use crate::routing::Client;
 
 /// CreateTopics' key, and its first version in which a broker chooses the replication factor (KIP-464).
 const CREATE_TOPICS: i16 = 19;
@@ -16,11 +17,6 @@ const CHOOSES_REPLICAS: i16 = 4;
 pub(crate) const EARLIEST: i64 = -2;
 /// The time by which ListOffsets knows a log's end.
 pub(crate) const LATEST: i64 = -1;
-
-/// The broker answered something else than what was asked.
-pub(crate) fn unexpected<T>(response: &Response) -> Result<T, Failure> {
-    Err(Failure::failed(format!("the broker answered {response:?}")))
-}
 
 /// Standard output or standard error is gone.
 pub(crate) fn not_written(error: io::Error) -> Failure {
@@ -107,6 +103,7 @@ pub fn create(
     target: &Target,
     name: &str,
     partitions: i32,
+    replication_factor: Option<i16>,
     configs: &[String],
 ) -> Result<(), Failure> {
     let split =
@@ -116,7 +113,7 @@ pub fn create(
     let topic = NewTopic {
         name: name.to_string(),
         partitions,
-        replication_factor: if chooses { -1 } else { 1 },
+        replication_factor: replication_factor.unwrap_or(if chooses { -1 } else { 1 }),
         assignments: Vec::new(),
         configs: configs.iter().map(split).collect::<Result<_, _>>()?,
     };
@@ -243,16 +240,29 @@ fn set_configs(client: &mut Client, name: &str) -> Result<Vec<DescribedConfig>, 
 pub fn describe(target: &Target, name: &str) -> Result<(), Failure> {
     let mut client = Client::connect(&target.bootstrap)?;
     let topic = one_topic(&mut client, name)?;
-    let starts = offsets(&mut client, &topic, EARLIEST)?;
-    let ends = offsets(&mut client, &topic, LATEST)?;
+    // A partition without a leader is what an operator most needs to see.
+    let mut led = topic.clone();
+    led.partitions.retain(|it| it.leader.0 >= 0);
+    let starts = offsets(&mut client, &led, EARLIEST)?;
+    let ends = offsets(&mut client, &led, LATEST)?;
     say(&format!("{name}  id={}", topic.id.to_base64()))?;
     for partition in &topic.partitions {
         let index = partition.index;
         let mark = |marks: &BTreeMap<i32, i64>| marks.get(&index).copied().unwrap_or(-1);
         let (leader, epoch) = (partition.leader.0, partition.leader_epoch);
         let (start, end) = (mark(&starts), mark(&ends));
+        let ids =
+            |nodes: &[NodeId]| Vec::from_iter(nodes.iter().map(|it| it.0.to_string())).join(",");
+        let copies = match partition.replicas == [partition.leader] {
+            true => String::new(),
+            false => format!(
+                " replicas={} isr={}",
+                ids(&partition.replicas),
+                ids(&partition.isr)
+            ),
+        };
         say(&format!(
-            "  {index}  leader={leader} epoch={epoch} start={start} end={end}"
+            "  {index}  leader={leader} epoch={epoch} start={start} end={end}{copies}"
         ))?;
     }
     for config in set_configs(&mut client, name)? {

@@ -14,15 +14,13 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
-use crate::blocking::{ok, patiently, Client, Failure, Target};
-use crate::commands::{
-    not_written, offsets, one_topic, only, topic_ref, unexpected, EARLIEST, LATEST,
-};
-use crate::group::asking::find_coordinator;
+use crate::blocking::{ok, patiently, unexpected, Failure, Target};
+use crate::commands::{not_written, offsets, one_topic, only, topic_ref, EARLIEST, LATEST};
 use crate::group::member::Member;
 use crate::operator::{is_ready, tell};
 use crate::place::Place;
 use crate::record_text::{Format, Printer};
+use crate::routing::Client;
 use crate::signals::asked_to_stop;
 
 /// Bytes a batch may grow to when it is decompressed.
@@ -78,7 +76,7 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
     let mut topic = only(client, &options.topic, options.partition)?;
     let ends = offsets(client, &topic, LATEST)?;
     if let Some(group) = &options.group {
-        find_coordinator(client, group)?;
+        client.find_coordinator(group)?;
         let mut member = Member::new(group, &topic, options.from)?;
         return match take_part(client, options, &mut member, &ends) {
             // There is nobody to say good-bye to.

@@ -1,6 +1,8 @@
 //! What a shard's thread hears from others: completions, other shards, the acceptor.
 
+use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::Input;
+use tokio::sync::OwnedSemaphorePermit;
 
 use crate::acceptor::Place;
 
@@ -13,6 +15,8 @@ use crate::acceptor::Place;
 pub enum Event {
     /// An input for the core.
     Input(Input),
+    /// Another broker speaks. Its link has that much room again once this is dropped.
+    Peer(Box<Datagram>, OwnedSemaphorePermit),
     /// A client connected.
     Accepted(std::net::TcpStream, Place),
 }

@@ -28,6 +28,8 @@ const COPIES: [&str; 2] = ["stamp.a", "stamp.b"];
 const LOCK: &str = "lock";
 /// A new file system has this folder in it.
 const LOST_FOUND: &str = "lost+found";
+/// The id of a broker that is alone. Those of a cluster begin with 1.
+const LONE: NodeId = NodeId(0);
 /// Shards of a broker at most: each is five threads.
 pub const SHARDS_MAX: u16 = 256;
 
@@ -40,6 +42,32 @@ pub struct Stamp {
     pub directory: Uuid,
     /// The broker.
     pub node: NodeId,
+}
+
+impl Stamp {
+    /// Its cluster and broker, unless that is alone.
+    pub fn owner(&self) -> Option<(Uuid, NodeId)> {
+        (self.node != LONE).then_some((self.cluster, self.node))
+    }
+}
+
+fn named(owner: Option<(Uuid, NodeId)>) -> String {
+    match owner {
+        Some((cluster, node)) => format!("broker {} of cluster {}", node.0, cluster.to_base64()),
+        None => "a lone broker".into(),
+    }
+}
+
+/// A random id.
+pub fn draw_id() -> Result<Uuid, String> {
+    let mut id = [0; 16];
+    getrandom::fill(&mut id).map_err(|e| format!("no randomness: {e}"))?;
+    Ok(Uuid(id))
+}
+
+/// The stamp of a folder, if it has one. Nothing is locked.
+pub fn stamp_of(path: &Path) -> Result<Option<Stamp>, String> {
+    Ok(read_stamp(path)?.map(|(stamp, _)| stamp))
 }
 
 /// An open data folder; the lock is held as long as it lives.
@@ -182,8 +210,12 @@ impl Folder {
     }
 
     /// Lock the folder and read its stamp. One that is not there is made, and an empty one formatted, unless it
-    /// `must_exist`.
-    pub fn open(path: &Path, must_exist: bool) -> Result<Folder, String> {
+    /// `must_exist`. `owner` is a cluster and one of its brokers, or none for a lone broker.
+    pub fn open(
+        path: &Path,
+        must_exist: bool,
+        owner: Option<(Uuid, NodeId)>,
+    ) -> Result<Folder, String> {
         let name = path.display();
         if must_exist && read_stamp(path)?.is_none() {
             return Err(format!(
@@ -195,6 +227,12 @@ impl Folder {
         let lock = lock(path)?;
         let stamp = match read_stamp(path)? {
             Some((stamp, bad)) => {
+                if stamp.owner() != owner {
+                    let (found, wanted) = (named(stamp.owner()), named(owner));
+                    return Err(format!(
+                        "{name}: it belongs to {found}, not to {wanted}; it is left untouched"
+                    ));
+                }
                 if let Some(bad) = bad {
                     log(
                         Level::WARN,
@@ -204,7 +242,7 @@ impl Folder {
                 }
                 stamp
             }
-            None => format(path)?,
+            None => format(path, owner)?,
         };
         Ok(Folder {
             path: path.to_path_buf(),
@@ -354,7 +392,7 @@ fn is_blank_journal(entry: &fs::DirEntry) -> bool {
         && fs::read_dir(entry.path()).is_ok_and(|mut entries| entries.all(is_own))
 }
 
-fn format(path: &Path) -> Result<Stamp, String> {
+fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
     let name = path.display();
     let entries = fs::read_dir(path).map_err(|e| format!("{name}: {e}"))?;
     let strangers = entries.flatten().filter(|entry| {
@@ -371,15 +409,14 @@ fn format(path: &Path) -> Result<Stamp, String> {
             file.to_string_lossy()
         ));
     }
-    let draw = || -> Result<Uuid, String> {
-        let mut id = [0; 16];
-        getrandom::fill(&mut id).map_err(|e| format!("no randomness: {e}"))?;
-        Ok(Uuid(id))
+    let (cluster, node) = match owner {
+        Some(owner) => owner,
+        None => (draw_id()?, LONE),
     };
     let stamp = Stamp {
-        cluster: draw()?,
-        directory: draw()?,
-        node: NodeId(0),
+        cluster,
+        directory: draw_id()?,
+        node,
     };
     write_stamp(path, &stamp, &COPIES)?;
     Ok(stamp)
@@ -420,33 +457,39 @@ mod tests {
     #[test]
     fn a_stamp_is_kept_and_one_bad_copy_is_mended() {
         let path = folder("kept");
-        let stamp = Folder::open(&path, false).expect("formatted").stamp;
+        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
         let mode = fs::metadata(&path).expect("there").mode();
         assert_eq!(mode & 0o777, 0o700, "others may look into it");
         fs::write(path.join("stamp.a"), b"junk").expect("written");
-        assert_eq!(Folder::open(&path, false).expect("mended").stamp, stamp);
+        assert_eq!(
+            Folder::open(&path, false, None).expect("mended").stamp,
+            stamp
+        );
         fs::write(path.join("stamp.b"), b"junk").expect("written");
-        assert_eq!(Folder::open(&path, false).expect("mended").stamp, stamp);
+        assert_eq!(
+            Folder::open(&path, false, None).expect("mended").stamp,
+            stamp
+        );
         fs::remove_dir_all(&path).expect("removed");
     }
 
     #[test]
     fn what_is_not_understood_is_refused_and_left_alone() {
         let path = folder("refused");
-        let stamp = Folder::open(&path, false).expect("formatted").stamp;
+        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
         let mut newer = encode(&stamp);
         newer[11] = 9;
         for copy in COPIES {
             fs::write(path.join(copy), &newer).expect("written");
         }
-        let refusal = Folder::open(&path, false).expect_err("unknown version");
+        let refusal = Folder::open(&path, false, None).expect_err("unknown version");
         assert!(refusal.contains("version 9"), "{refusal}");
         for copy in COPIES {
             assert_eq!(fs::read(path.join(copy)).expect("read"), newer);
             fs::remove_file(path.join(copy)).expect("removed");
         }
         fs::write(path.join("precious"), b"data").expect("written");
-        let refusal = Folder::open(&path, false).expect_err("not empty");
+        let refusal = Folder::open(&path, false, None).expect_err("not empty");
         assert!(refusal.contains("precious"), "{refusal}");
         fs::remove_dir_all(&path).expect("removed");
     }
@@ -454,13 +497,13 @@ mod tests {
     #[test]
     fn what_must_exist_is_not_made() {
         let path = folder("exists");
-        let refusal = Folder::open(&path, true).expect_err("nothing is there");
+        let refusal = Folder::open(&path, true, None).expect_err("nothing is there");
         assert!(refusal.contains("--must-exist"), "{refusal}");
         assert!(!path.exists());
         fs::create_dir_all(path.join("lost+found")).expect("made");
-        Folder::open(&path, true).expect_err("nothing is in it");
-        let stamp = Folder::open(&path, false).expect("formatted").stamp;
-        assert_eq!(Folder::open(&path, true).expect("there").stamp, stamp);
+        Folder::open(&path, true, None).expect_err("nothing is in it");
+        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
+        assert_eq!(Folder::open(&path, true, None).expect("there").stamp, stamp);
         fs::remove_dir_all(&path).expect("removed");
     }
 
@@ -471,10 +514,10 @@ mod tests {
         fs::create_dir_all(journal.join("lost+found")).expect("made");
         let ring = journal.join("shard-0.ring");
         fs::write(&ring, b"").expect("written");
-        let refusal = Folder::open(&path, false).expect_err("a journal without a stamp");
+        let refusal = Folder::open(&path, false, None).expect_err("a journal without a stamp");
         assert!(refusal.contains("(journal)"), "{refusal}");
         fs::remove_file(&ring).expect("removed");
-        let opened = Folder::open(&path, false).expect("formatted");
+        let opened = Folder::open(&path, false, None).expect("formatted");
         assert_eq!(opened.shards_to_run(2), Ok(2));
         fs::remove_dir_all(&path).expect("removed");
     }
@@ -482,21 +525,21 @@ mod tests {
     #[test]
     fn a_folder_has_one_owner() {
         let path = folder("owner");
-        let first = Folder::open(&path, false).expect("formatted");
-        let refusal = Folder::open(&path, false).expect_err("locked");
+        let first = Folder::open(&path, false, None).expect("formatted");
+        let refusal = Folder::open(&path, false, None).expect_err("locked");
         assert!(
             refusal.contains(&std::process::id().to_string()),
             "{refusal}"
         );
         drop(first);
-        Folder::open(&path, false).expect("free again");
+        Folder::open(&path, false, None).expect("free again");
         fs::remove_dir_all(&path).expect("removed");
     }
 
     #[test]
     fn a_journal_that_is_gone_is_not_taken_for_one_that_never_was() {
         let path = folder("gone");
-        let opened = Folder::open(&path, false).expect("formatted");
+        let opened = Folder::open(&path, false, None).expect("formatted");
         assert_eq!(opened.shards_to_run(2), Ok(2), "a first start");
         for witness in [LOCAL_STORE, "topics"] {
             fs::write(path.join(witness), b"").expect("written");
@@ -518,12 +561,15 @@ mod tests {
     #[test]
     fn a_mended_stamp_does_not_follow_links() {
         let path = folder("links");
-        let stamp = Folder::open(&path, false).expect("formatted").stamp;
+        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
         let (precious, fresh) = (path.join("precious"), path.join("stamp.a.new"));
         fs::write(&precious, b"data").expect("written");
         std::os::unix::fs::symlink(&precious, &fresh).expect("linked");
         fs::write(path.join("stamp.a"), b"junk").expect("written");
-        assert_eq!(Folder::open(&path, false).expect("mended").stamp, stamp);
+        assert_eq!(
+            Folder::open(&path, false, None).expect("mended").stamp,
+            stamp
+        );
         assert_eq!(fs::read(&precious).expect("read"), b"data");
         fs::remove_dir_all(&path).expect("removed");
     }

@@ -4,6 +4,7 @@
 //!
 //! A running broker writes a log: time, level, text. A command that fails says one line without them.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
@@ -79,6 +80,39 @@ fn write_now(mut stream: impl Write + AsFd, text: &[u8]) {
         if !written {
             return;
         }
+    }
+}
+
+/// Lines that would come again at every try: each is said once.
+#[derive(Debug)]
+pub struct Once {
+    said: BTreeSet<String>,
+    further: Rarely,
+}
+
+impl Default for Once {
+    fn default() -> Once {
+        Once {
+            said: BTreeSet::new(),
+            further: Rarely::every(Duration::from_secs(600)),
+        }
+    }
+}
+
+impl Once {
+    /// Strangers can bring about any number of different lines: so many are remembered.
+    const KEPT: usize = 64;
+
+    /// Say it, unless it was said before.
+    pub fn log(&mut self, level: Level, text: String) {
+        if self.said.contains(&text) {
+            return;
+        }
+        if self.said.len() == Once::KEPT {
+            return self.further.log(level, &text);
+        }
+        log(level, &text);
+        self.said.insert(text);
     }
 }
 

@@ -6,8 +6,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use seedlog_core::api::TopicMetadata;
 
-use crate::blocking::{Client, Failure};
+use crate::blocking::Failure;
 use crate::commands::{offsets, EARLIEST};
+use crate::routing::Client;
 
 /// A place in each partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

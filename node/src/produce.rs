@@ -15,10 +15,11 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
 use seedlog_net::records::{self, Record};
 
-use crate::blocking::{ok, patiently, Client, Failure, Target, PASSING_MAX};
-use crate::commands::{not_written, one_topic, topic_ref, unexpected};
+use crate::blocking::{ok, patiently, unexpected, Failure, Target, PASSING_MAX};
+use crate::commands::{not_written, one_topic, topic_ref};
 use crate::operator::is_ready;
 use crate::record_text::{self, Format};
+use crate::routing::Client;
 use crate::signals::asked_to_stop;
 
 /// Bytes of records gathered for a partition before they are sent.

@@ -23,6 +23,7 @@ use crate::event::Event;
 use crate::executor::Executor;
 use crate::notes;
 use crate::operator::{log, Rarely};
+use crate::peers::Peers;
 use crate::sockets::{self, Intake, Link, Tasks};
 use crate::space::Space;
 
@@ -51,6 +52,10 @@ pub struct Lanes {
     pub events: UnboundedReceiver<Event>,
     /// The sending end of `events` of every shard, this one included.
     pub shards: Vec<UnboundedSender<Event>>,
+    /// Other brokers, if there are any.
+    pub peers: Option<Arc<Peers>>,
+    /// What its lines in the log begin with.
+    pub label: String,
     /// Disk operations.
     pub disk: Executor,
     /// CPU jobs.
@@ -208,6 +213,7 @@ impl Loop {
         for event in events.drain(..) {
             match event {
                 Event::Input(input) => self.shard.handle(now, input, out),
+                Event::Peer(datagram, _room) => self.shard.handle(now, Input::Peer(datagram), out),
                 Event::Accepted(stream, place) => self.accept(now, stream, place, out),
             }
         }
@@ -417,6 +423,16 @@ impl Loop {
             // A shard that is gone has taken the process with it.
             let _ = self.lanes.shards[usize::from(to.0)].send(Event::Input(input));
         }
+        for datagram in out.peers.drain(..) {
+            if datagram.to.node == self.config.node {
+                if let Some(to) = datagram.receiver(self.config.quorum()) {
+                    let input = Input::Peer(Box::new(datagram));
+                    let _ = self.lanes.shards[usize::from(to.0)].send(Event::Input(input));
+                }
+            } else if let Some(peers) = &self.lanes.peers {
+                peers.send(datagram);
+            }
+        }
         self.answer(out);
         for note in out.notes.drain(..) {
             if note == Note::Ready {
@@ -424,7 +440,7 @@ impl Loop {
                 let _ = self.lanes.ready.send(self.me);
             }
             if let Some(text) = notes::text(&self.config, &note) {
-                log(notes::level(&note), &text);
+                log(notes::level(&note), &format!("{}{text}", self.lanes.label));
             }
         }
         out.halt.take()

@@ -26,6 +26,13 @@ const JOURNAL_BYTES: (u64, u64) = (128 << 10, 64 << 30);
 /// `check`
 pub fn check(data: &Path) -> Result<(), Failure> {
     let (folder, bad_stamp) = Folder::look(data).map_err(Failure::failed)?;
+    if folder.stamp.owner().is_some() {
+        // Its core would wait for peers before it served anything.
+        return Err(Failure::failed(format!(
+            "{}: the folder of a cluster's broker cannot be checked yet; `seedlog inspect` reads its files",
+            data.display()
+        )));
+    }
     let shards = folder.shards_to_run(1).map_err(Failure::failed)?;
     let config = |shard: seedlog_core::ids::ShardId, running| {
         broker::config(&folder, shard.0, (shards, running), JOURNAL_BYTES)

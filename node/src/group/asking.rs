@@ -6,8 +6,9 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded;
 
-use crate::blocking::{ok, patiently, Client, Failure};
-use crate::commands::{offsets, one_topic, topic_ref, unexpected, LATEST};
+use crate::blocking::{ok, patiently, unexpected, Failure};
+use crate::commands::{offsets, one_topic, topic_ref, LATEST};
+use crate::routing::Client;
 
 /// An offset for each of some partitions, by topic and index.
 pub type Offsets = BTreeMap<(String, i32), i64>;
@@ -94,22 +95,7 @@ impl From<DescribedGroup> for Described {
     }
 }
 
-/// Wait until the group has a coordinator, which is the one broker that there is. The first such question makes
-/// `__consumer_offsets`.
-pub fn find_coordinator(client: &mut Client, group: &str) -> Result<(), Failure> {
-    let request = Request::FindCoordinator(FindCoordinatorRequest {
-        keys: vec![group.to_string()],
-        ..FindCoordinatorRequest::default()
-    });
-    let what = format!("coordinator of group {group}");
-    patiently(|| match client.call_anew(&request)? {
-        Response::FindCoordinator(response) => (response.coordinators.iter())
-            .try_for_each(|it| ok(it.error, &what, it.error_message.as_deref())),
-        other => unexpected(&other),
-    })
-}
-
-/// All groups, in the order of their ids.
+/// The groups that one broker coordinates, in the order of their ids.
 pub fn list(client: &mut Client) -> Result<Vec<ListedGroup>, Failure> {
     let request = Request::ListGroups(ListGroupsRequest::default());
     let mut groups = patiently(|| match client.call(&request)? {

@@ -11,10 +11,11 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
 
 use super::asking::{self, Offsets};
-use crate::blocking::{ok, patiently, Client, Failure};
-use crate::commands::{offsets, one_topic, unexpected, LATEST};
+use crate::blocking::{ok, patiently, unexpected, Failure};
+use crate::commands::{offsets, one_topic, LATEST};
 use crate::operator::tell;
 use crate::place::Place;
+use crate::routing::Client;
 
 /// How long it may take to give partitions up: Kafka's `max.poll.interval.ms`.
 const REBALANCE_MS: i32 = 300_000;

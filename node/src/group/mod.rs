@@ -10,8 +10,9 @@ use clap::Subcommand;
 use seedlog_core::api::{DeleteGroupsRequest, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 
-use crate::blocking::{ok, patiently, Client, Failure, Target};
-use crate::commands::{say, unexpected};
+use crate::blocking::{ok, patiently, unexpected, Failure, Target};
+use crate::commands::say;
+use crate::routing::Client;
 use asking::Described;
 
 /// What can be done with groups.
@@ -54,7 +55,14 @@ pub fn run(command: &Group) -> Result<(), Failure> {
 }
 
 fn list(target: &Target) -> Result<(), Failure> {
-    for group in asking::list(&mut Client::connect(&target.bootstrap)?)? {
+    let client = &mut Client::connect(&target.bootstrap)?;
+    let mut groups = asking::list(client)?;
+    for broker in client.brokers()? {
+        groups.extend(asking::list(&mut Client::connect(&broker)?)?);
+    }
+    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    groups.dedup_by(|a, b| a.group_id == b.group_id);
+    for group in groups {
         let (id, kind, state) = (group.group_id.escape_debug(), group.group_type, group.state);
         say(&format!("{id}\t{kind}\t{state}"))?;
     }
@@ -69,7 +77,7 @@ fn not_found(name: &str) -> Failure {
 
 fn describe(target: &Target, name: &str, why: bool) -> Result<(), Failure> {
     let client = &mut Client::connect(&target.bootstrap)?;
-    asking::find_coordinator(client, name)?;
+    client.find_coordinator(name)?;
     let group = asking::describe_one(client, name, why)?.ok_or_else(|| not_found(name))?;
     let committed = asking::committed_by(client, name)?;
     let owners: BTreeMap<_, _> = (group.members.iter())
@@ -126,7 +134,7 @@ fn tell_members(group: &Described, why: bool) -> Result<(), Failure> {
 
 fn remove(target: &Target, name: &str) -> Result<(), Failure> {
     let client = &mut Client::connect(&target.bootstrap)?;
-    asking::find_coordinator(client, name)?;
+    client.find_coordinator(name)?;
     let request = Request::DeleteGroups(DeleteGroupsRequest {
         groups: vec![name.to_string()],
     });

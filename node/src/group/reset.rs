@@ -6,9 +6,10 @@ use clap::{ArgGroup, Args};
 use seedlog_core::error_code::ErrorCode;
 
 use super::asking::{self, Offsets};
-use crate::blocking::{Client, Failure, Target};
+use crate::blocking::{Failure, Target};
 use crate::commands::{offsets, only, say, EARLIEST, LATEST};
 use crate::place::Place;
+use crate::routing::Client;
 
 /// What to reset, and to where.
 #[derive(Args, Debug)]
@@ -48,7 +49,7 @@ pub fn reset(options: &Reset) -> Result<(), Failure> {
         &mut Client::connect(&options.target.bootstrap)?,
         &options.name,
     );
-    asking::find_coordinator(client, name)?;
+    client.find_coordinator(name)?;
     if asking::describe_one(client, name, false)?.is_some_and(|it| !it.members.is_empty()) {
         return Err(has_members(name));
     }

@@ -1,6 +1,7 @@
 //! The metrics of groups, asked of the broker as any client would. Nothing is kept between scrapes.
 //!
-//! FindCoordinator is never sent: it would make `__consumer_offsets`.
+//! FindCoordinator is never sent: it would make `__consumer_offsets`. So a broker of a cluster tells of the groups that
+//! it coordinates, and asks the leaders where their partitions end.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -10,8 +11,9 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-use crate::blocking::{Client, Failure};
+use crate::blocking::Failure;
 use crate::group::asking;
+use crate::routing::Client;
 
 /// Groups in one request, so that its answer stays small.
 const GROUPS_AT_ONCE: usize = 100;

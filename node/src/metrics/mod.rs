@@ -156,7 +156,7 @@ impl Port {
             (
                 "shards",
                 self.health.serves.load(Relaxed),
-                "they recover, or partitions move",
+                "they recover, partitions move, or the cluster forms",
             ),
             (
                 "shutdown",

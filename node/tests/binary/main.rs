@@ -1,6 +1,7 @@
 //! The binary as its user meets it: one owner per folder, clean stops, refusals that touch nothing.
 
 mod check;
+mod cluster;
 mod commands;
 mod formats;
 mod groups;

@@ -81,8 +81,21 @@ pub fn start(data: &Path) -> Broker {
 }
 
 pub fn started(command: &mut Command) -> Broker {
-    let mut process = command.stdout(Stdio::piped()).spawn().expect("started");
-    let watched = watch(&process);
+    ready(spawned(command))
+}
+
+/// A broker that has no address before it is [`ready`].
+pub fn spawned(command: &mut Command) -> Broker {
+    let process = command.stdout(Stdio::piped()).spawn().expect("started");
+    Broker {
+        address: String::new(),
+        _watched: watch(&process),
+        process,
+    }
+}
+
+pub fn ready(mut broker: Broker) -> Broker {
+    let process = &mut broker.process;
     let mut line = String::new();
     let out = process.stdout.as_mut().expect("piped");
     BufReader::new(out).read_line(&mut line).expect("a line");
@@ -96,11 +109,8 @@ pub fn started(command: &mut Command) -> Broker {
         }
         panic!("not ready: {line}{told}")
     });
-    Broker {
-        address: address.into(),
-        process,
-        _watched: watched,
-    }
+    broker.address = address.into();
+    broker
 }
 
 pub fn client(broker: &Broker, args: &[&str]) -> String {

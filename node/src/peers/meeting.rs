@@ -1,0 +1,162 @@
+//! How a connection between brokers begins: each end says who it is, and proves that it has the cluster key.
+//!
+//! The dialer's hello, the listener's, the dialer's proof, the listener's. A proof is an HMAC-SHA256 of the prover's
+//! role and both hellos, so it can be neither replayed nor reflected. What follows is neither encrypted nor signed.
+
+use std::time::Duration;
+use std::{fmt, io};
+
+use bytes::{BufMut, Bytes};
+use hmac::{Hmac, KeyInit, Mac};
+use rustix::net::sockopt;
+use seedlog_core::codec::Malformed;
+use seedlog_core::ids::{NodeId, Uuid};
+use seedlog_net::peer::{frame_len, Hello, HEAD_LEN, HELLO_BYTES_MAX};
+use sha2::Sha256;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+/// How long a meeting may take.
+pub const MET_WITHIN: Duration = Duration::from_secs(5);
+/// An idle connection is probed so often.
+const PROBED_EVERY: Duration = Duration::from_secs(1);
+const PROOF_LEN: usize = 32;
+const DIALER: &[u8] = b"seedlog dialer";
+const LISTENER: &[u8] = b"seedlog listener";
+const OTHER_KEY: &str = "its cluster key is not this broker's";
+
+/// The secret that a cluster's brokers share; empty if they have none.
+#[derive(Clone, Default)]
+pub struct Key(pub Vec<u8>);
+
+impl fmt::Debug for Key {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("Key")
+    }
+}
+
+/// Who a broker is among its peers.
+#[derive(Clone, Debug)]
+pub struct Identity {
+    /// The broker.
+    pub node: NodeId,
+    /// Its cluster.
+    pub cluster: Uuid,
+    /// All brokers in rising order, and where each listens for peers.
+    pub voters: Vec<(NodeId, String)>,
+    /// What they share.
+    pub key: Key,
+}
+
+/// The other end is at fault, and not the network: an operator should hear of it.
+pub fn refusal(why: impl Into<String>) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why.into())
+}
+
+/// It is a [`refusal`].
+pub fn is_refusal(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::InvalidData
+}
+
+/// The [`refusal`] of bytes.
+pub fn malformed(why: Malformed) -> io::Error {
+    refusal(why.0)
+}
+
+/// The next frame, of so many bytes at most.
+pub async fn read_frame(stream: &mut (impl AsyncRead + Unpin), most: usize) -> io::Result<Bytes> {
+    let mut head = [0; HEAD_LEN];
+    stream.read_exact(&mut head).await?;
+    let len = frame_len(&head, most).map_err(malformed)?;
+    let mut frame = Vec::with_capacity(len).limit(len);
+    frame.put_slice(&head);
+    while frame.has_remaining_mut() {
+        if stream.read_buf(&mut frame).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+    Ok(frame.into_inner().into())
+}
+
+/// Have the system end a connection whose other end takes nothing for three seconds. TCP alone would try for a
+/// quarter of an hour, ever more seldom, and so stay silent long after a network has healed.
+fn watch(stream: &TcpStream) -> io::Result<()> {
+    sockopt::set_socket_keepalive(stream, true)?;
+    sockopt::set_tcp_keepidle(stream, PROBED_EVERY)?;
+    sockopt::set_tcp_keepintvl(stream, PROBED_EVERY)?;
+    #[cfg(target_os = "linux")]
+    sockopt::set_tcp_user_timeout(stream, 3_000)?;
+    stream.set_nodelay(true)
+}
+
+impl Identity {
+    /// The voters' ids.
+    pub fn ids(&self) -> Vec<NodeId> {
+        self.voters.iter().map(|(node, _)| *node).collect()
+    }
+
+    fn hello(&self, to: NodeId, is_bulk: bool) -> io::Result<Hello> {
+        let mut challenge = Uuid::ZERO;
+        getrandom::fill(&mut challenge.0).map_err(|e| io::Error::other(e.to_string()))?;
+        Ok(Hello {
+            cluster: self.cluster,
+            voters: self.ids(),
+            from: self.node,
+            to,
+            is_bulk,
+            has_key: !self.key.0.is_empty(),
+            challenge,
+        })
+    }
+
+    fn proof(&self, role: &[u8], [first, second]: &[Bytes; 2]) -> Hmac<Sha256> {
+        let mac = Hmac::<Sha256>::new_from_slice(&self.key.0).expect("a key may have any length");
+        mac.chain_update(role)
+            .chain_update(first)
+            .chain_update(second)
+    }
+
+    /// The dialer's part.
+    pub async fn call(&self, stream: &mut TcpStream, to: NodeId, is_bulk: bool) -> io::Result<()> {
+        watch(stream)?;
+        let ours = self.hello(to, is_bulk)?;
+        stream.write_all(&ours.encode()).await?;
+        let hellos = [ours.encode(), read_frame(stream, HELLO_BYTES_MAX).await?];
+        let theirs = Hello::decode(hellos[1].clone()).map_err(malformed)?;
+        if let Some(why) = ours.mismatch(&theirs) {
+            return Err(refusal(why));
+        }
+        stream
+            .write_all(&self.proof(DIALER, &hellos).finalize().into_bytes())
+            .await?;
+        let mut proof = [0; PROOF_LEN];
+        stream.read_exact(&mut proof).await?;
+        let proven = self.proof(LISTENER, &hellos).verify_slice(&proof);
+        proven.map_err(|_| refusal(OTHER_KEY))
+    }
+
+    /// The listener's part. Returns what the dialer has said, and proven.
+    pub async fn answer(&self, stream: &mut TcpStream) -> io::Result<Hello> {
+        watch(stream)?;
+        let first = read_frame(stream, HELLO_BYTES_MAX).await?;
+        let theirs = Hello::decode(first.clone()).map_err(malformed)?;
+        let ours = self.hello(theirs.from, theirs.is_bulk)?;
+        let hellos = [first, ours.encode()];
+        // Also to one that is refused, whose log then says why.
+        stream.write_all(&hellos[1]).await?;
+        if let Some(why) = ours.mismatch(&theirs) {
+            return Err(refusal(why));
+        }
+        let mut proof = [0; PROOF_LEN];
+        stream.read_exact(&mut proof).await?;
+        if self.proof(DIALER, &hellos).verify_slice(&proof).is_err() {
+            // A true proof would let a stranger try keys at home.
+            stream.write_all(&[0; PROOF_LEN]).await?;
+            return Err(refusal(OTHER_KEY));
+        }
+        stream
+            .write_all(&self.proof(LISTENER, &hellos).finalize().into_bytes())
+            .await?;
+        Ok(theirs)
+    }
+}

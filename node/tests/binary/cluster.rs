@@ -1,0 +1,154 @@
+//! Three brokers, as three processes and as one, and the command line against them.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use crate::process::*;
+
+/// Peers' ports must be known before they start, so this process takes a loopback address of its own.
+fn address(port: usize) -> String {
+    let [_, a, b, c] = std::process::id().to_be_bytes();
+    format!("127.{}.{b}.{c}:{port}", a + 1)
+}
+
+/// One of three brokers whose peers' ports follow `ports`.
+fn member(data: &Path, ports: usize, id: usize, more: &str) -> Command {
+    let voters = [1, 2, 3]
+        .map(|id| format!("{id}@{}", address(ports + id)))
+        .join(",");
+    let mut command = Command::new(SEEDLOG);
+    command.args(words(&format!(
+        "start --node-id {id} --listen 127.0.0.1:0 --peer-listen {} --voters {voters} \
+         --journal-initial-bytes 128KiB --config offsets.topic.num.partitions=2 {more}",
+        address(ports + id)
+    )));
+    command.arg("--data").arg(data);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
+/// What follows these words in the next line of its log that has them.
+fn logged(process: &mut Child, words: &str) -> String {
+    // No byte of a later line is taken.
+    let log = BufReader::with_capacity(1, process.stderr.as_mut().expect("piped"));
+    let mut lines = log.lines().map_while(Result::ok);
+    lines
+        .find_map(|line| Some(line.split_once(words)?.1.into()))
+        .expect(words)
+}
+
+fn scraped(broker: &mut Broker) -> String {
+    let at = logged(&mut broker.process, "metrics are at http://").replace("/metrics", "");
+    let (mut stream, mut text) = (TcpStream::connect(at).expect("connected"), String::new());
+    stream
+        .write_all(b"GET /metrics HTTP/1.0\r\n\r\n")
+        .expect("sent");
+    stream.read_to_string(&mut text).expect("read");
+    assert!(text.contains("200 OK"), "{text}");
+    text
+}
+
+fn produce(broker: &Broker, numbers: std::ops::Range<u32>) {
+    let lines = String::from_iter(numbers.map(|n| format!("{n}:{n}\n")));
+    client_with(
+        broker,
+        &words("produce t --key-separator :"),
+        lines.as_bytes(),
+    );
+}
+
+fn consumed(broker: &Broker, more: &str) -> Vec<u32> {
+    let told = client(broker, &words(&format!("consume t --until-end{more}")));
+    let mut numbers = Vec::from_iter(told.lines().map(|line| line.parse::<u32>().expect(line)));
+    numbers.sort();
+    numbers
+}
+
+#[test]
+fn records_and_a_group_outlive_a_killed_leader() {
+    let data = folder("cluster");
+    let each = [1, 2, 3].map(|id| {
+        let more = format!("--cluster-id test --format-if-empty --metrics-port 0 --shards {id}");
+        spawned(&mut member(&data.join(id.to_string()), 7100, id, &more))
+    });
+    let mut brokers = Vec::from(each.map(ready));
+    client(
+        &brokers[0],
+        &words("topic create t --partitions 3 --replication-factor 3"),
+    );
+    produce(&brokers[1], 0..100);
+    assert_eq!(consumed(&brokers[2], " -g g"), Vec::from_iter(0..100));
+    for broker in &brokers {
+        assert_eq!(client(broker, &words("group ls")), "g\tconsumer\tEmpty\n");
+    }
+    let metrics = String::from_iter(brokers.iter_mut().map(scraped));
+    assert_eq!(
+        metrics.matches("seedlog_group_lag{").count(),
+        3,
+        "{metrics}"
+    );
+    let told = until(
+        || client(&brokers[0], &words("topic describe t")),
+        |told| told.matches(',').count() == 3 * 4,
+    );
+    let leader = (1..=3).position(|id| told.contains(&format!("  0  leader={id} ")));
+    assert_eq!(
+        stop(&mut brokers.remove(leader.expect(&told)), "-KILL"),
+        None
+    );
+    produce(&brokers[0], 100..200);
+    assert_eq!(consumed(&brokers[1], ""), Vec::from_iter(0..200));
+    assert_eq!(consumed(&brokers[0], " -g g"), Vec::from_iter(100..200));
+    for broker in &mut brokers {
+        assert_eq!(stop(broker, "-TERM"), Some(0));
+    }
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn three_in_one_process_come_back_with_another_number_of_shards() {
+    let data = folder("three");
+    for (life, shards) in [(0, "2"), (1, "1")] {
+        let mut all = started(dev(&data).args(["--brokers", "3", "--shards", shards]));
+        produce(&all, 10 * life..10 * life + 10);
+        assert_eq!(consumed(&all, ""), Vec::from_iter(0..10 * life + 10));
+        assert_eq!(stop(&mut all, "-TERM"), Some(0));
+    }
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn a_broker_says_what_it_waits_for_and_its_folder_is_nobody_elses() {
+    let data = folder("forming");
+    let first = data.join("1");
+    let refusal = |id, more| refused(&output_of(&mut member(&first, 7200, id, more)));
+    assert!(refusal(1, "--cluster-id a").contains("--format-if-empty"));
+    assert!(refusal(1, "--cluster-id a --voters 4@10.0.0.1:1").contains("--cluster-key-file"));
+    let mut one = spawned(&mut member(
+        &first,
+        7200,
+        1,
+        "--cluster-id a --format-if-empty",
+    ));
+    assert!(logged(&mut one.process, "waits for broker 2").contains("broker 3"));
+    let stranger = spawned(&mut member(
+        &data.join("2"),
+        7200,
+        2,
+        "--cluster-id b --format-if-empty",
+    ));
+    logged(&mut one.process, "is refused: its cluster id");
+    assert_eq!(stop(&mut one, "-TERM"), Some(0));
+    drop(stranger);
+    for told in [
+        refusal(2, "--cluster-id a"),
+        refusal(1, "--cluster-id b"),
+        refused(&output_of(&mut dev(&first))),
+    ] {
+        assert!(told.contains("belongs to broker 1 of cluster"), "{told}");
+    }
+    fs::remove_dir_all(&data).expect("removed");
+}
