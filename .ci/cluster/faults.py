@@ -1,0 +1,148 @@
+"""Three brokers that fail in turn under a producer and a group. Times are printed, and never judged."""
+import atexit
+import itertools
+import logging
+import os
+import shutil
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+from broker import Broker, bound, free_port, wait_until
+from history import broken, reject_doctored
+from traffic import IMPATIENT, PARTITIONS, RATE, TOPIC, Traffic
+
+NODES = (1, 2, 3)
+FAULTS = ("kill -9", "SIGSTOP", "SIGTERM", "wipe")
+
+
+class Voter(Broker):
+    """Its start does not wait: none is ready without the others."""
+
+    def __init__(self, binary, root, node, ports):
+        self.binary, self.node, self.folder = binary, node, os.path.join(root, str(node))
+        self.addr, peer = (f"127.0.0.1:{port}" for port in ports[node])
+        voters = ",".join(f"{it}@127.0.0.1:{ports[it][1]}" for it in NODES)
+        self.options = ["--node-id", str(node), "--data", self.path("data"), "--listen", self.addr,
+                        "--peer-listen", peer, "--voters", voters, "--cluster-id", root, "--format-if-empty",
+                        "--cluster-key-file", os.path.join(root, "key"), "--shards", str(node),
+                        "--config", "group.initial.rebalance.delay.ms=0"]
+        os.makedirs(self.folder)
+        self.start()
+
+    def start(self):
+        with open(self.path("out"), "wb") as out, open(self.path("err"), "ab") as err:
+            self.process = subprocess.Popen(
+                bound([self.binary, "start", *self.options]), stdin=subprocess.DEVNULL, stdout=out, stderr=err)
+        atexit.register(self.process.kill)
+
+    def topic(self, *words):
+        return subprocess.run([self.binary, "topic", *words, "-b", self.addr], capture_output=True, text=True)
+
+    def partitions(self, topic):
+        """Leader, epoch, replicas and ISR of each, as this very broker knows them; none if it cannot tell."""
+        rows = [line.split()[1:] for line in self.topic("describe", topic).stdout.splitlines() if "leader=" in line]
+        rows = [dict(word.split("=") for word in row) for row in rows]
+        return [(int(it["leader"]), it["epoch"], it["replicas"].split(","), it["isr"].split(",")) for it in rows]
+
+
+def settled_leaders(brokers):
+    """The topic's leaders, once all brokers agree that every ISR is full and led by its preferred replica."""
+    if not all([it.is_ready() for it in brokers]):
+        return None
+    for topic in ("__consumer_offsets", TOPIC):
+        first, *others = (it.partitions(topic) for it in brokers)
+        whole = all(len(isr) == len(NODES) and str(leader) == replicas[0] for leader, _, replicas, isr in first)
+        if not (first and whole and all(it == first for it in others)):
+            return None
+    return [leader for leader, *_ in first]
+
+
+def suffer(fault, victim, brokers, traffic):
+    """Returns the stall on the victim's partitions as it goes, and on all as it comes back."""
+    what = f"after {fault} of broker {victim.node}"
+    leaders = traffic.wait_until("full ISRs", lambda: settled_leaders(brokers))
+    logging.info("%s of broker %d", fault, victim.node)
+    began = time.monotonic()
+    if fault == "SIGSTOP":
+        victim.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, victim.process.pid, os.WSTOPPED)
+    else:
+        victim.stop(signal.SIGTERM if fault == "SIGTERM" else signal.SIGKILL)
+    traffic.goes_on(what)
+    away = traffic.stall([index for index in PARTITIONS if leaders[index] == victim.node], began)
+    traffic.is_read(what)
+    if fault == "wipe":
+        shutil.rmtree(victim.path("data"))
+    logging.info("broker %d comes back", victim.node)
+    began = time.monotonic()
+    if fault == "SIGSTOP":
+        victim.process.send_signal(signal.SIGCONT)
+    else:
+        victim.start()
+    traffic.wait_until(f"full ISRs {what}", lambda: settled_leaders(brokers))
+    traffic.goes_on(f"{what} and its return")
+    return away, traffic.stall(PARTITIONS, began)
+
+
+def found(binary, root):
+    with open(os.path.join(root, "key"), "w") as key:
+        key.write(os.urandom(16).hex())
+    free = set()
+    while len(free) < 2 * len(NODES):
+        free.add(free_port())
+    ports = {node: (free.pop(), free.pop()) for node in NODES}
+    began = time.monotonic()
+    brokers = [Voter(binary, root, node, ports) for node in NODES]
+    wait_until("a cluster", lambda: all([it.is_ready() for it in brokers]))
+    print(f"   three fresh brokers are ready in {time.monotonic() - began:.2f} s")
+    # An election may make the answer a maybe.
+    create = ("create", TOPIC, "--partitions", str(len(PARTITIONS)), "--replication-factor", "3")
+    wait_until("the topic", lambda: "TOPIC_ALREADY_EXISTS" in brokers[0].topic(*create).stderr)
+    return brokers
+
+
+def story(binary, root, seconds):
+    end = time.monotonic() + seconds
+    brokers = found(binary, root)
+    traffic, stalls = Traffic(",".join(it.addr for it in brokers)), {}
+    try:
+        traffic.goes_on("at first")
+        traffic.is_read("at first")
+        # Four faults and three brokers: twelve rounds have every pair.
+        for fault, victim in zip(itertools.cycle(FAULTS), itertools.cycle(brokers)):
+            stalls.setdefault(fault, []).append(suffer(fault, victim, brokers, traffic))
+            if len(stalls) == len(FAULTS) and time.monotonic() > end:
+                break
+        histories = traffic.finish()
+    finally:
+        traffic.runs = False
+    for it in brokers:
+        it.stop(signal.SIGTERM)
+    for index, history in enumerate(histories):
+        assert len(history.acked) == history.sent, f"{TOPIC}/{index}: {len(history.acked)} of {history.sent} acknowledged"
+        assert not broken(history), f"{TOPIC}/{index}: {broken(history)}"
+    print(f"   {sum(it.sent for it in histories)} records, {RATE} a second and partition; clients with {IMPATIENT}")
+    for fault, pairs in stalls.items():
+        away, back = (f"median {statistics.median(it):.2f} s, worst {max(it):.2f} s" for it in zip(*pairs))
+        print(f"   {fault:7} | {len(pairs)} times | stall: {away} | at its return: {back} | held")
+    print(f"   {reject_doctored(histories[0])} doctored histories are rejected")
+
+
+def main():
+    root = tempfile.mkdtemp(prefix="seedlog-cluster-")
+    logging.basicConfig(filename=os.path.join(root, "clients"), level=logging.INFO, format="%(asctime)s %(message)s")
+    try:
+        story(os.path.abspath(sys.argv[1]), root, float(sys.argv[2]))
+    except BaseException:
+        subprocess.run(["tail", "-n", "20", "clients", *(f"{node}/err" for node in NODES)], cwd=root)
+        print(f"   folders and logs are kept in {root}", flush=True)
+        raise
+    shutil.rmtree(root)
+
+
+if __name__ == "__main__":
+    main()

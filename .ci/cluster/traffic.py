@@ -1,0 +1,122 @@
+"""An idempotent producer and the members of a group, which write down what they see."""
+import logging
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+
+from broker import wait_until
+from history import History
+
+TOPIC = "faults"
+PARTITIONS = range(6)
+RATE = 200  # records a second and partition
+# With librdkafka's defaults a client waits a minute for a paused broker, and up to 10 s before it dials one again.
+IMPATIENT = {"socket.timeout.ms": 1500, "socket.connection.setup.timeout.ms": 1500,
+             "topic.metadata.refresh.interval.ms": 500, "reconnect.backoff.max.ms": 200}
+
+
+def settings(bootstrap):
+    return {"bootstrap.servers": bootstrap, "logger": logging.getLogger("clients"), **IMPATIENT}
+
+
+class Traffic:
+    def __init__(self, bootstrap):
+        self.settings = settings(bootstrap)
+        self.histories = [History() for _ in PARTITIONS]
+        self.times = [[] for _ in PARTITIONS]  # when each record was sent, and acknowledged
+        self.failures = []
+        self.sends = self.runs = True
+        pool = ThreadPoolExecutor(3)
+        self.jobs = [pool.submit(job) for job in (self.produce, self.take_part, self.take_part)]
+
+    def wait_until(self, what, condition):
+        """A client's own failure is told rather than the wait that it brings about."""
+        def look():
+            for job in self.jobs:
+                if job.done():
+                    job.result()
+            assert not self.failures, f"records were given up: {self.failures[:3]}"
+            return condition()
+        return wait_until(what, look, 120)
+
+    def produce(self):
+        producer = Producer({**self.settings, "enable.idempotence": True, "acks": "all"})
+        due = time.monotonic()
+        while self.sends and self.runs:
+            now = time.monotonic()
+            if now >= due:
+                due += 1 / RATE
+                for index, history in enumerate(self.histories):
+                    producer.produce(TOPIC, b"%0100d" % history.sent, partition=index,
+                                     on_delivery=lambda error, message, at=now: self.delivered(error, message, at))
+                    history.sent += 1
+            producer.poll(0)
+            time.sleep(max(0, due - time.monotonic()))
+        while self.runs and producer.flush(0.1):
+            pass
+
+    def delivered(self, error, message, sent_at):
+        if error:
+            return self.failures.append(error)
+        self.histories[message.partition()].acked.append((message.offset(), int(message.value())))
+        self.times[message.partition()].append((sent_at, time.monotonic()))
+
+    def consumer(self, more):
+        return Consumer({**self.settings, "group.id": "readers", "auto.offset.reset": "earliest",
+                         "fetch.wait.max.ms": 100, **more})
+
+    def take_part(self):
+        consumer = self.consumer({"session.timeout.ms": 6000, "heartbeat.interval.ms": 500, "auto.commit.interval.ms": 200})
+        turns = {}
+
+        def given(_, partitions):
+            for it in partitions:
+                turns[it.partition] = []
+                self.histories[it.partition].turns.append(turns[it.partition])
+
+        consumer.subscribe([TOPIC], on_assign=given)
+        while self.runs:
+            message = consumer.poll(0.1)
+            if message is not None and message.error():
+                logging.warning("a member: %s", message.error())
+            elif message is not None:
+                turns[message.partition()].append((message.offset(), int(message.value())))
+        consumer.close()
+
+    def goes_on(self, what):
+        """Wait until each partition has acknowledged a record that is not sent yet."""
+        now = time.monotonic()
+        self.wait_until(f"acknowledgements {what}", lambda: all(it and it[-1][0] > now for it in self.times))
+
+    def is_read(self, what):
+        """Wait until the group has come as far as is acknowledged now."""
+        for history, (last, _) in [(it, it.acked[-1]) for it in self.histories]:
+            self.wait_until(f"the group {what}", lambda: any(turn and turn[-1][0] >= last for turn in history.turns))
+
+    def stall(self, partitions, since):
+        """The longest that a record of these has waited."""
+        return max(acked - sent for index in partitions for sent, acked in self.times[index] if acked >= since)
+
+    def finish(self):
+        """End the clients, and read the logs. Returns the histories."""
+        self.sends = False
+        self.wait_until("the last acknowledgement", self.jobs[0].done)
+        self.is_read("at the end")
+        self.runs = False
+        self.wait_until("the members' end", lambda: all(job.done() for job in self.jobs))
+        reader = self.consumer({"enable.auto.commit": False, "enable.partition.eof": True})
+        reader.assign([TopicPartition(TOPIC, index, 0) for index in PARTITIONS])
+        unread = set(PARTITIONS)
+
+        def read():
+            for message in reader.consume(10_000, 0.1):
+                if not message.error():
+                    self.histories[message.partition()].log.append((message.offset(), int(message.value())))
+                elif message.error().code() == KafkaError._PARTITION_EOF:
+                    unread.discard(message.partition())
+            return not unread
+
+        self.wait_until("the logs' ends", read)
+        reader.close()
+        return self.histories
