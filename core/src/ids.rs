@@ -26,6 +26,11 @@ pub struct WorkId(pub u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub i32);
 
+impl NodeId {
+    /// Nobody.
+    pub const NONE: NodeId = NodeId(-1);
+}
+
 /// 128-bit identity: topic ids, cluster id, directory id. All zeros means "none" (Kafka's ZERO_UUID).
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Uuid(pub [u8; 16]);

@@ -14,6 +14,8 @@
 //! | `asks/` | what is asked of partitions hosted here, until it is answered |
 //! | `storage/` | the logs of a shard, its journal and checkpoint log, and what is durable |
 //! | `partition/` | a replica: a log, its role, and the rule that moves the high watermark (`partition/role.rs`) |
+//! | `replication/` | followers pull their leaders' logs, and who is in sync (`replication/isr.rs`) |
+//! | `quorum/` | a cluster's brokers elect a controller (`quorum/election.rs`), register with it and pass requests on |
 //! | `ledger/` | state that is the fold of a log: loading by leader epoch, answers that wait for their commit |
 //! | `metadata/` | the first ledger: records, the image they make, the controller's decisions |
 //! | `group/` | the second ledger: consumer groups of both protocols, and their offsets |
@@ -78,6 +80,8 @@ pub mod log;
 pub mod metadata;
 pub mod partition;
 pub mod pools;
+mod quorum;
+mod replication;
 pub mod seed;
 pub mod shard;
 pub mod storage;

@@ -19,6 +19,8 @@ pub enum Key {
     Ledger = 2,
     /// Soft state of groups.
     Groups = 3,
+    /// A process's incarnation, and its election timeouts.
+    Quorum = 4,
 }
 
 /// The draws of one machine.

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::config::Config;
+use crate::contract::peer::{Address, Datagram, PeerMessage};
 use crate::contract::{Effects, NeighbourMessage};
 use crate::disk::{DiskOp, DiskRequest};
 use crate::ids::{OpId, ShardId};
@@ -45,6 +46,11 @@ impl Turn<'_> {
         for shard in 0..=self.config.running {
             self.tell(ShardId(shard), message.clone());
         }
+    }
+
+    /// Send a datagram to a broker.
+    pub fn send(&mut self, from: Address, to: Address, message: PeerMessage) {
+        self.out.peers.push(Datagram { from, to, message });
     }
 
     /// Ask the disk for something.

@@ -12,6 +12,7 @@
 //! - `room.rs` batches that wait for room in the journal
 
 mod ask;
+mod describing;
 mod epochs;
 mod fetches;
 mod intake;
@@ -153,7 +154,7 @@ impl Asks {
         }
     }
 
-    /// Nobody has the partition.
+    /// The partition is not hosted here.
     pub fn unknown(
         &mut self,
         turn: &mut Turn,
@@ -161,7 +162,10 @@ impl Asks {
         id: PartitionId,
         what: &PartitionRequest,
     ) {
-        let code = ErrorCode::UnknownTopicOrPartition;
+        let code = match turn.image.partition(id) {
+            Some(_) if !turn.config.is_alone() => ErrorCode::NotLeaderOrFollower,
+            _ => ErrorCode::UnknownTopicOrPartition,
+        };
         self.done(turn, at, what.failed(id.index as i32, code, None));
     }
 
@@ -272,7 +276,10 @@ impl Asks {
     /// more than before.
     pub fn visible(&mut self, turn: &mut Turn, id: PartitionId, now: Watermark, moved: bool) {
         self.release(turn, id, now, ErrorCode::NotLeaderOrFollower);
-        if moved && !turn.has_bug(82) {
+        if now.epoch < 0 {
+            let waiting = self.interests.of(id);
+            self.look_again(turn, waiting);
+        } else if moved && !turn.has_bug(82) {
             let due = self.interests.moved(id);
             self.look_again(turn, due);
         }

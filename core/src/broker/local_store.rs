@@ -36,6 +36,10 @@ schema! {
         vote_epoch: i32;
         /// For whom.
         voted_for: NodeId = NodeId(-1);
+        /// The checksum of its cluster's voters; 0 if it is alone. Older builds have left zeros from here on.
+        voters: u32;
+        /// In a cluster: it votes.
+        is_voter: bool;
     }
 
     /// One copy, between magic and version and the checksum at the end of its page.

@@ -8,6 +8,7 @@ mod local_store;
 mod startup;
 mod stopping;
 
+pub(crate) use local_store::Facts;
 pub use local_store::LOCAL_STORE;
 pub(crate) use startup::{Startup, Step};
 pub(crate) use stopping::Stopping;

@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::local_store::{Facts, LocalStore, LOCAL_STORE};
+use crate::config::Config;
 use crate::contract::{NeighbourMessage, Note};
 use crate::disk::DiskResult;
 use crate::ids::{OpId, ShardId};
 use crate::log::Log;
-use crate::metadata::{partitions_max, Image, RegisterBrokerRecord};
+use crate::metadata::{partitions_max, Image, Record, RegisterBrokerRecord};
 use crate::turn::Turn;
 
 /// What a start needs next.
@@ -17,7 +18,9 @@ pub(crate) enum Step {
     /// The metadata log is led in this epoch, and loaded. Nothing is appended before the vote is durable.
     Load(i32),
     /// It is: the epoch begins with this record.
-    Register(RegisterBrokerRecord),
+    Register(Vec<Record>),
+    /// In a cluster, in place of both: it takes part in the quorum, with these facts.
+    Join(Facts),
     /// The broker cannot go on.
     Halt(String),
 }
@@ -79,6 +82,16 @@ impl Startup {
             .map(|reason| format!("{LOCAL_STORE}: {reason}"))
     }
 
+    /// What the local store holds, unless it is being written.
+    pub fn durable(&self) -> Option<Facts> {
+        self.store.facts().filter(|_| self.running().is_none())
+    }
+
+    /// It is to hold these.
+    pub fn store(&mut self, turn: &mut Turn, facts: Facts) {
+        self.store.write(turn, facts);
+    }
+
     /// A shard's journal is open.
     pub fn shard_opened(&mut self, from: ShardId, fresh: bool, holds: bool, seen: i64) {
         self.opened.insert(from, Opened { fresh, holds, seen });
@@ -127,14 +140,20 @@ impl Startup {
                 self.phase = Phase::Over;
                 turn.tell_all(&NeighbourMessage::Reboot);
             }
+            Phase::Voting if !config.is_alone() => {
+                self.phase = Phase::Over;
+                return Some(Step::Join(facts));
+            }
             Phase::Voting if log.is_none() => return Some(Step::Load(facts.vote_epoch)),
             Phase::Voting if image.is_some() => {
                 self.phase = Phase::Over;
-                return Some(Step::Register(RegisterBrokerRecord {
-                    node: config.node,
-                    directory: config.directory_id,
-                    incarnation: facts.incarnation,
-                }));
+                return Some(Step::Register(vec![Record::RegisterBroker(
+                    RegisterBrokerRecord {
+                        node: config.node,
+                        directory: config.directory_id,
+                        incarnation: facts.incarnation,
+                    },
+                )]));
             }
             Phase::Rehoming(_) | Phase::Voting | Phase::Over => {}
         }
@@ -145,6 +164,7 @@ impl Startup {
         if let Some(reason) = self
             .what_is_lost(turn, log)
             .filter(|_| !turn.config.knobs.lost_is_new)
+            .or_else(|| what_cannot_change(turn.config, self.store.facts()?))
         {
             return Some(Step::Halt(reason));
         }
@@ -158,7 +178,7 @@ impl Startup {
             return None;
         }
         self.phase = Phase::Checking;
-        match log {
+        match log.filter(|_| turn.config.is_alone()) {
             Some(_) => Some(Step::Load(
                 self.store.facts().unwrap_or_default().vote_epoch + 1,
             )),
@@ -204,6 +224,7 @@ impl Startup {
         let new = Facts {
             journals: shards,
             home: shards,
+            voters: voters_checksum(turn.config),
             ..Facts::default()
         };
         let mut facts = self.store.facts().unwrap_or(new);
@@ -215,17 +236,20 @@ impl Startup {
                  shards, or with a larger --journal-max-bytes"
             )));
         }
-        if self.tell_shards_ahead(turn, image.offset()) {
+        // In a cluster shards are told of no metadata before this start's registration.
+        if turn.config.is_alone() && self.tell_shards_ahead(turn, image.offset()) {
             return None;
         }
         if at_home {
             self.phase = Phase::Voting;
             facts.incarnation += 1;
-            (facts.vote_epoch, facts.voted_for) = (facts.vote_epoch + 1, turn.config.node);
+            if turn.config.is_alone() {
+                (facts.vote_epoch, facts.voted_for) = (facts.vote_epoch + 1, turn.config.node);
+            }
         } else {
             self.phase = Phase::BeforeRehoming;
             turn.out.notes.push(Note::Resharding);
-            if !turn.has_bug(413) {
+            if !turn.has_bug(413) && turn.config.is_alone() {
                 (facts.journals, facts.home) = (running, 0);
             }
         }
@@ -246,4 +270,28 @@ impl Startup {
         });
         self.opened.len() < before
     }
+}
+
+fn voters_checksum(config: &Config) -> u32 {
+    crc32c::crc32c(&Vec::from_iter(
+        config.voters.iter().flat_map(|it| it.0.to_be_bytes()),
+    ))
+}
+
+/// Why a folder with these facts cannot start with this config.
+fn what_cannot_change(config: &Config, facts: Facts) -> Option<String> {
+    let why = match facts.voters {
+        // A majority of other voters need not know what these have committed.
+        0 if !config.is_alone() => {
+            "is that of a broker that is alone, and cannot join a cluster".into()
+        }
+        voters if voters != voters_checksum(config) => "is of a cluster with other voters".into(),
+        // Only what is committed can leave a journal.
+        1.. if facts.home != config.shards => format!(
+            "is of a cluster, and keeps its number of shards: start with --shards {}",
+            facts.home
+        ),
+        _ => return None,
+    };
+    Some(format!("{LOCAL_STORE}: this folder {why}"))
 }

@@ -56,6 +56,20 @@ impl Config {
         self.voters.is_empty()
     }
 
+    /// All brokers, this one too.
+    pub fn brokers(&self) -> &[NodeId] {
+        if self.is_alone() {
+            std::slice::from_ref(&self.node)
+        } else {
+            &self.voters
+        }
+    }
+
+    /// `default.replication.factor`.
+    pub fn default_replicas(&self) -> usize {
+        self.brokers().len().min(3)
+    }
+
     /// The shard of the metadata quorum.
     pub fn quorum(&self) -> ShardId {
         ShardId(self.running)

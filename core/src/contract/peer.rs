@@ -34,9 +34,9 @@ schema! {
         leader: NodeId = NodeId(-1);
         /// Its vote in that epoch. A candidate's is for itself.
         voted_for: NodeId = NodeId(-1);
-        /// It would stand in the next epoch (pre-vote).
-        is_prospective: bool;
-        /// It would vote for the receiver then.
+        /// It votes: a new folder does not before it is admitted.
+        is_voter: bool;
+        /// It would vote for the receiver in the next epoch (pre-vote).
         would_vote: bool;
         /// Epoch of the last batch of its metadata log.
         last_epoch: i32;

@@ -410,6 +410,11 @@ impl Gateway {
                 self.drop_answered(turn, token)
             }
             (Awaited::Answered, _) => self.drop_answered(turn, token),
+            // The controller was not reached, or has lost its office.
+            (_, Response::Nothing) if !turn.config.is_alone() => {
+                self.time_out(turn, token);
+                self.drop_answered(turn, token)
+            }
             _ => self.reply(turn, token, response),
         }
     }

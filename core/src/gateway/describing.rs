@@ -27,18 +27,24 @@ impl Cluster<'_> {
                     .leader,
             )
         };
-        let Endpoint { node, host, port } = self.endpoint();
         let each = request.keys.iter().cloned().map(|key| {
+            let found = leader(&key)
+                .filter(|_| request.key_type == 0)
+                .map(|it| self.endpoint(it));
+            if let Some(Some(Endpoint { node, host, port })) = found {
+                return Coordinator {
+                    key,
+                    node,
+                    host,
+                    port,
+                    ..Default::default()
+                };
+            }
             let (error, why) = match request.key_type {
-                0 if leader(&key) == Some(node) => {
-                    return Coordinator {
-                        key,
-                        node,
-                        host: host.clone(),
-                        port,
-                        ..Default::default()
-                    }
-                }
+                0 if found.is_some() => (
+                    ErrorCode::CoordinatorNotAvailable,
+                    "the group's partition has no leader",
+                ),
                 0 => (
                     ErrorCode::CoordinatorNotAvailable,
                     "the topic of groups is not there yet",
@@ -69,13 +75,13 @@ impl Cluster<'_> {
 
     /// Answer DescribeCluster.
     pub fn describe_cluster(&self, request: &DescribeClusterRequest) -> DescribeClusterResponse {
-        let Endpoint { node, host, port } = self.endpoint();
+        let described = |Endpoint { node, host, port }| DescribedBroker { node, host, port };
         let (error, why) = match request.endpoint_type {
             1 => {
                 return DescribeClusterResponse {
                     cluster_id: self.config.cluster_id.to_base64(),
-                    controller: node,
-                    brokers: vec![DescribedBroker { node, host, port }],
+                    controller: self.controller(),
+                    brokers: self.endpoints().map(described).collect(),
                     operations: if request.operations {
                         CLUSTER_OPERATIONS
                     } else {

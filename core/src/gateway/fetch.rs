@@ -220,7 +220,9 @@ impl Gateway {
                     state.leader_epoch + i32::from(turn.has_bug(232)),
                 );
                 part.leader = Some(Box::new(CurrentLeader { node, epoch }));
-                fetch.endpoints = vec![Cluster::of(turn).endpoint()];
+                if fetch.endpoints.iter().all(|it| it.node != node) {
+                    fetch.endpoints.extend(Cluster::of(turn).endpoint(node));
+                }
             }
         }
     }

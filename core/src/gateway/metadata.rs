@@ -8,6 +8,7 @@ use crate::api::*;
 use crate::codec::Wire;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
+use crate::ids::NodeId;
 use crate::metadata::{
     decide_name, Image, ADDED_MAX, DESCRIBED_BYTES, LISTED_CONFIGS, OFFSETS_TOPIC,
 };
@@ -112,14 +113,39 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// Where this broker is reached.
-    pub fn endpoint(&self) -> Endpoint {
-        let (host, port) = self.config.advertised.clone().unzip();
-        Endpoint {
-            node: self.config.node,
+    /// Where a broker is reached, unless it is fenced. This one always is: some clients give up on an answer without one.
+    pub fn endpoint(&self, node: NodeId) -> Option<Endpoint> {
+        let address = match node == self.config.node {
+            true => self.config.advertised.clone(),
+            false => Some(
+                self.image
+                    .unfenced(node)
+                    .map(|it| (it.host.clone(), it.port))?,
+            ),
+        };
+        let (host, port) = address.unzip();
+        Some(Endpoint {
+            node,
             host,
             port: port.map_or(0, i32::from),
-        }
+        })
+    }
+
+    /// Those of all brokers.
+    pub fn endpoints(&self) -> impl Iterator<Item = Endpoint> + '_ {
+        self.config
+            .brokers()
+            .iter()
+            .filter_map(|it| self.endpoint(*it))
+    }
+
+    /// The broker that administrators are sent to. Any would do.
+    pub fn controller(&self) -> NodeId {
+        let controller = self
+            .image
+            .controller()
+            .and_then(|it| self.image.unfenced(it.node));
+        controller.map_or(self.config.node, |it| it.node)
     }
 
     /// Answer Metadata from the image.
@@ -170,9 +196,9 @@ impl<'a> Cluster<'a> {
             })
             .collect();
         MetadataResponse {
-            brokers: vec![self.endpoint()],
+            brokers: self.endpoints().collect(),
             cluster_id: Some(self.config.cluster_id.to_base64()),
-            controller: self.config.node,
+            controller: self.controller(),
             topics,
             operations: allowed(request.cluster_operations, CLUSTER_OPERATIONS),
         }
@@ -204,7 +230,10 @@ impl<'a> Cluster<'a> {
         };
         let mut partitions = Vec::with_capacity(known.partitions() as usize);
         partitions.extend(known.states().map(|(index, state)| PartitionMetadata {
-            error: ErrorCode::None,
+            error: match state.leader {
+                NodeId::NONE => ErrorCode::LeaderNotAvailable,
+                _ => ErrorCode::None,
+            },
             index: index as i32,
             leader: state.leader,
             leader_epoch: state.leader_epoch,

@@ -109,6 +109,8 @@ pub struct Loading<L: Ledger> {
     failures: u8,
     /// [`Log::swaps`] when it began.
     swaps: Option<u64>,
+    /// All records are kept until they are taken: [`Loading::take_news`].
+    keeps_news: bool,
 }
 
 impl<L: Ledger> Loading<L> {
@@ -118,6 +120,7 @@ impl<L: Ledger> Loading<L> {
             bytes: 0,
             failures: 0,
             swaps: Some(log.swaps()),
+            keeps_news: false,
         }
     }
 
@@ -128,7 +131,29 @@ impl<L: Ledger> Loading<L> {
             bytes: 0,
             failures: 0,
             swaps: None,
+            keeps_news: false,
         }
+    }
+
+    /// One that is given only what is committed, from this offset on: [`Loading::read_to`].
+    pub fn of_committed(start: i64) -> Self {
+        Loading {
+            fold: Fold::from(start),
+            keeps_news: true,
+            ..Loading::anew()
+        }
+    }
+
+    pub fn fold(&self) -> &Fold<L> {
+        &self.fold
+    }
+
+    /// The records that such a one has folded since this was last asked.
+    pub fn take_news(&mut self) -> Vec<L::Record> {
+        self.fold
+            .commit(i64::MAX)
+            .map(|it| it.1)
+            .unwrap_or_default()
     }
 
     /// The fold, and the bytes of its log.
@@ -149,15 +174,19 @@ impl<L: Ledger> Loading<L> {
         } else {
             log.end()
         };
+        let progress = self.read_to(replica, end)?;
+        if let Progress::Over = progress {
+            self.fold.end = log.end();
+        }
+        Ok(progress)
+    }
+
+    /// Fold the next piece below `end`.
+    pub fn read_to(&mut self, replica: &Replica, end: i64) -> Result<Progress, String> {
+        let log = replica.log();
         match log.below(end).read(self.fold.end, PIECE_BYTES, true) {
-            Ok(ReadPlan::Empty) => {
-                self.fold.end = log.end();
-                Ok(Progress::Over)
-            }
-            Ok(ReadPlan::Records(_)) if log.knobs().has(68) && self.bytes > 0 => {
-                self.fold.end = log.end();
-                Ok(Progress::Over)
-            }
+            Ok(ReadPlan::Empty) => Ok(Progress::Over),
+            Ok(ReadPlan::Records(_)) if log.knobs().has(68) && self.bytes > 0 => Ok(Progress::Over),
             Ok(ReadPlan::Records(pieces)) => self.take(replica, &pieces).map(|()| Progress::More),
             Ok(ReadPlan::Cold(read)) => Ok(Progress::Read(read)),
             Err(code) => Err(format!(
@@ -206,6 +235,11 @@ impl<L: Ledger> Loading<L> {
 
     fn take(&mut self, replica: &Replica, pieces: &[Bytes]) -> Result<(), String> {
         let bytes = pieces.concat();
+        let known = if self.keeps_news {
+            -1
+        } else {
+            replica.high_watermark()
+        };
         let mut rest = &bytes[..];
         self.bytes += bytes.len() as u64;
         while !rest.is_empty() {
@@ -219,13 +253,10 @@ impl<L: Ledger> Loading<L> {
                 .into_iter()
                 .filter(|(offset, _)| *offset >= self.fold.end)
                 .collect();
-            self.fold.apply(
-                kept,
-                end,
-                end > replica.high_watermark() && !replica.log().knobs().has(423),
-            );
+            self.fold
+                .apply(kept, end, end > known && !replica.log().knobs().has(423));
         }
-        self.fold.commit(replica.high_watermark());
+        self.fold.commit(known);
         Ok(())
     }
 

@@ -11,12 +11,14 @@
 //! come the ledger is told, and makes that part of its soft state anew.
 
 mod clock;
+mod following;
 mod leading;
 mod loading;
 mod rooms;
 mod rules;
 
 pub(crate) use clock::LOOK_MS;
+pub(crate) use following::Following;
 pub use leading::Proposal;
 pub use rooms::{Event, Ledgers};
 pub use rules::{Context, Decision, Ledger, Reads, Ticket};

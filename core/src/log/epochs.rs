@@ -56,6 +56,15 @@ impl Log {
         Ok((epoch < last || beyond).then_some((epoch, end)))
     }
 
+    /// The epoch of its last batch, also if that was deleted; -1 if there was none.
+    pub fn last_epoch(&self) -> i32 {
+        let last = self
+            .epochs
+            .iter()
+            .rfind(|(_, start)| *start < self.log_end || *start == self.log_start);
+        last.map_or(-1, |(epoch, _)| *epoch)
+    }
+
     /// The log is in `epoch` from `offset` on. What says otherwise is forgotten: an epoch without a record, or one that
     /// a replay has yet to come to (`LeaderEpochFileCache.assign`).
     pub(super) fn note_epoch(&mut self, epoch: i32, offset: i64) {

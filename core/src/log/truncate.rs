@@ -13,6 +13,12 @@ use super::Log;
 pub struct Committed(pub i64);
 
 impl Log {
+    /// The end of the last batch of which something is known to be committed: it can be cut no lower.
+    pub fn committed_end(&self) -> i64 {
+        let kept = self.tail.partition_point(|it| it.row.base < self.committed);
+        self.tail.get(kept).map_or(self.log_end, |it| it.row.base)
+    }
+
     /// Cut off the batches that end after `offset`, and begin a new generation. `open_seq` is the oldest block that is
     /// not written yet. Returns what the journal is to say; [`Log::truncation_durable`] follows.
     ///

@@ -54,6 +54,8 @@ pub struct TopicConfig {
     /// `flush.ms`: how long an acknowledged record may wait for its sync, where `flush.messages`
     /// lets it wait.
     pub flush_ms: i64,
+    /// `min.insync.replicas`.
+    pub min_isr: u32,
 }
 
 impl Default for TopicConfig {
@@ -77,6 +79,7 @@ impl Default for TopicConfig {
             after_max_ms: 3_600_000,
             flush_messages: 1,
             flush_ms: i64::MAX,
+            min_isr: 1,
         }
     }
 }
@@ -165,6 +168,7 @@ impl TopicConfig {
             "message.timestamp.before.max.ms" => self.before_max_ms = long(0)?,
             "message.timestamp.after.max.ms" => self.after_max_ms = long(0)?,
             "flush.messages" => self.flush_messages = long(1)?,
+            "min.insync.replicas" => self.min_isr = int(1)? as u32,
             "flush.ms" => self.flush_ms = long(0)?,
             "message.timestamp.type" => {
                 self.log_append_time = match value.trim() {
@@ -353,7 +357,7 @@ mod tests {
             ("compression.gzip.level", "00"),
             ("compression.gzip.level", "10"),
             ("compression.gzip.level", "-2"),
-            ("min.insync.replicas", "2"),
+            ("min.insync.replicas", "0"),
             ("unclean.leader.election.enable", "true"),
             ("message.format.version", "3.0"),
             ("message.timestamp.difference.max.ms", "1"),

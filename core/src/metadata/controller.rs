@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{decide, decode_records, encode_records, Image, Record, RegisterBrokerRecord, Space};
+use super::{decide, decode_records, encode_records, Image, Record, Space};
 use crate::api::{Request, Response};
 use crate::ids::{PartitionId, Uuid};
 use crate::ledger::{Context, Decision, Ledger, Reads};
@@ -18,8 +18,8 @@ pub const METADATA: PartitionId = PartitionId {
 /// What the controller is asked.
 #[derive(Clone, Debug)]
 pub(crate) enum Command {
-    /// A broker has started.
-    Register(RegisterBrokerRecord),
+    /// What a start, or the quorum, has decided about brokers.
+    Append(Vec<Record>),
     /// A client's request, and what there is room for.
     Admin(Box<Request>, Space),
 }
@@ -66,13 +66,10 @@ impl Ledger for Controller {
         command: Command,
     ) -> Decision<Self> {
         let (turn, mut ids) = (context.turn, draws.split());
-        let (records, reply) = match &command {
-            Command::Register(broker) => (
-                vec![Record::RegisterBroker(broker.clone())],
-                Response::Nothing,
-            ),
+        let (records, reply) = match command {
+            Command::Append(records) => (records, Response::Nothing),
             Command::Admin(request, space) => {
-                let decision = decide(image, *space, turn.config, request, &mut || ids.uuid());
+                let decision = decide(image, space, turn.config, &request, &mut || ids.uuid());
                 decision.map_or((Vec::new(), Response::Nothing), |it| {
                     (it.records, it.response)
                 })

@@ -6,16 +6,16 @@ use super::alter::{alter, as_changes, check_topic, entries, Set};
 use super::configs::OFFSETS_TOPIC;
 use super::describe::of_topic;
 use super::keys::LISTED_CONFIGS;
+use super::placement::{is_assignment, place};
 use super::quote::Quote;
 use super::space::{check_name, doubled, Refusal, Room, Space};
 use super::{
-    fold_name, ConfigEntry, Image, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
-    RemoveTopicRecord, TopicRecord,
+    fold_name, ConfigEntry, Image, ProducerIdsRecord, Record, RemoveTopicRecord, TopicRecord,
 };
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
-use crate::ids::Uuid;
+use crate::ids::{PartitionId, Uuid};
 
 /// Most partitions that one request may add: Kafka's `MAX_PARTITIONS_PER_BATCH`
 /// (`ReplicationControlManager`), answered POLICY_VIOLATION as there.
@@ -133,9 +133,9 @@ fn create_topics(
                 taken.insert(fold_name(&topic.name));
                 if !request.validate_only {
                     records.push(topic_record(config, topic, id, configs.clone()));
-                    records.push(new_partitions(image, config, id, partitions));
+                    records.extend(new_partitions(image, config, topic, (id, partitions)));
                 }
-                created(topic, id, partitions, of_topic(image, &configs))
+                created(config, topic, id, partitions, of_topic(image, &configs))
             }
             Err((error, text)) => TopicCreated {
                 name: topic.name.clone(),
@@ -163,20 +163,32 @@ fn topic_record(
     Record::Topic(TopicRecord { id, name, configs })
 }
 
-/// The partitions that a topic lacks of `total`. Their epoch begins at the leader's incarnation and not at 0: a client
-/// that knew an earlier topic of this name takes a lower epoch for stale metadata.
-fn new_partitions(image: &Image, config: &Config, topic: Uuid, total: u32) -> Record {
-    let first = image.topics().get(&topic).map_or(0, |it| it.partitions());
-    let epoch = image
-        .brokers()
-        .get(&config.node)
-        .map_or(0, |it| it.incarnation);
-    Record::Partitions(PartitionsRecord {
-        topic,
-        first,
-        count: total - first,
-        state: PartitionState::alone(config.node, epoch),
-    })
+/// Replicas that each partition of a topic is to have, if that is valid.
+fn factor_of(config: &Config, topic: &NewTopic) -> usize {
+    let named = usize::try_from(topic.replication_factor).unwrap_or(config.default_replicas());
+    topic
+        .assignments
+        .first()
+        .map_or(named, |it| it.brokers.len())
+}
+
+fn new_partitions(
+    image: &Image,
+    config: &Config,
+    topic: &NewTopic,
+    all: (Uuid, u32),
+) -> Vec<Record> {
+    let mut assigned = Vec::from_iter(&topic.assignments);
+    assigned.sort_by_key(|it| it.index);
+    let assigned = Vec::from_iter(assigned.iter().map(|it| &it.brokers[..]));
+    place(image, config, all, factor_of(config, topic), &assigned)
+}
+
+/// Replicas that each partition of this topic has.
+fn factor_in(image: &Image, topic: Uuid) -> usize {
+    image
+        .partition(PartitionId { topic, index: 0 })
+        .map_or(1, |it| it.replicas.len().max(1))
 }
 
 /// Partitions that a topic asks for, valid or not.
@@ -189,6 +201,7 @@ fn wanted_partitions(config: &Config, topic: &NewTopic) -> u64 {
 }
 
 fn created(
+    config: &Config,
     topic: &NewTopic,
     id: Uuid,
     partitions: u32,
@@ -207,7 +220,7 @@ fn created(
         error: ErrorCode::None,
         error_message: None,
         partitions: partitions as i32,
-        replication_factor: 1,
+        replication_factor: factor_of(config, topic) as i16,
         configs: Some(configs),
     }
 }
@@ -265,9 +278,13 @@ fn check_configs(config: &Config, topic: &NewTopic) -> Result<Vec<ConfigEntry>, 
 /// is no count, then the partitions, then whether there are brokers for it.
 fn check_counts(config: &Config, topic: &NewTopic) -> Result<u32, Refusal> {
     let factor = topic.replication_factor;
+    let brokers = match config.brokers().len() {
+        1 => "one broker".into(),
+        count => format!("{count} brokers"),
+    };
     let bad_factor = Err((
         ErrorCode::InvalidReplicationFactor,
-        format!("replication factor {factor} with one broker"),
+        format!("replication factor {factor} with {brokers}"),
     ));
     if factor < -1 || factor == 0 {
         return bad_factor;
@@ -280,9 +297,9 @@ fn check_counts(config: &Config, topic: &NewTopic) -> Result<u32, Refusal> {
             return Err((ErrorCode::InvalidPartitions, text));
         }
     };
-    match factor {
-        -1 | 1 => Ok(partitions),
-        _ => bad_factor,
+    match factor_of(config, topic) <= config.brokers().len() {
+        true => Ok(partitions),
+        false => bad_factor,
     }
 }
 
@@ -300,9 +317,9 @@ fn check_assignments(config: &Config, topic: &NewTopic) -> Result<u32, Refusal> 
     if topic
         .assignments
         .iter()
-        .any(|it| it.brokers != [config.node])
+        .any(|it| !is_assignment(config, &it.brokers, factor_of(config, topic)))
     {
-        return bad("every partition must be assigned to this one broker");
+        return bad("every partition must have as many brokers of this cluster, each once");
     }
     Ok(indexes.len() as u32)
 }
@@ -445,7 +462,15 @@ fn create_partitions(
         let (error, error_message) = match outcome {
             Ok(id) => {
                 if !request.validate_only {
-                    records.push(new_partitions(image, config, id, *total as u32));
+                    let assigned =
+                        Vec::from_iter(assignment.iter().flatten().map(|it| &it.brokers[..]));
+                    records.extend(place(
+                        image,
+                        config,
+                        (id, *total as u32),
+                        factor_in(image, id),
+                        &assigned,
+                    ));
                 }
                 (ErrorCode::None, None)
             }
@@ -489,10 +514,14 @@ fn check_growth(
         return Err((ErrorCode::InvalidPartitions, text));
     }
     let fits = |rows: &[AddedPartition]| {
-        rows.len() == added as usize && rows.iter().all(|row| row.brokers == [config.node])
+        rows.len() == added as usize
+            && rows
+                .iter()
+                .all(|row| is_assignment(config, &row.brokers, factor_in(image, id)))
     };
     if assignment.is_some_and(|rows| !fits(rows)) {
-        let text = "every added partition must be assigned to this one broker".to_string();
+        let text =
+            "every added partition must have as many brokers as the others, each once".to_string();
         return Err((ErrorCode::InvalidReplicaAssignment, text));
     }
     Ok((id, added))

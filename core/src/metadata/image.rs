@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    ConfigEntry, ConfigsRecord, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
-    RegisterBrokerRecord, TopicConfig, TopicRecord,
+    ConfigEntry, ConfigsRecord, ControllerRecord, MemberRecord, PartitionState, PartitionsRecord,
+    ProducerIdsRecord, Record, RegisterBrokerRecord, TopicConfig, TopicRecord,
 };
 use crate::api::{TopicRef, RESOURCE_BROKER, RESOURCE_GROUP};
 use crate::error_code::ErrorCode;
@@ -28,6 +28,8 @@ pub struct Topic {
 pub struct Image {
     offset: i64,
     brokers: BTreeMap<NodeId, RegisterBrokerRecord>,
+    members: BTreeMap<NodeId, MemberRecord>,
+    controller: Option<ControllerRecord>,
     next_producer_id: i64,
     topics: BTreeMap<Uuid, Topic>,
     names: BTreeMap<String, Uuid>,
@@ -77,6 +79,16 @@ impl Topic {
             .flat_map(|it| (it.first..it.end()).map(|index| (index, &it.state)))
     }
 
+    /// The same, with neighbours that are alike in one record.
+    pub fn ranges(&self) -> &[PartitionsRecord] {
+        &self.ranges
+    }
+
+    /// How many replicas of this partition of it must be in sync: no more than there are (KIP-966).
+    pub fn min_isr(&self, state: &PartitionState) -> usize {
+        (self.effective.min_isr as usize).min(state.replicas.len())
+    }
+
     /// Bytes of its record, to within a few.
     fn bytes(&self) -> u64 {
         ConfigEntry::bytes(self.name(), self.configs())
@@ -107,7 +119,7 @@ impl Topic {
 }
 
 /// Make one range of neighbours that are alike.
-fn join(ranges: &mut Vec<PartitionsRecord>) {
+pub(super) fn join(ranges: &mut Vec<PartitionsRecord>) {
     ranges.dedup_by(|next, last| {
         let alike = next.state == last.state;
         if alike {
@@ -122,6 +134,8 @@ impl Image {
     pub const NONE: Image = Image {
         offset: -1,
         brokers: BTreeMap::new(),
+        members: BTreeMap::new(),
+        controller: None,
         next_producer_id: 0,
         topics: BTreeMap::new(),
         names: BTreeMap::new(),
@@ -140,6 +154,21 @@ impl Image {
     /// The last registration of each broker.
     pub fn brokers(&self) -> &BTreeMap<NodeId, RegisterBrokerRecord> {
         &self.brokers
+    }
+
+    /// The registered processes of a cluster; none where a broker is alone.
+    pub fn members(&self) -> &BTreeMap<NodeId, MemberRecord> {
+        &self.members
+    }
+
+    /// That of this broker, unless it is fenced.
+    pub fn unfenced(&self, node: NodeId) -> Option<&MemberRecord> {
+        self.members.get(&node).filter(|it| it.fenced_at < 0)
+    }
+
+    /// The last controller of a cluster.
+    pub fn controller(&self) -> Option<&ControllerRecord> {
+        self.controller.as_ref()
     }
 
     /// First producer id not given out.
@@ -238,6 +267,8 @@ impl Image {
                 }
                 Record::RemoveTopic(topic) => drop(self.remove_topic(topic.id)),
                 Record::Configs(record) => self.set_configs(record),
+                Record::Member(member) => drop(self.members.insert(member.node, member.clone())),
+                Record::Controller(record) => self.controller = Some(record.clone()),
             }
         }
     }
@@ -378,6 +409,7 @@ impl Image {
             .cloned()
             .map(Record::RegisterBroker)
             .collect();
+        records.extend(self.members.values().cloned().map(Record::Member));
         let next = self.next_producer_id;
         records.push(Record::ProducerIds(ProducerIdsRecord { next }));
         let of_groups = self
@@ -398,6 +430,7 @@ impl Image {
             records.push(Record::Topic(topic.record.clone()));
             records.extend(topic.ranges.iter().cloned().map(Record::Partitions));
         }
+        records.extend(self.controller.clone().map(Record::Controller));
         records
     }
 }

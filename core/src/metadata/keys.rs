@@ -76,7 +76,8 @@ keys! {
         "Compaction begins when this share of the closed segments is new since the last.";
     "min.compaction.lag.ms" Long "0" "log.cleaner.min.compaction.lag.ms"
         "For so long after its append a record is not compacted.";
-    "min.insync.replicas" Int "1" "min.insync.replicas" ONLY_DEFAULT;
+    "min.insync.replicas" Int "1" "min.insync.replicas"
+        "Replicas that must be in sync for a write, whatever its acks; all, where a partition has fewer.";
     "preallocate" Boolean "false" "log.preallocate" ONLY_DEFAULT;
     "remote.log.copy.disable" Boolean "false" "" ONLY_DEFAULT;
     "remote.log.delete.on.disable" Boolean "false" "" ONLY_DEFAULT;

@@ -1,6 +1,8 @@
 //! The cluster's metadata, the first ledger: `record.rs` folds to `image.rs`, `decide.rs` looks at that and proposes
 //! records, `controller.rs` makes a ledger of the three, and `publisher.rs` tells the shards what is committed.
 //!
+//! Clusters: `brokers.rs` registers and fences brokers and elects leaders, `placement.rs` places new partitions.
+//!
 //! Configs: `keys.rs` lists those of topics, `configs.rs` and `group_config.rs` parse them, `alter.rs` changes them
 //! and `describe.rs` tells them. `space.rs` bounds what all decisions may add.
 //!
@@ -8,6 +10,7 @@
 //! Kafka's `ReplicationControlManager` and `ControllerApis`.
 
 mod alter;
+pub(crate) mod brokers;
 mod configs;
 mod controller;
 mod decide;
@@ -15,6 +18,7 @@ mod describe;
 mod group_config;
 mod image;
 mod keys;
+mod placement;
 mod publisher;
 mod quote;
 mod record;
@@ -30,8 +34,9 @@ pub use image::{fold_name, Image, Topic};
 pub use keys::LISTED_CONFIGS;
 pub(crate) use publisher::Publisher;
 pub use record::{
-    decode_records, encode_records, ConfigEntry, ConfigsRecord, PartitionState, PartitionsRecord,
-    ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+    decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, MemberRecord,
+    PartitionState, PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord,
+    RemoveTopicRecord, TopicRecord,
 };
 pub(crate) use space::NAME_MAX;
 pub use space::{check_name as decide_name, partitions_max, Space};

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{Image, Record};
+use super::{Image, Record, Space};
 use crate::api::Response;
 use crate::contract::{Answer, NeighbourMessage};
 use crate::ids::ShardId;
@@ -40,6 +40,28 @@ impl Publisher {
         });
     }
 
+    /// In a cluster: these records, from an offset on, have made this image of what is committed. Shards that were told
+    /// up to another offset get all of it.
+    pub fn follow(&mut self, turn: &mut Turn, (from, records): (i64, Vec<Record>), image: &Image) {
+        if from != self.published {
+            self.published = 0;
+        }
+        self.publish(turn, image.offset(), records, image);
+    }
+
+    /// The offset up to which the shards were told.
+    pub fn published(&self) -> i64 {
+        self.published
+    }
+
+    /// What there is room for, where the journal has so many bytes.
+    pub fn space(&self, journal_bytes: u64) -> Space {
+        Space {
+            removing: self.removing(),
+            journal_bytes,
+        }
+    }
+
     /// The records up to `offset` delete so many partitions.
     pub fn deleting(&mut self, offset: i64, partitions: u64) {
         self.deleted
@@ -47,7 +69,7 @@ impl Publisher {
     }
 
     /// Partitions that are gone and not removed yet.
-    pub fn removing(&self) -> u64 {
+    fn removing(&self) -> u64 {
         self.applied
             .values()
             .chain(&self.deleted)

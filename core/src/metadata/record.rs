@@ -20,6 +20,31 @@ schema! {
         incarnation: i32;
     }
 
+    /// The process of a broker in a cluster: it has registered, is fenced, or is so no more.
+    pub struct MemberRecord {
+        /// The broker.
+        node: NodeId;
+        /// See [`crate::contract::peer::Address`].
+        incarnation: u64;
+        /// Its shards with partitions.
+        shards: u16;
+        /// Where clients reach it.
+        host: String;
+        /// And on which port.
+        port: u16;
+        /// The offset at which it was fenced, which it must have read to come back; -1 if it is not.
+        fenced_at: i64;
+    }
+
+    /// A broker leads the quorum of a cluster. It is the first record of each epoch (Raft, 5.4.2) and the last of each
+    /// snapshot, so an image without it is not whole.
+    pub struct ControllerRecord {
+        /// The broker.
+        node: NodeId;
+        /// The epoch.
+        epoch: i32;
+    }
+
     /// Producer ids were given out.
     pub struct ProducerIdsRecord {
         /// First id not given out.
@@ -167,6 +192,8 @@ records! {
     Partitions(PartitionsRecord) = 4, version(1);
     RemoveTopic(RemoveTopicRecord) = 5, version(1);
     Configs(ConfigsRecord) = 6, version(1);
+    Member(MemberRecord) = 7, version(1);
+    Controller(ControllerRecord) = 8, version(1);
 }
 
 /// The bytes of records that take effect together.

@@ -34,7 +34,17 @@ pub struct Space {
 /// Most partitions of a broker with this config.
 pub fn partitions_max(config: &Config) -> u64 {
     let journals = config.journal_max_bytes * u64::from(config.shards);
-    MAX_PARTITIONS.min(journals / 8 / FRAME_BYTES)
+    let most = MAX_PARTITIONS.min(journals / 8 / FRAME_BYTES);
+    match config.is_alone() {
+        true => most,
+        // Each has a record of its own in a snapshot.
+        false => most.min(config.topic_bytes_max() / partitions_bytes(config)),
+    }
+}
+
+/// Bytes of a partition's record at most.
+pub(super) fn partitions_bytes(config: &Config) -> u64 {
+    PARTITIONS_BYTES + 8 * config.voters.len() as u64
 }
 
 /// What a request may still add, over all its topics.
@@ -78,6 +88,11 @@ impl<'a> Room<'a> {
         if all + removing > most {
             let text = format!("{removing} partitions of deleted topics are still being removed");
             return Err((ErrorCode::ThrottlingQuotaExceeded, text));
+        }
+        let records = (self.partitions + u64::from(partitions)) * partitions_bytes(self.config);
+        if !self.config.is_alone() && self.bytes + bytes + records > self.space.journal_bytes {
+            let text = "the journal has no room for so many partitions now";
+            return Err((ErrorCode::ThrottlingQuotaExceeded, text.to_string()));
         }
         self.change(0, bytes)?;
         self.partitions += u64::from(partitions);

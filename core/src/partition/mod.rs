@@ -63,6 +63,36 @@ impl Replica {
         }
     }
 
+    /// It leads, and is not the only replica.
+    pub fn leads_others(&self) -> bool {
+        self.role.leads().is_some_and(|(_, only)| !only)
+    }
+
+    /// See [`Leadership::is_under_min_isr`].
+    pub fn is_under_min_isr(&self) -> bool {
+        self.role.is_under_min_isr()
+    }
+
+    /// Where its log ended when it began to lead; 0 if it does not.
+    pub fn epoch_start(&self) -> i64 {
+        self.role.progress().map_or(0, |it| it.0)
+    }
+
+    /// The leader before this one may have told of a higher high watermark (KIP-207).
+    pub fn may_be_behind(&self) -> bool {
+        self.leads_others() && self.high_watermark() < self.epoch_start()
+    }
+
+    /// The other replicas that its commit rule counts, with their durable ends.
+    pub fn counted(&self) -> &[(NodeId, i64)] {
+        self.role.progress().map_or(&[], |it| it.1)
+    }
+
+    /// This one is proposed for the ISR, and counts until there is another partition epoch (Kafka's maximal ISR).
+    pub(crate) fn count_in(&mut self, node: NodeId) {
+        self.role.count_in(node);
+    }
+
     /// Another broker leads.
     pub fn is_follower(&self) -> bool {
         self.role.is_follower()

@@ -8,7 +8,7 @@
 //! | offline | the first metadata of a start lacks it, and is too old to say that it was deleted | quarantined |
 //!
 //! The high watermark outlives every transition: what was committed stays so. What was heard of other replicas does
-//! not.
+//! not outlive its epoch.
 
 use crate::ids::NodeId;
 use crate::log::Log;
@@ -34,6 +34,22 @@ pub struct Leadership {
     pub others: Vec<NodeId>,
     /// There is no other replica, in sync or not: nobody can have it cut off what it holds.
     pub only: bool,
+    /// Of the metadata that says so.
+    pub partition_epoch: i32,
+    /// Nothing is committed: too few are in sync, or some that are not may be elected (KIP-966).
+    pub is_under_min_isr: bool,
+}
+
+impl Leadership {
+    /// Of the metadata of a broker that is alone.
+    pub fn of_one_voter(epoch: i32) -> Leadership {
+        Leadership {
+            epoch,
+            rule: CommitRule::Majority,
+            only: true,
+            ..Leadership::default()
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,6 +65,8 @@ enum State {
     Leader {
         epoch: i32,
         only: bool,
+        partition_epoch: i32,
+        is_under_min_isr: bool,
         /// The log's end when it began to lead.
         start: i64,
         /// Durable ends of the others who count.
@@ -65,18 +83,42 @@ pub struct Role {
 }
 
 impl Role {
-    pub fn lead(self, leadership: Leadership, start: i64) -> Role {
+    pub fn lead(self, leadership: Leadership, end: i64) -> Role {
         let Leadership {
             epoch,
             rule,
             others,
             only,
+            partition_epoch,
+            is_under_min_isr,
         } = leadership;
-        let progress = others.into_iter().map(|node| (node, 0)).collect();
+        let (start, mut progress, was) = match self.state {
+            State::Leader {
+                epoch: same,
+                start,
+                progress,
+                partition_epoch,
+                ..
+            } if same == epoch => (start, progress, Some(partition_epoch)),
+            _ => (end, Vec::new(), None),
+        };
+        // Else a proposal may yet be granted, and its replica counts on.
+        if was != Some(partition_epoch) {
+            let known = |node| {
+                progress
+                    .iter()
+                    .copied()
+                    .find(|it| it.0 == node)
+                    .unwrap_or((node, 0))
+            };
+            progress = others.into_iter().map(known).collect();
+        }
         Role {
             state: State::Leader {
                 epoch,
                 only,
+                partition_epoch,
+                is_under_min_isr,
                 start,
                 progress,
             },
@@ -86,8 +128,37 @@ impl Role {
     }
 
     pub fn follow(self, epoch: i32) -> Role {
-        let state = State::Follower { epoch, verified: 0 };
+        let state = match self.state {
+            State::Follower { epoch: same, .. } if same == epoch => self.state,
+            _ => State::Follower { epoch, verified: 0 },
+        };
         Role { state, ..self }
+    }
+
+    pub fn count_in(&mut self, node: NodeId) {
+        if let State::Leader { progress, .. } = &mut self.state {
+            progress.push((node, 0));
+        }
+    }
+
+    /// Of a leader: where its epoch began, and the others who count.
+    pub fn progress(&self) -> Option<(i64, &[(NodeId, i64)])> {
+        match &self.state {
+            State::Leader {
+                start, progress, ..
+            } => Some((*start, progress)),
+            State::Offline | State::Quarantined | State::Follower { .. } => None,
+        }
+    }
+
+    pub fn is_under_min_isr(&self) -> bool {
+        matches!(
+            self.state,
+            State::Leader {
+                is_under_min_isr: true,
+                ..
+            }
+        )
     }
 
     pub fn quarantine(self) -> Role {
@@ -147,6 +218,7 @@ impl Role {
         let held = own.counted_end();
         let by_role = match (&self.state, self.rule) {
             (State::Offline | State::Quarantined, _) => 0,
+            _ if self.is_under_min_isr() && !own.knobs().has(623) => 0,
             (State::Follower { verified, .. }, _) => held.min(*verified),
             (State::Leader { progress, .. }, CommitRule::InSync) => {
                 progress.iter().map(|(_, end)| *end).fold(held, i64::min)

@@ -1,12 +1,12 @@
 //! What is asked of partitions hosted here: from `asks` to `storage` and back.
 
 use super::{turn, Shard};
-use crate::api::{PartitionProducers, PartitionSize, Response};
+use crate::api::Response;
 use crate::asks::{given_up, Asks, AwaitsMetadata, Batch, CallOf, Stalled};
-use crate::contract::{Answer, Ask, Effects, NeighbourMessage, PartitionRequest, PartitionResult};
+use crate::contract::{Answer, Ask, Effects, NeighbourMessage, PartitionRequest};
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
-use crate::metadata::{Command, Space};
+use crate::metadata::Command;
 use crate::storage::Storage;
 use crate::time::Now;
 use crate::work::WorkResult;
@@ -31,7 +31,10 @@ impl Shard {
             });
         }
         match ask {
-            Ask::Admin(request) => self.stall_or_go(now, Stalled::Admin(call, *request), out),
+            Ask::Admin(request) => match &mut self.member {
+                Some(member) => member.forward(turn!(self, now, out), call, &request),
+                None => self.stall_or_go(now, Stalled::Admin(call, *request), out),
+            },
             Ask::Groups(id, request) => {
                 self.groups
                     .ask(id, crate::group::Command::Client(request), call)
@@ -71,6 +74,9 @@ impl Shard {
             return self.asks.unknown(turn, at, id, &what);
         };
         if replica.leader_epoch() < 0 && what != PartitionRequest::Size {
+            if let PartitionRequest::Produce(records) = &what {
+                self.storage.refuse(id, records);
+            }
             let part = what.failed(id.index as i32, ErrorCode::NotLeaderOrFollower, None);
             return self.asks.done(turn, at, part);
         }
@@ -93,22 +99,8 @@ impl Shard {
             }
             PartitionRequest::Fetch(fetch) => self.asks.fetch(turn, at, fetch, replica),
             PartitionRequest::Offset(query) => self.asks.find_offset(turn, at, replica, query),
-            PartitionRequest::Size => {
-                let size = PartitionSize {
-                    index: id.index as i32,
-                    size: replica.log().size() as i64,
-                };
-                self.asks.done(turn, at, PartitionResult::Size(Ok(size)));
-            }
-            PartitionRequest::Producers => {
-                let (index, producers) = (id.index as i32, replica.log().producers().described());
-                let part = PartitionProducers {
-                    index,
-                    producers,
-                    ..Default::default()
-                };
-                self.asks.done(turn, at, PartitionResult::Producers(part));
-            }
+            PartitionRequest::Size => self.asks.size(turn, at, replica.log()),
+            PartitionRequest::Producers => self.asks.producers(turn, at, replica.log()),
             PartitionRequest::Epoch(current, asked) => {
                 let part = Asks::epoch_end(replica, current, asked);
                 self.asks.done(turn, at, part);
@@ -222,6 +214,7 @@ impl Shard {
         self.asks.first_stalled().next().is_some()
             || self.asks.first_batches().any(lacks)
             || self.groups_wait()
+            || self.replication.waits_for_room()
     }
 
     /// There is room for what is first in one of its queues, and for the next batch of a connection that asks for
@@ -246,16 +239,9 @@ impl Shard {
         let turn = turn!(self, now, out);
         match what {
             Stalled::Admin(call, request) => {
-                let space = Space {
-                    removing: self.publisher.removing(),
-                    journal_bytes: self.storage.admin_room(false).unwrap_or(0),
-                };
-                self.command(
-                    now,
-                    Some(call),
-                    Command::Admin(Box::new(request), space),
-                    out,
-                );
+                let room = self.storage.admin_room(false).unwrap_or(0);
+                let command = Command::Admin(Box::new(request), self.publisher.space(room));
+                self.command(now, Some(call), command, out);
             }
             Stalled::Batch(batch) => {
                 let Batch { id, records, .. } = &batch;
@@ -269,54 +255,14 @@ impl Shard {
                 }
             }
             Stalled::LogStart(ask, slot, id, PartitionRequest::Delete(offset)) => {
-                self.delete(now, (ask, slot), id, offset, out)
+                let replica = self.storage.replica(id);
+                if let Some((start, ask)) =
+                    self.asks.delete(turn, (ask, slot), (id, offset), replica)
+                {
+                    self.storage.stage_log_start(id, start, ask);
+                }
             }
             Stalled::LogStart(..) => {}
         }
-    }
-
-    /// DeleteRecords: the new log start takes effect, and is answered, once it is durable.
-    fn delete(
-        &mut self,
-        now: Now,
-        at: (u64, u32),
-        id: PartitionId,
-        offset: i64,
-        out: &mut Effects,
-    ) {
-        let turn = turn!(self, now, out);
-        let index = id.index as i32;
-        let Some(replica) = self.storage.replica(id) else {
-            return self
-                .asks
-                .unknown(turn, at, id, &PartitionRequest::Delete(offset));
-        };
-        if replica.log().config().compacts && replica.log().config().keeps_all {
-            return self.asks.done(
-                turn,
-                at,
-                PartitionResult::Deleted(index, -1, ErrorCode::PolicyViolation),
-            );
-        }
-        let target = match offset {
-            -1 if turn.has_bug(229) => replica.log().start(),
-            -1 => replica.high_watermark(),
-            offset => offset,
-        };
-        let beyond = target > replica.high_watermark() && !turn.has_bug(93);
-        if target < 0 || beyond {
-            let part = PartitionResult::Deleted(index, -1, ErrorCode::OffsetOutOfRange);
-            return self.asks.done(turn, at, part);
-        }
-        if target <= replica.log().start() {
-            let part = PartitionResult::Deleted(index, replica.log().start(), ErrorCode::None);
-            return self.asks.done(turn, at, part);
-        }
-        let ask = Some(at).filter(|_| !turn.has_bug(84));
-        if ask.is_none() {
-            let part = PartitionResult::Deleted(index, target, ErrorCode::None);
-            self.asks.done(turn, at, part);
-        }
-        self.storage.stage_log_start(id, target, ask);
     }
 }

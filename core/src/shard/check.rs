@@ -98,7 +98,13 @@ impl Shard {
         }
         let clients = self.gateway.held().into_iter().chain(self.gateway.rows());
         let hosted = self.asks.rows().into_iter().chain(self.storage.rows());
+        let forwarded = self.member.as_ref().map_or(0, |it| it.unfinished());
         let own = [
+            ("requests for the controller", forwarded),
+            (
+                "partitions that wait for peers",
+                self.replication.unfinished(),
+            ),
             ("messages to itself", self.mailbox.len()),
             ("requests about groups", self.groups.unfinished()),
             (

@@ -3,9 +3,8 @@
 use super::{turn, Shard};
 use crate::asks::Lookup;
 
-use crate::contract::{Effects, Input, NeighbourMessage, Note, PartitionResult};
+use crate::contract::{Effects, Input, NeighbourMessage, Note};
 use crate::disk::DiskResult;
-use crate::error_code::ErrorCode;
 use crate::ids::{OpId, ShardId};
 
 use crate::metadata::{Record, METADATA, OFFSETS_TOPIC};
@@ -48,10 +47,18 @@ impl Shard {
             Input::Neighbour { from, message } => self.neighbour(now, from, message, out),
             Input::Disk { op, result } => self.disk_done(now, op, result, out),
             Input::Work { id, result } => self.work_done(now, id, result, out),
-            Input::Peer(_) | Input::PeerLost(_) => {}
+            Input::Peer(datagram) => {
+                let other = self.replication.hear(turn, *datagram);
+                if let (Some(datagram), Some(member)) = (other, &mut self.member) {
+                    member.hear(turn, datagram);
+                }
+            }
+            Input::PeerLost(node) => self.member.iter_mut().for_each(|it| it.lose(node)),
             Input::Shutdown => {
                 self.stopping.ask();
                 self.storage.stop();
+                self.replication.stop();
+                self.member.iter_mut().for_each(|it| it.leave(turn));
             }
         }
         self.run_pending(now, 0, out);
@@ -127,6 +134,11 @@ impl Shard {
             .and_then(|id| self.storage.replica_mut(id))
         {
             self.groups.read_done(turn, replica, result);
+        } else if self.replication.reads(op) {
+            self.replication
+                .read_done(turn, &mut self.storage, op, result);
+        } else if self.committed.reads(op) {
+            self.apply_metadata(now, Some(result), out);
         } else if self.startup.running() != Some(op) {
             self.storage.disk_done(turn, op, result);
         } else if let Some(reason) = self.startup.disk_done(turn, result) {
@@ -200,12 +212,9 @@ impl Shard {
                 self.asks.visible(turn, id, watermark, moved)
             }
             Released::Start { id, ask, start } => {
-                let error = match start {
-                    Some(_) => ErrorCode::None,
-                    None => ErrorCode::UnknownTopicOrPartition,
-                };
-                let part = PartitionResult::Deleted(id.index as i32, start.unwrap_or(-1), error);
-                self.asks.done(turn, ask, part);
+                if let Some(part) = self.replication.started(turn, id, ask, start) {
+                    self.asks.done(turn, ask, part);
+                }
             }
             Released::Gone(id) => {
                 self.groups.follow(turn, id, None);
@@ -222,6 +231,7 @@ impl Shard {
         records: &[Record],
         out: &mut Effects,
     ) {
+        let begins = self.image.is_none();
         let mut image = self.image.take().filter(|_| !first).unwrap_or_default();
         image.apply(records, offset);
         self.offsets_topic = image.names().get(OFFSETS_TOPIC).copied();
@@ -246,7 +256,7 @@ impl Shard {
                 );
             }
         }
-        if first && !self.config.is_quorum() {
+        if begins && !self.config.is_quorum() {
             out.notes.push(Note::Ready);
             self.gateway.list_all();
         }

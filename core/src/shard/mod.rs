@@ -12,6 +12,7 @@ mod asking;
 mod check;
 mod coordinating;
 mod dispatch;
+mod peers;
 mod quorum;
 mod settle;
 
@@ -27,8 +28,10 @@ use crate::contract::{Effects, NeighbourMessage};
 use crate::gateway::Gateway;
 use crate::group::GroupCoordinator;
 use crate::ids::Uuid;
-use crate::ledger::Ledgers;
+use crate::ledger::{Following, Ledgers};
 use crate::metadata::{Controller, Image, Publisher};
+use crate::quorum::Member;
+use crate::replication::Replication;
 use crate::seed::{Key, Seed};
 use crate::storage::Storage;
 use crate::time::Now;
@@ -49,10 +52,15 @@ pub struct Shard {
     groups: Ledgers<GroupCoordinator, CallOf>,
     /// The id of `__consumer_offsets`, if there is that topic.
     offsets_topic: Option<Uuid>,
-    /// These three are at work on the quorum's shard alone.
+    replication: Replication,
+    /// The rest is at work on the quorum's shard alone.
     startup: Startup,
     controller: Ledgers<Controller, CallOf>,
     publisher: Publisher,
+    /// In a cluster, once the start is so far.
+    member: Option<Member>,
+    committed: Following<Controller>,
+    seed: Seed,
 }
 
 /// What a room of this shard works with.
@@ -88,6 +96,10 @@ impl Shard {
             publisher: Publisher::default(),
             startup: Startup::default(),
             stopping: Stopping::default(),
+            replication: Replication::default(),
+            member: None,
+            committed: Following::new(),
+            seed,
             config,
         };
         shard.storage.begin(turn!(shard, now, out));

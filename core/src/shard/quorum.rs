@@ -6,9 +6,10 @@ use crate::asks::CallOf;
 use crate::broker::Step;
 use crate::contract::Effects;
 use crate::ledger::{Event, Proposal};
-use crate::log::frame::METADATA_DIR;
-use crate::metadata::{Command, Controller, Image, TopicConfig, METADATA};
-use crate::partition::{CommitRule, Leadership, Replica};
+use crate::metadata::{Command, Controller, Image, METADATA};
+use crate::partition::{Leadership, Replica};
+use crate::quorum::Member;
+use crate::seed::Key;
 use crate::time::Now;
 
 impl Shard {
@@ -25,25 +26,18 @@ impl Shard {
             self.controller.hard(METADATA),
         ) {
             Some(Step::Load(epoch)) => {
-                // Snapshots keep it small.
-                let config = TopicConfig {
-                    retention_ms: -1,
-                    ..TopicConfig::default()
-                };
-                self.storage
-                    .host(turn, METADATA, METADATA_DIR.into(), config);
-                let alone = Leadership {
-                    epoch,
-                    rule: CommitRule::Majority,
-                    others: Vec::new(),
-                    only: true,
-                };
-                self.storage.lead(METADATA, alone);
+                self.storage.host_metadata(turn);
+                self.storage.lead(METADATA, Leadership::of_one_voter(epoch));
             }
-            Some(Step::Register(broker)) => {
+            Some(Step::Join(facts)) => {
+                self.storage.host_metadata(turn);
+                self.storage.unlink_leftovers(turn);
+                self.member = Some(Member::new(turn, facts, self.seed.stream(Key::Quorum)));
+            }
+            Some(Step::Register(records)) => {
                 self.storage.unlink_leftovers(turn);
                 self.storage.begin_epoch(METADATA);
-                self.command(now, None, Command::Register(broker), out);
+                self.command(now, None, Command::Append(records), out);
             }
             Some(Step::Halt(reason)) => self.storage.halt(turn, reason),
             None => {}
@@ -99,14 +93,21 @@ impl Shard {
             Event::Loaded | Event::Parked(_) => {}
             Event::Failed(reason) => self.storage.halt(turn, reason),
             Event::Committed(offset, records) => {
-                if let Some(image) = self.controller.hard(METADATA) {
+                if let (Some(image), None) = (self.controller.hard(METADATA), &self.member) {
                     self.publisher.publish(turn, offset, records, image);
                 }
             }
             Event::Snapshot(start) => self.storage.stage_log_start(METADATA, start, None),
-            Event::Reply(call, response) => self.publisher.answer(turn, call, response),
+            Event::Reply(call, response) => {
+                match (&mut self.member, self.storage.replica(METADATA)) {
+                    (Some(member), Some(it)) => {
+                        member.reply(turn, call, it.high_watermark(), &response)
+                    }
+                    _ => self.publisher.answer(turn, call, response),
+                }
+            }
             Event::Refused(call, _) | Event::Maybe(call) => {
-                self.publisher.answer(turn, call, Response::Nothing)
+                self.controller_event(now, Event::Reply(call, Response::Nothing), out)
             }
         }
     }

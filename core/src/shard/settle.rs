@@ -33,8 +33,10 @@ impl Shard {
         if self.storage.is_leaving() {
             return self.storage.leave(turn!(self, now, out));
         }
+        if !self.config.is_alone() {
+            self.meet_peers(now, out);
+        }
         self.resume_stalled(now, out);
-
         self.run_pending(now, 0, out);
         let waited_for = self.waits_for_room();
         self.storage.settle(turn!(self, now, out), waited_for);
@@ -58,6 +60,8 @@ impl Shard {
         }
         let runs = self.begins_calls() && self.gateway.has_runnable();
         let loads = self.controller.to_load().is_some() && !self.stopping.is_asked();
+        let metadata = self.member.as_ref().and_then(|_| self.metadata_replica());
+        let loads = loads || metadata.is_some_and(|it| self.committed.is_behind(it));
         if runs || loads || self.asks.has_parts() || self.asks.may_look(&self.config.limits) {
             return Some(Instant(0));
         }
@@ -68,7 +72,10 @@ impl Shard {
         let groups = resumes
             .then_some(Instant(0))
             .or(self.groups.next_deadline(!self.stopping.is_asked()));
-        [clients, storage, groups].into_iter().flatten().min()
+        let member = self.member.as_ref().and_then(|it| it.next_deadline());
+        let peers = self.replication.next_deadline();
+        let all = [clients, storage, groups, member, peers];
+        all.into_iter().flatten().min()
     }
 
     /// Parked calls are answered; once none is left, all shards are told.

@@ -78,7 +78,7 @@ impl Storage {
         let seq = self.journal.ring().next_seq();
         for (id, change) in frames.changes() {
             match (self.replicas.log_mut(id), *change) {
-                (Some(log), Change::Batches(to)) => {
+                (Some(log), Change::Batches(to) | Change::Restarted(to)) => {
                     log.batches_in(seq, to);
                     if turn.config.knobs.ack_before_sync {
                         self.batches_durable(*id, to);
@@ -176,6 +176,7 @@ impl Storage {
             (Change::Dropped, _) => self.drop_durable(id),
             (Change::Batches(end), _) => self.batches_durable(id, end),
             (Change::LogStart(offset, ask), log) => {
+                self.unreplicated.touch(id);
                 let mut start = None;
                 if let Some(log) = log {
                     log.needs_block(seq);
@@ -191,6 +192,15 @@ impl Storage {
                 }
                 self.released
                     .extend(ask.map(|ask| Released::Start { id, ask, start }));
+            }
+            (Change::Restarted(to), _) => {
+                for part in [
+                    Change::Truncated(to.generation),
+                    Change::Batches(to),
+                    Change::LogStart(to.end, None),
+                ] {
+                    self.release(turn, id, part, seq);
+                }
             }
             (Change::Created, Some(log)) => log.begins_in(seq),
             (Change::Truncated(generation), Some(log)) => {

@@ -22,6 +22,7 @@ impl Storage {
         change: impl FnOnce(&mut Replica) -> bool,
     ) {
         if let Some(replica) = self.replicas.get_mut(&id) {
+            self.unreplicated.touch(id);
             let moved = change(replica);
             self.released.push_back(Released::Visible {
                 id,
@@ -38,6 +39,7 @@ impl Storage {
         frames: impl IntoIterator<Item = Bytes>,
         change: Change,
     ) {
+        self.unreplicated.touch(id);
         self.stage_create(id);
         self.journal.stage(id, frames, change);
     }

@@ -4,9 +4,9 @@ use super::journal::Change;
 use super::{Released, Storage};
 use crate::contract::Note;
 use crate::ids::PartitionId;
-use crate::log::frame::{Fact, TOPICS};
+use crate::log::frame::{Fact, METADATA_DIR, TOPICS};
 use crate::log::Log;
-use crate::metadata::{shard_of, Image, Record, RemoveTopicRecord, TopicConfig};
+use crate::metadata::{shard_of, Image, Record, RemoveTopicRecord, TopicConfig, METADATA};
 use crate::partition::{CommitRule, Leadership};
 use crate::turn::Turn;
 
@@ -92,6 +92,15 @@ impl Storage {
         let (Some(topic), Some(state)) = (image.topic_of(id), image.partition(id)) else {
             return;
         };
+        let me = turn.config.node;
+        if !turn.config.is_alone() && !state.replicas.contains(&me) {
+            return;
+        }
+        let (mut config, only) = (*topic.effective(), state.replicas == [me]);
+        // A replica stays in the ISR after a loss of power, so it must have lost nothing.
+        if !only {
+            config.flush_messages = 1;
+        }
         let dir = match turn.has_bug(89) {
             true => format!("{TOPICS}/{}-{}", topic.name(), id.index),
             false if turn.has_bug(239) => {
@@ -99,7 +108,7 @@ impl Storage {
             }
             false => folder_of(topic.name(), id),
         };
-        self.host(turn, id, dir, *topic.effective());
+        self.host(turn, id, dir, config);
         let Some(replica) = self.replicas.get_mut(&id) else {
             return;
         };
@@ -109,11 +118,11 @@ impl Storage {
                 .seen_at(Some(image.offset()))
                 .then_some(id),
         );
-        let (me, mut epoch) = (turn.config.node, state.leader_epoch);
+        let mut epoch = state.leader_epoch;
         if turn.has_bug(127) {
             epoch = replica.log().epochs().last().map_or(epoch, |last| last.0);
         }
-        if state.leader != me {
+        if state.leader != me || (self.stopping && !only) {
             return self.resign(id, epoch);
         }
         let others = state
@@ -128,9 +137,24 @@ impl Storage {
                 epoch,
                 rule: CommitRule::InSync,
                 others,
-                only: state.replicas == [me],
+                only,
+                partition_epoch: state.partition_epoch,
+                is_under_min_isr: state.isr.len() < topic.min_isr(state) || !state.elr.is_empty(),
             },
         );
+    }
+
+    /// The metadata log is hosted here. Snapshots keep it small.
+    pub fn host_metadata(&mut self, turn: &Turn) {
+        let mut config = TopicConfig {
+            retention_ms: -1,
+            ..TopicConfig::default()
+        };
+        // Only a leader begins a segment with each snapshot.
+        if !turn.config.is_alone() {
+            config.segment_bytes = turn.config.topic_bytes_max() as i64;
+        }
+        self.host(turn, METADATA, METADATA_DIR.into(), config);
     }
 
     /// The partition is hosted here, with these configs. If it is new it is offline, and its segments will be in `dir`.
@@ -200,6 +224,7 @@ impl Storage {
         };
         self.jobs -= usize::from(replica.log().job().is_some() && !turn.has_bug(306));
         self.to_create.remove(&id);
+        self.unreplicated.touch(id);
         self.stage_drop(turn, replica.log(), false);
         self.released.push_back(Released::Gone(id));
     }

@@ -36,6 +36,8 @@ pub enum Change {
     LogStart(i64, Option<(u64, u32)>),
     /// This generation begins.
     Truncated(u32),
+    /// It is cut, goes on up to there, and starts there.
+    Restarted(Position),
     /// Something that is in force already.
     Noted,
     /// Its tail up to there once more.

@@ -8,6 +8,7 @@
 //! - `journal_file.rs` the journal's file; `recovery.rs` what a start reads from it
 //! - `checkpoints.rs`, `jobs.rs`, `checkpoint_log.rs`, `carry_forward.rs` what frees the ring
 //! - `hosting.rs`, `hosted.rs` partitions come and go with the metadata; `changes.rs` roles, truncation, log start
+//! - `replicated.rs`, `unreplicated.rs` what replication needs beside that
 //! - `producing.rs` a batch goes into its log; `flushing.rs` topics that opt out of syncing
 //! - `retention.rs`, `steady.rs` what may go, and when; `unlinked.rs`, `unlinking.rs` its files
 //! - `cleaner.rs`, `cleaning.rs`, `pass.rs` compaction
@@ -34,11 +35,13 @@ mod producing;
 mod recovery;
 mod rehoming;
 mod removal;
+mod replicated;
 mod retention;
 mod steady;
 mod tasks;
 mod unlinked;
 mod unlinking;
+mod unreplicated;
 
 pub use producing::{Appended, Appending};
 pub use rehoming::shards_to_run;
@@ -55,6 +58,7 @@ use moves::{Leaving, Rehoming};
 use steady::SteadyClock;
 use tasks::DiskTask;
 use unlinked::Unlinking;
+use unreplicated::Unreplicated;
 
 use crate::config::Config;
 use crate::contract::{Halt, Note};
@@ -128,6 +132,7 @@ pub struct Storage {
     /// The start waits to hear that the manifests of [`Storage::metadata_ends`] are proved.
     owes_opened: bool,
     replicas: Hosted,
+    unreplicated: Unreplicated,
     /// Those whose first frame is not staged yet.
     to_create: BTreeSet<PartitionId>,
 
@@ -189,6 +194,7 @@ impl Storage {
             stopping: false,
             owes_opened: false,
             replicas: Hosted::default(),
+            unreplicated: Unreplicated::new(config),
             to_create: BTreeSet::new(),
             journal: Journal::new(path, Ring::fresh(0, 0), 0),
             attest_at: None,
@@ -246,6 +252,7 @@ impl Storage {
     /// A clean stop is asked for.
     pub fn stop(&mut self) {
         self.stopping = true;
+        self.resign_shared();
     }
 
     /// A partition's log.
@@ -355,7 +362,7 @@ impl Storage {
     pub fn next_deadline(&self, has_metadata: bool) -> Option<Instant> {
         let ready = self.is_ready();
         let retention = (ready && !self.replicas.is_empty()).then_some(self.retention_at);
-        let retention = if self.to_retain.is_empty() {
+        let retention = if self.to_retain.is_empty() && !self.has_changed() {
             retention
         } else {
             Some(Instant(0))
@@ -465,6 +472,7 @@ impl Storage {
             leftovers,
             stage: _,
             replicas: _,
+            unreplicated: _,
             retention_at: _,
             retained_ms: _,
             clock: _,

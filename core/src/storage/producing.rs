@@ -10,6 +10,7 @@ use crate::contract::Note;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
 use crate::log::{Admitted, AppendError};
+use crate::partition::Replica;
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -58,6 +59,7 @@ impl Storage {
         let room = self.has_room_for(records.len(), false);
         let full = self.is_too_much_to_carry(turn, id, records.len());
         let largest = turn.config.batch_bytes_max();
+        let unled = self.replicas.get(&id).and_then(cannot_commit);
         let log = self.replicas.log_mut(&id)?;
         let admitted = admitted.unwrap_or_else(|| log.admit(records, turn.now.wall_ms));
         let admitted = match admitted {
@@ -90,6 +92,10 @@ impl Storage {
         // What is in the log already needs no room: refused, it would be acknowledged after others
         // that were sent later.
         let here = log.has(&admitted) && !turn.has_bug(96);
+        if let Some(error) = unled.filter(|_| !here) {
+            log.refuse(admitted.head());
+            return Some(Appending::Refused(error, -1));
+        }
         if (!room || full) && !here {
             log.refuse(admitted.head());
             if full && self.may_start_job(turn) {
@@ -127,6 +133,7 @@ impl Storage {
         match appended.frames {
             Some(frames) => {
                 let change = Change::Batches(replica.log().position());
+                self.unreplicated.appended(id, records.len());
                 self.stage(id, frames, change);
             }
             None => turn.out.notes.push(Note::DuplicateSequence),
@@ -159,7 +166,8 @@ impl Storage {
     /// would hold, are told at once.
     pub fn must_wait(&self, config: &Config, bytes: usize, large: bool) -> bool {
         let waits = !self.has_room_for(bytes, large) || (large && self.has_enough_staged());
-        waits && bytes as u64 <= config.batch_bytes_max() && !self.disk_full
+        (waits && bytes as u64 <= config.batch_bytes_max() && !self.disk_full)
+            || self.unreplicated.is_too_much(config)
     }
 
     /// Append what a ledger has decided, as a client's batch would be: it takes nothing of the journal's reserve.
@@ -177,7 +185,8 @@ impl Storage {
             return Ok(());
         }
         let fits = bytes as u64 <= turn.config.batch_bytes_max() && self.has_room_for(bytes, false);
-        if !fits || self.is_too_much_to_carry(turn, id, bytes) {
+        let lacks_replicas = self.replica(id).is_some_and(Replica::is_under_min_isr);
+        if !fits || lacks_replicas || self.is_too_much_to_carry(turn, id, bytes) {
             return Err(ErrorCode::CoordinatorNotAvailable);
         }
         self.append_own(turn, id, batches, false)
@@ -208,6 +217,19 @@ impl Storage {
     pub fn admin_room(&self, frees_room: bool) -> Option<u64> {
         self.journal.admin_room(frees_room)
     }
+}
+
+/// Why nothing that is appended here now would be committed.
+fn cannot_commit(replica: &Replica) -> Option<AppendError> {
+    let (code, text) = match replica.leader_epoch() {
+        ..0 => (ErrorCode::NotLeaderOrFollower, "another broker leads"),
+        _ if replica.is_under_min_isr() => (
+            ErrorCode::NotEnoughReplicas,
+            "fewer replicas are in sync than min.insync.replicas",
+        ),
+        _ => return None,
+    };
+    Some(AppendError::of_request(code, text))
 }
 
 fn no_room(room: bool) -> AppendError {

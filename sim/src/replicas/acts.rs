@@ -79,7 +79,7 @@ impl Run {
                     epoch: model.epoch,
                     rule: model.rule,
                     others: vec![NodeId(1), NodeId(2)],
-                    only: false,
+                    ..Leadership::default()
                 },
             );
             if self.choices.chance(1, 2) && storage.has_room_for(0, false) {

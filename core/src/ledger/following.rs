@@ -1,0 +1,71 @@
+//! The fold of what is committed of a ledger's log, on any replica: a load that never ends.
+
+use super::loading::{Loading, Progress};
+use super::rules::Ledger;
+use crate::disk::DiskResult;
+use crate::ids::OpId;
+use crate::log::ColdRead;
+use crate::partition::Replica;
+use crate::turn::Turn;
+
+/// It goes as far as the log is both committed and durable here, so a start finds all that was acted on.
+#[derive(Clone, Debug)]
+pub(crate) struct Following<L: Ledger> {
+    loading: Loading<L>,
+    read: Option<(OpId, ColdRead)>,
+}
+
+impl<L: Ledger> Following<L> {
+    pub fn new() -> Self {
+        Following {
+            loading: Loading::of_committed(0),
+            read: None,
+        }
+    }
+
+    pub fn hard(&self) -> &L::Hard {
+        self.loading.fold().hard()
+    }
+
+    /// [`Following::step`] has something to do.
+    pub fn is_behind(&self, replica: &Replica) -> bool {
+        self.read.is_none()
+            && self.loading.fold().end().max(replica.log().start()) < replica.log().stable_end()
+    }
+
+    /// It waits for this operation.
+    pub fn reads(&self, op: OpId) -> bool {
+        self.read.as_ref().is_some_and(|(own, _)| *own == op)
+    }
+
+    /// Take the `result` of its read, if that has ended, and fold the next piece or ask the disk for it. Returns the
+    /// records that are new, and the offset before them. That is another than the last end where the log has come to start
+    /// at a snapshot beyond it: the state has then begun anew.
+    ///
+    /// # Errors
+    /// The file or folder, and why it cannot be read.
+    pub fn step(
+        &mut self,
+        turn: &mut Turn,
+        replica: &mut Replica,
+        result: Option<DiskResult>,
+    ) -> Result<(i64, Vec<L::Record>), String> {
+        let mut done = result.and_then(|result| Some((self.read.take()?.1, result)));
+        if self.read.is_none() && self.loading.fold().end() < replica.log().start() {
+            (self.loading, done) = (Loading::of_committed(replica.log().start()), None);
+        }
+        let from = self.loading.fold().end();
+        if let Some((read, result)) = done {
+            self.loading
+                .read_done(replica, &read, result, turn.now.mono)?;
+        }
+        if self.is_behind(replica) {
+            if let Progress::Read(read) =
+                self.loading.read_to(replica, replica.log().stable_end())?
+            {
+                self.read = Some((turn.disk(read.request()), read));
+            }
+        }
+        Ok((from, self.loading.take_news()))
+    }
+}

@@ -1,0 +1,207 @@
+//! The controller's decisions about brokers, leaders and in-sync replicas (`ReplicationControlManager`, KIP-966).
+//!
+//! Each says what is to change in an image, a bounded part at a time, and is asked again until nothing is: a
+//! controller that takes over in the middle needs to know nothing of the one before it.
+//!
+//! Every member of a partition's ISR and ELR holds all that is committed, and no other replica ever leads. A leader
+//! commits nothing while there is an ELR, and only its own proposal empties that.
+
+use super::record::*;
+use super::space::{partitions_bytes, Space};
+use super::Image;
+use crate::api::RESOURCE_BROKER;
+use crate::config::Config;
+use crate::contract::peer::{IsrChange, Registration};
+use crate::ids::NodeId;
+use crate::turn::Turn;
+
+/// How many partitions one batch may change.
+pub fn changes_in(config: &Config, space: Space) -> usize {
+    let bytes = space.journal_bytes.min(config.batch_bytes_max() / 2);
+    (bytes / partitions_bytes(config)).max(1) as usize
+}
+
+/// What this broker appends first as the controller of an epoch, and the default that a cluster is never without.
+pub fn begin_epoch(config: &Config, image: &Image, epoch: i32) -> Vec<Record> {
+    let own = ControllerRecord {
+        node: config.node,
+        epoch,
+    };
+    let mut records =
+        Vec::from_iter((image.controller() != Some(&own)).then_some(Record::Controller(own)));
+    let key = "min.insync.replicas";
+    if config.voters.len() >= 3 && value_of(image.cluster_configs(), key).is_none() {
+        let mut configs = image.cluster_configs().to_vec();
+        configs.push(ConfigEntry {
+            key: key.into(),
+            value: "2".into(),
+        });
+        records.push(Record::Configs(ConfigsRecord {
+            resource_type: RESOURCE_BROKER,
+            name: String::new(),
+            configs,
+        }));
+    }
+    records
+}
+
+/// This broker's session is over.
+pub fn fence(image: &Image, node: NodeId) -> Vec<Record> {
+    let fenced = |it: &MemberRecord| {
+        Record::Member(MemberRecord {
+            fenced_at: image.offset(),
+            ..it.clone()
+        })
+    };
+    Vec::from_iter(image.unfenced(node).map(fenced))
+}
+
+/// This process of a broker follows the controller, and has applied the metadata up to that offset.
+pub fn register(
+    turn: &Turn,
+    image: &Image,
+    node: NodeId,
+    (incarnation, wanted, applied): (u64, &Registration, i64),
+    most: usize,
+) -> Vec<Record> {
+    let member = || {
+        Record::Member(MemberRecord {
+            node,
+            incarnation,
+            shards: wanted.shards,
+            host: wanted.host.clone(),
+            port: wanted.port,
+            fenced_at: -1,
+        })
+    };
+    let known = image.members().get(&node);
+    if let Some(known) = known.filter(|it| it.incarnation == incarnation) {
+        return Vec::from_iter((0..applied).contains(&known.fenced_at).then(member));
+    }
+    // It has yet to read the log, and its former process serves nobody meanwhile.
+    if wanted.replaces != known.map_or(0, |it| it.incarnation) {
+        return fence(image, node);
+    }
+    // Another folder, or an older copy of the same, holds nothing of what was counted on.
+    let before = image.brokers().get(&node).filter(|_| !turn.has_bug(608));
+    if before.is_some_and(|it| it.directory != wanted.directory || it.incarnation >= wanted.starts)
+    {
+        let mut records = fence(image, node);
+        records.extend(changed(image, most, |state, min_isr| {
+            shrink(state, min_isr, |it| it == node);
+            state.elr.retain(|it| *it != node);
+            elect(turn, image, state);
+        }));
+        if !records.is_empty() {
+            return records;
+        }
+    }
+    let start = RegisterBrokerRecord {
+        node,
+        directory: wanted.directory,
+        incarnation: wanted.starts,
+    };
+    vec![Record::RegisterBroker(start), member()]
+}
+
+/// Fenced brokers leave ISRs, and partitions that have no leader get one where they can.
+pub fn reconcile(turn: &Turn, image: &Image, most: usize) -> Vec<Record> {
+    changed(image, most, |state, min_isr| {
+        shrink(state, min_isr, |it| image.unfenced(it).is_none());
+        elect(turn, image, state);
+    })
+}
+
+/// A leader's proposal. If it is about the state in force the partition epoch rises, granted or not: only so does the
+/// leader know that a copy of it which is still under way will change nothing.
+pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) -> Option<Record> {
+    let IsrChange {
+        id,
+        node,
+        incarnation,
+        partition_epoch,
+    } = change;
+    let before = image.partition(id).filter(|it| {
+        (it.leader, it.partition_epoch) == (leader, partition_epoch) || turn.has_bug(609)
+    })?;
+    let (mut state, min_isr) = (before.clone(), image.topic_of(id)?.min_isr(before));
+    let is_current = image
+        .unfenced(node)
+        .is_some_and(|it| it.incarnation == incarnation);
+    if incarnation == 0 {
+        shrink(&mut state, min_isr, |it| it == node);
+        elect(turn, image, &mut state);
+    } else if is_current && state.replicas.contains(&node) && !state.isr.contains(&node) {
+        state.isr.push(node);
+        state.elr.retain(|it| *it != node);
+        // Else all leaders would end up on the broker that has run longest.
+        if state.replicas.first() == Some(&node) {
+            state.leader = node;
+        }
+    }
+    if state.isr.len() >= min_isr && !turn.has_bug(610) {
+        state.elr.clear();
+    }
+    let state = next_state(before, state);
+    Some(Record::Partitions(PartitionsRecord {
+        topic: id.topic,
+        first: id.index,
+        count: 1,
+        state,
+    }))
+}
+
+/// Records for so many of the partitions that `change`, which is told their min ISR, does not leave as they are.
+fn changed(image: &Image, most: usize, change: impl Fn(&mut PartitionState, usize)) -> Vec<Record> {
+    let ranges = image
+        .topics()
+        .values()
+        .flat_map(|topic| topic.ranges().iter().map(move |it| (topic, it)));
+    let records = ranges.filter_map(|(topic, range)| {
+        let mut state = range.state.clone();
+        change(&mut state, topic.min_isr(&range.state));
+        (state != range.state).then(|| {
+            Record::Partitions(PartitionsRecord {
+                state: next_state(&range.state, state),
+                ..*range
+            })
+        })
+    });
+    records.take(most).collect()
+}
+
+fn next_state(before: &PartitionState, state: PartitionState) -> PartitionState {
+    PartitionState {
+        leader_epoch: before
+            .leader_epoch
+            .saturating_add(i32::from(state.leader != before.leader)),
+        partition_epoch: before.partition_epoch.saturating_add(1),
+        ..state
+    }
+}
+
+/// Some leave the ISR. They stay eligible if too few are left to commit anything without them.
+fn shrink(state: &mut PartitionState, min_isr: usize, leaves: impl Fn(NodeId) -> bool) {
+    let (gone, kept): (Vec<_>, Vec<_>) = state.isr.iter().partition(|it| leaves(**it));
+    state.isr = kept;
+    if state.isr.len() < min_isr {
+        state.elr.extend(gone);
+    }
+}
+
+/// If the leader is not in sync any more: the first replica that is, or else the first eligible one that is not fenced.
+fn elect(turn: &Turn, image: &Image, state: &mut PartitionState) {
+    if state.isr.contains(&state.leader) {
+        return;
+    }
+    let may_lead = |it: &NodeId| match state.isr.is_empty() {
+        true => (state.elr.contains(it) || turn.has_bug(611)) && image.unfenced(*it).is_some(),
+        false => state.isr.contains(it),
+    };
+    let leader = state.replicas.iter().copied().find(may_lead);
+    state.leader = leader.unwrap_or(NodeId::NONE);
+    if state.isr.is_empty() {
+        state.isr.extend(leader);
+        state.elr.retain(|it| Some(*it) != leader);
+    }
+}

@@ -1,0 +1,108 @@
+//! Which brokers hold a new partition.
+
+use super::image::join;
+use super::{Image, PartitionState, PartitionsRecord, Record};
+use crate::config::Config;
+use crate::ids::{NodeId, Uuid};
+
+/// These are so many brokers of the cluster, each once.
+pub(super) fn is_assignment(config: &Config, brokers: &[NodeId], factor: usize) -> bool {
+    let known = config.brokers().iter().filter(|it| brokers.contains(it));
+    factor > 0 && brokers.len() == factor && known.count() == factor
+}
+
+/// The partitions that a topic lacks of `total`, with `factor` replicas each, or on the brokers that are `assigned` to
+/// its n-th new one.
+///
+/// Their epoch begins at this broker's incarnation and not at 0: a client that knew an earlier topic of this name takes a
+/// lower epoch for stale metadata.
+pub(super) fn place(
+    image: &Image,
+    config: &Config,
+    (topic, total): (Uuid, u32),
+    factor: usize,
+    assigned: &[&[NodeId]],
+) -> Vec<Record> {
+    let first = image.topics().get(&topic).map_or(0, |it| it.partitions());
+    let leader_epoch = image
+        .brokers()
+        .get(&config.node)
+        .map_or(0, |it| it.incarnation);
+    let is_up = |node: &NodeId| config.is_alone() || image.unfenced(*node).is_some();
+    let (mut brokers, fenced): (Vec<NodeId>, Vec<_>) =
+        config.brokers().iter().partition(|it| is_up(it));
+    brokers.extend(
+        fenced
+            .into_iter()
+            .take(factor.saturating_sub(brokers.len())),
+    );
+    let each = (first..total).map(|index| {
+        let replicas = match assigned.get((index - first) as usize) {
+            Some(assigned) => assigned.to_vec(),
+            None => striped(&brokers, usize::from(topic.0[15]) + index as usize, factor),
+        };
+        let (isr, mut elr): (Vec<NodeId>, Vec<_>) = replicas.iter().partition(|it| is_up(it));
+        // All hold what an empty partition has committed.
+        elr.retain(|_| isr.len() < 2);
+        let leader = isr.first().copied().unwrap_or(NodeId::NONE);
+        let state = PartitionState {
+            replicas,
+            isr,
+            elr,
+            leader,
+            leader_epoch,
+            partition_epoch: 0,
+        };
+        PartitionsRecord {
+            topic,
+            first: index,
+            count: 1,
+            state,
+        }
+    });
+    let mut ranges = each.collect();
+    join(&mut ranges);
+    ranges.into_iter().map(Record::Partitions).collect()
+}
+
+/// Leaders take turns, and so do the second replicas of each: what a broker has led is spread over all others when it fails.
+fn striped(brokers: &[NodeId], nth: usize, factor: usize) -> Vec<NodeId> {
+    let (mut replicas, count) = (brokers.to_vec(), brokers.len());
+    if count > 1 {
+        replicas.rotate_left(nth % count);
+        replicas[1..].rotate_left(nth / count % (count - 1));
+    }
+    replicas.truncate(factor);
+    replicas
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_pair_of_leader_and_successor_comes_once_in_a_round() {
+        let brokers = [1, 2, 3, 4, 5].map(NodeId);
+        let pairs =
+            std::collections::BTreeSet::from_iter((7..27).map(|nth| striped(&brokers, nth, 2)));
+        assert_eq!(pairs.len(), 20);
+        assert!(pairs.iter().all(|it| it.len() == 2 && it[0] != it[1]));
+    }
+
+    #[test]
+    fn an_assignment_names_known_brokers_once() {
+        let config = Config {
+            voters: [1, 2, 3].map(NodeId).into(),
+            ..Config::of_tests()
+        };
+        let fits = |brokers: &[i32]| {
+            is_assignment(
+                &config,
+                &Vec::from_iter(brokers.iter().copied().map(NodeId)),
+                2,
+            )
+        };
+        assert!(fits(&[3, 1]));
+        assert!(!fits(&[1, 1]) && !fits(&[1, 4]) && !fits(&[1]) && !fits(&[1, 2, 2]));
+    }
+}

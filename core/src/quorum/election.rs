@@ -1,0 +1,352 @@
+//! Who leads the metadata log: Raft's election, with pre-vote and check-quorum (Ongaro's thesis, 3.4, 6.2 and 9.6).
+//!
+//! There are no requests and responses. Each voter tells each other one its whole [`Status`] again and again, and all
+//! rules are about the last one heard, so a datagram that is lost or repeated needs no care.
+//!
+//! | from | when | to |
+//! |---|---|---|
+//! | | a start | prospective |
+//! | any | a higher epoch is heard of, or it gives its vote | waiting |
+//! | any | the leader of its epoch is heard | follower |
+//! | follower | that is silent, gone, or leads no more | prospective |
+//! | prospective | most voters would vote for it | candidate, in the next epoch |
+//! | candidate | most have | leader |
+//! | candidate, waiting | an election timeout has passed | prospective |
+//! | leader | most do not follow it | prospective |
+//!
+//! An empty folder may be one that has voted before it was wiped. So it is no voter until every other one says that it
+//! has never seen an epoch, or until the others have committed its registration without it ([`Election::admit`]).
+
+use std::collections::BTreeMap;
+
+use crate::contract::peer::{Address, Registration, Status};
+use crate::ids::NodeId;
+use crate::seed::Stream;
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// A status is told so often at least, ms.
+pub const STATUS_MS: u64 = 100;
+/// One that is older says little about now, ms.
+const FRESH_MS: u64 = 3 * STATUS_MS;
+/// A leader may be silent, and an election take, so long, ms.
+const ELECTION_MS: u64 = 1_000;
+/// A broker that has not followed the controller for so long is fenced, ms.
+const SESSION_MS: u64 = 1_500;
+/// Voters stand so long after each other, in the order of their ids, ms: time enough for a vote to become durable.
+const STAGGER_MS: u64 = 60;
+
+/// What must be durable before anybody hears of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Vote {
+    pub epoch: i32,
+    pub voted_for: NodeId,
+    /// It votes, and its copy of the log counts.
+    pub is_voter: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    Prospective { from: Instant },
+    Waiting { until: Instant },
+    Candidate { until: Instant },
+    Follower { leader: NodeId },
+    Leader { since: Instant },
+}
+
+#[derive(Clone, Debug)]
+struct Peer {
+    address: Address,
+    status: Status,
+    /// When that came; `None` once the process is said to be gone.
+    heard_at: Option<Instant>,
+    /// It was sent to this process, and so after its start.
+    knows_us: bool,
+    /// When it last named this one as its leader.
+    followed_at: Option<Instant>,
+}
+
+fn within(at: Option<Instant>, millis: u64, turn: &Turn) -> bool {
+    at.is_some_and(|at| turn.now.mono < at.plus_millis(millis))
+}
+
+/// One voter's part in elections.
+#[derive(Clone, Debug)]
+pub struct Election {
+    me: Address,
+    vote: Vote,
+    role: Role,
+    peers: BTreeMap<NodeId, Peer>,
+    /// When it last looked, and since when it has without a pause.
+    looked_at: Instant,
+    awake_since: Instant,
+    draws: Stream,
+}
+
+impl Election {
+    /// After a start: nobody resumes an epoch that it led.
+    pub fn new(turn: &Turn, me: Address, vote: Vote, draws: Stream) -> Election {
+        let now = turn.now.mono;
+        let mut election = Election {
+            me,
+            vote,
+            role: Role::Waiting { until: now },
+            peers: BTreeMap::new(),
+            looked_at: now,
+            awake_since: now,
+            draws,
+        };
+        election.role = election.prospective(turn);
+        election
+    }
+
+    pub fn vote(&self) -> Vote {
+        self.vote
+    }
+
+    /// The leader of its epoch, while it hears one.
+    pub fn leader(&self) -> Option<Address> {
+        match self.role {
+            Role::Leader { .. } => Some(self.me),
+            Role::Follower { leader } => Some(self.address_of(leader)),
+            Role::Prospective { .. } | Role::Waiting { .. } | Role::Candidate { .. } => None,
+        }
+    }
+
+    /// The process of this voter that was heard last.
+    pub fn address_of(&self, node: NodeId) -> Address {
+        let unknown = Address {
+            node,
+            incarnation: 0,
+            ..self.me
+        };
+        self.peers.get(&node).map_or(unknown, |it| it.address)
+    }
+
+    /// Its registration is committed, and the log up to there is durable here. Whatever its former folder has promised
+    /// is in that log, or can win no election any more.
+    pub fn admit(&mut self) {
+        self.vote.is_voter = true;
+    }
+
+    /// Keep this status, unless a newer one is known. [`Election::advance`] acts on it.
+    pub fn hear(&mut self, turn: &Turn, (from, to): (Address, Address), status: Status) {
+        let known = self.peers.get(&from.node);
+        let is_late = known.is_some_and(|it| match it.address == from {
+            true => status.sequence <= it.status.sequence,
+            false => {
+                status.registration.starts <= it.status.registration.starts
+                    && within(it.heard_at, FRESH_MS, turn)
+            }
+        });
+        if is_late {
+            return;
+        }
+        let (heard_at, knows_us) = (Some(turn.now.mono), to == self.me);
+        let followed_at =
+            match knows_us && (status.epoch, status.leader) == (self.vote.epoch, self.me.node) {
+                true => heard_at,
+                false => known.and_then(|it| it.followed_at),
+            };
+        self.peers.insert(
+            from.node,
+            Peer {
+                address: from,
+                status,
+                heard_at,
+                knows_us,
+                followed_at,
+            },
+        );
+    }
+
+    /// This process is gone, and what it has sent up to `sequence` does not say otherwise.
+    pub fn lose(&mut self, address: Address, sequence: u64) {
+        if let Some(peer) = self
+            .peers
+            .get_mut(&address.node)
+            .filter(|it| it.address == address)
+        {
+            (peer.heard_at, peer.followed_at) = (None, None);
+            peer.status.sequence = peer.status.sequence.max(sequence);
+        }
+    }
+
+    fn prospective(&mut self, turn: &Turn) -> Role {
+        let rank = turn.config.voters.partition_point(|it| *it < self.me.node) as u64;
+        let wait = rank * STAGGER_MS + self.draws.number() % (STAGGER_MS / 2);
+        Role::Prospective {
+            from: turn.now.mono.plus_millis(wait),
+        }
+    }
+
+    fn timeout(&mut self, turn: &Turn) -> Instant {
+        turn.now
+            .mono
+            .plus_millis(ELECTION_MS + self.draws.number() % (ELECTION_MS / 2))
+    }
+
+    /// Those of its own epoch that were heard within so many ms.
+    fn heard<'a>(&'a self, turn: &'a Turn, millis: u64) -> impl Iterator<Item = &'a Peer> {
+        let is_of_epoch = move |it: &&Peer| it.knows_us && it.status.epoch == self.vote.epoch;
+        self.peers
+            .values()
+            .filter(is_of_epoch)
+            .filter(move |it| within(it.heard_at, millis, turn))
+    }
+
+    /// Those of whom this holds are, with this one, most voters.
+    fn most(&self, turn: &Turn, millis: u64, agrees: impl Fn(&Peer) -> bool) -> bool {
+        let count = 1 + self
+            .heard(turn, millis)
+            .filter(|it| it.status.is_voter && agrees(it))
+            .count();
+        2 * count + usize::from(turn.has_bug(600)) * 2 > turn.config.voters.len()
+    }
+
+    /// Its log is at least as far as this one's (Raft, 5.4.1).
+    fn may_lead(&self, turn: &Turn, status: &Status, log: (i32, i64)) -> bool {
+        let is_as_far = match turn.has_bug(601) {
+            true => status.end >= log.1,
+            false => (status.last_epoch, status.end) >= log || turn.has_bug(602),
+        };
+        self.vote.is_voter && is_as_far
+    }
+
+    /// Act on what was heard and on the time. `log` is the last epoch and the end of its own; `durable` what the local
+    /// store holds, unless that is being written.
+    pub fn advance(&mut self, turn: &Turn, log: (i32, i64), durable: Option<Vote>) {
+        if !within(
+            Some(std::mem::replace(&mut self.looked_at, turn.now.mono)),
+            FRESH_MS,
+            turn,
+        ) {
+            self.awake_since = turn.now.mono;
+        }
+        let highest = self.peers.values().map(|it| it.status.epoch).max();
+        if let Some(epoch) = highest.filter(|it| *it > self.vote.epoch) {
+            (self.vote.epoch, self.vote.voted_for) = (epoch, NodeId::NONE);
+            self.role = Role::Waiting {
+                until: self.timeout(turn),
+            };
+        }
+        let all_are_new = self.vote.epoch == 0
+            && 1 + self.heard(turn, SESSION_MS).count() == turn.config.voters.len();
+        self.vote.is_voter |= all_are_new || turn.has_bug(603);
+        let leader = self
+            .heard(turn, ELECTION_MS)
+            .find(|it| it.status.leader == it.address.node);
+        if let Some(leader) = leader.map(|it| it.address.node) {
+            return self.role = Role::Follower { leader };
+        }
+        let candidate = self.heard(turn, ELECTION_MS).find(|it| {
+            it.status.voted_for == it.address.node && self.may_lead(turn, &it.status, log)
+        });
+        let is_free =
+            matches!(self.role, Role::Waiting { .. }) && self.vote.voted_for == NodeId::NONE;
+        if let Some(candidate) = candidate.map(|it| it.address.node).filter(|_| is_free) {
+            self.vote.voted_for = candidate;
+        }
+        self.role = self.next_role(turn, durable == Some(self.vote));
+    }
+
+    /// Where no other leader is heard.
+    fn next_role(&mut self, turn: &Turn, is_durable: bool) -> Role {
+        let (now, me) = (turn.now.mono, self.me.node);
+        match self.role {
+            // The time that its own disk takes is not the election's.
+            Role::Candidate { .. } if !is_durable => Role::Candidate {
+                until: self.timeout(turn),
+            },
+            Role::Waiting { .. } if !is_durable => Role::Waiting {
+                until: self.timeout(turn),
+            },
+            Role::Candidate { .. }
+                if self.most(turn, SESSION_MS, |it| it.status.voted_for == me) =>
+            {
+                Role::Leader { since: now }
+            }
+            Role::Candidate { until } | Role::Waiting { until } if until <= now => {
+                self.prospective(turn)
+            }
+            Role::Follower { .. } => self.prospective(turn),
+            Role::Prospective { from }
+                if from <= now
+                    && self.vote.is_voter
+                    && self.most(turn, FRESH_MS, |it| it.status.would_vote) =>
+            {
+                (self.vote.epoch, self.vote.voted_for) = (self.vote.epoch.saturating_add(1), me);
+                Role::Candidate {
+                    until: self.timeout(turn),
+                }
+            }
+            Role::Leader { since }
+                if !within(Some(since), SESSION_MS, turn)
+                    && !self.most(turn, SESSION_MS, |it| {
+                        within(it.followed_at, SESSION_MS, turn)
+                    }) =>
+            {
+                self.prospective(turn)
+            }
+            same => same,
+        }
+    }
+
+    /// When it may stand, if that is yet to come. All else is found at the next [`STATUS_MS`].
+    pub fn next_deadline(&self) -> Option<Instant> {
+        match self.role {
+            Role::Prospective { from } if from > self.looked_at => Some(from),
+            _ => None,
+        }
+    }
+
+    /// Its part of what this voter is told.
+    pub fn status(&self, turn: &Turn, to: NodeId, log: (i32, i64)) -> Status {
+        let may_lead = self
+            .peers
+            .get(&to)
+            .is_some_and(|it| self.may_lead(turn, &it.status, log));
+        Status {
+            epoch: self.vote.epoch,
+            leader: self.leader().map_or(NodeId::NONE, |it| it.node),
+            voted_for: self.vote.voted_for,
+            is_voter: self.vote.is_voter,
+            would_vote: may_lead && matches!(self.role, Role::Prospective { .. }),
+            ..Status::default()
+        }
+    }
+
+    /// For a leader: the process of this broker that follows it now, and the offset that it has applied.
+    pub fn follower(&self, turn: &Turn, node: NodeId) -> Option<(u64, &Registration, i64)> {
+        let peer = self
+            .peers
+            .get(&node)
+            .filter(|it| it.followed_at == it.heard_at && within(it.heard_at, FRESH_MS, turn))?;
+        Some((
+            peer.address.incarnation,
+            &peer.status.registration,
+            peer.status.applied,
+        ))
+    }
+
+    /// For a leader: this broker's session is over. One that was heard has the time to learn of a new leader, and after
+    /// a pause of its own this one first reads what has come meanwhile.
+    pub fn has_expired(&self, turn: &Turn, node: NodeId) -> bool {
+        let is_new =
+            matches!(self.role, Role::Leader { since } if within(Some(since), SESSION_MS, turn));
+        let Some(peer) = self.peers.get(&node) else {
+            return !within(Some(self.awake_since), SESSION_MS, turn);
+        };
+        let has_woken = peer.heard_at.is_some() && within(Some(self.awake_since), FRESH_MS, turn);
+        !has_woken
+            && !within(
+                if is_new {
+                    peer.heard_at
+                } else {
+                    peer.followed_at
+                },
+                SESSION_MS,
+                turn,
+            )
+    }
+}

@@ -1,0 +1,295 @@
+//! A follower's side: one session with each shard that leads some of its partitions.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::appending::{Appending, Stop};
+use super::position::position_of;
+use crate::contract::peer::*;
+use crate::contract::Note;
+use crate::ids::PartitionId;
+use crate::partition::Watermark;
+use crate::storage::Storage;
+use crate::time::Instant;
+use crate::timers::Timers;
+use crate::turn::Turn;
+
+/// An idle session speaks so often, ms: only the next datagram shows that one was lost.
+pub const KEEPALIVE_MS: u64 = 200;
+/// A session in which nothing is heard for so long is over, ms.
+pub const SILENCE_MS: u64 = 5_000;
+/// What has failed is tried again after so long, ms.
+const RETRY_MS: u64 = 250;
+
+/// A partition that is followed.
+#[derive(Clone, Debug, Default)]
+struct Row {
+    leader: Address,
+    epoch: i32,
+    /// The leader's log start.
+    start: i64,
+    /// The last progress that the leader was told.
+    told: Progress,
+    /// The operator knows that it does not go on.
+    has_complained: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Session {
+    number: u64,
+    /// The sequences of the next datagram out, and in.
+    sent: u64,
+    expected: u64,
+    sent_at: Instant,
+    heard_at: Instant,
+    /// The leader may send batches.
+    has_asked: bool,
+    partitions: BTreeSet<PartitionId>,
+    /// Those whose position is to be told, and those whose progress may have changed.
+    to_ask: BTreeSet<PartitionId>,
+    to_tell: BTreeSet<PartitionId>,
+    /// What has come and is not taken yet: the batches of one answer at most.
+    answers: VecDeque<Appending>,
+    watermarks: Vec<LeaderWatermark>,
+}
+
+impl Session {
+    fn new(turn: &Turn, numbers: &mut u64, partitions: BTreeSet<PartitionId>) -> Session {
+        *numbers += 1;
+        Session {
+            number: *numbers,
+            heard_at: turn.now.mono,
+            to_ask: partitions.clone(),
+            partitions,
+            ..Session::default()
+        }
+    }
+
+    fn begin_anew(&mut self, turn: &Turn, numbers: &mut u64) {
+        *self = Session::new(turn, numbers, std::mem::take(&mut self.partitions));
+    }
+}
+
+/// What is tried again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Retry {
+    Position(PartitionId),
+    Starts,
+}
+
+/// All that a shard follows.
+#[derive(Clone, Debug, Default)]
+pub struct Fetcher {
+    rows: BTreeMap<PartitionId, Row>,
+    sessions: BTreeMap<Address, Session>,
+    numbers: u64,
+    retries: Timers<Retry>,
+    /// Those whose log start waits for room in the journal.
+    unstarted: BTreeSet<PartitionId>,
+}
+
+impl Fetcher {
+    /// This replica follows that leader in that epoch, or nobody.
+    pub fn follow(&mut self, turn: &Turn, id: PartitionId, wanted: Option<(Address, i32)>) {
+        if self.rows.get(&id).map(|it| (it.leader, it.epoch)) == wanted {
+            return;
+        }
+        if let Some(session) = self
+            .rows
+            .remove(&id)
+            .and_then(|it| self.sessions.get_mut(&it.leader))
+        {
+            session.partitions.remove(&id);
+            session.to_ask.insert(id);
+        }
+        if let Some((leader, epoch)) = wanted {
+            self.rows.insert(
+                id,
+                Row {
+                    leader,
+                    epoch,
+                    ..Row::default()
+                },
+            );
+            let session = self
+                .sessions
+                .entry(leader)
+                .or_insert_with(|| Session::new(turn, &mut self.numbers, BTreeSet::new()));
+            session.partitions.insert(id);
+            session.to_ask.insert(id);
+        }
+    }
+
+    pub fn hear(&mut self, turn: &Turn, from: Address, pulled: Pulled) {
+        let session = self.sessions.get_mut(&from);
+        let Some(session) =
+            session.filter(|it| it.number == pulled.session && it.expected <= pulled.sequence)
+        else {
+            return;
+        };
+        if session.expected < pulled.sequence && (!turn.has_bug(615) || pulled.sequence == u64::MAX)
+        {
+            return session.begin_anew(turn, &mut self.numbers);
+        }
+        (session.expected, session.heard_at) = (pulled.sequence + 1, turn.now.mono);
+        session.has_asked &= pulled.continuations.is_empty();
+        let is_alone = pulled.continuations.len() == 1;
+        session.answers.extend(
+            pulled
+                .continuations
+                .into_iter()
+                .map(|it| Appending::new(it, is_alone)),
+        );
+        session.watermarks.extend(pulled.watermarks);
+    }
+
+    /// Take what has come into the logs.
+    pub fn take_answers(&mut self, turn: &mut Turn, storage: &mut Storage) {
+        for (leader, session) in &mut self.sessions {
+            let is_of = |row: &&mut Row, epoch| (row.leader, row.epoch) == (*leader, epoch);
+            for LeaderWatermark {
+                id,
+                leader_epoch: epoch,
+                start,
+                offset,
+            } in std::mem::take(&mut session.watermarks)
+            {
+                if let Some(row) = self.rows.get_mut(&id).filter(|it| is_of(it, epoch)) {
+                    row.start = start;
+                    storage.heard(id, leader.node, Watermark { epoch, offset });
+                }
+            }
+            while let Some(answer) = session.answers.front_mut() {
+                let LogPosition {
+                    id, leader_epoch, ..
+                } = answer.position();
+                if let Some(row) = self.rows.get_mut(&id).filter(|it| is_of(it, leader_epoch)) {
+                    match answer.go_on(turn, storage) {
+                        Ok(()) => drop(session.to_ask.insert(id)),
+                        Err(Stop::NoRoom) => break,
+                        Err(stop) => {
+                            self.retries
+                                .set(turn.now.mono.plus_millis(RETRY_MS), Retry::Position(id));
+                            if let (Stop::Refused(why), Some(it), false) =
+                                (stop, storage.replica(id), row.has_complained)
+                            {
+                                row.has_complained = true;
+                                turn.out.notes.push(Note::CannotReplicate {
+                                    why: format!("{}: {why}", it.log().dir()),
+                                });
+                            }
+                        }
+                    }
+                }
+                session.answers.pop_front();
+            }
+        }
+        while let Some(retry) = self.retries.pop_due(turn.now.mono) {
+            match retry {
+                Retry::Position(id) => self
+                    .session_of(id)
+                    .into_iter()
+                    .for_each(|it| it.to_ask.extend([id])),
+                Retry::Starts => std::mem::take(&mut self.unstarted)
+                    .into_iter()
+                    .for_each(|id| self.look(turn, storage, id)),
+            }
+        }
+    }
+
+    fn session_of(&mut self, id: PartitionId) -> Option<&mut Session> {
+        self.sessions.get_mut(&self.rows.get(&id)?.leader)
+    }
+
+    /// This replica has changed.
+    pub fn look(&mut self, turn: &Turn, storage: &mut Storage, id: PartitionId) {
+        let (Some(row), Some(replica)) = (self.rows.get(&id), storage.replica(id)) else {
+            return;
+        };
+        let own = replica.log().start().max(replica.log().pending_start());
+        if own < row.start && row.start <= replica.high_watermark() {
+            if storage.admin_room(true).is_some() {
+                storage.stage_log_start(id, row.start, None);
+            } else if self.unstarted.insert(id) && self.unstarted.len() == 1 {
+                self.retries
+                    .set(turn.now.mono.plus_millis(RETRY_MS), Retry::Starts);
+            }
+        }
+        self.session_of(id)
+            .into_iter()
+            .for_each(|it| it.to_tell.extend([id]));
+    }
+
+    /// Tell each leader what is new. A replica that `counts` for nothing says that nothing is durable.
+    pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address, counts: bool) {
+        let now = turn.now.mono;
+        for (leader, session) in &mut self.sessions {
+            if session.heard_at.plus_millis(SILENCE_MS) <= now {
+                session.begin_anew(turn, &mut self.numbers);
+            }
+            let mut pull = Pull {
+                session: session.number,
+                sequence: session.sent,
+                wants_batches: !session.has_asked && session.answers.is_empty(),
+                ..Pull::default()
+            };
+            let (to_ask, to_tell) = (
+                std::mem::take(&mut session.to_ask),
+                std::mem::take(&mut session.to_tell),
+            );
+            for &id in to_ask.union(&to_tell) {
+                let row = self.rows.get_mut(&id).filter(|it| it.leader == *leader);
+                let (Some(row), Some(log)) = (row, storage.replica(id).map(|it| it.log())) else {
+                    pull.positions.push(LogPosition {
+                        id,
+                        leader_epoch: -1,
+                        ..LogPosition::default()
+                    });
+                    continue;
+                };
+                let durable = if turn.has_bug(616) {
+                    log.end()
+                } else {
+                    log.durable_end()
+                };
+                let progress = Progress {
+                    id,
+                    start: log.start(),
+                    end: if counts { durable } else { 0 },
+                };
+                let asks = to_ask.contains(&id);
+                pull.positions
+                    .extend(asks.then(|| position_of(log, row.epoch)));
+                pull.progress.extend(
+                    (std::mem::replace(&mut row.told, progress) != progress || asks)
+                        .then_some(progress),
+                );
+            }
+            let has_news =
+                pull.wants_batches || !pull.positions.is_empty() || !pull.progress.is_empty();
+            if has_news || session.sent_at.plus_millis(KEEPALIVE_MS) <= now {
+                session.has_asked |= pull.wants_batches;
+                (session.sent, session.sent_at) = (session.sent + 1, now);
+                turn.send(me, *leader, PeerMessage::Pull(pull));
+            }
+        }
+        self.sessions.retain(|_, it| !it.partitions.is_empty());
+    }
+
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.sessions
+            .values()
+            .map(|it| it.sent_at.plus_millis(KEEPALIVE_MS))
+            .chain(self.retries.next())
+            .min()
+    }
+
+    /// Answers and log starts that wait for room.
+    pub fn unfinished(&self) -> usize {
+        self.unstarted.len()
+            + self
+                .sessions
+                .values()
+                .map(|it| it.answers.len())
+                .sum::<usize>()
+    }
+}

@@ -1,0 +1,206 @@
+//! Who is in sync with the partitions that a shard leads (KIP-497, KIP-903).
+//!
+//! A leader only proposes, one change at a time and until the metadata has another partition epoch. A replica that is to
+//! join counts from the proposal on, and one that is to leave until the metadata says so.
+
+use std::collections::BTreeMap;
+
+use super::server::Server;
+use crate::contract::peer::*;
+use crate::contract::PartitionResult;
+use crate::error_code::ErrorCode;
+use crate::ids::{NodeId, PartitionId};
+use crate::metadata::PartitionState;
+use crate::partition::Replica;
+use crate::storage::Storage;
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// Partitions that wait for something are looked at, and their proposals sent again, so often, ms.
+const SWEEP_MS: u64 = 500;
+/// A replica that lacks what the leader had so many sweeps ago is out of sync (`replica.lag.time.max.ms`). They are
+/// counted, and not the time: a leader that stood still blames nobody for that.
+const LAG_SWEEPS: u64 = 10;
+
+/// What a partition waits for.
+#[derive(Clone, Debug, Default)]
+struct Watch {
+    proposal: Option<IsrChange>,
+    /// The leader's log at this sweep, while somebody lacks that.
+    awaited: Option<(u64, Progress)>,
+    /// DeleteRecords: who has asked, and the log start.
+    deletes: Vec<((u64, u32), i64)>,
+}
+
+/// The partitions of a shard that wait for their replicas or for the controller.
+#[derive(Clone, Debug, Default)]
+pub struct InSync {
+    watched: BTreeMap<PartitionId, Watch>,
+    sweeps: u64,
+    sweep_at: Option<Instant>,
+    to_send: Vec<IsrChange>,
+    answers: Vec<((u64, u32), PartitionResult)>,
+}
+
+fn deleted(id: PartitionId, outcome: Result<i64, ErrorCode>) -> PartitionResult {
+    PartitionResult::Deleted(
+        id.index as i32,
+        outcome.unwrap_or(-1),
+        outcome.err().unwrap_or_default(),
+    )
+}
+
+impl InSync {
+    /// See [`super::Replication::started`].
+    pub fn started(
+        &mut self,
+        turn: &Turn,
+        id: PartitionId,
+        ask: (u64, u32),
+        start: Option<i64>,
+    ) -> Option<PartitionResult> {
+        match start {
+            Some(start) if !turn.config.is_alone() && !turn.has_bug(620) => self
+                .watched
+                .entry(id)
+                .or_default()
+                .deletes
+                .push((ask, start)),
+            _ => return Some(deleted(id, start.ok_or(ErrorCode::UnknownTopicOrPartition))),
+        }
+        None
+    }
+
+    /// Those that are to be looked at because time has passed.
+    pub fn due(&mut self, turn: &Turn) -> Vec<PartitionId> {
+        if self.sweep_at.take_if(|at| *at <= turn.now.mono).is_none() {
+            return Vec::new();
+        }
+        self.sweeps += 1;
+        self.to_send
+            .extend(self.watched.values().filter_map(|it| it.proposal));
+        self.watched.keys().copied().collect()
+    }
+
+    /// This replica has changed, or what is known of its followers.
+    pub fn look(&mut self, turn: &Turn, storage: &mut Storage, server: &Server, id: PartitionId) {
+        let mut watch = self.watched.remove(&id).unwrap_or_default();
+        let led = storage.replica(id).filter(|it| it.leader_epoch() >= 0);
+        let (Some(replica), Some(state)) = (led, turn.image.partition(id)) else {
+            let unknown = |(ask, _)| (ask, deleted(id, Err(ErrorCode::NotLeaderOrFollower)));
+            return self.answers.extend(watch.deletes.into_iter().map(unknown));
+        };
+        let (log, me) = (replica.log(), turn.config.node);
+        let progress = |node| match node == me {
+            true => Some(Progress {
+                id,
+                start: log.start(),
+                end: log.counted_end(),
+            }),
+            false => server.progress(turn, storage, node, id),
+        };
+        let lacks = |wanted: Progress| {
+            let mut counted = [me]
+                .into_iter()
+                .chain(replica.counted().iter().map(|it| it.0));
+            counted.find(|node| {
+                progress(*node).is_none_or(|it| it.start < wanted.start || it.end < wanted.end)
+            })
+        };
+        watch.deletes.retain(|&(ask, start)| {
+            let waits =
+                replica.is_under_min_isr() || lacks(Progress { id, start, end: 0 }).is_some();
+            self.answers
+                .extend((!waits).then(|| (ask, deleted(id, Ok(start)))));
+            waits
+        });
+        watch
+            .proposal
+            .take_if(|it| it.partition_epoch != state.partition_epoch);
+        let now = (
+            self.sweeps,
+            Progress {
+                id,
+                start: log.start(),
+                end: log.end(),
+            },
+        );
+        let mut marks = watch
+            .awaited
+            .into_iter()
+            .chain([now])
+            .filter(|_| state.isr.len() > 1);
+        watch.awaited = marks.find(|(_, it)| lacks(*it).is_some());
+        let mut joins = None;
+        if watch.proposal.is_none() {
+            let late = watch
+                .awaited
+                .filter(|(since, _)| self.sweeps > since + LAG_SWEEPS)
+                .and_then(|(_, it)| lacks(it));
+            joins = caught_up(turn, replica, state, progress);
+            let has_enough = turn
+                .image
+                .topic_of(id)
+                .is_some_and(|it| state.isr.len() >= it.min_isr(state));
+            let leaves = late.or((has_enough && !state.elr.is_empty()).then_some(NodeId::NONE));
+            let change = joins.or(leaves.map(|node| (node, 0)));
+            watch.proposal = change.map(|(node, incarnation)| IsrChange {
+                id,
+                partition_epoch: state.partition_epoch,
+                node,
+                incarnation,
+            });
+            self.to_send.extend(watch.proposal);
+        }
+        if let Some((node, _)) = joins.filter(|_| !turn.has_bug(621)) {
+            storage.count_in(id, node);
+        }
+        if watch.proposal.is_some() || watch.awaited.is_some() || !watch.deletes.is_empty() {
+            self.watched.insert(id, watch);
+            self.sweep_at
+                .get_or_insert(turn.now.mono.plus_millis(SWEEP_MS));
+        }
+    }
+
+    /// Send the proposals. Returns answers to DeleteRecords.
+    pub fn send(&mut self, turn: &mut Turn, me: Address) -> Vec<((u64, u32), PartitionResult)> {
+        let changes = std::mem::take(&mut self.to_send);
+        if let Some(controller) = turn.image.controller().filter(|_| !changes.is_empty()) {
+            let to = Address {
+                node: controller.node,
+                incarnation: 0,
+                shard: QUORUM_SHARD,
+            };
+            turn.send(me, to, PeerMessage::AlterIsr(AlterIsr { changes }));
+        }
+        std::mem::take(&mut self.answers)
+    }
+
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.sweep_at
+    }
+
+    pub fn unfinished(&self) -> usize {
+        self.watched.len()
+    }
+}
+
+/// A replica outside the ISR that holds all that may have been committed, and its process.
+fn caught_up(
+    turn: &Turn,
+    replica: &Replica,
+    state: &PartitionState,
+    progress: impl Fn(NodeId) -> Option<Progress>,
+) -> Option<(NodeId, u64)> {
+    // A high watermark that stands still is reached also by a replica that does.
+    let needed = match replica.is_under_min_isr() {
+        _ if turn.has_bug(622) => replica.high_watermark(),
+        true => replica.log().end(),
+        false => replica.high_watermark().max(replica.epoch_start()),
+    };
+    let mut outside = state.replicas.iter().filter(|it| !state.isr.contains(it));
+    outside.find_map(|node| {
+        progress(*node).filter(|it| it.end >= needed && it.start >= replica.log().start())?;
+        Some((*node, turn.image.unfenced(*node)?.incarnation))
+    })
+}

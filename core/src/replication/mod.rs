@@ -1,0 +1,191 @@
+//! Replication: followers pull their leaders' logs, for topics and for the metadata alike (design.md section 4).
+//!
+//! A follower's shard has one session with each leader's shard. Both sides number their datagrams and say only what has
+//! changed, so an idle partition costs nothing. A gap in either direction ends the session, and the next one states all
+//! positions again: that is the one way in which loss, reordering and restarts are dealt with.
+//!
+//! A leader sends batches that it has not synced, and a follower asks for more before it has synced the last. Only
+//! durable ends count, and only as far as the leader has found the follower's log to be its own.
+//!
+//! - `fetcher.rs` a follower's sessions, `appending.rs` what it does with an answer
+//! - `server.rs` a leader's sessions, `position.rs` how a follower's log stands to its own; `isr.rs` who is in sync
+
+mod appending;
+mod fetcher;
+mod isr;
+mod position;
+mod server;
+
+use fetcher::Fetcher;
+use isr::InSync;
+use server::Server;
+
+use crate::contract::peer::{Address, Datagram, PeerMessage};
+use crate::contract::PartitionResult;
+use crate::disk::DiskResult;
+use crate::ids::{OpId, PartitionId};
+use crate::metadata::{shard_of, METADATA};
+use crate::storage::Storage;
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// How a broker stands to the metadata log. For topics the metadata says that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Standing {
+    pub me: Address,
+    pub epoch: i32,
+    pub leader: Option<Address>,
+    /// Its copy counts towards a majority.
+    pub counts: bool,
+}
+
+/// One shard's part in replication. It works on the logs of [`Storage`], and keeps none.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Replication {
+    /// Only on the quorum's shard.
+    standing: Option<Standing>,
+    fetcher: Fetcher,
+    server: Server,
+    in_sync: InSync,
+    is_stopped: bool,
+}
+
+impl Replication {
+    /// The quorum has changed. The metadata log is given its role with this.
+    pub fn stand(&mut self, standing: Standing) {
+        self.standing = Some(standing);
+    }
+
+    /// The broker stops: nothing more is fetched or served.
+    pub fn stop(&mut self) {
+        (self.fetcher, self.server, self.is_stopped) =
+            (Fetcher::default(), Server::default(), true);
+    }
+
+    /// This shard, once it takes part.
+    fn me(&self, turn: &Turn) -> Option<Address> {
+        let registered = || {
+            let own = turn.image.members().get(&turn.config.node)?;
+            Some(Address {
+                node: own.node,
+                incarnation: own.incarnation,
+                shard: turn.config.shard.0,
+            })
+        };
+        self.standing.map(|it| it.me).or_else(registered)
+    }
+
+    /// Whom this replica follows, and in which epoch.
+    fn leader_of(&self, turn: &Turn, id: PartitionId) -> Option<(Address, i32)> {
+        let (leader, epoch) = match self.standing {
+            Some(standing) => (standing.leader?, standing.epoch),
+            None => {
+                let state = turn.image.partition(id)?;
+                let it = turn.image.members().get(&state.leader)?;
+                (
+                    Address {
+                        node: it.node,
+                        incarnation: it.incarnation,
+                        shard: shard_of(id, it.shards),
+                    },
+                    state.leader_epoch,
+                )
+            }
+        };
+        (leader.node != turn.config.node && !self.is_stopped).then_some((leader, epoch))
+    }
+
+    /// Take a datagram, or give it back if it is not of replication. [`Replication::settle`] acts on it.
+    pub fn hear(&mut self, turn: &mut Turn, datagram: Datagram) -> Option<Datagram> {
+        let is_for_us = self.me(turn) == Some(datagram.to) && !self.is_stopped;
+        match datagram.message {
+            PeerMessage::Pull(_) | PeerMessage::Pulled(_) if !is_for_us => {}
+            PeerMessage::Pull(pull) => self.server.hear(turn, (datagram.from, datagram.to), pull),
+            PeerMessage::Pulled(pulled) => self.fetcher.hear(turn, datagram.from, pulled),
+            _ => return Some(datagram),
+        }
+        None
+    }
+
+    /// It waits for this operation.
+    pub fn reads(&self, op: OpId) -> bool {
+        self.server.reads(op)
+    }
+
+    /// That has ended.
+    pub fn read_done(
+        &mut self,
+        turn: &mut Turn,
+        storage: &mut Storage,
+        op: OpId,
+        result: DiskResult,
+    ) {
+        self.server.read_done(turn, storage, op, result);
+    }
+
+    /// The log start that DeleteRecords has asked for is durable here; `None` if the partition is gone. Returns the
+    /// answer, unless it waits for the ISR.
+    pub fn started(
+        &mut self,
+        turn: &Turn,
+        id: PartitionId,
+        ask: (u64, u32),
+        start: Option<i64>,
+    ) -> Option<PartitionResult> {
+        self.in_sync.started(turn, id, ask, start)
+    }
+
+    /// Act on what was heard and on what has changed in `storage`. Returns answers to DeleteRecords.
+    pub fn settle(
+        &mut self,
+        turn: &mut Turn,
+        storage: &mut Storage,
+    ) -> Vec<((u64, u32), PartitionResult)> {
+        let mut changed = storage.take_changed();
+        let Some(me) = self.me(turn) else {
+            return Vec::new();
+        };
+        // Roles first: nothing is taken from, or told to, the leader of an epoch that is over.
+        for id in &changed {
+            let leader = storage.replica(*id).and(self.leader_of(turn, *id));
+            self.fetcher.follow(turn, *id, leader);
+        }
+        self.fetcher.take_answers(turn, storage);
+        changed.extend(self.server.take_heard());
+        changed.extend(self.in_sync.due(turn));
+        while !changed.is_empty() || storage.has_changed() {
+            changed.sort();
+            changed.dedup();
+            for id in changed {
+                self.fetcher.look(turn, storage, id);
+                self.server.look(turn, storage, id);
+                if id != METADATA {
+                    self.in_sync.look(turn, storage, &self.server, id);
+                }
+            }
+            changed = storage.take_changed();
+        }
+        self.fetcher
+            .send(turn, storage, me, self.standing.is_none_or(|it| it.counts));
+        self.server.send(turn, storage, me);
+        self.in_sync.send(turn, me)
+    }
+
+    /// Batches of a leader wait for room in the journal.
+    pub fn waits_for_room(&self) -> bool {
+        self.fetcher.unfinished() > 0
+    }
+
+    /// When a turn is needed even without input.
+    pub fn next_deadline(&self) -> Option<Instant> {
+        [self.fetcher.next_deadline(), self.in_sync.next_deadline()]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// What is being worked on.
+    pub fn unfinished(&self) -> usize {
+        self.fetcher.unfinished() + self.in_sync.unfinished()
+    }
+}

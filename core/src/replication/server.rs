@@ -1,0 +1,399 @@
+//! A leader's side: where its followers stand, and what they are sent.
+//!
+//! A position is kept whether this broker leads in its epoch or not, so one that is ahead of the metadata here is
+//! answered when that has come.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::fetcher::{KEEPALIVE_MS, SILENCE_MS};
+use super::position::{is_match, judge};
+use crate::contract::peer::*;
+use crate::contract::Note;
+use crate::disk::{DiskDone, DiskResult};
+use crate::ids::{NodeId, OpId, PartitionId};
+use crate::log::{ColdRead, Log, ReadPlan};
+use crate::metadata::{shard_of, METADATA};
+use crate::partition::Watermark;
+use crate::storage::Storage;
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// Bytes of batches in one answer, nearly, where the journal is not small.
+const ANSWER_BYTES: u64 = 2 << 20;
+/// After so many reads in a row have failed, the operator is told.
+const FAILURES_TOLD: u8 = 8;
+
+fn answer_bytes(turn: &Turn) -> usize {
+    ANSWER_BYTES.min(turn.config.journal_max_bytes / 32) as usize
+}
+
+#[derive(Clone, Debug, Default)]
+struct Row {
+    position: LogPosition,
+    progress: Progress,
+    /// The position was found to be in this log.
+    has_matched: bool,
+    /// It has no answer yet; it stands in a queue for one.
+    is_open: bool,
+    is_queued: bool,
+    told: LeaderWatermark,
+    failures: u8,
+}
+
+impl Row {
+    /// Its log, if that is led here in its epoch.
+    fn log<'a>(&self, storage: &'a Storage) -> Option<&'a Log> {
+        let replica = storage.replica(self.position.id)?;
+        let is_led = replica.leader_epoch() == self.position.leader_epoch
+            || (replica.log().knobs().has(617) && replica.leader_epoch() >= 0);
+        is_led.then(|| replica.log())
+    }
+
+    /// What of this log is durable at the follower.
+    fn verified(&self) -> Option<Progress> {
+        let end = self.progress.end.min(self.position.end);
+        self.has_matched.then_some(Progress {
+            end,
+            ..self.progress
+        })
+    }
+
+    /// Its answer, and the read that this needs first; `None` while there is nothing to say.
+    fn answer(&self, log: &Log, max_bytes: usize) -> Option<(Continuation, Option<ColdRead>)> {
+        let mut answer = judge(log, self.position, self.has_matched);
+        let from = if answer.restart_at < 0 {
+            self.position.end
+        } else {
+            answer.restart_at
+        };
+        // A bad place further on is not to keep back what stands before it.
+        let max_bytes = if self.failures > 0 { 1 } else { max_bytes };
+        match log.below(log.end()).read(from, max_bytes, true) {
+            _ if answer.diverging_end >= 0 => {}
+            Ok(ReadPlan::Empty) if is_match(&answer) => return None,
+            Ok(ReadPlan::Empty) => {}
+            Ok(ReadPlan::Records(batches)) => answer.batches = batches,
+            Ok(ReadPlan::Cold(read)) => return Some((answer, Some(read))),
+            Err(_) => answer.restart_at = -1,
+        }
+        Some((answer, None))
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+struct Session {
+    number: u64,
+    /// The sequences of the next datagram out, and in.
+    sent: u64,
+    expected: u64,
+    /// One is missing: the follower is to begin anew.
+    is_broken: bool,
+    sent_at: Instant,
+    heard_at: Instant,
+    wants_batches: bool,
+    rows: BTreeMap<PartitionId, Row>,
+    /// Those that can be answered, in turn: maybe from memory, and from the disk.
+    ready: VecDeque<PartitionId>,
+    cold: VecDeque<PartitionId>,
+    is_reading: bool,
+    /// What goes out next.
+    answers: Vec<Continuation>,
+    answer_bytes: usize,
+    watermarks: Vec<LeaderWatermark>,
+}
+
+impl Session {
+    fn push(&mut self, answer: Continuation) {
+        self.answer_bytes +=
+            size_of::<Continuation>() + answer.batches.iter().map(|it| it.len()).sum::<usize>();
+        self.answers.push(answer);
+    }
+
+    /// Answer this partition from memory. If the disk has what it needs, it waits for its turn, or that `is_its_turn`
+    /// and the read is returned.
+    fn serve(
+        &mut self,
+        turn: &Turn,
+        storage: &Storage,
+        id: PartitionId,
+        is_its_turn: bool,
+    ) -> Option<(Continuation, ColdRead)> {
+        let row = self.rows.get_mut(&id)?;
+        row.is_queued = false;
+        let log = row.log(storage).filter(|_| row.is_open)?;
+        let (answer, read) = row.answer(log, answer_bytes(turn) / 2)?;
+        row.is_open = read.is_some() && !is_its_turn;
+        row.is_queued = row.is_open;
+        match read {
+            None => self.push(answer),
+            Some(read) if is_its_turn => return Some((answer, read)),
+            Some(_) => self.cold.push_back(id),
+        }
+        None
+    }
+}
+
+/// A read for a follower's session.
+#[derive(Clone, Debug)]
+struct Reading {
+    follower: Address,
+    session: u64,
+    answer: Continuation,
+    read: ColdRead,
+}
+
+/// All followers of what a shard leads.
+#[derive(Clone, Debug, Default)]
+pub struct Server {
+    sessions: BTreeMap<Address, Session>,
+    reads: BTreeMap<OpId, Reading>,
+    heard: Vec<PartitionId>,
+}
+
+/// The shard that has this partition in the registered process of a broker.
+fn registered(turn: &Turn, node: NodeId, id: PartitionId) -> Option<Address> {
+    let it = turn.image.members().get(&node)?;
+    Some(Address {
+        node,
+        incarnation: it.incarnation,
+        shard: shard_of(id, it.shards),
+    })
+}
+
+impl Server {
+    pub fn hear(&mut self, turn: &mut Turn, (from, me): (Address, Address), pull: Pull) {
+        let session = self.sessions.entry(from).or_default();
+        if pull.session > session.number {
+            *session = Session {
+                number: pull.session,
+                ..Session::default()
+            };
+        }
+        if pull.session < session.number || pull.sequence < session.expected {
+            return;
+        }
+        session.heard_at = turn.now.mono;
+        session.is_broken |= pull.sequence > session.expected;
+        if session.is_broken {
+            let unknown = Pulled {
+                session: pull.session,
+                sequence: u64::MAX,
+                ..Pulled::default()
+            };
+            return turn.send(me, from, PeerMessage::Pulled(unknown));
+        }
+        session.expected += 1;
+        session.wants_batches |= pull.wants_batches;
+        for position in pull.positions {
+            let row = session.rows.entry(position.id).or_default();
+            if row.position.leader_epoch != position.leader_epoch && !turn.has_bug(618) {
+                *row = Row::default();
+            }
+            (row.position, row.is_open) = (position, true);
+            if position.leader_epoch < 0 {
+                session.rows.remove(&position.id);
+            }
+        }
+        // Every position comes with its progress.
+        for progress in pull.progress {
+            session
+                .rows
+                .entry(progress.id)
+                .and_modify(|it| it.progress = progress);
+            self.heard.push(progress.id);
+        }
+    }
+
+    /// The partitions of which followers have told since this was last asked.
+    pub fn take_heard(&mut self) -> Vec<PartitionId> {
+        std::mem::take(&mut self.heard)
+    }
+
+    /// What the registered process of a broker holds durably of a topic's partition, as it is led here.
+    pub fn progress(
+        &self,
+        turn: &Turn,
+        storage: &Storage,
+        node: NodeId,
+        id: PartitionId,
+    ) -> Option<Progress> {
+        let row = self
+            .sessions
+            .get(&registered(turn, node, id)?)?
+            .rows
+            .get(&id)?;
+        row.log(storage).and(row.verified())
+    }
+
+    /// This replica has changed, or what is known of its followers.
+    pub fn look(&mut self, turn: &Turn, storage: &mut Storage, id: PartitionId) {
+        for (follower, session) in &mut self.sessions {
+            let Some(row) = session.rows.get_mut(&id) else {
+                continue;
+            };
+            let (Some(log), Some(replica)) = (row.log(storage), storage.replica(id)) else {
+                continue;
+            };
+            row.has_matched = row.has_matched || is_match(&judge(log, row.position, false));
+            if row.is_open && !row.is_queued && (!row.has_matched || row.position.end < log.end()) {
+                row.is_queued = true;
+                session.ready.push_back(id);
+            }
+            let Some(progress) = row.verified().or(turn.has_bug(619).then_some(row.progress))
+            else {
+                continue;
+            };
+            let (epoch, offset) = (
+                replica.leader_epoch(),
+                replica.high_watermark().min(row.position.end),
+            );
+            let watermark = LeaderWatermark {
+                id,
+                leader_epoch: epoch,
+                start: log.start(),
+                offset,
+            };
+            session.watermarks.extend(
+                (std::mem::replace(&mut row.told, watermark) != watermark).then_some(watermark),
+            );
+            // What a former process has said may be of a folder that is gone.
+            let counts = id == METADATA || registered(turn, follower.node, id) == Some(*follower);
+            let offset = progress.end.min(log.end());
+            if counts
+                && replica
+                    .counted()
+                    .iter()
+                    .any(|(node, end)| *node == follower.node && *end < offset)
+            {
+                storage.heard(id, follower.node, Watermark { epoch, offset });
+            }
+        }
+    }
+
+    /// Tell each follower what is new.
+    pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address) {
+        let now = turn.now.mono;
+        self.sessions
+            .retain(|_, it| now < it.heard_at.plus_millis(2 * SILENCE_MS));
+        for (follower, session) in self.sessions.iter_mut() {
+            while session.wants_batches
+                && !session.is_broken
+                && session.answer_bytes < answer_bytes(turn)
+            {
+                let cold = if session.is_reading {
+                    None
+                } else {
+                    session.cold.pop_front()
+                };
+                let Some(id) = cold.or_else(|| session.ready.pop_front()) else {
+                    break;
+                };
+                if let Some((answer, read)) = session.serve(turn, storage, id, cold.is_some()) {
+                    session.is_reading = true;
+                    self.reads.insert(
+                        turn.disk(read.request()),
+                        Reading {
+                            follower: *follower,
+                            session: session.number,
+                            answer,
+                            read,
+                        },
+                    );
+                }
+            }
+            let mut pulled = Pulled {
+                session: session.number,
+                sequence: session.sent,
+                continuations: Vec::new(),
+                watermarks: std::mem::take(&mut session.watermarks),
+            };
+            if session.wants_batches && !session.answers.is_empty() {
+                pulled.continuations = std::mem::take(&mut session.answers);
+                (session.wants_batches, session.answer_bytes) = (false, 0);
+            }
+            let is_owed = session.sent_at.plus_millis(KEEPALIVE_MS / 2) <= session.heard_at;
+            if !session.is_broken
+                && (is_owed || !pulled.continuations.is_empty() || !pulled.watermarks.is_empty())
+            {
+                (session.sent, session.sent_at) = (session.sent + 1, now);
+                turn.send(me, *follower, PeerMessage::Pulled(pulled));
+            }
+        }
+    }
+
+    pub fn reads(&self, op: OpId) -> bool {
+        self.reads.contains_key(&op)
+    }
+
+    /// A read has ended. One that has failed is answered with nothing, and the follower asks again in a while.
+    pub fn read_done(
+        &mut self,
+        turn: &mut Turn,
+        storage: &mut Storage,
+        op: OpId,
+        result: DiskResult,
+    ) {
+        let Some(Reading {
+            follower,
+            session: number,
+            mut answer,
+            read,
+        }) = self.reads.remove(&op)
+        else {
+            return;
+        };
+        let Some(session) = self
+            .sessions
+            .get_mut(&follower)
+            .filter(|it| it.number == number)
+        else {
+            return;
+        };
+        session.is_reading = false;
+        let id = answer.position.id;
+        let row = session
+            .rows
+            .get_mut(&id)
+            .filter(|it| it.position == answer.position && !it.is_open);
+        let (Some(row), Some(log)) = (row, storage.replica_mut(id).map(|it| it.log_mut())) else {
+            return;
+        };
+        row.is_open = match (&read, result) {
+            _ if !log.lists(read.file()) => true,
+            (ColdRead::Rows { page, wanted, .. }, Ok(DiskDone::Data(bytes))) => {
+                log.rows_loaded(page, *wanted, &bytes, turn.now.mono)
+            }
+            (ColdRead::Data { rows, .. }, Ok(DiskDone::Data(bytes))) => {
+                answer.batches = log.verified_batches(rows, &bytes, true);
+                false
+            }
+            _ => false,
+        };
+        if row.is_open {
+            // At once: rows that were read may not be kept beyond this turn.
+            if let Some((answer, read)) = session.serve(turn, storage, id, true) {
+                session.is_reading = true;
+                self.reads.insert(
+                    turn.disk(read.request()),
+                    Reading {
+                        follower,
+                        session: number,
+                        answer,
+                        read,
+                    },
+                );
+            }
+            return;
+        }
+        match answer.batches.is_empty() {
+            true => (row.failures, answer.restart_at) = (row.failures.saturating_add(1), -1),
+            false => row.failures = 0,
+        }
+        if row.failures == FAILURES_TOLD {
+            turn.out.notes.push(Note::CannotReplicate {
+                why: format!("{}: it cannot be read", read.file()),
+            });
+        }
+        session.push(answer);
+    }
+}

@@ -1,0 +1,70 @@
+//! A shard of a cluster: between `quorum`, `replication`, the metadata's `ledger` and `storage`.
+
+use super::{turn, Shard};
+use crate::contract::Effects;
+use crate::disk::DiskResult;
+use crate::metadata::METADATA;
+use crate::time::Now;
+
+impl Shard {
+    /// Act on what other brokers have said, and tell them what is new.
+    pub(super) fn meet_peers(&mut self, now: Now, out: &mut Effects) {
+        self.elect(now, out);
+        let turn = turn!(self, now, out);
+        for (ask, part) in self.replication.settle(turn, &mut self.storage) {
+            self.asks.done(turn, ask, part);
+        }
+        self.apply_metadata(now, None, out);
+        self.run_pending(now, 0, out);
+        while let (Some(member), Some(image), Some(room)) = (
+            &mut self.member,
+            self.controller.hard(METADATA),
+            self.storage.admin_room(false),
+        ) {
+            match member.next_command(turn!(self, now, out), image, self.publisher.space(room)) {
+                Some((call, command)) => self.command(now, call, command, out),
+                None => break,
+            }
+        }
+        let (turn, published) = (turn!(self, now, out), self.publisher.published());
+        let answers = self.member.as_mut().map(|it| it.answers(turn, published));
+        for (call, response) in answers.into_iter().flatten() {
+            self.publisher.answer(turn, call, response);
+        }
+    }
+
+    fn elect(&mut self, now: Now, out: &mut Effects) {
+        let (Some(member), Some(replica)) = (&mut self.member, self.storage.replica(METADATA))
+        else {
+            return;
+        };
+        let turn = turn!(self, now, out);
+        let (facts, standing) = member.advance(turn, replica.log(), self.startup.durable());
+        facts
+            .into_iter()
+            .for_each(|it| self.startup.store(turn, it));
+        if let Some(standing) = standing {
+            self.replication.stand(standing);
+            match member.leadership(turn) {
+                Some(leadership) => self.storage.lead(METADATA, leadership),
+                None => self.storage.resign(METADATA, standing.epoch),
+            }
+        }
+    }
+
+    /// Fold what is newly committed, or what a read has brought, and tell all shards.
+    pub(super) fn apply_metadata(&mut self, now: Now, read: Option<DiskResult>, out: &mut Effects) {
+        let (Some(member), Some(replica)) = (&mut self.member, self.storage.replica_mut(METADATA))
+        else {
+            return;
+        };
+        let turn = turn!(self, now, out);
+        let outcome = self.committed.step(turn, replica, read).and_then(|news| {
+            if !news.1.is_empty() && member.applied(turn, self.committed.hard())? {
+                self.publisher.follow(turn, news, self.committed.hard());
+            }
+            Ok(())
+        });
+        outcome.unwrap_or_else(|reason| self.storage.halt(turn, reason));
+    }
+}

@@ -1,0 +1,86 @@
+//! What replication needs of storage beside `changes.rs`: which logs have changed, a bound on what waits for other
+//! brokers, and a follower's way to a log that starts beyond its own end.
+
+use super::journal::Change;
+use super::Storage;
+use crate::batch::{build_batch, place, BatchSpec};
+use crate::error_code::ErrorCode;
+use crate::ids::{NodeId, PartitionId};
+use crate::log::frame::Fact;
+use crate::turn::Turn;
+
+impl Storage {
+    /// A log, a role or a high watermark has changed since [`Storage::take_changed`].
+    pub fn has_changed(&self) -> bool {
+        self.unreplicated.has_changed()
+    }
+
+    /// The partitions of which one has, in a cluster.
+    pub fn take_changed(&mut self) -> Vec<PartitionId> {
+        let replicas = &self.replicas;
+        self.unreplicated.take_changed(|id| {
+            let committing = replicas
+                .get(&id)
+                .filter(|it| it.leader_epoch() >= 0 && !it.is_under_min_isr());
+            committing.map_or(0, |it| it.committed().hidden_bytes())
+        })
+    }
+
+    /// See [`crate::partition::Replica::count_in`].
+    pub fn count_in(&mut self, id: PartitionId, node: NodeId) {
+        self.change_replica(id, |replica| {
+            replica.count_in(node);
+            false
+        });
+    }
+
+    /// A follower's log is to start, and end, at an offset above all that it has committed.
+    ///
+    /// What is not committed is cut off, a batch that nobody will read leads over the gap, and the log start passes it.
+    /// The three frames are in one block: a start never finds the log shorter, nor the gap above its start.
+    ///
+    /// # Errors
+    /// KAFKA_STORAGE_ERROR while the journal has no room; another if this is no follower, or no such offset.
+    pub fn restart_at(
+        &mut self,
+        turn: &Turn,
+        id: PartitionId,
+        offset: i64,
+    ) -> Result<(), ErrorCode> {
+        /// More than the frames have.
+        const BYTES: usize = 512;
+        if !self.has_room_for(BYTES, false) || !self.journal.is_sure_to_write(BYTES) {
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        let replica = self.replicas.get_mut(&id).filter(|it| it.is_follower());
+        let log = replica.ok_or(ErrorCode::NotLeaderOrFollower)?.log_mut();
+        let (kept, now_ms) = (log.committed_end(), turn.now.wall_ms);
+        if !(kept + 1..crate::log::frame::OFFSET_MAX).contains(&offset) {
+            return Err(ErrorCode::OffsetOutOfRange);
+        }
+        let cut = log
+            .truncate(kept, self.journal.open_seq(), now_ms)
+            .or(Err(ErrorCode::OffsetOutOfRange))?;
+        let mut frames = vec![log.frame(cut)];
+        let batch = build_batch(BatchSpec::plain(now_ms), &[(Some(&[]), &[])]);
+        let (_, head, records) = place(&batch, offset - 1, log.last_epoch().max(0), None);
+        log.note_committed(offset);
+        frames.extend(
+            log.append_replicated(kept, &[head, records].concat().into(), now_ms)
+                .map_err(|it| it.code)?,
+        );
+        log.start_staged(offset);
+        frames.push(log.frame(Fact::LogStart(offset)));
+        let change = Change::Restarted(log.position());
+        self.stage(id, frames, change);
+        Ok(())
+    }
+
+    /// A broker that stops gives up what it leads with others: nothing here is to wait for them.
+    pub(super) fn resign_shared(&mut self) {
+        let shared = self.replicas.values().filter(|it| it.leads_others());
+        for (id, epoch) in Vec::from_iter(shared.map(|it| (it.log().id(), it.leader_epoch()))) {
+            self.resign(id, epoch);
+        }
+    }
+}

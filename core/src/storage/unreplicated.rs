@@ -1,0 +1,65 @@
+//! What other brokers have yet to hear of, and to take.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::config::Config;
+use crate::ids::PartitionId;
+
+/// Nothing is noted by a broker that is alone.
+#[derive(Clone, Debug, Default)]
+pub struct Unreplicated {
+    has_peers: bool,
+    changed: BTreeSet<PartitionId>,
+    /// Bytes that are not committed, of the partitions that are led here and can commit; and their sum.
+    bytes: BTreeMap<PartitionId, u64>,
+    all_bytes: u64,
+}
+
+impl Unreplicated {
+    pub fn new(config: &Config) -> Unreplicated {
+        Unreplicated {
+            has_peers: !config.is_alone(),
+            ..Unreplicated::default()
+        }
+    }
+
+    /// This replica has changed.
+    pub fn touch(&mut self, id: PartitionId) {
+        if self.has_peers {
+            self.changed.insert(id);
+        }
+    }
+
+    /// Its leader here has appended so many bytes.
+    pub fn appended(&mut self, id: PartitionId, bytes: usize) {
+        if self.has_peers {
+            *self.bytes.entry(id).or_default() += bytes as u64;
+            self.all_bytes += bytes as u64;
+        }
+    }
+
+    pub fn has_changed(&self) -> bool {
+        !self.changed.is_empty()
+    }
+
+    /// Take the replicas that have changed, and count their bytes anew.
+    pub fn take_changed(&mut self, uncommitted: impl Fn(PartitionId) -> u64) -> Vec<PartitionId> {
+        let changed = Vec::from_iter(std::mem::take(&mut self.changed));
+        for id in &changed {
+            let bytes = uncommitted(*id);
+            let before = if bytes > 0 {
+                self.bytes.insert(*id, bytes)
+            } else {
+                self.bytes.remove(id)
+            };
+            self.all_bytes = self.all_bytes + bytes - before.unwrap_or(0);
+        }
+        changed
+    }
+
+    /// Producers are to wait. Only what is committed leaves a journal: were each full of its own leaders' batches, none
+    /// could take those of the others, and nothing would ever be committed.
+    pub fn is_too_much(&self, config: &Config) -> bool {
+        self.all_bytes > config.journal_max_bytes / 16
+    }
+}
