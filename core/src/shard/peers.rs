@@ -16,6 +16,10 @@ impl Shard {
         }
         self.apply_metadata(now, None, out);
         self.run_pending(now, 0, out);
+        if self.member.is_none() {
+            // The journal may not be open yet.
+            return;
+        }
         while let (Some(member), Some(image), Some(room)) = (
             &mut self.member,
             self.controller.hard(METADATA),
