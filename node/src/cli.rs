@@ -99,7 +99,8 @@ struct Serving {
     /// Data folder.
     #[arg(long, default_value = "./seedlog-data")]
     data: PathBuf,
-    /// Shards (0: one per core). Another number than at the last start moves partitions first.
+    /// Shards (0: one per core). Another number than at the last start moves partitions first; a cluster's
+    /// folder refuses it.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=i64::from(folder::SHARDS_MAX)))]
     shards: u16,
     /// First size of each shard's journal, such as 32MiB.

@@ -109,10 +109,10 @@ fn records_and_a_group_outlive_a_killed_leader() {
 }
 
 #[test]
-fn three_in_one_process_come_back_with_another_number_of_shards() {
+fn three_in_one_process_come_back_with_their_records() {
     let data = folder("three");
-    for (life, shards) in [(0, "2"), (1, "1")] {
-        let mut all = started(dev(&data).args(["--brokers", "3", "--shards", shards]));
+    for life in 0..2 {
+        let mut all = started(dev(&data).args(["--brokers", "3"]));
         produce(&all, 10 * life..10 * life + 10);
         assert_eq!(consumed(&all, ""), Vec::from_iter(0..10 * life + 10));
         assert_eq!(stop(&mut all, "-TERM"), Some(0));
