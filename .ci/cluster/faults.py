@@ -49,16 +49,24 @@ class Voter(Broker):
         return [(int(it["leader"]), it["epoch"], it["replicas"].split(","), it["isr"].split(",")) for it in rows]
 
 
+def is_settled(rows):
+    leader, _, replicas, isr = rows[0]
+    return len(isr) == len(NODES) and str(leader) == replicas[0] and all(it == rows[0] for it in rows)
+
+
 def settled_leaders(brokers):
     """The topic's leaders, once all brokers agree that every ISR is full and led by its preferred replica."""
     if not all([it.is_ready() for it in brokers]):
         return None
     for topic in ("__consumer_offsets", TOPIC):
-        first, *others = (it.partitions(topic) for it in brokers)
-        whole = all(len(isr) == len(NODES) and str(leader) == replicas[0] for leader, _, replicas, isr in first)
-        if not (first and whole and all(it == first for it in others)):
+        views = [it.partitions(topic) for it in brokers]
+        odd = [(index, rows) for index, rows in enumerate(zip(*views)) if not is_settled(rows)]
+        if odd or not all(views):
+            logging.info("%s is not settled: %s", topic, odd[:1])
+            # A look starts three processes.
+            time.sleep(0.2)
             return None
-    return [leader for leader, *_ in first]
+    return [leader for leader, *_ in views[0]]
 
 
 def suffer(fault, victim, brokers, traffic):
