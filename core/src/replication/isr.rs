@@ -3,7 +3,7 @@
 //! A leader only proposes, one change at a time and until the metadata has another partition epoch. A replica that is to
 //! join counts from the proposal on, and one that is to leave until the metadata says so.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::server::Server;
 use crate::contract::peer::*;
@@ -36,6 +36,9 @@ struct Watch {
 #[derive(Clone, Debug, Default)]
 pub struct InSync {
     watched: BTreeMap<PartitionId, Watch>,
+    /// Those with a replica on each fenced broker. Its return changes nothing of an idle partition, and if it is the same
+    /// process it has nothing new to tell either.
+    fenced: BTreeMap<NodeId, BTreeSet<PartitionId>>,
     sweeps: u64,
     sweep_at: Option<Instant>,
     to_send: Vec<IsrChange>,
@@ -82,8 +85,29 @@ impl InSync {
         self.watched.keys().copied().collect()
     }
 
+    /// Those that are to be looked at because a broker is unfenced.
+    pub fn unfenced(&mut self, turn: &Turn) -> Vec<PartitionId> {
+        let back = self
+            .fenced
+            .iter_mut()
+            .filter(|(node, _)| turn.image.unfenced(**node).is_some());
+        back.flat_map(|(_, ids)| std::mem::take(ids)).collect()
+    }
+
+    fn await_fenced(&mut self, turn: &Turn, id: PartitionId) {
+        let Some(state) = turn.image.partition(id) else {
+            return self.fenced.values_mut().for_each(|ids| _ = ids.remove(&id));
+        };
+        for node in state.replicas.iter().filter(|it| !state.isr.contains(it)) {
+            if turn.image.unfenced(*node).is_none() {
+                self.fenced.entry(*node).or_default().insert(id);
+            }
+        }
+    }
+
     /// This replica has changed, or what is known of its followers.
     pub fn look(&mut self, turn: &Turn, storage: &mut Storage, server: &Server, id: PartitionId) {
+        self.await_fenced(turn, id);
         let mut watch = self.watched.remove(&id).unwrap_or_default();
         let led = storage.replica(id).filter(|it| it.leader_epoch() >= 0);
         let (Some(replica), Some(state)) = (led, turn.image.partition(id)) else {

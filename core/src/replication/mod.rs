@@ -153,6 +153,7 @@ impl Replication {
         self.fetcher.take_answers(turn, storage);
         changed.extend(self.server.take_heard());
         changed.extend(self.in_sync.due(turn));
+        changed.extend(self.in_sync.unfenced(turn));
         while !changed.is_empty() || storage.has_changed() {
             changed.sort();
             changed.dedup();
