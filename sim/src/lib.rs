@@ -9,6 +9,7 @@ compile_error!("build with --cfg madsim: a RUSTFLAGS variable replaces .cargo/co
 pub mod campaign;
 pub mod check;
 mod choices;
+pub mod cluster;
 pub mod disk;
 pub mod draws;
 pub mod load;

@@ -28,7 +28,7 @@ mod node;
 mod overdue;
 mod paths;
 mod prompt;
-mod queue;
+pub(crate) mod queue;
 mod rest;
 mod restore;
 mod rotten_start;

@@ -24,6 +24,11 @@ impl Shard {
         self.gateway.pools()
     }
 
+    /// Its logs are read back, and it has not halted: what its replicas say is so.
+    pub fn has_recovered(&self) -> bool {
+        self.storage.is_ready()
+    }
+
     /// How far this shard is.
     pub fn stage_name(&self) -> String {
         self.storage.stage_name()

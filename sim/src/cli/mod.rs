@@ -10,6 +10,7 @@ use seedlog_sim::scenario;
 
 mod bench;
 mod campaign;
+mod cluster;
 mod mutate;
 mod record;
 mod replay;
@@ -107,6 +108,8 @@ enum Command {
         #[arg(default_value_t = 1)]
         count: u64,
     },
+    /// Whole clusters of three, five or seven brokers.
+    Cluster(cluster::Asked),
     /// Events per second and time per seed.
     Bench {
         /// Seeds.
@@ -177,6 +180,7 @@ pub fn main() -> ExitCode {
             shrink,
         } => mutate::mutate(only.as_deref(), Duration::from_secs(budget), first, shrink),
         Command::Replicas { first, count } => Ok(replicas(first, count)),
+        Command::Cluster(asked) => cluster::run(&asked),
         Command::Bench { seeds, against } => bench::bench(seeds, against.as_deref()),
     };
     done.unwrap_or_else(|text| usage(&text))

@@ -1,0 +1,79 @@
+//! At the end every replica's files are read, followers' too, and held against what was committed.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog_core::log::Log;
+use seedlog_net::records::{self, Record};
+
+use super::findings::{require, Verdict};
+use super::history::records_of;
+use super::world::World;
+use crate::disk::SimDisk;
+
+impl World<'_> {
+    pub fn audit(&self) -> Verdict {
+        for node in &self.nodes {
+            for log in node.replicas().map(|it| it.log()) {
+                let named =
+                    |(rule, text)| (rule, format!("{:?} on {:?}: {text}", log.id(), node.id));
+                self.audit_log(log, &node.disk).map_err(named)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn audit_log(&self, log: &Log, disk: &SimDisk) -> Verdict {
+        let mut pieces: Vec<Bytes> = Vec::new();
+        for segment in log.segments() {
+            let mut file = disk
+                .bytes(&log.segment_path(segment.name()))
+                .unwrap_or_default();
+            file.truncate(segment.size as usize);
+            pieces.push(file);
+        }
+        pieces.extend(log.tail().iter().flat_map(|it| it.pieces.clone()));
+        let is_kept = |record: &Record| record.offset >= log.start();
+        let mut stored = records_of(&pieces)?
+            .0
+            .into_iter()
+            .filter(is_kept)
+            .peekable();
+        let batches = self.monitor.commits[&log.id()].batches.values();
+        let committed =
+            batches.flat_map(|(head, body)| records::read(head, body.clone()).unwrap_or_default());
+        let committed: Vec<Record> = committed.filter(is_kept).collect();
+        let last: BTreeMap<_, _> = committed
+            .iter()
+            .map(|it| (it.key.as_deref(), it.offset))
+            .collect();
+        for record in &committed {
+            let is_replaced = log.config().compacts && last[&record.key.as_deref()] > record.offset;
+            let is_there = stored.next_if_eq(record).is_some();
+            require!(
+                is_there || is_replaced,
+                "audit",
+                "{record:?} is missing before {:?}",
+                stored.peek()
+            );
+        }
+        require!(
+            stored.peek().is_none(),
+            "audit",
+            "{:?} was not committed",
+            stored.peek()
+        );
+        let deleted = self
+            .history
+            .logs
+            .get(&log.id())
+            .map_or(0, |it| it.start_acked);
+        require!(
+            log.start() >= deleted,
+            "audit",
+            "it starts at {}, below {deleted}",
+            log.start()
+        );
+        Ok(())
+    }
+}

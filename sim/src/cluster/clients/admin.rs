@@ -1,0 +1,237 @@
+//! The administrator. Each creation and each change of configs carries a number of its own, so that the newest
+//! metadata shows which of them have taken effect, and how often.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_core::api::{
+    ConfigChange, ConfigChanges, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    IncrementalAlterConfigsRequest, NewConfig, NewTopic, Request, Response, TopicGrowth,
+    TopicToDelete, OPERATION_SET, RESOURCE_TOPIC,
+};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::Uuid;
+use seedlog_core::metadata::Image;
+
+use super::scene::{unasked, Call, Routes, Scene, Script};
+use crate::cluster::findings::{require, Verdict, Violation};
+use crate::cluster::history::{Phase, KEYED, PLAIN, TRIMMED};
+use crate::cluster::monitor::setting;
+
+const LASTING: [&str; 3] = [PLAIN, TRIMMED, KEYED];
+const PASSING: [&str; 2] = ["x", "y"];
+
+/// The config that carries the number. It is added to so much that no record expires.
+const TAG: &str = "retention.ms";
+const FIRST_TAG: u64 = 1_000_000_000;
+const TIMEOUT_MS: i32 = 1_500;
+
+#[derive(Default)]
+pub struct Admin {
+    /// So many of the lasting topics are there.
+    made: usize,
+    /// Of the last call: its number, and what it is about.
+    calls: u64,
+    name: &'static str,
+    id: Uuid,
+    total: u32,
+    /// Numbers that may yet take effect, once.
+    maybe: BTreeSet<u64>,
+    /// The number that each topic has.
+    tags: BTreeMap<Uuid, u64>,
+    /// Topics whose deletion was asked for, and whether it was acknowledged.
+    deleted: BTreeMap<Uuid, bool>,
+    partitions: BTreeMap<&'static str, u32>,
+    served_in: Phase,
+}
+
+impl Admin {
+    fn configs(&mut self, scene: &mut Scene) -> Vec<NewConfig> {
+        self.maybe.insert(self.calls);
+        let mut configs = vec![NewConfig::new(TAG, &(FIRST_TAG + self.calls).to_string())];
+        if scene.draw.chance(1, 3) {
+            let least =
+                scene
+                    .draw
+                    .pick(&[scene.plan.least_copies, 2, 2, scene.plan.least_copies, 3]);
+            configs.push(NewConfig::new("min.insync.replicas", &least.to_string()));
+        }
+        configs
+    }
+
+    fn create(&mut self, name: &'static str, scene: &mut Scene) -> Request {
+        let mut configs = self.configs(scene);
+        configs.push(NewConfig::new("internal.segment.bytes", "16384"));
+        if name == KEYED {
+            configs.push(NewConfig::new("cleanup.policy", "compact"));
+            configs.push(NewConfig::new("max.compaction.lag.ms", "1000"));
+        }
+        let copies = match name == PLAIN || scene.draw.chance(1, 2) {
+            true => scene.draw.pick(&[-1, 3]),
+            false => scene
+                .draw
+                .between(scene.plan.least_copies, scene.plan.brokers.min(5))
+                as i16,
+        };
+        let topic = NewTopic {
+            name: name.into(),
+            partitions: scene.draw.pick(&[1, 1, 2]),
+            replication_factor: copies,
+            assignments: Vec::new(),
+            configs,
+        };
+        Request::CreateTopics(CreateTopicsRequest {
+            topics: vec![topic],
+            timeout_ms: TIMEOUT_MS,
+            validate_only: false,
+        })
+    }
+
+    fn alter(&mut self, scene: &mut Scene) -> Request {
+        let change = |NewConfig { name, value }| ConfigChange {
+            name,
+            operation: OPERATION_SET,
+            value,
+        };
+        let resources = vec![ConfigChanges {
+            resource_type: RESOURCE_TOPIC,
+            resource_name: self.name.into(),
+            configs: self.configs(scene).into_iter().map(change).collect(),
+        }];
+        Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
+            resources,
+            validate_only: false,
+        })
+    }
+
+    fn grow(&mut self, scene: &mut Scene) -> Request {
+        self.total = scene.draw.pick(&[2, 2, 3]);
+        let topics = vec![TopicGrowth {
+            name: self.name.into(),
+            total: self.total as i32,
+            assignments: None,
+        }];
+        Request::CreatePartitions(CreatePartitionsRequest {
+            topics,
+            timeout_ms: TIMEOUT_MS,
+            validate_only: false,
+        })
+    }
+
+    fn create_or_delete(&mut self, routes: &Routes, scene: &mut Scene) -> Request {
+        let name = scene.draw.pick(&PASSING);
+        let Some(route) = routes.values().find(|it| it.name == name) else {
+            return self.create(name, scene);
+        };
+        self.id = route.id.topic;
+        self.deleted.entry(self.id).or_default();
+        let topics = vec![TopicToDelete {
+            name: None,
+            id: self.id,
+        }];
+        Request::DeleteTopics(DeleteTopicsRequest {
+            topics,
+            timeout_ms: TIMEOUT_MS,
+            ..Default::default()
+        })
+    }
+
+    /// The metadata has all that was acknowledged, and else only what may have happened.
+    fn holds(&mut self, image: &Image) -> Verdict {
+        for (id, topic) in image.topics() {
+            let Some(tag) = setting(topic, TAG).map(|it| it - FIRST_TAG) else {
+                continue;
+            };
+            let (name, before) = (topic.name(), self.tags.insert(*id, tag));
+            let is_known = before == Some(tag) || self.maybe.remove(&tag);
+            require!(
+                is_known,
+                "topic-change",
+                "{name} is as call {tag} left it, after {before:?}"
+            );
+            require!(
+                self.deleted.get(id) != Some(&true),
+                "topic-change",
+                "{name} was deleted"
+            );
+            let least = self.partitions.get(name).copied().unwrap_or(1);
+            require!(
+                topic.partitions() >= least,
+                "topic-change",
+                "{name} had {least} partitions"
+            );
+        }
+        for id in self.tags.keys().filter(|it| !self.deleted.contains_key(it)) {
+            require!(
+                image.topics().contains_key(id),
+                "topic-change",
+                "{id:?} is gone"
+            );
+        }
+        Ok(())
+    }
+}
+
+impl Script for Admin {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        let phase = scene.history.phase;
+        if phase != Phase::Chaos && self.is_done(phase) {
+            return None;
+        }
+        self.calls += 1;
+        self.name = scene.draw.pick(&LASTING);
+        let request = match (LASTING.get(self.made), phase, scene.draw.below(16)) {
+            (Some(name), ..) => self.create(name, scene),
+            (_, Phase::Chaos, 0) => self.grow(scene),
+            (_, Phase::Chaos, 1..=5) => self.create_or_delete(routes, scene),
+            _ => self.alter(scene),
+        };
+        Some((scene.any_node(), request))
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        let image = scene.monitor.newest();
+        let (counter, error, refusal) = match &response {
+            Response::CreateTopics(it) => (
+                "topic-created",
+                it.topics[0].error,
+                ErrorCode::TopicAlreadyExists,
+            ),
+            Response::DeleteTopics(it) => (
+                "topic-deleted",
+                it.topics[0].error,
+                ErrorCode::UnknownTopicId,
+            ),
+            Response::CreatePartitions(it) => (
+                "topic-grown",
+                it.topics[0].error,
+                ErrorCode::InvalidPartitions,
+            ),
+            Response::IncrementalAlterConfigs(it) => {
+                ("topic-altered", it.results[0].error, ErrorCode::None)
+            }
+            other => return Err(unasked(other)),
+        };
+        scene.allows(counter, error, &[&[refusal, ErrorCode::RequestTimedOut]])?;
+        if error == ErrorCode::None || error == refusal {
+            self.maybe.remove(&self.calls);
+            self.made = LASTING.len().min(self.made + 1);
+            self.served_in = scene.history.phase;
+        }
+        if error == ErrorCode::None {
+            scene.findings.count(counter);
+            match &response {
+                Response::CreateTopics(it) => self.tags.extend([(it.topics[0].id, self.calls)]),
+                Response::DeleteTopics(_) => self.deleted.extend([(self.id, true)]),
+                Response::CreatePartitions(_) => self.partitions.extend([(self.name, self.total)]),
+                _ => self
+                    .tags
+                    .extend(image.named(self.name).map(|(id, _)| (id, self.calls))),
+            }
+        }
+        self.holds(image).map(|()| false)
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        self.made == LASTING.len() && self.served_in == phase
+    }
+}

@@ -1,0 +1,169 @@
+//! The one client of a group: it commits rising offsets, and reads them back.
+
+use std::collections::BTreeSet;
+
+use seedlog_core::api::{
+    FindCoordinatorRequest, GroupOffsetQuery, OffsetCommitRequest, OffsetFetchRequest,
+    PartitionCommit, Request, Response, TopicCommit, TopicIndexes,
+};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::group::partition_of;
+use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::metadata::OFFSETS_TOPIC;
+
+use super::scene::{unasked, Call, Routes, Scene, Script};
+use crate::cluster::findings::{require, Verdict, Violation};
+use crate::cluster::history::{Phase, PLAIN};
+use crate::cluster::node::OFFSETS_PARTITIONS;
+
+const RETRIABLE: &[ErrorCode] = &[
+    ErrorCode::NotCoordinator,
+    ErrorCode::CoordinatorNotAvailable,
+    ErrorCode::CoordinatorLoadInProgress,
+    ErrorCode::RequestTimedOut,
+    ErrorCode::UnknownTopicOrPartition,
+];
+
+#[derive(Default)]
+pub struct Committer {
+    group: String,
+    /// Forgotten with each call, until that is answered well.
+    coordinator: Option<NodeId>,
+    asked: NodeId,
+    must_be_current: bool,
+    /// The last offset that was sent.
+    sent: i64,
+    /// The last that was acknowledged or read.
+    stands: i64,
+    /// Those that may yet take effect.
+    maybe: BTreeSet<i64>,
+    /// It reads before it commits again, or a loss would be covered up.
+    is_read: bool,
+    committed_in: Phase,
+    read_in: Phase,
+}
+
+impl Committer {
+    pub fn new(group: &str) -> Committer {
+        Committer {
+            group: group.into(),
+            stands: -1,
+            ..Committer::default()
+        }
+    }
+
+    fn read(&mut self, offset: i64, scene: &mut Scene) -> Verdict {
+        let (group, stands) = (&self.group, self.stands);
+        require!(
+            offset <= self.sent,
+            "never-sent",
+            "group {group} has offset {offset}"
+        );
+        if self.must_be_current {
+            let holds = offset == stands || self.maybe.remove(&offset);
+            require!(
+                holds,
+                "commit-lost",
+                "group {group} has {offset}, and had {stands}"
+            );
+            scene.findings.count("offset-fetched");
+            (self.stands, self.read_in) = (offset, scene.history.phase);
+        }
+        self.is_read = true;
+        Ok(())
+    }
+}
+
+impl Script for Committer {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        let (phase, group_id) = (scene.history.phase, self.group.clone());
+        if phase != Phase::Chaos && self.is_done(phase) {
+            return None;
+        }
+        let topic = routes.values().find(|it| it.name == PLAIN)?.by_name();
+        let Some(node) = self.coordinator.take() else {
+            self.is_read = false;
+            let request = FindCoordinatorRequest {
+                keys: vec![group_id],
+                ..Default::default()
+            };
+            return Some((scene.any_node(), Request::FindCoordinator(request)));
+        };
+        self.asked = node;
+        if !self.is_read || self.read_in != phase || scene.draw.chance(1, 4) {
+            let index = partition_of(&group_id, OFFSETS_PARTITIONS);
+            let offsets = scene.monitor.newest().named(OFFSETS_TOPIC);
+            self.must_be_current = offsets
+                .is_some_and(|(topic, _)| scene.is_last_leader(PartitionId { topic, index }, node));
+            let topics = Some(vec![TopicIndexes {
+                topic,
+                partitions: vec![0],
+            }]);
+            let groups = vec![GroupOffsetQuery {
+                group_id,
+                topics,
+                ..Default::default()
+            }];
+            return Some((
+                node,
+                Request::OffsetFetch(OffsetFetchRequest {
+                    groups,
+                    ..Default::default()
+                }),
+            ));
+        }
+        self.sent += 1;
+        self.maybe.insert(self.sent);
+        let partitions = vec![PartitionCommit {
+            offset: self.sent,
+            ..Default::default()
+        }];
+        let topics = vec![TopicCommit { topic, partitions }];
+        Some((
+            node,
+            Request::OffsetCommit(OffsetCommitRequest {
+                group_id,
+                topics,
+                ..Default::default()
+            }),
+        ))
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        let (api, error) = match response {
+            Response::FindCoordinator(told) => {
+                self.asked = told.coordinators[0].node;
+                ("FindCoordinator", told.coordinators[0].error)
+            }
+            Response::OffsetCommit(told) => {
+                let error = told.topics[0].partitions[0].error;
+                if error == ErrorCode::None {
+                    scene.findings.count("offset-committed");
+                    self.maybe.remove(&self.sent);
+                    (self.stands, self.committed_in) = (self.sent, scene.history.phase);
+                }
+                ("OffsetCommit", error)
+            }
+            Response::OffsetFetch(told) => {
+                let group = &told.groups[0];
+                if group.error == ErrorCode::None {
+                    self.read(group.topics[0].partitions[0].offset, scene)?;
+                }
+                ("OffsetFetch", group.error)
+            }
+            other => return Err(unasked(&other)),
+        };
+        self.coordinator = (error == ErrorCode::None).then_some(self.asked);
+        scene
+            .allows(api, error, &[RETRIABLE])
+            .map(|()| error == ErrorCode::None)
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        match phase {
+            Phase::Writing => self.committed_in == phase,
+            Phase::Reading => self.read_in == phase,
+            _ => true,
+        }
+    }
+}

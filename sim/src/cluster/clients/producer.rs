@@ -1,0 +1,180 @@
+//! Producers. An idempotent one sends a batch until it is acknowledged; the other sends each once, so that batches
+//! pile up at a leader that cannot commit.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::{
+    PartitionProduce, PartitionProduced, ProduceRequest, Request, Response, TopicProduce,
+};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::PartitionId;
+use seedlog_net::records::{self, Record};
+
+use super::scene::{unasked, Call, Routes, Scene, Script, ELSEWHERE};
+use crate::cluster::findings::{Verdict, Violation};
+use crate::cluster::history::Phase;
+use crate::plan::Clock;
+
+/// A producer's way to one partition.
+#[derive(Default)]
+struct Lane {
+    sequence: i32,
+    /// The batch that is not acknowledged, and when it was made.
+    records: Vec<Record>,
+    made_in: Phase,
+}
+
+#[derive(Default)]
+pub struct Producer {
+    is_idempotent: bool,
+    id: Option<i64>,
+    lanes: BTreeMap<PartitionId, Lane>,
+}
+
+impl Producer {
+    pub fn new(is_idempotent: bool) -> Producer {
+        Producer {
+            is_idempotent,
+            ..Producer::default()
+        }
+    }
+
+    fn batch(&mut self, id: PartitionId, scene: &mut Scene) -> PartitionProduce {
+        let lane = self.lanes.entry(id).or_default();
+        if lane.records.is_empty() || !self.is_idempotent {
+            let time = Clock::default().wall_ms(scene.findings.now_us);
+            let size = scene.draw.pick(&[20, 20, 20, 20, 100, 100, 600, 4_000]);
+            let count = scene.draw.between(1, 3);
+            let record = |_| {
+                scene
+                    .history
+                    .record(id, scene.draw.below(8) as u8, size, time)
+            };
+            lane.records = (0..count).map(record).collect();
+            lane.made_in = scene.history.phase;
+        }
+        let producer = self.id.map(|id| (id, 0, lane.sequence));
+        PartitionProduce {
+            index: id.index as i32,
+            records: Some(records::build(&lane.records, producer)),
+        }
+    }
+
+    fn produced(
+        &mut self,
+        id: PartitionId,
+        told: &PartitionProduced,
+        scene: &mut Scene,
+    ) -> Verdict {
+        let lane = self.lanes.entry(id).or_default();
+        match told.error {
+            ErrorCode::None => {}
+            ErrorCode::NotEnoughReplicas => {
+                scene.findings.count("not-enough-replicas");
+                let mut given_up = lane.records.iter().filter(|_| !self.is_idempotent);
+                return given_up.try_for_each(|it| scene.history.refused(it));
+            }
+            error => {
+                return scene.allows(
+                    &format!("Produce to {id:?}"),
+                    error,
+                    &[ELSEWHERE, &[ErrorCode::RequestTimedOut]],
+                )
+            }
+        }
+        scene.findings.count("acknowledged");
+        lane.sequence += lane.records.len() as i32;
+        scene
+            .history
+            .fresh_acks
+            .push((id, told.base_offset + lane.records.len() as i64));
+        if lane.made_in == scene.history.phase && lane.made_in != Phase::Chaos {
+            scene.history.done.insert(id);
+        }
+        let mut placed = lane.records.drain(..).zip(told.base_offset..);
+        placed
+            .try_for_each(|(record, offset)| scene.history.stands(id, &Record { offset, ..record }))
+    }
+}
+
+impl Script for Producer {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        if scene.history.phase == Phase::Reading {
+            return None;
+        }
+        if self.is_idempotent && (self.id.is_none() || scene.draw.chance(1, 15)) {
+            return Some((
+                scene.any_node(),
+                Request::InitProducerId(Default::default()),
+            ));
+        }
+        let first = scene.any_due(routes)?;
+        let mut topics: Vec<TopicProduce> = Vec::new();
+        for route in routes.values().filter(|it| it.leader == first.leader) {
+            if route.id != first.id
+                && (scene.history.phase != Phase::Chaos || scene.draw.chance(1, 2))
+            {
+                continue;
+            }
+            let batch = self.batch(route.id, scene);
+            match topics.last_mut().filter(|it| it.topic.id == route.id.topic) {
+                Some(topic) => topic.partitions.push(batch),
+                None => topics.push(TopicProduce {
+                    topic: route.by_id(),
+                    partitions: vec![batch],
+                }),
+            }
+        }
+        let request = ProduceRequest {
+            acks: if self.is_idempotent {
+                -1
+            } else {
+                scene.draw.pick(&[-1, 1])
+            },
+            timeout_ms: scene.draw.pick(&[300, 1_500, 30_000]),
+            by_id: true,
+            topics,
+            ..ProduceRequest::default()
+        };
+        Some((first.leader, Request::Produce(request)))
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        let mut is_well = true;
+        match response {
+            Response::InitProducerId(told) if told.error == ErrorCode::None => {
+                scene.findings.count("producer-id");
+                scene.history.producer_id(told.producer_id)?;
+                // Later ones are only asked for to see that they are new.
+                self.id.get_or_insert(told.producer_id);
+            }
+            Response::InitProducerId(told) => {
+                let later = [
+                    ErrorCode::RequestTimedOut,
+                    ErrorCode::CoordinatorLoadInProgress,
+                    ErrorCode::CoordinatorNotAvailable,
+                ];
+                scene.allows("InitProducerId", told.error, &[&later])?;
+                is_well = false;
+            }
+            Response::Produce(told) => {
+                for topic in &told.topics {
+                    for partition in &topic.partitions {
+                        let id = PartitionId {
+                            topic: topic.topic.id,
+                            index: partition.index as u32,
+                        };
+                        self.produced(id, partition, scene)?;
+                        is_well &= partition.error == ErrorCode::None;
+                    }
+                }
+            }
+            other => return Err(unasked(&other)),
+        }
+        Ok(is_well)
+    }
+
+    fn is_done(&self, _phase: Phase) -> bool {
+        self.id.is_some() == self.is_idempotent
+    }
+}

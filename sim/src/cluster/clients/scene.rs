@@ -1,0 +1,114 @@
+//! What a client works with, and what each kind of client does.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::{Request, Response, TopicRef};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{NodeId, PartitionId};
+
+use crate::choices::Choices;
+use crate::cluster::findings::{require, Findings, Verdict, Violation};
+use crate::cluster::history::{History, Phase};
+use crate::cluster::monitor::Monitor;
+use crate::cluster::plan::Plan;
+
+/// What a broker says that does not lead a partition, or does not know it yet or any more.
+pub const ELSEWHERE: &[ErrorCode] = &[
+    ErrorCode::NotLeaderOrFollower,
+    ErrorCode::UnknownTopicId,
+    ErrorCode::UnknownTopicOrPartition,
+];
+
+/// A partition with a leader, as Metadata has told it.
+#[derive(Clone, Debug, Default)]
+pub struct Route {
+    pub id: PartitionId,
+    pub name: String,
+    pub leader: NodeId,
+    pub epoch: i32,
+}
+
+impl Route {
+    pub fn by_id(&self) -> TopicRef {
+        TopicRef {
+            id: self.id.topic,
+            ..TopicRef::default()
+        }
+    }
+
+    pub fn by_name(&self) -> TopicRef {
+        TopicRef {
+            name: self.name.clone(),
+            ..TopicRef::default()
+        }
+    }
+}
+
+pub type Routes = BTreeMap<PartitionId, Route>;
+
+/// A request, and whom it is for.
+pub type Call = (NodeId, Request);
+
+/// A kind of client. It has one call under way at most.
+pub trait Script {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call>;
+
+    /// The answer to its last call, if one comes. False if it is to look for leaders anew.
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation>;
+
+    /// It has been served as this phase demands.
+    fn is_done(&self, _phase: Phase) -> bool {
+        true
+    }
+}
+
+/// The world of one step of a client.
+pub struct Scene<'a> {
+    pub plan: &'a Plan,
+    pub draw: Choices,
+    pub monitor: &'a Monitor,
+    pub history: &'a mut History,
+    pub findings: &'a mut Findings,
+}
+
+impl Scene<'_> {
+    pub fn any_node(&mut self) -> NodeId {
+        NodeId(self.draw.below(self.plan.brokers) as i32)
+    }
+
+    pub fn any_of<T: Copy>(&mut self, all: impl Iterator<Item = T>) -> Option<T> {
+        let all: Vec<T> = all.collect();
+        (!all.is_empty()).then(|| self.draw.pick(&all))
+    }
+
+    /// A partition that this phase still waits for; in the chaos, any.
+    pub fn any_due<'r>(&mut self, routes: &'r Routes) -> Option<&'r Route> {
+        let due: Vec<_> = routes
+            .values()
+            .filter(|it| !self.history.done.contains(&it.id))
+            .collect();
+        self.any_of(due.into_iter())
+    }
+
+    /// No other broker has led in a later epoch. There is no read lease, so only then must an answer be up to date.
+    pub fn is_last_leader(&self, id: PartitionId, node: NodeId) -> bool {
+        self.monitor.last_leader(id) == Some(node.0 as usize)
+    }
+
+    /// The error is one of these, or one that a disk accounts for.
+    pub fn allows(&self, api: &str, error: ErrorCode, allowed: &[&[ErrorCode]]) -> Verdict {
+        let is_of_disk =
+            error == ErrorCode::KafkaStorageError && !self.history.bad_disks.is_empty();
+        let is_allowed = error == ErrorCode::None || allowed.iter().any(|it| it.contains(&error));
+        require!(
+            is_allowed || is_of_disk,
+            "implausible",
+            "{api} is answered with {error:?}"
+        );
+        Ok(())
+    }
+}
+
+pub fn unasked(response: &Response) -> Violation {
+    ("implausible", format!("nobody asked for {response:?}"))
+}

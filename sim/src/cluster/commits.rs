@@ -1,0 +1,169 @@
+//! One partition as all its replicas together have shown it: what is committed, who led when, and who holds what.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog_core::batch::{header_alone, BatchHeader};
+use seedlog_core::partition::Replica;
+
+use super::findings::{require, Verdict};
+
+/// What is looked at after each turn of a replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Marks {
+    pub life: u64,
+    /// The epoch in which it leads.
+    pub leads: Option<i32>,
+    pub follows: bool,
+    pub start: i64,
+    pub watermark: i64,
+    pub durable: i64,
+    pub end: i64,
+    pub last_epoch: Option<(i32, i64)>,
+}
+
+impl Marks {
+    pub fn of(replica: &Replica, life: u64) -> Marks {
+        let log = replica.log();
+        Marks {
+            life,
+            leads: Some(replica.leader_epoch()).filter(|it| *it >= 0),
+            follows: replica.is_follower(),
+            start: log.pending_start().max(log.start()),
+            watermark: replica.high_watermark(),
+            durable: log.durable_end(),
+            end: log.end(),
+            last_epoch: log.epochs().last().copied(),
+        }
+    }
+}
+
+/// A replica as it was last seen. What was durable stays so while its broker is down.
+#[derive(Clone, Debug, Default)]
+pub struct Held {
+    pub marks: Marks,
+    pub epochs: Vec<(i32, i64)>,
+}
+
+impl Held {
+    fn epoch_before(&self, end: i64) -> Option<i32> {
+        self.epochs.iter().rfind(|it| it.1 < end).map(|it| it.0)
+    }
+}
+
+/// What is known of one partition.
+#[derive(Debug, Default)]
+pub struct Commits {
+    /// The highest high watermark.
+    pub end: i64,
+    /// The epoch of the batch before it.
+    last_epoch: Option<i32>,
+    /// Leaders from this epoch on must hold it.
+    binds_from: i32,
+    /// Committed batches by base offset, as they were before any compaction.
+    pub batches: BTreeMap<i64, (BatchHeader, Bytes)>,
+    /// Node and life by epoch.
+    pub leaders: BTreeMap<i32, (usize, u64)>,
+    pub held: BTreeMap<usize, Held>,
+    /// What wiped folders held: a leader may rightly count progress that was told before.
+    pub wiped: Vec<(usize, Held)>,
+}
+
+impl Commits {
+    /// A replica has begun to lead. Nobody shares or resumes an epoch.
+    pub fn elect(&mut self, epoch: i32, leader: (usize, u64)) -> Verdict {
+        let first = *self.leaders.entry(epoch).or_insert(leader);
+        require!(
+            first == leader,
+            "two-leaders",
+            "epoch {epoch}: (node, life) {first:?} and {leader:?}"
+        );
+        Ok(())
+    }
+
+    /// What this replica takes for committed from `from` on is what all others do.
+    pub fn compare(&mut self, replica: &Replica, from: i64, compacts: bool) -> Verdict {
+        let tail = replica.log().tail();
+        let fresh = tail.range(tail.partition_point(|it| it.row.next <= from)..);
+        for batch in fresh.take_while(|it| it.row.next <= replica.high_watermark()) {
+            let head =
+                header_alone(&batch.pieces[0]).map_err(|bad| ("diverged", format!("{bad:?}")))?;
+            if head.base_offset >= self.end {
+                self.batches
+                    .insert(head.base_offset, (head, batch.pieces[1].clone()));
+                continue;
+            }
+            let known = self.batches.get(&head.base_offset).map(|it| it.0);
+            // What compaction has left of a batch is compared record by record, in the audit.
+            let is_thinned = |it: BatchHeader| {
+                head.record_count < it.record_count && head.leader_epoch == it.leader_epoch
+            };
+            let is_compacted =
+                compacts && (head.record_count == 0 || known.is_some_and(is_thinned));
+            require!(
+                known == Some(head) || is_compacted,
+                "diverged",
+                "{head:?}, and committed is {known:?}"
+            );
+        }
+        Ok(())
+    }
+
+    /// This node's high watermark is the highest: so many replicas must have all below it on their disks.
+    pub fn advance(&mut self, node: usize, copies: usize) -> Verdict {
+        let held = &self.held[&node];
+        self.end = held.marks.watermark;
+        self.last_epoch = held.epoch_before(self.end);
+        let newest = self.leaders.keys().next_back().copied();
+        self.binds_from = held
+            .marks
+            .leads
+            .or(newest)
+            .unwrap_or(0)
+            .max(self.binds_from);
+        let all = self
+            .held
+            .iter()
+            .chain(self.wiped.iter().map(|(node, held)| (node, held)));
+        let holders = all.filter(|(_, held)| self.is_in(held, held.marks.durable));
+        let found = holders
+            .fold(0u8, |nodes, (node, _)| nodes | 1 << node)
+            .count_ones() as usize;
+        require!(
+            found >= copies,
+            "too-few-copies",
+            "{} is committed with {found} of {copies}",
+            self.end
+        );
+        Ok(())
+    }
+
+    /// All that is committed is in this log below `end`. Logs that agree on an offset's epoch agree up to it (Raft's
+    /// log matching).
+    fn is_in(&self, held: &Held, end: i64) -> bool {
+        let is_known = held.marks.watermark.max(held.marks.start) >= self.end;
+        end >= self.end && (is_known || held.epoch_before(self.end) == self.last_epoch)
+    }
+
+    /// Leaders hold all that is committed, and those that are `eligible` to lead hold it durably.
+    pub fn are_complete(&self, eligible: impl Iterator<Item = usize>) -> Verdict {
+        let end = (self.last_epoch, self.end);
+        for (node, held) in self
+            .held
+            .iter()
+            .filter(|it| it.1.marks.leads >= Some(self.binds_from))
+        {
+            require!(
+                self.is_in(held, held.marks.end),
+                "leader-lacks",
+                "n{node} lacks {end:?}: {held:?}"
+            );
+        }
+        for node in eligible.filter(|_| self.end > 0) {
+            let held = self.held.get(&node);
+            let has_all = held.is_some_and(|it| self.is_in(it, it.marks.durable));
+            require!(has_all, "isr-lacks", "n{node} lacks {end:?}: {held:?}");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,162 @@
+//! Faults find their victim, and strike.
+
+use seedlog_core::ids::PartitionId;
+use seedlog_core::metadata::METADATA;
+
+use super::history::PLAIN;
+use super::links::Trouble;
+use super::plan::{Fault, Kind, Target};
+use super::world::{Event, World};
+use crate::choices::Choices;
+use crate::disk::SimDisk;
+use crate::draws::Draws;
+use crate::plan::FaultKind;
+
+/// The value with which a disk is armed so that a journal's ring is struck.
+const RING: u64 = 1;
+
+impl World<'_> {
+    pub fn fault(&mut self, fault: Fault) {
+        let end_us = self.plan.chaos_ms * 1_000;
+        if self.now_us >= end_us {
+            return;
+        }
+        let mut draw = Choices::new(self.plan.seed, "fault", fault.value);
+        let any = draw.below(1 << 16) as usize;
+        let image = self.monitor.newest();
+        let first = image
+            .named(PLAIN)
+            .map(|(topic, _)| PartitionId { topic, index: 0 });
+        let leader = first.and_then(|id| self.monitor.last_leader(id));
+        let aimed = match fault.target {
+            Target::Next(_) => return self.lurking.push(fault),
+            Target::Node(node) => Some(node),
+            Target::Same => Some(self.last_struck),
+            Target::Controller => self.monitor.last_leader(METADATA),
+            Target::Leader => leader,
+            Target::Follower => first.and_then(|id| image.partition(id)).and_then(|state| {
+                let replicas = state.replicas.iter().map(|it| it.0 as usize);
+                replicas.filter(|it| Some(*it) != leader).nth(any % 2)
+            }),
+        };
+        let node = aimed.unwrap_or(any) % self.nodes.len();
+        if fault.kind == Kind::Wipe && !self.can_spare(node) {
+            return;
+        }
+        self.last_struck = node;
+        self.findings.count(fault.kind.name());
+        self.findings
+            .tell("fault", format_args!("n{node}: {fault}"));
+        self.strike(
+            fault.kind,
+            node,
+            end_us.min(self.now_us + fault.for_ms * 1_000),
+            draw,
+        );
+    }
+
+    /// For each cue that this node has just given, one fault that waits for it strikes: at once, or a disk write or a
+    /// round trip later.
+    pub fn spring_faults(&mut self, node: usize) {
+        while let Some(cue) = self.monitor.cues.pop() {
+            if let Some(at) = self
+                .lurking
+                .iter()
+                .position(|it| it.target == Target::Next(cue))
+            {
+                let fault = Fault {
+                    target: Target::Node(node),
+                    ..self.lurking.remove(at)
+                };
+                let delay_us = [0, 0, 1, 5][fault.value as usize % 4] * (fault.value % 10_000);
+                self.findings.count(cue.name());
+                self.after(delay_us, Event::Fault(fault));
+            }
+        }
+    }
+
+    /// The cluster is bound to survive the loss of this node's folder.
+    fn can_spare(&self, index: usize) -> bool {
+        let id = self.nodes[index].id;
+        let has_other_copies = self
+            .monitor
+            .partitions()
+            .all(|(_, state)| state.isr.iter().chain(&state.elr).any(|it| *it != id));
+        has_other_copies && self.nodes.iter().all(|it| it.id == id || it.has_served)
+    }
+
+    fn strike(&mut self, kind: Kind, index: usize, until_us: u64, mut draw: Choices) {
+        let node = &mut self.nodes[index];
+        match kind {
+            Kind::Crash => self.kill(index, until_us),
+            Kind::PowerLoss => self.cut_power(index, until_us, &mut draw),
+            Kind::Blackout => {
+                for index in 0..self.nodes.len() {
+                    self.cut_power(index, draw.between(self.now_us, until_us), &mut draw);
+                }
+            }
+            Kind::Stop => self.ask_to_stop(index, until_us),
+            Kind::Reshard => {
+                node.wanted_shards = (node.wanted_shards + draw.below(2) as u16) % 3 + 1;
+                self.kill(index, until_us);
+            }
+            Kind::Wipe => {
+                self.kill(index, until_us);
+                let node = &mut self.nodes[index];
+                (node.disk, node.has_served) = (SimDisk::default(), false);
+                node.wipes += 1;
+                self.monitor.wiped(index, node.directory());
+            }
+            Kind::Pause | Kind::PauseShard => {
+                let one = draw.below(node.threads.len().max(1) as u64) as usize;
+                for (shard, thread) in node.threads.iter_mut().enumerate() {
+                    if kind == Kind::Pause || shard == one {
+                        thread.paused_until = thread.paused_until.max(until_us);
+                    }
+                }
+            }
+            Kind::SlowDisk => node.slow_until = node.slow_until.max(until_us),
+            Kind::StalledDisk => node.stalled_until = node.stalled_until.max(until_us),
+            Kind::FullDisk => {
+                (node.disk.room, node.full_until) = (Some(draw.below(4_096)), until_us)
+            }
+            Kind::JournalError => {
+                let kinds = [
+                    FaultKind::WriteError,
+                    FaultKind::ShortWrite,
+                    FaultKind::SyncError,
+                ];
+                node.disk.arm(draw.pick(&kinds), RING);
+            }
+            Kind::FalseHint => self.hint(index, 80),
+            _ => self.trouble_links(kind, index as u64, until_us, draw),
+        }
+    }
+
+    fn cut_power(&mut self, index: usize, until_us: u64, draw: &mut Choices) {
+        self.kill(index, until_us);
+        self.nodes[index]
+            .disk
+            .power_loss(&mut Draws::new(draw.below(u64::MAX)));
+    }
+
+    fn trouble_links(&mut self, kind: Kind, node: u64, until_us: u64, mut draw: Choices) {
+        let brokers = self.plan.brokers;
+        let mut near: u8 = 1 << node;
+        while kind == Kind::Split && u64::from(near.count_ones()) < brokers / 2 {
+            near |= 1 << draw.below(brokers);
+        }
+        let far = match kind {
+            Kind::Cut | Kind::CutOneWay => 1 << ((node + draw.between(1, brokers - 1)) % brokers),
+            _ => !near,
+        };
+        let percent = draw.pick(&[3, 15, 50]);
+        self.links.troubles.push(Trouble {
+            kind,
+            near,
+            far,
+            percent,
+            until_us,
+        });
+    }
+}

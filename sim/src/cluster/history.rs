@@ -1,0 +1,224 @@
+//! The black box: what clients have sent, and what they were told.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use seedlog_core::batch::{verify, HEAD_LEN};
+use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_net::records::{self, Record};
+
+use super::findings::{require, Verdict, Violation};
+
+/// A topic of three replicas from which nothing is deleted.
+pub const PLAIN: &str = "plain";
+/// The topic whose log start is moved.
+pub const TRIMMED: &str = "trimmed";
+/// The compacted topic.
+pub const KEYED: &str = "keyed";
+
+/// The phases of a run, in their order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Phase {
+    /// Faults strike.
+    #[default]
+    Chaos,
+    /// All is mended, but some brokers stay dead.
+    Minority,
+    /// All are back. Clients are silent, so that no request of theirs helps the cluster to converge.
+    Healed,
+    /// Every partition is written to.
+    Writing,
+    /// Everything is read from its start.
+    Reading,
+    Resting,
+    Over,
+}
+
+/// A record that was sent. Its value begins with its index among all.
+#[derive(Debug)]
+struct Sent {
+    id: PartitionId,
+    record: Record,
+    /// The end of what had been acknowledged or read when it was first sent.
+    not_before: i64,
+    offset: Option<i64>,
+    is_refused: bool,
+}
+
+/// What clients know of a partition.
+#[derive(Debug, Default)]
+pub struct Known {
+    /// Records that were acknowledged or read.
+    numbers: BTreeMap<i64, usize>,
+    /// Those that a reader of a compacted topic did not get.
+    skipped: BTreeSet<i64>,
+    /// The highest log start that was asked for, and the highest that was acknowledged.
+    pub start_asked: i64,
+    pub start_acked: i64,
+}
+
+impl Known {
+    pub fn end(&self) -> i64 {
+        self.numbers.keys().next_back().map_or(0, |last| last + 1)
+    }
+}
+
+/// What all clients know together.
+#[derive(Debug, Default)]
+pub struct History {
+    pub phase: Phase,
+    pub phase_since_us: u64,
+    /// Partitions that have done what this phase asks of them.
+    pub done: BTreeSet<PartitionId>,
+    /// Brokers whose disk has failed their present process.
+    pub bad_disks: BTreeSet<NodeId>,
+    pub logs: BTreeMap<PartitionId, Known>,
+    /// Ends of acknowledged batches that the white box has not seen yet.
+    pub fresh_acks: Vec<(PartitionId, i64)>,
+    sent: Vec<Sent>,
+    producer_ids: BTreeSet<i64>,
+}
+
+/// The records of whole batches, and the offset after the last batch.
+pub fn records_of(pieces: &[Bytes]) -> Result<(Vec<Record>, i64), Violation> {
+    let garbled = |why: &str| ("garbled", why.to_string());
+    let (mut found, mut next) = (Vec::new(), 0);
+    for (head, batch) in records::batches(pieces.concat().into()).map_err(|it| garbled(it.0))? {
+        require!(
+            verify(&batch).is_ok() && head.base_offset >= next,
+            "garbled",
+            "{head:?} after {next}"
+        );
+        found.extend(records::read(&head, batch.slice(HEAD_LEN..)).map_err(|it| garbled(it.0))?);
+        next = head.next_offset();
+    }
+    Ok((found, next))
+}
+
+fn number_of(record: &Record) -> Option<usize> {
+    Some(u64::from_be_bytes(*record.value.as_ref()?.first_chunk()?) as usize)
+}
+
+impl History {
+    pub fn begin(&mut self, phase: Phase, now_us: u64) {
+        (self.phase, self.phase_since_us) = (phase, now_us);
+        self.done.clear();
+    }
+
+    pub fn log(&mut self, id: PartitionId) -> &mut Known {
+        self.logs.entry(id).or_default()
+    }
+
+    /// A record like no other, which is about to be sent.
+    pub fn record(&mut self, id: PartitionId, key: u8, size: usize, timestamp: i64) -> Record {
+        let mut record = crate::load::records::record(self.sent.len() as u64, timestamp, size);
+        record.key = Some(vec![0, key].into());
+        let not_before = self.log(id).end();
+        self.sent.push(Sent {
+            id,
+            record: record.clone(),
+            not_before,
+            offset: None,
+            is_refused: false,
+        });
+        record
+    }
+
+    pub fn producer_id(&mut self, id: i64) -> Verdict {
+        require!(
+            self.producer_ids.insert(id),
+            "producer-id",
+            "{id} is given out twice"
+        );
+        Ok(())
+    }
+
+    /// A broker has said that it did not append this record, and it is not sent again.
+    pub fn refused(&mut self, record: &Record) -> Verdict {
+        let sent = &mut self.sent[number_of(record).expect("it was made here")];
+        sent.is_refused = true;
+        require!(sent.offset.is_none(), "refused-is-there", "{sent:?}");
+        Ok(())
+    }
+
+    /// A broker has said that this record stands at its offset.
+    pub fn stands(&mut self, id: PartitionId, record: &Record) -> Verdict {
+        let (offset, number) = (record.offset, number_of(record).unwrap_or(usize::MAX));
+        let unplaced = Record {
+            offset: 0,
+            ..record.clone()
+        };
+        let was_sent = self
+            .sent
+            .get(number)
+            .is_some_and(|it| it.id == id && it.record == unplaced);
+        require!(was_sent, "never-sent", "{id:?}: {record:?}");
+        let (sent, log) = (&mut self.sent[number], self.logs.entry(id).or_default());
+        require!(
+            !sent.is_refused,
+            "refused-is-there",
+            "at {offset}: {sent:?}"
+        );
+        let known = *log.numbers.entry(offset).or_insert(number);
+        require!(
+            known == number,
+            "changed",
+            "{id:?}: {offset} held record {known}, and now {number}"
+        );
+        require!(
+            offset >= sent.not_before,
+            "reordered",
+            "at {offset}: {sent:?}"
+        );
+        let other = sent.offset.replace(offset).unwrap_or(offset);
+        // As in Kafka, a replica that began at the log start knows no producer's batches below it.
+        let is_once = other == offset || other.min(offset) < log.start_asked;
+        require!(
+            is_once,
+            "duplicated",
+            "{id:?}: record {number} at {other} and {offset}"
+        );
+        Ok(())
+    }
+
+    /// A fetch from this offset has brought these batches. Returns where the next begins.
+    pub fn read(
+        &mut self,
+        id: PartitionId,
+        from: i64,
+        pieces: &[Bytes],
+        compacts: bool,
+    ) -> Result<i64, Violation> {
+        let (records, end) = records_of(pieces)?;
+        let mut skipped: BTreeSet<i64> = (from..end).collect();
+        for record in records.iter().filter(|it| it.offset >= from) {
+            self.stands(id, record)?;
+            skipped.remove(&record.offset);
+        }
+        require!(
+            compacts || skipped.is_empty(),
+            "lost",
+            "{id:?}: a reader did not get {skipped:?}"
+        );
+        self.log(id).skipped.extend(skipped);
+        Ok(end.max(from))
+    }
+
+    /// Once all is read: compaction has taken no key's last record.
+    pub fn keeps_last_values(&self) -> Verdict {
+        for (id, log) in &self.logs {
+            let keys = log
+                .numbers
+                .iter()
+                .map(|(offset, it)| (self.sent[*it].record.key.as_deref(), offset));
+            for offset in keys.collect::<BTreeMap<_, _>>().into_values() {
+                require!(
+                    !log.skipped.contains(offset),
+                    "lost",
+                    "{id:?}: {offset} is the last of its key"
+                );
+            }
+        }
+        Ok(())
+    }
+}

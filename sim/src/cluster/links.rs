@@ -1,0 +1,76 @@
+//! Directed links between brokers, control and bulk apart. They keep their order unless a fault says otherwise.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::contract::peer::{Datagram, PeerMessage};
+
+use super::plan::Kind;
+use crate::draws::Draws;
+
+/// A fault of the links between two sets of brokers, each a bit mask.
+#[derive(Clone, Copy, Debug)]
+pub struct Trouble {
+    pub kind: Kind,
+    pub near: u8,
+    pub far: u8,
+    /// Of the datagrams, for kinds that do not take all.
+    pub percent: u64,
+    pub until_us: u64,
+}
+
+impl Trouble {
+    fn reaches(&self, datagram: &Datagram) -> bool {
+        let (from, to) = (1 << datagram.from.node.0, 1 << datagram.to.node.0);
+        let leaves = self.near & from != 0 && self.far & to != 0;
+        let comes = self.far & from != 0 && self.near & to != 0;
+        let is_log = matches!(datagram.message, PeerMessage::Pulled(_));
+        match self.kind {
+            Kind::Mute | Kind::CutOneWay | Kind::HoldSent => leaves,
+            Kind::Deafen => comes,
+            Kind::HoldMetadata => comes && is_log && !datagram.is_bulk(),
+            Kind::CutBulk => (leaves || comes) && datagram.is_bulk(),
+            Kind::CutControl => (leaves || comes) && !datagram.is_bulk(),
+            _ => leaves || comes,
+        }
+    }
+}
+
+/// All links of a cluster.
+#[derive(Debug, Default)]
+pub struct Links {
+    pub troubles: Vec<Trouble>,
+    /// When the last datagram of each link arrives.
+    last_us: BTreeMap<u64, u64>,
+}
+
+impl Links {
+    /// When copies of a datagram arrive that is sent now.
+    pub fn arrivals(
+        &mut self,
+        datagram: &Datagram,
+        now_us: u64,
+        latency_us: u64,
+        draws: &mut Draws,
+    ) -> Vec<u64> {
+        let (from, to) = (datagram.from.node.0 as u64, datagram.to.node.0 as u64);
+        let link = from << 16 | to << 8 | u64::from(datagram.is_bulk());
+        let mut draw = draws.of("datagram", link);
+        let latency_us = if from == to { 50 } else { latency_us };
+        let last_us = self.last_us.entry(link).or_default();
+        *last_us = (now_us + draw.between(latency_us / 10, latency_us)).max(*last_us);
+        let mut times = vec![*last_us];
+        self.troubles.retain(|it| it.until_us > now_us);
+        for trouble in self.troubles.iter().filter(|it| it.reaches(datagram)) {
+            let is_hit = draw.chance(trouble.percent, 100);
+            match trouble.kind {
+                Kind::Lose | Kind::Duplicate | Kind::Reorder | Kind::Echo if !is_hit => {}
+                Kind::Duplicate => times.push(times[0] + draw.below(30_000)),
+                Kind::Reorder => times[0] += draw.below(150_000),
+                Kind::Echo => times.push(times[0] + draw.between(100_000, 6_000_000)),
+                Kind::HoldSent | Kind::HoldMetadata => times[0] = times[0].max(trouble.until_us),
+                _ => return Vec::new(),
+            }
+        }
+        times
+    }
+}

@@ -1,0 +1,136 @@
+//! A broker's processes begin and end.
+
+use seedlog_core::config::Config;
+use seedlog_core::contract::{Effects, Halt, Input};
+use seedlog_core::ids::ShardId;
+use seedlog_core::shard::Shard;
+
+use super::findings::{require, Verdict};
+use super::node::{Place, Thread};
+use super::plan::Cue;
+use super::world::{Event, World};
+use crate::disk::concerns;
+use crate::draws::Draws;
+
+impl World<'_> {
+    pub fn start(&mut self, index: usize) -> Verdict {
+        let node = &mut self.nodes[index];
+        if node.is_up() || node.down_until > self.now_us {
+            return Ok(());
+        }
+        let (first, now) = (
+            node.config(self.plan, self.options.bug),
+            node.now(self.now_us),
+        );
+        self.findings.tell(
+            "life",
+            format_args!("n{index} starts with {} shards", first.shards),
+        );
+        self.history.bad_disks.remove(&node.id);
+        let mut seeds = self.draws.of("incarnation", index as u64);
+        let mut effects = Vec::new();
+        for shard in (0..=first.running).map(ShardId) {
+            let (config, mut out) = (
+                Config {
+                    shard,
+                    ..first.clone()
+                },
+                Effects::default(),
+            );
+            node.shards
+                .push(Shard::boot(config, seeds.seed(), now, &mut out));
+            node.threads.push(Thread::default());
+            effects.push((node.place(shard.0.into()), out));
+        }
+        self.monitor.cues.push(Cue::Starts);
+        effects
+            .into_iter()
+            .try_for_each(|(place, out)| self.carry_out(place, out))
+    }
+
+    /// No process starts on this node before then, and one does then.
+    pub fn keep_down(&mut self, index: usize, until_us: u64) {
+        let node = &mut self.nodes[index];
+        node.down_until = node.down_until.max(until_us);
+        self.queue.push(node.down_until, Event::Start(index));
+    }
+
+    /// The process is no more. What became of the disk operations that it had under way is drawn.
+    pub fn kill(&mut self, index: usize, until_us: u64) {
+        self.keep_down(index, until_us);
+        if !self.nodes[index].is_up() {
+            return;
+        }
+        self.findings.tell("life", format_args!("n{index} is gone"));
+        let open = self.queue.iter().filter_map(|event| match event {
+            Event::Disk(place, op) if place.node == index && self.lives(*place) => {
+                Some(op.request.clone())
+            }
+            _ => None,
+        });
+        let open: Vec<_> = open.collect();
+        let mut draws = Draws::new(self.draws.of("death", index as u64).below(u64::MAX));
+        let node = &mut self.nodes[index];
+        node.disk.abandon(&open, &mut draws);
+        node.shards.clear();
+        node.threads.clear();
+        node.busy_until.clear();
+        node.stopping_since = None;
+        node.life += 1;
+        self.break_connections(index);
+        self.hint(index, self.plan.hints_percent);
+    }
+
+    /// Each of the others may be told that this broker is gone.
+    pub fn hint(&mut self, index: usize, percent: u64) {
+        let lost = self.nodes[index].id;
+        let mut draw = self.draws.of("hint", index as u64);
+        for node in self.nodes.iter().filter(|it| it.id != lost && it.is_up()) {
+            let at_us = self.now_us + draw.pick(&[1_000, 20_000, 200_000]) + draw.below(5_000);
+            if draw.chance(percent, 100) {
+                let quorum = node.place(node.shards.len() - 1);
+                self.queue
+                    .push(at_us, Event::Input(quorum, Input::PeerLost(lost)));
+            }
+        }
+    }
+
+    pub fn ask_to_stop(&mut self, index: usize, until_us: u64) {
+        self.keep_down(index, until_us);
+        let node = &mut self.nodes[index];
+        if node.is_up() && node.stopping_since.is_none() {
+            node.stopping_since = Some(self.now_us);
+            for shard in 0..node.shards.len() {
+                self.deliver(self.nodes[index].place(shard), Input::Shutdown);
+            }
+        }
+    }
+
+    pub fn halted(&mut self, place: Place, halt: &Halt) -> Verdict {
+        self.findings.tell(
+            "life",
+            format_args!("n{}.{} halts: {halt:?}", place.node, place.shard),
+        );
+        let node = &mut self.nodes[place.node];
+        let thread = &mut node.threads[place.shard];
+        thread.has_halted = true;
+        let (has_cause, counter, down_us) = match halt {
+            Halt::Clean => (node.stopping_since.is_some(), "stopped-cleanly", 10_000),
+            Halt::Again => (true, "resharded", 100),
+            Halt::Fatal(reason) => {
+                let file = reason.split(": ").next().unwrap_or_default();
+                (
+                    thread.failed.iter().any(|it| concerns(it, file)),
+                    "halted",
+                    200_000,
+                )
+            }
+        };
+        require!(has_cause, "halt", "{place:?}: {halt:?}");
+        if matches!(halt, Halt::Fatal(_)) || node.threads.iter().all(|it| it.has_halted) {
+            self.findings.count(counter);
+            self.kill(place.node, self.now_us + down_us);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,319 @@
+//! The white box: it looks into a shard after each of its turns, and overhears every datagram.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::contract::peer::{Address, Datagram, PeerMessage, Status};
+use seedlog_core::ids::{NodeId, PartitionId, Uuid};
+use seedlog_core::metadata::{Image, PartitionState, Topic, METADATA};
+use seedlog_core::partition::Replica;
+use seedlog_core::shard::Shard;
+
+use super::commits::{Commits, Held, Marks};
+use super::findings::{require, Findings, Verdict};
+use super::node::{replicas_of, Place};
+use super::plan::Cue;
+
+static NO_IMAGE: Image = Image::NONE;
+
+/// What all brokers together have shown so far.
+#[derive(Debug, Default)]
+pub struct Monitor {
+    pub commits: BTreeMap<PartitionId, Commits>,
+    /// What the last turn has done that a fault may wait for.
+    pub cues: Vec<Cue>,
+    /// When the newest image came.
+    pub changed_us: u64,
+    pub images: BTreeMap<i64, Image>,
+    /// The offset of each shard's image, by node, life and shard.
+    applied: BTreeMap<(usize, u64, usize), i64>,
+    /// The folder that each node has now.
+    directories: Vec<Uuid>,
+    /// The last epoch and vote that each folder has told.
+    pub votes: BTreeMap<Uuid, (i32, NodeId)>,
+    incarnations: BTreeMap<NodeId, u64>,
+}
+
+/// A number that is set on a topic.
+pub fn setting(topic: &Topic, key: &str) -> Option<u64> {
+    topic
+        .configs()
+        .iter()
+        .find(|it| it.key == key)?
+        .value
+        .parse()
+        .ok()
+}
+
+/// The effective `min.insync.replicas`, worked out apart from the core; 0 if there is no such partition.
+pub fn min_isr(image: &Image, id: PartitionId) -> usize {
+    let set = image
+        .topic_of(id)
+        .and_then(|it| setting(it, "min.insync.replicas"));
+    image
+        .partition(id)
+        .map_or(0, |it| it.replicas.len().min(set.unwrap_or(2) as usize))
+}
+
+fn partitions_of(image: &Image) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
+    image.topics().iter().flat_map(|(&topic, it)| {
+        it.states()
+            .map(move |(index, state)| (PartitionId { topic, index }, state))
+    })
+}
+
+impl Monitor {
+    pub fn new(directories: Vec<Uuid>) -> Monitor {
+        Monitor {
+            directories,
+            ..Monitor::default()
+        }
+    }
+
+    /// The newest image that any shard has had.
+    pub fn newest(&self) -> &Image {
+        self.images.values().next_back().unwrap_or(&NO_IMAGE)
+    }
+
+    pub fn partitions(&self) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
+        partitions_of(self.newest())
+    }
+
+    /// Who has led in the highest epoch.
+    pub fn last_leader(&self, id: PartitionId) -> Option<usize> {
+        Some(self.commits.get(&id)?.leaders.values().next_back()?.0)
+    }
+
+    /// A later process of this broker has spoken.
+    pub fn is_past(&self, address: Address) -> bool {
+        address.incarnation != 0
+            && self.incarnations.get(&address.node) != Some(&address.incarnation)
+    }
+
+    pub fn wiped(&mut self, node: usize, directory: Uuid) {
+        self.directories[node] = directory;
+        for commits in self.commits.values_mut() {
+            commits.wiped.extend(commits.held.remove_entry(&node));
+        }
+    }
+
+    /// What a producer was told is committed, and so on as many disks as that takes.
+    pub fn acknowledged(&self, id: PartitionId, end: i64) -> Verdict {
+        let committed = self.commits.get(&id).map_or(0, |it| it.end);
+        let is_deleted = self.newest().partition(id).is_none();
+        require!(
+            end <= committed || is_deleted,
+            "early-ack",
+            "{id:?}: {end}, and {committed} is committed"
+        );
+        Ok(())
+    }
+
+    pub fn overhear(&mut self, datagram: &Datagram, findings: &mut Findings) -> Verdict {
+        self.incarnations
+            .insert(datagram.from.node, datagram.from.incarnation);
+        match &datagram.message {
+            PeerMessage::Status(status) => return self.hear_vote(datagram.from.node, status),
+            PeerMessage::AlterIsr(_) => self.cues.push(Cue::AltersIsr),
+            PeerMessage::Request(_) => self.cues.push(Cue::Forwards),
+            PeerMessage::Pulled(pulled)
+                if pulled.continuations.iter().any(|it| it.restart_at >= 0) =>
+            {
+                findings.count(if datagram.is_bulk() {
+                    "below-log-start"
+                } else {
+                    "snapshot-sent"
+                });
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn hear_vote(&mut self, node: NodeId, status: &Status) -> Verdict {
+        let now = (status.epoch, status.voted_for);
+        let before = self
+            .votes
+            .insert(self.directories[node.0 as usize], now)
+            .unwrap_or(now);
+        let holds = now == before || now.0 > before.0 || (now.0 == before.0 && before.1 .0 < 0);
+        require!(
+            holds,
+            "vote-changed",
+            "{node:?} told (epoch, vote) {before:?}, and now {now:?}"
+        );
+        if now != before && status.voted_for.0 >= 0 {
+            self.cues.push(Cue::Votes);
+        }
+        Ok(())
+    }
+
+    pub fn look(&mut self, place: Place, shard: &Shard, findings: &mut Findings) -> Verdict {
+        let image = shard.image().unwrap_or(&NO_IMAGE);
+        let key = (place.node, place.life, place.shard);
+        let before = self.applied.insert(key, image.offset()).unwrap_or(-1);
+        require!(
+            before <= image.offset(),
+            "image",
+            "{place:?} goes back from {before}"
+        );
+        let mut verdict = Ok(());
+        if before < image.offset() {
+            verdict = self.look_at_image(image, findings);
+        }
+        for replica in replicas_of(shard).filter(|_| shard.has_recovered()) {
+            let (id, marks) = (replica.log().id(), Marks::of(replica, place.life));
+            let held = self.commits.entry(id).or_default().held.get(&place.node);
+            if held.is_some_and(|it| it.marks == marks) {
+                continue;
+            }
+            // A commit of this turn may have come under any image of this turn.
+            let images = self.images.range(before..=image.offset());
+            let copies = match id {
+                METADATA => self.directories.len() / 2 + 1,
+                _ => images.map(|(_, it)| min_isr(it, id)).min().unwrap_or(0),
+            };
+            let found = self.look_at_replica(place, replica, copies, findings);
+            let found =
+                found.map_err(|(rule, text)| (rule, format!("{id:?} on n{}: {text}", place.node)));
+            verdict = verdict.and(found).and(self.is_complete(id));
+        }
+        if before < image.offset() {
+            let committed = self.commits.get(&METADATA).map_or(0, |it| it.end);
+            require!(
+                image.offset() <= committed,
+                "image",
+                "{place:?} is beyond the commit at {committed}"
+            );
+            verdict = verdict.and(
+                self.partitions()
+                    .try_for_each(|(id, _)| self.is_complete(id)),
+            );
+        }
+        verdict
+    }
+
+    fn look_at_image(&mut self, image: &Image, findings: &mut Findings) -> Verdict {
+        let offset = image.offset();
+        if offset > self.newest().offset() {
+            self.changed_us = findings.now_us;
+            self.tell_changes(image, findings);
+        }
+        let known = self.images.entry(offset).or_insert_with(|| image.clone());
+        require!(
+            known == image,
+            "image",
+            "two at one offset: {known:?} and {image:?}"
+        );
+        Ok(())
+    }
+
+    fn tell_changes(&self, image: &Image, findings: &mut Findings) {
+        let (old, offset) = (self.newest(), image.offset());
+        for (node, broker) in image.brokers() {
+            if old.brokers().get(node) != Some(broker) {
+                findings.tell("image", format_args!("@{offset} {broker:?}"));
+            }
+        }
+        for (id, state) in partitions_of(image) {
+            let (before, least) = (old.partition(id), min_isr(image, id));
+            if before != Some(state) || least != min_isr(old, id) {
+                let name = image.topic_of(id).map_or("", Topic::name);
+                findings.tell(
+                    "image",
+                    format_args!("@{offset} {name} {id:?} min {least} {state:?}"),
+                );
+            }
+            match before {
+                Some(it) if it.elr.contains(&state.leader) => findings.count("elected-from-elr"),
+                Some(it) if it.isr.len() > state.isr.len() => findings.count("isr-shrunk"),
+                Some(it) if it.isr.len() < state.isr.len() => findings.count("isr-grown"),
+                _ => {}
+            }
+        }
+    }
+
+    fn look_at_replica(
+        &mut self,
+        place: Place,
+        replica: &Replica,
+        copies: usize,
+        findings: &mut Findings,
+    ) -> Verdict {
+        let (id, node, marks) = (
+            replica.log().id(),
+            place.node,
+            Marks::of(replica, place.life),
+        );
+        let compacts = self
+            .newest()
+            .topic_of(id)
+            .is_some_and(|it| it.effective().compacts);
+        let commits = self.commits.entry(id).or_default();
+        let epochs = replica.log().epochs().to_vec();
+        let before = commits
+            .held
+            .insert(node, Held { marks, epochs })
+            .map(|it| it.marks);
+        let before = before
+            .filter(|it| it.life == place.life)
+            .unwrap_or_default();
+        let is_same_role = (before.leads, before.follows) == (marks.leads, marks.follows);
+        findings.tell(
+            if is_same_role { "log" } else { "role" },
+            format_args!("n{node} {id:?} {marks:?}"),
+        );
+        let (leads, commit, elected, truncated) = match id {
+            METADATA => (
+                Cue::Controls,
+                Cue::CommitsMetadata,
+                "controller-elected",
+                "metadata-truncated",
+            ),
+            _ => (Cue::Leads, Cue::Commits, "leader-elected", "truncated"),
+        };
+        if marks.end < before.end {
+            self.cues.push(Cue::Truncates);
+            findings.count(truncated);
+        }
+        if marks.start > before.start && is_same_role {
+            self.cues.push(Cue::MovesStart);
+        }
+        let mut verdict = commits.compare(replica, before.watermark.max(marks.start), compacts);
+        if let Some(epoch) = marks.leads.filter(|_| !is_same_role) {
+            self.cues.push(leads);
+            findings.count(elected);
+            verdict = commits.elect(epoch, (node, place.life)).and(verdict);
+        }
+        if marks.watermark > commits.end {
+            self.cues.push(commit);
+            verdict = verdict.and(commits.advance(node, copies));
+        }
+        require!(
+            marks.watermark >= before.watermark,
+            "watermark-back",
+            "{before:?}, then {marks:?}"
+        );
+        verdict
+    }
+
+    fn is_complete(&self, id: PartitionId) -> Verdict {
+        let image = self.newest();
+        let members = image
+            .partition(id)
+            .into_iter()
+            .flat_map(|it| it.isr.iter().chain(&it.elr));
+        // Until a wiped broker has registered, the metadata speaks of the folder that it had.
+        let is_meant = |node: &&NodeId| {
+            image
+                .brokers()
+                .get(node)
+                .is_none_or(|it| it.directory == self.directories[node.0 as usize])
+        };
+        let eligible = members.filter(is_meant).map(|it| it.0 as usize);
+        let verdict = self
+            .commits
+            .get(&id)
+            .map_or(Ok(()), |it| it.are_complete(eligible));
+        verdict.map_err(|(rule, text)| (rule, format!("{id:?}: {text}")))
+    }
+}

@@ -1,0 +1,156 @@
+//! A broker's machine, and the process on it.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use seedlog_core::config::{Config, Knobs, Settings};
+use seedlog_core::contract::Input;
+use seedlog_core::disk::DiskRequest;
+use seedlog_core::ids::{NodeId, ShardId, Uuid};
+use seedlog_core::limits::Limits;
+use seedlog_core::partition::Replica;
+use seedlog_core::shard::{shards_to_run, Shard};
+use seedlog_core::time::Now;
+
+use super::plan::Plan;
+use crate::choices::Choices;
+use crate::disk::SimDisk;
+use crate::plan::Clock;
+
+/// Partitions of `__consumer_offsets`.
+pub const OFFSETS_PARTITIONS: u32 = 2;
+
+/// A shard of one process.
+#[derive(Clone, Copy, Debug, Hash)]
+pub struct Place {
+    pub node: usize,
+    pub life: u64,
+    pub shard: usize,
+}
+
+/// What a driver keeps for a shard.
+#[derive(Debug, Default)]
+pub struct Thread {
+    pub inbox: VecDeque<Input>,
+    /// When its next turn is. Any other that is in the queue is void.
+    pub due_us: Option<u64>,
+    pub paused_until: u64,
+    pub turns: u64,
+    /// Turns in a row that did nothing, and asked for the next at once.
+    pub spins: u32,
+    pub has_halted: bool,
+    /// What its disk has failed at.
+    pub failed: Vec<DiskRequest>,
+}
+
+/// A machine. It has no shards while no process runs.
+#[derive(Debug, Default)]
+pub struct Node {
+    pub id: NodeId,
+    pub clock: Clock,
+    pub disk: SimDisk,
+    pub wipes: u8,
+    /// A process has served clients from this folder.
+    pub has_served: bool,
+    pub wanted_shards: u16,
+    /// One up with each death of a process.
+    pub life: u64,
+    pub shards: Vec<Shard>,
+    pub threads: Vec<Thread>,
+    /// When the process was asked to stop.
+    pub stopping_since: Option<u64>,
+    /// When the last operation on each file ends.
+    pub busy_until: BTreeMap<u64, u64>,
+    pub down_until: u64,
+    pub slow_until: u64,
+    pub stalled_until: u64,
+    pub full_until: u64,
+}
+
+impl Node {
+    pub fn new(plan: &Plan, index: u64) -> Node {
+        let mut draw = Choices::new(plan.seed, "machine", index);
+        Node {
+            id: NodeId(index as i32),
+            clock: Clock {
+                uptime_s: draw.pick(&[0, 1, 5_000, 900_000]),
+                skew_ms: draw.below(20_000) as i64 - 10_000,
+                drift_ppm: draw.pick(&[0, 100, -100, 20_000, -20_000]),
+            },
+            wanted_shards: draw.between(1, plan.shards) as u16,
+            ..Node::default()
+        }
+    }
+
+    pub fn now(&self, now_us: u64) -> Now {
+        Now {
+            mono: self.clock.mono(now_us),
+            wall_ms: self.clock.wall_ms(now_us),
+        }
+    }
+
+    pub fn directory(&self) -> Uuid {
+        let mut id = [2; 16];
+        (id[0], id[1]) = (self.id.0 as u8, self.wipes);
+        Uuid(id)
+    }
+
+    pub fn place(&self, shard: usize) -> Place {
+        Place {
+            node: self.id.0 as usize,
+            life: self.life,
+            shard,
+        }
+    }
+
+    pub fn is_up(&self) -> bool {
+        !self.shards.is_empty()
+    }
+
+    pub fn serves(&self) -> bool {
+        self.is_up() && self.stopping_since.is_none() && self.shards.iter().all(Shard::is_ready)
+    }
+
+    pub fn replicas(&self) -> impl Iterator<Item = &Replica> {
+        self.shards.iter().flat_map(replicas_of)
+    }
+
+    /// The config of the first shard of its next process.
+    pub fn config(&self, plan: &Plan, bug: u16) -> Config {
+        let journals = self.disk.list("journal");
+        Config {
+            node: self.id,
+            voters: (0..plan.brokers as i32).map(NodeId).collect(),
+            cluster_id: Uuid([1; 16]),
+            directory_id: self.directory(),
+            shard: ShardId(0),
+            shards: self.wanted_shards,
+            running: shards_to_run(self.wanted_shards, journals.iter().map(|it| &it.0[..])),
+            advertised: Some((format!("n{}", self.id.0), 9092)),
+            auto_create_topics: false,
+            default_partitions: 1,
+            settings: Settings {
+                offsets_partitions: OFFSETS_PARTITIONS.into(),
+                offsets_segment_bytes: 2_048,
+                ..Settings::DEFAULT
+            },
+            data_dir: "/data".into(),
+            limits: Limits {
+                rows_per_page: 12,
+                key_bytes: 2 << 10,
+                producer_id_block: 3,
+                ..Limits::DEFAULT
+            },
+            journal_initial_bytes: 128 << 10,
+            journal_max_bytes: plan.journal_kib / 4 * 4_096,
+            knobs: Knobs {
+                number: bug,
+                ..Knobs::default()
+            },
+        }
+    }
+}
+
+/// The replicas of a shard, that of the metadata too.
+pub fn replicas_of(shard: &Shard) -> impl Iterator<Item = &Replica> {
+    shard.replicas().chain(shard.metadata_replica())
+}

@@ -1,0 +1,247 @@
+//! Liveness: what each phase of a run waits for, and for how long.
+
+use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::metadata::{PartitionState, METADATA, OFFSETS_TOPIC};
+use seedlog_core::partition::Replica;
+
+use super::findings::{require, Verdict};
+use super::history::Phase;
+use super::monitor::min_isr;
+use super::world::{Event, World};
+
+const LOOK_EVERY_US: u64 = 50_000;
+/// Five of the longest election timeouts.
+const CONTROLLER_WITHIN_US: u64 = 7_500_000;
+const PHASE_WITHIN_US: u64 = 30_000_000;
+const STOP_WITHIN_US: u64 = 10_000_000;
+/// More events between two looks are a storm of messages that feed each other.
+const EVENTS_MAX: u64 = 100_000;
+/// For so long a cluster at rest must stay so, with the same metadata: longer than any timeout of the quorum.
+const CALM_US: u64 = 2_000_000;
+
+impl World<'_> {
+    pub fn is_over(&self) -> bool {
+        self.history.phase == Phase::Over
+    }
+
+    pub fn count_event(&mut self) -> Verdict {
+        self.events += 1;
+        require!(
+            self.events < EVENTS_MAX,
+            "busy-loop",
+            "{EVENTS_MAX} events in {LOOK_EVERY_US} us"
+        );
+        Ok(())
+    }
+
+    pub fn look(&mut self) -> Verdict {
+        self.events = 0;
+        self.after(LOOK_EVERY_US, Event::Look);
+        self.stops_end()?;
+        let (phase, spent_us) = (
+            self.history.phase,
+            self.now_us - self.history.phase_since_us,
+        );
+        if phase != Phase::Chaos && spent_us > CONTROLLER_WITHIN_US {
+            require!(
+                self.has_controller(),
+                "no-controller",
+                "{spent_us} us into {phase:?}"
+            );
+        }
+        let (reached, next) = match phase {
+            Phase::Chaos if self.now_us < self.plan.chaos_ms * 1_000 => return Ok(()),
+            // A broker that has not been admitted on its folder has no vote: it is one of the dead already.
+            Phase::Chaos if self.plan.dead > 0 && self.nodes.iter().all(|it| it.has_served) => {
+                (Ok(()), Phase::Minority)
+            }
+            Phase::Chaos => (Ok(()), Phase::Healed),
+            Phase::Minority => (self.takes_writes(), Phase::Healed),
+            Phase::Healed => (self.has_converged(), Phase::Writing),
+            Phase::Writing => (
+                self.takes_writes().and(self.clients_are_done()),
+                Phase::Reading,
+            ),
+            Phase::Reading => (
+                self.all_is_read().and(self.clients_are_done()),
+                Phase::Resting,
+            ),
+            Phase::Resting | Phase::Over => (
+                self.is_calm().and_then(|()| self.has_converged()),
+                Phase::Over,
+            ),
+        };
+        match reached {
+            Ok(()) => self.begin(next),
+            Err((rule, text)) if spent_us > PHASE_WITHIN_US => {
+                Err((rule, format!("{phase:?}: {text}")))
+            }
+            Err(_) => Ok(()),
+        }
+    }
+
+    fn begin(&mut self, phase: Phase) -> Verdict {
+        self.findings.tell("phase", format_args!("{phase:?}"));
+        self.history.begin(phase, self.now_us);
+        self.nodes.iter_mut().for_each(|node| node.disk.heal());
+        match phase {
+            Phase::Minority => {
+                self.findings.count("minority-dead");
+                let (brokers, first) = (self.plan.brokers, self.draws.of("dead", 0).below(1 << 16));
+                for node in first..first + self.plan.dead.min((brokers - 1) / 2) {
+                    self.kill((node % brokers) as usize, u64::MAX);
+                }
+            }
+            Phase::Healed => {
+                for node in 0..self.nodes.len() {
+                    self.nodes[node].down_until = 0;
+                    self.after(0, Event::Start(node));
+                }
+            }
+            Phase::Over => {
+                self.history.keeps_last_values()?;
+                self.inside(self.audit())?;
+            }
+            Phase::Chaos | Phase::Writing | Phase::Reading | Phase::Resting => {}
+        }
+        Ok(())
+    }
+
+    /// A clean stop needs its own disk and threads, and no peer.
+    fn stops_end(&self) -> Verdict {
+        for node in &self.nodes {
+            let Some(asked_us) = node.stopping_since else {
+                continue;
+            };
+            let pauses = node.threads.iter().map(|it| it.paused_until);
+            let troubles = pauses.chain([node.slow_until, node.stalled_until, node.full_until]);
+            let due_us = troubles.fold(asked_us, u64::max) + STOP_WITHIN_US;
+            require!(
+                self.now_us < due_us,
+                "clean-stop",
+                "{:?} was asked at {asked_us}",
+                node.id
+            );
+        }
+        Ok(())
+    }
+
+    fn replica(&self, node: NodeId, id: PartitionId) -> Option<&Replica> {
+        self.nodes[node.0 as usize]
+            .replicas()
+            .find(|it| it.log().id() == id)
+    }
+
+    fn has_controller(&self) -> bool {
+        let last = self.monitor.last_leader(METADATA);
+        let replica = last.and_then(|node| self.replica(self.nodes[node].id, METADATA));
+        replica.is_some_and(|it| it.leader_epoch() >= 0)
+    }
+
+    fn of_clients(&self) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
+        let offsets = self.monitor.newest().names().get(OFFSETS_TOPIC);
+        self.monitor
+            .partitions()
+            .filter(move |(id, _)| Some(&id.topic) != offsets)
+    }
+
+    /// Every partition has acknowledged a write of this phase, unless it needs one of the dead for that.
+    fn takes_writes(&self) -> Verdict {
+        let lives = |node: &&NodeId| self.nodes[node.0 as usize].down_until != u64::MAX;
+        for (id, state) in self.of_clients() {
+            let has_copies =
+                state.replicas.iter().filter(lives).count() >= min_isr(self.monitor.newest(), id);
+            let can_lead = state.isr.iter().chain(&state.elr).any(|it| lives(&it));
+            let is_due = has_copies && can_lead;
+            require!(
+                !is_due || self.history.done.contains(&id),
+                "no-writes",
+                "{id:?} {state:?}"
+            );
+        }
+        Ok(())
+    }
+
+    fn all_is_read(&self) -> Verdict {
+        for (id, state) in self.of_clients() {
+            require!(
+                self.history.done.contains(&id),
+                "no-reads",
+                "{id:?} {state:?}"
+            );
+        }
+        Ok(())
+    }
+
+    fn clients_are_done(&self) -> Verdict {
+        let busy = self
+            .clients
+            .iter()
+            .position(|it| !it.is_done(self.history.phase));
+        require!(busy.is_none(), "not-served", "client {busy:?}");
+        Ok(())
+    }
+
+    fn is_calm(&self) -> Verdict {
+        let since_us = self.monitor.changed_us.max(self.history.phase_since_us);
+        require!(
+            self.now_us >= since_us + CALM_US,
+            "no-rest",
+            "the metadata keeps changing"
+        );
+        Ok(())
+    }
+
+    fn has_converged(&self) -> Verdict {
+        require!(self.has_controller(), "no-controller", "there is none");
+        for node in &self.nodes {
+            require!(node.serves(), "not-ready", "{:?}", node.id);
+        }
+        let voters: Vec<NodeId> = self.nodes.iter().map(|it| it.id).collect();
+        self.are_level(METADATA, &voters)?;
+        for (id, state) in self.monitor.partitions() {
+            let is_full = state.isr.len() == state.replicas.len() && state.leader.0 >= 0;
+            require!(is_full, "isr-not-full", "{id:?} {state:?}");
+            self.are_level(id, &state.replicas)?;
+        }
+        let newest = self.monitor.newest();
+        for shard in self.nodes.iter().flat_map(|it| &it.shards) {
+            let at = (shard.config().node, shard.config().shard);
+            let offset = shard.image().map(|it| it.offset());
+            require!(
+                offset == Some(newest.offset()),
+                "not-level",
+                "{at:?} has image {offset:?}"
+            );
+            for id in shard.replicas().map(|it| it.log().id()) {
+                let belongs = newest
+                    .partition(id)
+                    .is_some_and(|it| it.replicas.contains(&at.0));
+                require!(belongs, "no-rest", "{at:?} keeps {id:?}");
+            }
+            require!(
+                shard.unrest().is_none(),
+                "no-rest",
+                "{at:?}: {:?}",
+                shard.unrest()
+            );
+        }
+        Ok(())
+    }
+
+    /// These replicas hold all that is committed, know so, and hold no more.
+    fn are_level(&self, id: PartitionId, nodes: &[NodeId]) -> Verdict {
+        let end = self.monitor.commits.get(&id).map_or(0, |it| it.end);
+        for node in nodes {
+            let ends = self
+                .replica(*node, id)
+                .map(|it| [it.high_watermark(), it.log().durable_end(), it.log().end()]);
+            require!(
+                ends == Some([end; 3]),
+                "not-level",
+                "{id:?} ends at {end}, on {node:?} at {ends:?}"
+            );
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,238 @@
+//! A cluster's run as data: a header, and one fault a line.
+//!
+//! ```text
+//! seed 7
+//! brokers 3
+//! at 2500 crash controller for 800 value 12
+//! ```
+
+use std::fmt;
+use std::str::FromStr;
+
+macro_rules! named {
+    ($(#[$doc:meta])* $kind:ident { $($(#[$says:meta])* $variant:ident = $name:literal,)* }) => {
+        $(#[$doc])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum $kind {
+            $($(#[$says])* $variant,)*
+        }
+
+        impl $kind {
+            pub const ALL: &[$kind] = &[$($kind::$variant),*];
+
+            pub fn name(self) -> &'static str {
+                match self {
+                    $($kind::$variant => $name,)*
+                }
+            }
+
+            fn named(name: &str) -> Option<$kind> {
+                $kind::ALL.iter().copied().find(|it| it.name() == name)
+            }
+        }
+    };
+}
+
+named! {
+    /// What happens to the broker that is struck.
+    Kind {
+        Crash = "crash",
+        PowerLoss = "power-loss",
+        /// All brokers lose power at once.
+        Blackout = "blackout",
+        Stop = "stop",
+        /// It crashes, and starts with another number of shards.
+        Reshard = "reshard",
+        /// It comes back with an empty folder, if the cluster can afford that.
+        Wipe = "wipe",
+        Pause = "pause",
+        /// One of its shards alone takes no turn.
+        PauseShard = "pause-shard",
+        SlowDisk = "slow-disk",
+        StalledDisk = "stalled-disk",
+        FullDisk = "full-disk",
+        JournalError = "journal-error",
+        /// The others are told that it is gone.
+        FalseHint = "false-hint",
+        Isolate = "isolate",
+        /// Nobody hears it.
+        Mute = "mute",
+        /// It hears nobody.
+        Deafen = "deafen",
+        /// Between it and one other broker.
+        Cut = "cut",
+        CutOneWay = "cut-one-way",
+        CutBulk = "cut-bulk",
+        CutControl = "cut-control",
+        /// The largest minority around it is cut off from the rest.
+        Split = "split",
+        Lose = "lose",
+        Duplicate = "duplicate",
+        Reorder = "reorder",
+        /// What it sends arrives when the fault ends.
+        HoldSent = "hold-sent",
+        /// So does the metadata log on its way to it, while it hears all else.
+        HoldMetadata = "hold-metadata",
+        /// Copies of datagrams arrive seconds later, perhaps at another incarnation.
+        Echo = "echo",
+    }
+}
+
+named! {
+    /// A moment in a broker's life for which a fault can wait.
+    Cue {
+        Votes = "next-voter",
+        Controls = "next-controller",
+        CommitsMetadata = "next-metadata-commit",
+        Leads = "next-leader",
+        Commits = "next-commit",
+        Truncates = "next-truncation",
+        MovesStart = "next-log-start",
+        AltersIsr = "next-alter-isr",
+        Forwards = "next-forwarder",
+        Starts = "next-start",
+    }
+}
+
+/// Whom a fault strikes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Target {
+    Node(usize),
+    /// The last leader of the quorum.
+    Controller,
+    /// The last leader of the first topic's first partition.
+    Leader,
+    /// Another of its replicas.
+    Follower,
+    /// Whom the last fault struck.
+    Same,
+    Next(Cue),
+}
+
+/// One line of a plan. `value` seeds whatever else the kind has to choose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fault {
+    pub at_ms: u64,
+    pub kind: Kind,
+    pub target: Target,
+    pub for_ms: u64,
+    pub value: u64,
+}
+
+macro_rules! header {
+    ($($(#[$doc:meta])* $field:ident = $default:literal, $range:expr;)*) => {
+        /// All that decides a run.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        pub struct Plan {
+            $($(#[$doc])* pub $field: u64,)*
+            pub(super) faults: Vec<Fault>,
+        }
+
+        impl Default for Plan {
+            fn default() -> Plan {
+                Plan { $($field: $default,)* faults: Vec::new() }
+            }
+        }
+
+        impl Plan {
+            fn set(&mut self, name: &str, value: u64) -> Option<()> {
+                match name {
+                    $(stringify!($field) => ($range).contains(&value).then(|| self.$field = value),)*
+                    _ => None,
+                }
+            }
+        }
+
+        impl fmt::Display for Plan {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                $(writeln!(f, "{} {}", stringify!($field), self.$field)?;)*
+                self.faults.iter().try_for_each(|fault| writeln!(f, "{fault}"))
+            }
+        }
+    };
+}
+
+header! {
+    /// The key of all draws.
+    seed = 0, 0..=u64::MAX;
+    /// Brokers, all of them voters.
+    brokers = 3, 3..=7;
+    /// Shards of a broker at its first start, at most.
+    shards = 1, 1..=3;
+    /// The largest size of a journal.
+    journal_kib = 1024, 256..=65_536;
+    /// No topic has a lower replication factor or `min.insync.replicas`.
+    least_copies = 1, 1..=2;
+    /// Of a hundred deaths of a process, a peer is told of so many.
+    hints_percent = 0, 0..=100;
+    /// A datagram takes up to so long while all is well.
+    latency_us = 500, 50..=50_000;
+    /// Clients wait about so long between requests.
+    pace_ms = 100, 1..=1_000;
+    /// All faults end then.
+    chaos_ms = 5_000, 0..=600_000;
+    /// So many brokers are dead after that, until the others have taken writes. Never more than a minority.
+    dead = 0, 0..=3;
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let target = match self.target {
+            Target::Node(node) => &format!("n{node}"),
+            Target::Controller => "controller",
+            Target::Leader => "leader",
+            Target::Follower => "follower",
+            Target::Same => "same",
+            Target::Next(cue) => cue.name(),
+        };
+        let (at, kind) = (self.at_ms, self.kind.name());
+        write!(
+            f,
+            "at {at} {kind} {target} for {} value {}",
+            self.for_ms, self.value
+        )
+    }
+}
+
+fn target_named(name: &str) -> Option<Target> {
+    Some(match (name, Cue::named(name)) {
+        (_, Some(cue)) => Target::Next(cue),
+        ("controller", _) => Target::Controller,
+        ("leader", _) => Target::Leader,
+        ("follower", _) => Target::Follower,
+        ("same", _) => Target::Same,
+        _ => Target::Node(name.strip_prefix('n')?.parse().ok()?),
+    })
+}
+
+impl Plan {
+    fn take_line(&mut self, line: &str) -> Option<()> {
+        let words: Vec<&str> = line.split('#').next()?.split_whitespace().collect();
+        match words[..] {
+            [] => {}
+            [name, value] => self.set(name, value.parse().ok()?)?,
+            ["at", at, kind, target, "for", time, "value", value] => self.faults.push(Fault {
+                at_ms: at.parse::<u32>().ok()?.into(),
+                kind: Kind::named(kind)?,
+                target: target_named(target)?,
+                for_ms: time.parse::<u32>().ok()?.into(),
+                value: value.parse().ok()?,
+            }),
+            _ => return None,
+        }
+        Some(())
+    }
+}
+
+impl FromStr for Plan {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Plan, String> {
+        let mut plan = Plan::default();
+        for (index, line) in text.lines().enumerate() {
+            let wrong = || format!("line {} is no setting and no fault: {line}", index + 1);
+            plan.take_line(line).ok_or_else(wrong)?;
+        }
+        Ok(plan)
+    }
+}

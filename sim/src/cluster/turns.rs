@@ -1,0 +1,242 @@
+//! A shard's turns, and what becomes of their effects.
+
+use std::hash::Hash;
+
+use bytes::Bytes;
+use seedlog_core::codec::{Form, Reader, Writer};
+use seedlog_core::contract::peer::{Datagram, PeerMessage};
+use seedlog_core::contract::{Effects, Input, Note};
+use seedlog_core::disk::{DiskError, DiskOp, DiskRequest};
+use seedlog_core::ids::ShardId;
+use seedlog_core::work;
+
+use super::findings::{require, Verdict};
+use super::node::Place;
+use super::world::{Event, World};
+use crate::disk::path_of;
+use crate::draws::number_of;
+
+/// A shard's own invariants are asserted every so many turns.
+const CHECK_EVERY: u64 = 8;
+
+/// A shard is in a busy loop after so many idle turns in a row, each due within so many microseconds.
+const SPINS_MAX: u32 = 100;
+const SPIN_US: u64 = 1_000;
+
+impl World<'_> {
+    pub fn deliver(&mut self, place: Place, input: Input) {
+        if !self.lives(place) {
+            return;
+        }
+        let inbox = &mut self.nodes[place.node].threads[place.shard].inbox;
+        inbox.push_back(input);
+        if inbox.len() == 1 {
+            let delay_us = self.draws.of("wake", actor(place)).below(200);
+            self.wake(place, self.now_us + delay_us);
+        }
+    }
+
+    pub fn wake(&mut self, place: Place, at_us: u64) {
+        let thread = &mut self.nodes[place.node].threads[place.shard];
+        if thread.due_us.is_none_or(|due_us| at_us < due_us) {
+            thread.due_us = Some(at_us);
+            self.queue.push(at_us, Event::Turn(place));
+        }
+    }
+
+    pub fn turn(&mut self, place: Place) -> Verdict {
+        let node = &mut self.nodes[place.node];
+        let now = node.now(self.now_us);
+        let (thread, shard) = (
+            &mut node.threads[place.shard],
+            &mut node.shards[place.shard],
+        );
+        if thread.has_halted || thread.due_us.take_if(|it| *it == self.now_us).is_none() {
+            return Ok(());
+        }
+        let paused_until = thread.paused_until;
+        if paused_until > self.now_us {
+            self.wake(place, paused_until);
+            return Ok(());
+        }
+        let size = match thread.inbox.len() {
+            few @ (0 | 1) => few,
+            many => many.min(self.draws.of("turn", actor(place)).pick(&[1, 3, 16, 64])),
+        };
+        let mut out = Effects::default();
+        for input in thread.inbox.drain(..size) {
+            input.hash(&mut self.hash);
+            shard.handle(now, input, &mut out);
+        }
+        shard.settle(now, &mut out);
+        (self.now_us, place, &out).hash(&mut self.hash);
+        thread.turns += 1;
+        if thread.turns % CHECK_EVERY == 0 && !self.options.clients_only {
+            shard.check();
+        }
+        if shard.waits_for_room() {
+            self.findings.count("ring-full");
+        }
+        let next_us = match thread.inbox.is_empty() {
+            true => shard.next_deadline().map(|at| node.clock.when_us(at)),
+            false => Some(0),
+        };
+        let is_idle = size == 0 && out == Effects::default();
+        let spins = is_idle && next_us.is_some_and(|at| at < self.now_us + SPIN_US);
+        thread.spins = if spins { thread.spins + 1 } else { 0 };
+        require!(
+            thread.spins < SPINS_MAX,
+            "busy-loop",
+            "{place:?} takes turns and does nothing"
+        );
+        let verdict = self.monitor.look(place, shard, &mut self.findings);
+        self.inside(verdict)?;
+        if let Some(at_us) = next_us {
+            self.wake(place, at_us.max(self.now_us + 1));
+        }
+        self.carry_out(place, out)
+    }
+
+    pub fn carry_out(&mut self, place: Place, out: Effects) -> Verdict {
+        for op in out.disk {
+            self.give_to_disk(place, op);
+        }
+        for job in out.work {
+            let took_us = self.draws.of("work", actor(place)).between(20, 3_000);
+            let (id, result) = (job.id, work::run(&job.request));
+            self.after(took_us, Event::Input(place, Input::Work { id, result }));
+        }
+        for (to, message) in out.neighbours {
+            let (from, shard) = (ShardId(place.shard as u16), usize::from(to.0));
+            self.deliver(Place { shard, ..place }, Input::Neighbour { from, message });
+        }
+        for datagram in &out.peers {
+            self.send(datagram)?;
+        }
+        for note in &out.notes {
+            self.note(place, note)?;
+        }
+        for (conn, _, response) in out.replies {
+            let bytes = response.held_bytes();
+            self.deliver(place, Input::Sent { conn, bytes });
+            self.after(100, Event::Answer(conn, Some(response)));
+        }
+        require!(
+            out.closes.is_empty(),
+            "closed",
+            "{place:?}: {:?}",
+            out.closes
+        );
+        self.spring_faults(place.node);
+        out.halt.map_or(Ok(()), |halt| self.halted(place, &halt))
+    }
+
+    /// The disk takes its time over each operation, and those of one file end in their order.
+    fn give_to_disk(&mut self, place: Place, op: DiskOp) {
+        let node = &mut self.nodes[place.node];
+        let path = number_of(path_of(&op.request));
+        let took_us = self
+            .draws
+            .of("disk", path ^ place.node as u64)
+            .between(50, 4_000);
+        let slowed_us = (self.now_us + took_us * 100).min(node.slow_until);
+        let done_us = node.busy_until.entry(path).or_default();
+        *done_us = (self.now_us.max(slowed_us).max(node.stalled_until) + took_us).max(*done_us);
+        self.queue.push(*done_us, Event::Disk(place, op));
+    }
+
+    pub fn disk_op(&mut self, place: Place, DiskOp { op, request }: DiskOp) {
+        let node = &mut self.nodes[place.node];
+        node.disk.room.take_if(|_| node.full_until <= self.now_us);
+        let result = node.disk.run(&request);
+        let (id, error) = (node.id, result.as_ref().err());
+        self.findings.tell(
+            "disk",
+            format_args!("{id:?} {} {error:?}", path_of(&request)),
+        );
+        if matches!(&request, DiskRequest::Read { file, .. } if file.ends_with(".log")) {
+            self.findings.count("cold-read");
+        }
+        if error.is_some_and(|it| *it != DiskError::NotFound) {
+            node.threads[place.shard].failed.push(request);
+            self.history.bad_disks.insert(id);
+        }
+        self.deliver(place, Input::Disk { op, result });
+    }
+
+    fn send(&mut self, datagram: &Datagram) -> Verdict {
+        let Datagram { from, to, message } = datagram;
+        let is_voter = (0..self.plan.brokers as i32).contains(&to.node.0);
+        require!(is_voter, "datagram", "to nobody: {datagram:?}");
+        let verdict = self.monitor.overhear(datagram, &mut self.findings);
+        self.inside(verdict)?;
+        let times =
+            self.links
+                .arrivals(datagram, self.now_us, self.plan.latency_us, &mut self.draws);
+        let kind = match message {
+            PeerMessage::Status(_) => "status",
+            _ if datagram.is_bulk() => "bulk",
+            _ => "control",
+        };
+        let (near, far) = (from.shard as i16, to.shard as i16);
+        let (from, to) = (from.node, to.node);
+        self.findings.tell(
+            kind,
+            format_args!("{from:?}.{near}>{to:?}.{far} due {times:?} {message:?}"),
+        );
+        let mut writer = Writer::new(0, Form::Flexible);
+        datagram.write(&mut writer);
+        let bytes = writer.into_bytes();
+        for at_us in times {
+            self.queue.push(at_us, Event::Datagram(bytes.clone()));
+        }
+        Ok(())
+    }
+
+    pub fn receive(&mut self, bytes: Bytes) -> Verdict {
+        let datagram = Datagram::read(&mut Reader::new(bytes, 0, Form::Flexible));
+        let datagram = datagram.map_err(|bad| ("datagram", bad.0.to_string()))?;
+        let node = &self.nodes[datagram.to.node.0 as usize];
+        let quorum = node.shards.first().map(|it| it.config().quorum());
+        if let Some(shard) = quorum.and_then(|it| datagram.receiver(it)) {
+            let stale = self.monitor.is_past(datagram.to) || self.monitor.is_past(datagram.from);
+            self.findings
+                .count(if stale { "stale-datagram" } else { "datagram" });
+            self.deliver(node.place(shard.0.into()), Input::Peer(Box::new(datagram)));
+        }
+        Ok(())
+    }
+
+    fn note(&mut self, place: Place, note: &Note) -> Verdict {
+        self.findings.tell(
+            "note",
+            format_args!("n{}.{} {note:?}", place.node, place.shard),
+        );
+        let node = &mut self.nodes[place.node];
+        let has_failed = !node.threads[place.shard].failed.is_empty();
+        match note {
+            Note::Ready => node.has_served |= node.serves(),
+            Note::Compacted => self.findings.count("compacted"),
+            Note::Carried => self.findings.count("carried"),
+            Note::DuplicateSequence => self.findings.count("duplicate-sequence"),
+            Note::TornTail { .. } => self.findings.count("torn-tail"),
+            Note::CannotWrite { .. } | Note::CannotCompact { .. } if has_failed => {}
+            // No fault of a plan damages what is stored, or takes it back.
+            Note::CannotWrite { .. }
+            | Note::CannotCompact { .. }
+            | Note::CannotLoad { .. }
+            | Note::CannotReplicate { .. }
+            | Note::FaultyRange { .. }
+            | Note::LossyRestart
+            | Note::Quarantined { .. } => {
+                return self.inside(Err(("alarm", format!("{place:?}: {note:?}"))))
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn actor(place: Place) -> u64 {
+    (place.node << 8 | place.shard) as u64
+}

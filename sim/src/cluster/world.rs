@@ -1,0 +1,164 @@
+//! A cluster, its clients and its judges, stepped event by event.
+
+use std::panic::{catch_unwind, AssertUnwindSafe};
+
+use bytes::Bytes;
+use seedlog_core::api::{Request, Response};
+use seedlog_core::contract::Input;
+use seedlog_core::disk::DiskOp;
+use seedlog_core::ids::ConnId;
+
+use super::clients::Client;
+use super::findings::{readable, Findings, Verdict};
+use super::history::History;
+use super::links::Links;
+use super::monitor::Monitor;
+use super::node::{Node, Place};
+use super::plan::{Fault, Plan};
+use crate::draws::Draws;
+use crate::trace::Rolling;
+use crate::world::panic_text;
+use crate::world::queue::Queue;
+
+/// How a plan is run.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// The number of a planted bug; 0 for none.
+    pub bug: u16,
+    /// Keep [`Findings::trace`].
+    pub trace: bool,
+    /// The white box says nothing: only what clients see, panics and liveness count.
+    pub clients_only: bool,
+}
+
+#[derive(Debug)]
+pub enum Event {
+    Start(usize),
+    Turn(Place),
+    Input(Place, Input),
+    Disk(Place, DiskOp),
+    Datagram(Bytes),
+    Fault(Fault),
+    /// A client's next call.
+    Act(usize),
+    /// A request reaches a node.
+    Request(ConnId, usize, Request),
+    /// A call ends; without an answer if its connection broke or its client gave up.
+    Answer(ConnId, Option<Response>),
+    /// See whether the phase is over.
+    Look,
+}
+
+pub struct World<'a> {
+    pub plan: &'a Plan,
+    pub options: Options,
+    pub now_us: u64,
+    pub queue: Queue<Event>,
+    pub draws: Draws,
+    pub hash: Rolling,
+    pub nodes: Vec<Node>,
+    pub links: Links,
+    pub clients: Vec<Client>,
+    /// Faults that wait for their cue.
+    pub lurking: Vec<Fault>,
+    pub last_struck: usize,
+    /// Events since the last look.
+    pub events: u64,
+    pub monitor: Monitor,
+    pub history: History,
+    pub findings: Findings,
+}
+
+/// Run a plan until all has come to rest, or a rule is broken.
+pub fn run(plan: &Plan, options: Options) -> Findings {
+    let mut world = World::new(plan, options);
+    let ran = catch_unwind(AssertUnwindSafe(|| world.run()));
+    if let Err((rule, text)) = ran.unwrap_or_else(|panic| Err(("panic", panic_text(&*panic)))) {
+        world.findings.violation = Some((rule, readable(&text)));
+        world.findings.dump = readable(&world.dump());
+    }
+    world.findings.hash = world.hash.0;
+    world.findings
+}
+
+impl World<'_> {
+    pub fn new(plan: &Plan, options: Options) -> World<'_> {
+        let nodes: Vec<Node> = (0..plan.brokers).map(|it| Node::new(plan, it)).collect();
+        let mut world = World {
+            plan,
+            options,
+            now_us: 0,
+            queue: Queue::default(),
+            draws: Draws::new(plan.seed),
+            hash: Rolling(plan.seed),
+            monitor: Monitor::new(nodes.iter().map(Node::directory).collect()),
+            nodes,
+            links: Links::default(),
+            clients: Client::all(),
+            lurking: Vec::new(),
+            last_struck: 0,
+            events: 0,
+            history: History::default(),
+            findings: Findings {
+                trace: options.trace.then(String::new),
+                ..Findings::default()
+            },
+        };
+        for node in 0..plan.brokers {
+            let at_us = world.draws.of("first-start", node).below(100_000);
+            world.after(at_us, Event::Start(node as usize));
+        }
+        for client in 0..world.clients.len() {
+            world.after(100_000, Event::Act(client));
+        }
+        for fault in &plan.faults {
+            world.after(fault.at_ms * 1_000, Event::Fault(*fault));
+        }
+        world.after(0, Event::Look);
+        world
+    }
+
+    pub fn after(&mut self, us: u64, event: Event) {
+        self.queue.push(self.now_us + us, event);
+    }
+
+    pub fn run(&mut self) -> Verdict {
+        while !self.is_over() {
+            self.step()?;
+        }
+        Ok(())
+    }
+
+    pub fn step(&mut self) -> Verdict {
+        let (at_us, event) = self.queue.pop().expect("the next look is in the queue");
+        (self.now_us, self.findings.now_us) = (at_us, at_us);
+        self.count_event()?;
+        match event {
+            Event::Turn(place) | Event::Disk(place, _) if !self.lives(place) => {}
+            Event::Start(node) => self.start(node)?,
+            Event::Turn(place) => self.turn(place)?,
+            Event::Input(place, input) => self.deliver(place, input),
+            Event::Disk(place, op) => self.disk_op(place, op),
+            Event::Datagram(bytes) => self.receive(bytes)?,
+            Event::Fault(fault) => self.fault(fault),
+            Event::Act(client) => self.act(client),
+            Event::Request(conn, node, request) => self.request(conn, node, request),
+            Event::Answer(conn, response) => self.answer(conn, response)?,
+            Event::Look => self.look()?,
+        }
+        Ok(())
+    }
+
+    pub fn lives(&self, place: Place) -> bool {
+        let node = &self.nodes[place.node];
+        node.life == place.life && node.is_up()
+    }
+
+    /// A verdict of the white box, if that is listened to.
+    pub fn inside(&self, verdict: Verdict) -> Verdict {
+        match self.options.clients_only {
+            true => Ok(()),
+            false => verdict,
+        }
+    }
+}
