@@ -20,15 +20,18 @@ impl World<'_> {
                 "{id:?} life {life} on {folder:?}, vote {vote:?}, {registered:?}"
             ));
             for shard in &node.shards {
-                let (name, stage) = (shard.config().shard_name(), shard.stage_name());
+                let (name, stage) = (
+                    shard.config().shard_name(),
+                    shard.has_recovered().then(|| shard.stage_name()),
+                );
                 let (offset, unrest) = (shard.image().map(Image::offset), shard.unrest());
-                let room = if shard.waits_for_room() {
+                let room = if stage.is_some() && shard.waits_for_room() {
                     ", waits for room"
                 } else {
                     ""
                 };
                 lines.push(format!(
-                    "  {name}: {stage}, image {offset:?}, unrest {unrest:?}{room}"
+                    "  {name}: {stage:?}, image {offset:?}, unrest {unrest:?}{room}"
                 ));
             }
         }

@@ -97,7 +97,8 @@ impl World<'_> {
             }
             Kind::Stop => self.ask_to_stop(index, until_us),
             Kind::Reshard => {
-                node.wanted_shards = (node.wanted_shards + draw.below(2) as u16) % 3 + 1;
+                let other = (node.wanted_shards + draw.below(2) as u16) % 3 + 1;
+                node.mistaken_shards = node.has_served.then_some(other);
                 self.kill(index, until_us);
             }
             Kind::Wipe => {
@@ -105,6 +106,7 @@ impl World<'_> {
                 let node = &mut self.nodes[index];
                 (node.disk, node.has_served) = (SimDisk::default(), false);
                 node.wipes += 1;
+                node.mistaken_shards = None;
                 self.monitor.wiped(index, node.directory());
             }
             Kind::Pause | Kind::PauseShard => {

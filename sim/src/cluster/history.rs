@@ -70,7 +70,7 @@ pub struct History {
     pub phase_since_us: u64,
     /// Partitions that have done what this phase asks of them.
     pub done: BTreeSet<PartitionId>,
-    /// Brokers whose disk has failed their present process.
+    /// Brokers whose disk has failed them.
     pub bad_disks: BTreeSet<NodeId>,
     pub logs: BTreeMap<PartitionId, Known>,
     /// Ends of acknowledged batches that the white box has not seen yet.

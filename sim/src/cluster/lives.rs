@@ -26,7 +26,7 @@ impl World<'_> {
             "life",
             format_args!("n{index} starts with {} shards", first.shards),
         );
-        self.history.bad_disks.remove(&node.id);
+        node.mistaken_shards = None;
         let mut seeds = self.draws.of("incarnation", index as u64);
         let mut effects = Vec::new();
         for shard in (0..=first.running).map(ShardId) {
@@ -116,7 +116,10 @@ impl World<'_> {
         thread.has_halted = true;
         let (has_cause, counter, down_us) = match halt {
             Halt::Clean => (node.stopping_since.is_some(), "stopped-cleanly", 10_000),
-            Halt::Again => (true, "resharded", 100),
+            Halt::Again => (false, "", 0),
+            Halt::Fatal(_) if node.shards[0].config().shards != node.wanted_shards => {
+                (true, "shards-refused", 10_000)
+            }
             Halt::Fatal(reason) => {
                 let file = reason.split(": ").next().unwrap_or_default();
                 (

@@ -52,6 +52,8 @@ pub struct Node {
     /// A process has served clients from this folder.
     pub has_served: bool,
     pub wanted_shards: u16,
+    /// Its next process is asked for so many instead.
+    pub mistaken_shards: Option<u16>,
     /// One up with each death of a process.
     pub life: u64,
     pub shards: Vec<Shard>,
@@ -116,6 +118,7 @@ impl Node {
 
     /// The config of the first shard of its next process.
     pub fn config(&self, plan: &Plan, bug: u16) -> Config {
+        let shards = self.mistaken_shards.unwrap_or(self.wanted_shards);
         let journals = self.disk.list("journal");
         Config {
             node: self.id,
@@ -123,8 +126,8 @@ impl Node {
             cluster_id: Uuid([1; 16]),
             directory_id: self.directory(),
             shard: ShardId(0),
-            shards: self.wanted_shards,
-            running: shards_to_run(self.wanted_shards, journals.iter().map(|it| &it.0[..])),
+            shards,
+            running: shards_to_run(shards, journals.iter().map(|it| &it.0[..])),
             advertised: Some((format!("n{}", self.id.0), 9092)),
             auto_create_topics: false,
             default_partitions: 1,

@@ -41,7 +41,7 @@ named! {
         /// All brokers lose power at once.
         Blackout = "blackout",
         Stop = "stop",
-        /// It crashes, and starts with another number of shards.
+        /// It crashes, and starts with another number of shards once: a folder of a cluster must refuse that.
         Reshard = "reshard",
         /// It comes back with an empty folder, if the cluster can afford that.
         Wipe = "wipe",
@@ -157,7 +157,7 @@ header! {
     seed = 0, 0..=u64::MAX;
     /// Brokers, all of them voters.
     brokers = 3, 3..=7;
-    /// Shards of a broker at its first start, at most.
+    /// Shards of a broker at most.
     shards = 1, 1..=3;
     /// The largest size of a journal.
     journal_kib = 1024, 256..=65_536;

@@ -123,6 +123,7 @@ pub struct Monitor {
 fn config_of(topic: &Topic) -> TopicConfig {
     const WEEK_MS: i64 = 7 * 24 * 3_600_000;
     let mut config = TopicConfig {
+        min_isr: 1,
         retention_ms: WEEK_MS,
         retention_bytes: -1,
         keeps_all: false,
