@@ -83,7 +83,8 @@ impl Commits {
 
     /// What this replica takes for committed from `from` on is what all others do.
     pub fn compare(&mut self, replica: &Replica, from: i64, compacts: bool) -> Verdict {
-        let tail = replica.log().tail();
+        // The log start may pass a batch in the very turn that commits it.
+        let (tail, from) = (replica.log().tail(), from.min(self.end));
         let fresh = tail.range(tail.partition_point(|it| it.row.next <= from)..);
         for batch in fresh.take_while(|it| it.row.next <= replica.high_watermark()) {
             let head =

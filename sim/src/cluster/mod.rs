@@ -29,3 +29,6 @@ pub use findings::Findings;
 pub use plan::Plan;
 pub use shrink::shrink;
 pub use world::{run, Options};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,180 @@
+//! Checkers that no planted bug reaches first are seen rejecting a doctored world.
+
+use seedlog_core::contract::Halt;
+use seedlog_core::ids::PartitionId;
+use seedlog_net::records::{self, Record};
+
+use super::findings::Violation;
+use super::history::{History, Phase, PLAIN, TRIMMED};
+use super::links::Trouble;
+use super::plan::{Kind, Plan};
+use super::shrink::shrink;
+use super::world::{Options, World};
+
+fn rule<T>(verdict: Result<T, Violation>) -> &'static str {
+    verdict.err().map_or("none", |(rule, _)| rule)
+}
+
+/// The rule that a run without faults breaks if this is done to it when that phase begins.
+fn doctored(phase: Phase, doctor: impl FnOnce(&mut World)) -> &'static str {
+    let plan = Plan {
+        chaos_ms: 1_500,
+        ..Plan::default()
+    };
+    let mut world = World::new(&plan, Options::default());
+    while world.history.phase != phase {
+        world.step().expect("all is well so far");
+    }
+    doctor(&mut world);
+    rule(world.run())
+}
+
+fn first_of(world: &World, name: &str) -> PartitionId {
+    let topic = world.monitor.newest().names()[name];
+    PartitionId { topic, index: 0 }
+}
+
+fn cut_for_good(world: &mut World, kind: Kind) {
+    for near in [1, 2] {
+        world.links.troubles.push(Trouble {
+            kind,
+            near,
+            far: !near,
+            percent: 100,
+            until_us: u64::MAX,
+        });
+    }
+}
+
+#[test]
+fn a_cluster_that_does_not_come_right_is_rejected() {
+    assert_eq!(doctored(Phase::Writing, |_| {}), "none");
+    assert_eq!(
+        doctored(Phase::Writing, |it| cut_for_good(it, Kind::Isolate)),
+        "no-controller"
+    );
+    assert_eq!(
+        doctored(Phase::Writing, |it| cut_for_good(it, Kind::CutBulk)),
+        "no-writes"
+    );
+    assert_eq!(
+        doctored(Phase::Resting, |it| it.kill(1, u64::MAX)),
+        "not-ready"
+    );
+    assert_eq!(
+        doctored(Phase::Resting, |it| it.nodes[1].stopping_since = Some(0)),
+        "clean-stop"
+    );
+    assert_eq!(
+        doctored(Phase::Resting, |it| it.events = 1 << 20),
+        "busy-loop"
+    );
+}
+
+#[test]
+fn a_cluster_that_differs_from_what_was_told_is_rejected() {
+    let forget_a_batch = |world: &mut World| {
+        let id = first_of(world, PLAIN);
+        world
+            .monitor
+            .commits
+            .entry(id)
+            .or_default()
+            .batches
+            .pop_last();
+    };
+    assert_eq!(doctored(Phase::Resting, forget_a_batch), "audit");
+    let delete_more =
+        |world: &mut World| world.history.log(first_of(world, TRIMMED)).start_acked = 999;
+    assert_eq!(doctored(Phase::Reading, delete_more), "undeleted");
+    let acknowledge_more =
+        |world: &mut World| world.history.fresh_acks.push((first_of(world, PLAIN), 999));
+    assert_eq!(doctored(Phase::Reading, acknowledge_more), "early-ack");
+    doctored(Phase::Resting, |world| {
+        let place = world.nodes[0].place(0);
+        for halt in [
+            Halt::Clean,
+            Halt::Fatal("journal/shard-0.ring: no reason".into()),
+        ] {
+            assert_eq!(rule(world.halted(place, &halt)), "halt");
+        }
+        world.history.phase = Phase::Over;
+    });
+}
+
+#[test]
+fn a_history_that_cannot_be_is_rejected() {
+    let id = PartitionId::default();
+    let at = |offset, record: &Record| Record {
+        offset,
+        ..record.clone()
+    };
+    let after = |doctor: &dyn Fn(&mut History, [Record; 3]) -> Result<(), Violation>| {
+        let mut history = History::default();
+        let (first, second) = (history.record(id, 0, 20, 0), history.record(id, 1, 20, 0));
+        history.stands(id, &at(5, &first)).expect("it was sent");
+        let third = history.record(id, 2, 20, 0);
+        rule(doctor(&mut history, [first, second, third]))
+    };
+    assert_eq!(
+        after(&|it, [_, second, _]| it.stands(id, &at(4, &second))),
+        "none"
+    );
+    assert_eq!(
+        after(&|it, [_, second, _]| it.stands(id, &at(5, &second))),
+        "changed"
+    );
+    assert_eq!(
+        after(&|it, [first, ..]| it.stands(id, &at(6, &first))),
+        "duplicated"
+    );
+    assert_eq!(
+        after(&|it, [.., third]| it.stands(id, &at(4, &third))),
+        "reordered"
+    );
+    assert_eq!(
+        after(&|it, [first, ..]| it.refused(&first)),
+        "refused-is-there"
+    );
+    assert_eq!(
+        after(&|it, [first, ..]| it.stands(id, &Record { key: None, ..first })),
+        "never-sent"
+    );
+    assert_eq!(
+        after(&|it, _| it.producer_id(7).and(it.producer_id(7))),
+        "producer-id"
+    );
+    for compacts in [false, true] {
+        let skip = |history: &mut History, [.., third]: [Record; 3]| {
+            let mut batch = records::build(&[third], None).to_vec();
+            batch[..8].copy_from_slice(&6i64.to_be_bytes());
+            history.read(id, 5, &[batch.into()], compacts)?;
+            assert!(compacts, "only compaction leaves gaps");
+            history.keeps_last_values()
+        };
+        assert_eq!(after(&skip), "lost");
+    }
+}
+
+#[test]
+fn a_plan_is_read_as_it_was_printed() {
+    for plan in (0..200).map(Plan::of_seed) {
+        assert_eq!(plan.to_string().parse(), Ok(plan));
+    }
+    for wrong in ["brokers 9", "colour 1", "at 1 crash nobody for 1 value 1"] {
+        assert!(wrong.parse::<Plan>().is_err(), "{wrong}");
+    }
+}
+
+#[test]
+fn shrinking_keeps_just_the_faults_that_are_needed() {
+    let plan = (0..)
+        .map(Plan::of_seed)
+        .find(|it| it.faults.len() > 12)
+        .expect("some are long");
+    let needed = [plan.faults[2], plan.faults[11]];
+    let small = shrink(plan, |it| {
+        needed.iter().all(|fault| it.faults.contains(fault))
+    });
+    assert_eq!(small.faults, needed);
+}
