@@ -142,8 +142,11 @@ impl Commits {
     /// All that is committed is in this log below `end`. Logs that agree on an offset's epoch agree up to it (Raft's
     /// log matching).
     fn is_in(&self, held: &Held, end: i64) -> bool {
-        let is_known = held.marks.watermark.max(held.marks.start) >= self.end;
-        end >= self.end && (is_known || held.epoch_before(self.end) == self.last_epoch)
+        let is_known = held.marks.watermark >= self.end;
+        // While a log begins anew at its leader's start, its disk has the old batches or the new start.
+        let is_all_deleted = held.marks.start >= self.end;
+        is_all_deleted
+            || (end >= self.end && (is_known || held.epoch_before(self.end) == self.last_epoch))
     }
 
     /// Leaders hold all that is committed, and those that are `eligible` to lead hold it durably.

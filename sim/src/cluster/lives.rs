@@ -116,7 +116,12 @@ impl World<'_> {
         thread.has_halted = true;
         let (has_cause, counter, down_us) = match halt {
             Halt::Clean => (node.stopping_since.is_some(), "stopped-cleanly", 10_000),
-            Halt::Again => (false, "", 0),
+            // A start that was refused has left a journal too many.
+            Halt::Again => (
+                node.shards[0].config().running != node.wanted_shards,
+                "resharded",
+                100,
+            ),
             Halt::Fatal(_) if node.shards[0].config().shards != node.wanted_shards => {
                 (true, "shards-refused", 10_000)
             }

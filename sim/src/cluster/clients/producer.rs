@@ -10,7 +10,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
-use super::scene::{unasked, Call, Routes, Scene, Script, ELSEWHERE};
+use super::scene::{unasked, Call, Route, Routes, Scene, Script, ELSEWHERE};
 use crate::cluster::findings::{Verdict, Violation};
 use crate::cluster::history::Phase;
 use crate::plan::Clock;
@@ -22,6 +22,8 @@ struct Lane {
     /// The batch that is not acknowledged, and when it was made.
     records: Vec<Record>,
     made_in: Phase,
+    /// It went to a former leader, which cannot know the batches before it.
+    is_misled: bool,
 }
 
 #[derive(Default)]
@@ -39,8 +41,9 @@ impl Producer {
         }
     }
 
-    fn batch(&mut self, id: PartitionId, scene: &mut Scene) -> PartitionProduce {
-        let lane = self.lanes.entry(id).or_default();
+    fn batch(&mut self, route: &Route, scene: &mut Scene) -> PartitionProduce {
+        let (id, lane) = (route.id, self.lanes.entry(route.id).or_default());
+        lane.is_misled = !scene.is_last_leader(id, route.leader);
         if lane.records.is_empty() || !self.is_idempotent {
             let time = Clock::default().wall_ms(scene.findings.now_us);
             let size = scene.draw.pick(&[20, 20, 20, 20, 100, 100, 600, 4_000]);
@@ -69,6 +72,7 @@ impl Producer {
         let lane = self.lanes.entry(id).or_default();
         match told.error {
             ErrorCode::None => {}
+            ErrorCode::OutOfOrderSequenceNumber if lane.is_misled => return Ok(()),
             ErrorCode::NotEnoughReplicas => {
                 scene.findings.count("not-enough-replicas");
                 let mut given_up = lane.records.iter().filter(|_| !self.is_idempotent);
@@ -116,7 +120,7 @@ impl Script for Producer {
             {
                 continue;
             }
-            let batch = self.batch(route.id, scene);
+            let batch = self.batch(route, scene);
             match topics.last_mut().filter(|it| it.topic.id == route.id.topic) {
                 Some(topic) => topic.partitions.push(batch),
                 None => topics.push(TopicProduce {
