@@ -57,7 +57,7 @@ pub struct Commits {
     /// The highest high watermark.
     pub end: i64,
     /// The epoch of the batch before it.
-    last_epoch: Option<i32>,
+    pub last_epoch: Option<i32>,
     /// Leaders from this epoch on must hold it.
     binds_from: i32,
     /// Committed batches by base offset, as they were before any compaction.
@@ -110,8 +110,9 @@ impl Commits {
         Ok(())
     }
 
-    /// This node's high watermark is the highest: so many replicas must have all below it on their disks.
-    pub fn advance(&mut self, node: usize, copies: usize) -> Verdict {
+    /// This node's high watermark is the highest: so many replicas must have all below it on their disks, beside
+    /// those in the mask `unadmitted`.
+    pub fn advance(&mut self, node: usize, copies: usize, unadmitted: u8) -> Verdict {
         let held = &self.held[&node];
         self.end = held.marks.watermark;
         self.last_epoch = held.epoch_before(self.end);
@@ -125,6 +126,7 @@ impl Commits {
         let all = self
             .held
             .iter()
+            .filter(|(node, _)| unadmitted & 1 << **node == 0)
             .chain(self.wiped.iter().map(|(node, held)| (node, held)));
         let holders = all.filter(|(_, held)| self.is_in(held, held.marks.durable));
         let found = holders

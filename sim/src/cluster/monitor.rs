@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use seedlog_core::contract::peer::{Address, Datagram, PeerMessage, Status};
+use seedlog_core::contract::peer::{Address, Datagram, IsrChange, PeerMessage, Status};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
 use seedlog_core::metadata::{Image, PartitionState, Topic, METADATA};
 use seedlog_core::partition::Replica;
@@ -31,6 +31,10 @@ pub struct Monitor {
     /// The last epoch and vote that each folder has told.
     pub votes: BTreeMap<Uuid, (i32, NodeId)>,
     incarnations: BTreeMap<NodeId, u64>,
+    /// Nodes whose folder was wiped, until the new one's registration is committed: a bit mask.
+    unadmitted: u8,
+    /// The last replica that was proposed for each ISR.
+    joining: BTreeMap<PartitionId, IsrChange>,
 }
 
 /// A number that is set on a topic.
@@ -91,6 +95,7 @@ impl Monitor {
 
     pub fn wiped(&mut self, node: usize, directory: Uuid) {
         self.directories[node] = directory;
+        self.unadmitted |= 1 << node;
         for commits in self.commits.values_mut() {
             commits.wiped.extend(commits.held.remove_entry(&node));
         }
@@ -113,7 +118,15 @@ impl Monitor {
             .insert(datagram.from.node, datagram.from.incarnation);
         match &datagram.message {
             PeerMessage::Status(status) => return self.hear_vote(datagram.from.node, status),
-            PeerMessage::AlterIsr(_) => self.cues.push(Cue::AltersIsr),
+            PeerMessage::AlterIsr(proposal) => {
+                self.cues.push(Cue::AltersIsr);
+                for change in &proposal.changes {
+                    if self.may_be_granted(change) {
+                        self.joining.insert(change.id, *change);
+                        self.is_complete(change.id)?;
+                    }
+                }
+            }
             PeerMessage::Request(_) => self.cues.push(Cue::Forwards),
             PeerMessage::Pulled(pulled)
                 if pulled.continuations.iter().any(|it| it.restart_at >= 0) =>
@@ -127,6 +140,16 @@ impl Monitor {
             _ => {}
         }
         Ok(())
+    }
+
+    /// The controller may put this replica into the ISR at any moment.
+    fn may_be_granted(&self, change: &IsrChange) -> bool {
+        let (state, member) = (
+            self.newest().partition(change.id),
+            self.newest().members().get(&change.node),
+        );
+        state.is_some_and(|it| it.partition_epoch == change.partition_epoch)
+            && member.is_some_and(|it| it.incarnation == change.incarnation)
     }
 
     fn hear_vote(&mut self, node: NodeId, status: &Status) -> Verdict {
@@ -143,6 +166,11 @@ impl Monitor {
         );
         if now != before && status.voted_for.0 >= 0 {
             self.cues.push(Cue::Votes);
+            require!(
+                self.unadmitted & 1 << node.0 == 0,
+                "wiped-votes",
+                "{node:?} cannot know how it has voted: {now:?}"
+            );
         }
         Ok(())
     }
@@ -197,6 +225,11 @@ impl Monitor {
         if offset > self.newest().offset() {
             self.changed_us = findings.now_us;
             self.tell_changes(image, findings);
+            for (node, broker) in image.brokers() {
+                if broker.directory == self.directories[node.0 as usize] {
+                    self.unadmitted &= !(1 << node.0);
+                }
+            }
         }
         let known = self.images.entry(offset).or_insert_with(|| image.clone());
         require!(
@@ -286,7 +319,16 @@ impl Monitor {
         }
         if marks.watermark > commits.end {
             self.cues.push(commit);
-            verdict = verdict.and(commits.advance(node, copies));
+            verdict = verdict.and(commits.advance(node, copies, self.unadmitted));
+            // A majority alone does not keep an earlier epoch's batch from being cut off (Raft, 5.4.2).
+            let is_own =
+                id != METADATA || marks.leads.is_none() || marks.leads == commits.last_epoch;
+            require!(
+                is_own,
+                "earlier-epoch",
+                "{marks:?} commits a batch of {:?}",
+                commits.last_epoch
+            );
         }
         require!(
             marks.watermark >= before.watermark,
@@ -309,7 +351,11 @@ impl Monitor {
                 .get(node)
                 .is_none_or(|it| it.directory == self.directories[node.0 as usize])
         };
-        let eligible = members.filter(is_meant).map(|it| it.0 as usize);
+        let joins = self.joining.get(&id).filter(|it| self.may_be_granted(it));
+        let eligible = members
+            .chain(joins.map(|it| &it.node))
+            .filter(is_meant)
+            .map(|it| it.0 as usize);
         let verdict = self
             .commits
             .get(&id)

@@ -169,6 +169,8 @@ header! {
     latency_us = 500, 50..=50_000;
     /// Clients wait about so long between requests.
     pace_ms = 100, 1..=1_000;
+    /// Groups with names so long get configs, so that a snapshot of the metadata takes several datagrams.
+    ballast_bytes = 0, 0..=2_000;
     /// All faults end then.
     chaos_ms = 5_000, 0..=600_000;
     /// So many brokers are dead after that, until the others have taken writes. Never more than a minority.

@@ -18,6 +18,7 @@ impl Plan {
             hints_percent: draw.pick(&[0, 50, 100, 100]),
             latency_us: draw.pick(&[200, 1_000, 5_000, 20_000]),
             pace_ms: draw.pick(&[40, 100, 200, 400]),
+            ballast_bytes: draw.pick(&[0, 0, 0, 1_500]),
             chaos_ms: draw.between(6, 24) * 1_000,
             dead: draw.pick(&[0, 0, brokers / 2]),
             faults: Vec::new(),
@@ -30,7 +31,33 @@ impl Plan {
             kinds.push(Kind::Wipe);
         }
         let mut at_ms = draw.pick(&[0, 1_000, 2_000, 2_000]);
+        let motif = draw.pick(&[
+            None,
+            None,
+            None,
+            Some(duel as Motif),
+            Some(duel),
+            None,
+            Some(long_tail),
+            Some(round_trip),
+            Some(late_proposal),
+        ]);
         while at_ms < plan.chaos_ms {
+            if let Some(motif) = motif.filter(|_| at_ms > 0 && draw.chance(3, 4)) {
+                for (after_ms, kind, target, for_ms) in motif(&mut draw, brokers as usize) {
+                    at_ms += after_ms;
+                    let value = draw.below(10_000);
+                    plan.faults.push(Fault {
+                        at_ms,
+                        kind,
+                        target,
+                        for_ms,
+                        value,
+                    });
+                }
+                at_ms += draw.between(300, 2_000);
+                continue;
+            }
             for _ in 0..draw.between(1, 5) {
                 plan.faults.push(Fault {
                     at_ms,
@@ -46,6 +73,85 @@ impl Plan {
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan
     }
+}
+
+/// A fault of a motif: ms after the one before, what, whom, and for how many ms.
+type Step = (u64, Kind, Target, u64);
+
+/// Faults that chance would seldom bring together, for so many brokers.
+type Motif = fn(&mut Choices, usize) -> Vec<Step>;
+
+/// Leaders change while little is replicated, so that each log gets a tail of its own (Raft's figure 8, KIP-279).
+fn duel(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+    let (cut, leader) = draw.pick(&[
+        (Kind::HoldMetadata, Target::Controller),
+        (Kind::CutBulk, Target::Leader),
+    ]);
+    let cuts = (0..brokers).map(|node| (0, cut, Target::Node(node), draw.between(800, 3_000)));
+    let mut steps: Vec<Step> = cuts.collect();
+    for _ in 0..draw.between(2, 5) {
+        let end = draw.pick(&[Kind::Stop, Kind::Crash]);
+        steps.push((draw.between(200, 900), end, leader, draw.between(100, 900)));
+    }
+    steps
+}
+
+/// A controller appends much that nobody gets, and is back when its successor has committed little (Raft, 5.4.1).
+fn long_tail(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+    let nodes = || (0..brokers).map(Target::Node);
+    let mut steps: Vec<Step> = nodes()
+        .map(|node| (0, Kind::HoldMetadata, node, 1_000))
+        .collect();
+    steps.extend(nodes().map(|node| (0, Kind::FalseHint, node, 0)));
+    let away_ms = draw.between(400, 700);
+    steps.push((900, Kind::Stop, Target::Controller, away_ms));
+    steps.push((away_ms - 50, Kind::Stop, Target::Controller, 1_000));
+    steps
+}
+
+/// A leadership goes to a replica that lags and comes back, while a third hears of neither.
+fn round_trip(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+    let (first, step) = (
+        draw.below(brokers as u64) as usize,
+        draw.pick(&[1, brokers - 1]),
+    );
+    let [leader, next, third] = [0, 1, 2].map(|it| Target::Node((first + it * step) % brokers));
+    let lag_ms = draw.between(200, 900);
+    vec![
+        (0, Kind::CutBulk, next, lag_ms + 250),
+        (lag_ms, Kind::HoldMetadata, third, draw.between(600, 2_000)),
+        (0, Kind::FalseHint, leader, 0),
+    ]
+}
+
+/// A replica comes back while leaders change, and what is proposed for it arrives late, or again.
+fn late_proposal(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+    let node = Target::Node(draw.below(brokers as u64) as usize);
+    let late = draw.pick(&[Kind::HoldMetadata, Kind::HoldSent, Kind::Stop]);
+    let away_ms = draw.between(100, 600);
+    vec![
+        (0, Kind::Echo, Target::Controller, 1_500),
+        (0, Kind::Stop, node, away_ms),
+        (
+            0,
+            late,
+            Target::Next(Cue::AltersIsr),
+            draw.between(50, 1_000),
+        ),
+        (
+            away_ms + draw.below(300),
+            Kind::CutBulk,
+            node,
+            draw.between(500, 3_000),
+        ),
+        (draw.below(300), Kind::FalseHint, node, 0),
+        (
+            draw.below(900),
+            Kind::Stop,
+            Target::Next(Cue::Commits),
+            draw.between(20, 1_500),
+        ),
+    ]
 }
 
 fn up_to_one_of(draw: &mut Choices, bounds: &[u64]) -> u64 {

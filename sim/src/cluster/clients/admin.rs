@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use seedlog_core::api::{
     ConfigChange, ConfigChanges, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
     IncrementalAlterConfigsRequest, NewConfig, NewTopic, Request, Response, TopicGrowth,
-    TopicToDelete, OPERATION_SET, RESOURCE_TOPIC,
+    TopicToDelete, OPERATION_SET, RESOURCE_GROUP, RESOURCE_TOPIC,
 };
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
@@ -92,11 +92,24 @@ impl Admin {
             operation: OPERATION_SET,
             value,
         };
-        let resources = vec![ConfigChanges {
+        let mut resources = vec![ConfigChanges {
             resource_type: RESOURCE_TOPIC,
             resource_name: self.name.into(),
             configs: self.configs(scene).into_iter().map(change).collect(),
         }];
+        if scene.plan.ballast_bytes > 0 {
+            let config = NewConfig::new(
+                "consumer.session.timeout.ms",
+                &(45_000 + self.calls).to_string(),
+            );
+            resources.push(ConfigChanges {
+                resource_type: RESOURCE_GROUP,
+                resource_name: (self.calls % 3)
+                    .to_string()
+                    .repeat(scene.plan.ballast_bytes as usize),
+                configs: vec![change(config)],
+            });
+        }
         Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
             resources,
             validate_only: false,
