@@ -31,4 +31,6 @@ pub use shrink::shrink;
 pub use world::{run, Options};
 
 #[cfg(test)]
+mod planted;
+#[cfg(test)]
 mod tests;

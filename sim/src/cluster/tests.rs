@@ -1,15 +1,16 @@
-//! Checkers that no planted bug reaches first are seen rejecting a doctored world.
+//! Seeds and kept plans hold, and checkers that no planted bug reaches first are seen rejecting a doctored world.
 
 use seedlog_core::contract::Halt;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
-use super::findings::Violation;
+use super::commits::Commits;
+use super::findings::{Findings, Violation};
 use super::history::{History, Phase, PLAIN, TRIMMED};
 use super::links::Trouble;
-use super::plan::{Kind, Plan};
+use super::plan::{Cue, Kind, Plan};
 use super::shrink::shrink;
-use super::world::{Options, World};
+use super::world::{run, Options, World};
 
 fn rule<T>(verdict: Result<T, Violation>) -> &'static str {
     verdict.err().map_or("none", |(rule, _)| rule)
@@ -177,4 +178,89 @@ fn shrinking_keeps_just_the_faults_that_are_needed() {
         needed.iter().all(|fault| it.faults.contains(fault))
     });
     assert_eq!(small.faults, needed);
+}
+
+#[test]
+fn an_epoch_is_neither_shared_nor_resumed() {
+    for second in [(1, 0), (0, 1)] {
+        let mut commits = Commits::default();
+        assert_eq!(rule(commits.elect(4, (0, 0))), "none");
+        assert_eq!(rule(commits.elect(4, second)), "two-leaders");
+    }
+}
+
+/// What forty seeds must come to at least: a third of what they do, or less.
+const FLOORS: &[(&str, u64)] = &[
+    ("acknowledged", 6_000),
+    ("below-log-start", 20),
+    ("cold-read", 9_000),
+    ("compacted", 1_000),
+    ("controller-elected", 60),
+    ("duplicate-sequence", 250),
+    ("elected-from-elr", 60),
+    ("halted", 3),
+    ("isr-grown", 500),
+    ("metadata-truncated", 8),
+    ("minority-dead", 3),
+    ("not-enough-replicas", 300),
+    ("offset-fetched", 500),
+    ("producer-id", 200),
+    ("read", 3_500),
+    ("records-deleted", 300),
+    ("ring-full", 100),
+    ("snapshot-sent", 25),
+    ("stale-datagram", 600),
+    ("stopped-cleanly", 24),
+    ("topic-altered", 450),
+    ("topic-deleted", 100),
+    ("topic-grown", 18),
+    ("truncated", 50),
+];
+
+fn holds(plan: &Plan) -> Findings {
+    let found = run(plan, Options::default());
+    assert_eq!(found.violation, None, "\n{plan}{}", found.dump);
+    found
+}
+
+#[test]
+fn seeds_hold_and_are_not_vacuous() {
+    let all: Vec<Findings> = (0..40).map(|seed| holds(&Plan::of_seed(seed))).collect();
+    let names = Kind::ALL
+        .iter()
+        .map(|it| it.name())
+        .chain(Cue::ALL.iter().map(|it| it.name()));
+    for (name, floor) in names.map(|name| (name, 1)).chain(FLOORS.iter().copied()) {
+        let count: u64 = all.iter().filter_map(|it| it.counters.get(name)).sum();
+        assert!(count >= floor, "{name}: {count} of {floor}");
+    }
+}
+
+#[test]
+fn a_plan_has_one_hash_traced_or_not() {
+    let mut plan = Plan::of_seed(3);
+    let traced = run(
+        &plan,
+        Options {
+            trace: true,
+            ..Options::default()
+        },
+    );
+    assert_eq!(holds(&plan).hash, traced.hash);
+    plan.faults.clear();
+    assert_ne!(holds(&plan).hash, traced.hash);
+}
+
+#[test]
+fn kept_plans_hold() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/cluster");
+    let files: Vec<_> = std::fs::read_dir(folder)
+        .expect("it is there")
+        .flatten()
+        .collect();
+    assert!(!files.is_empty());
+    for file in files {
+        let text = std::fs::read_to_string(file.path()).expect("it is text");
+        holds(&text.parse().expect("it is a plan"));
+    }
 }

@@ -1,0 +1,80 @@
+//! The bugs that are planted in the cluster's core, and where each is found.
+
+use super::plan::Plan;
+use super::world::{run, Options};
+
+/// A bug's number, the first seed that showed it, and the rule that it breaks there.
+type Row = (u16, u64, &'static str);
+
+const PLANTED: &[Row] = &[
+    (419, 9, "earlier-epoch"), // the quorum commits an earlier epoch's batch by counting
+    (600, 0, "leader-lacks"),  // a minority elects
+    (601, 18, "leader-lacks"), // votes compare only log ends
+    (602, 0, "leader-lacks"),  // votes ignore logs
+    (603, 1, "wiped-votes"),   // a wiped folder votes at once
+    (604, 0, "vote-changed"),  // a start forgets the vote
+    (605, 20, "vote-changed"), // a vote is told before it is durable
+    (606, 1, "too-few-copies"), // an unadmitted folder's copy counts
+    (607, 24, "image"),        // part of a snapshot is published
+    (608, 1, "isr-lacks"),     // a wiped broker stays in ISR and ELR
+    (609, 91, "isr-lacks"),    // stale ISR proposals are granted
+    (610, 14, "no-writes"),    // the ELR is never emptied
+    (611, 1, "isr-lacks"),     // unclean election
+    (612, 2, "isr-lacks"),     // no check for divergence
+    (613, 6, "diverged"),      // divergence ignores the epoch (KIP-279)
+    (614, 42, "isr-lacks"),    // a follower truncates to its high watermark
+    (615, 2, "isr-not-full"),  // a follower overlooks a gap in its session
+    (616, 0, "too-few-copies"), // progress is told before the sync
+    (617, 4, "isr-lacks"),     // positions of other epochs are served
+    (618, 8, "isr-lacks"),     // a match outlives its epoch
+    (619, 0, "alarm"),         // unverified progress counts
+    (620, 2, "undeleted"),     // DeleteRecords does not wait for the ISR
+    (621, 2, "isr-lacks"),     // a proposed replica does not count
+    (622, 1, "isr-lacks"),     // the high watermark is enough to join (KAFKA-7128)
+    (623, 0, "too-few-copies"), // commits under min ISR
+];
+
+/// Without the white box, which else speaks first.
+const SEEN_BY_CLIENTS: &[Row] = &[
+    (602, 1, "busy-loop"),
+    (602, 10, "topic-change"),
+    (611, 1, "implausible"),
+    (611, 7, "lost"),
+    (623, 22, "commit-lost"),
+];
+
+/// Any change of the core's timing deals the seeds anew. The search then goes on for so many, which only takes longer.
+const SEEDS_MAX: u64 = 500;
+
+fn is_found((bug, first, rule): Row, clients_only: bool) -> bool {
+    let broken = |plan: &Plan, bug| {
+        run(
+            plan,
+            Options {
+                bug,
+                clients_only,
+                trace: false,
+            },
+        )
+        .rule()
+    };
+    let mut plans = (first..first + SEEDS_MAX).map(Plan::of_seed);
+    let found = plans.find(|it| broken(it, bug) == Some(rule) && broken(it, 0).is_none());
+    found
+        .inspect(|it| println!("({bug}, {}, {rule:?})", it.seed))
+        .is_some()
+}
+
+#[test]
+fn every_planted_bug_is_found() {
+    for row in PLANTED {
+        assert!(is_found(*row, false), "{row:?}");
+    }
+}
+
+#[test]
+fn clients_alone_see_what_is_lost() {
+    for row in SEEN_BY_CLIENTS {
+        assert!(is_found(*row, true), "{row:?}");
+    }
+}
