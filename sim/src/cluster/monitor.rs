@@ -65,6 +65,19 @@ fn partitions_of(image: &Image) -> impl Iterator<Item = (PartitionId, &Partition
     })
 }
 
+/// The cues of an election and a commit in this log, and the counters of an election and a truncation.
+fn cues_and_counters(id: PartitionId) -> (Cue, Cue, &'static str, &'static str) {
+    match id {
+        METADATA => (
+            Cue::Controls,
+            Cue::CommitsMetadata,
+            "controller-elected",
+            "metadata-truncated",
+        ),
+        _ => (Cue::Leads, Cue::Commits, "leader-elected", "truncated"),
+    }
+}
+
 impl Monitor {
     pub fn new(directories: Vec<Uuid>) -> Monitor {
         Monitor {
@@ -295,15 +308,7 @@ impl Monitor {
             if is_same_role { "log" } else { "role" },
             format_args!("n{node} {id:?} {marks:?}"),
         );
-        let (leads, commit, elected, truncated) = match id {
-            METADATA => (
-                Cue::Controls,
-                Cue::CommitsMetadata,
-                "controller-elected",
-                "metadata-truncated",
-            ),
-            _ => (Cue::Leads, Cue::Commits, "leader-elected", "truncated"),
-        };
+        let (leads, commit, elected, truncated) = cues_and_counters(id);
         if marks.end < before.end {
             self.cues.push(Cue::Truncates);
             findings.count(truncated);
