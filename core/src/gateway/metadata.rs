@@ -229,13 +229,19 @@ impl<'a> Cluster<'a> {
             };
         };
         let mut partitions = Vec::with_capacity(known.partitions() as usize);
+        // A fenced broker is not among those that are told, and is about to lose what it leads.
+        let reachable =
+            |leader| match image.members().is_empty() || image.unfenced(leader).is_some() {
+                true => leader,
+                false => NodeId::NONE,
+            };
         partitions.extend(known.states().map(|(index, state)| PartitionMetadata {
-            error: match state.leader {
+            error: match reachable(state.leader) {
                 NodeId::NONE => ErrorCode::LeaderNotAvailable,
                 _ => ErrorCode::None,
             },
             index: index as i32,
-            leader: state.leader,
+            leader: reachable(state.leader),
             leader_epoch: state.leader_epoch,
             replicas: state.replicas.clone(),
             isr: state.isr.clone(),

@@ -225,6 +225,11 @@ impl Log {
         ))
     }
 
+    /// It is led here in a new epoch, and has other replicas: what was refused before may have gone to one of them.
+    pub(crate) fn lead_shared(&mut self) {
+        (self.is_shared, self.refused) = (true, Default::default());
+    }
+
     fn judge(&self, admitted: &Admitted) -> Verdict {
         let head = &admitted.head;
         match head.has_producer() {
@@ -236,6 +241,16 @@ impl Log {
                 Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber)
             }
             true => match self.producers.judge(head) {
+                // A follower that began anew at its leader's log start has not seen the batches between.
+                Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber)
+                    if self.is_shared
+                        && !self.refused.has_before(head)
+                        && self
+                            .producers
+                            .is_beyond_deleted(head, self.log_start.max(self.pending_start)) =>
+                {
+                    Verdict::Next
+                }
                 Verdict::Refused(ErrorCode::InvalidProducerEpoch) if self.knobs.has(214) => {
                     Verdict::Next
                 }

@@ -123,6 +123,8 @@ pub struct Log {
     producers: Producers,
     /// What producers that are not among them are to send again first.
     refused: Refused,
+    /// See [`Log::lead_shared`].
+    is_shared: bool,
     /// What it holds below is committed, or will be as soon as it counts as held.
     committed: i64,
     /// How often it was truncated.

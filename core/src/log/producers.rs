@@ -172,6 +172,15 @@ impl Producers {
         last.is_some_and(|batch| batch.last_sequence() == head.base_sequence)
     }
 
+    /// All that is known of its producer lies below `start`, and this batch is a later one.
+    pub fn is_beyond_deleted(&self, head: &BatchHeader, start: i64) -> bool {
+        self.get(head.producer_id).is_some_and(|it| {
+            let last = it.window.last().map_or(0, Appended::last_sequence);
+            let is_later = head.base_sequence.wrapping_sub(last).wrapping_shl(1) > 0;
+            it.end() <= start && (is_later || head.producer_epoch > it.epoch)
+        })
+    }
+
     /// This producer has appended, and that is remembered.
     pub fn knows(&self, producer_id: i64) -> bool {
         self.get(producer_id).is_some()

@@ -280,6 +280,15 @@ impl Election {
                     until: self.timeout(turn),
                 }
             }
+            // The stagger counts from when most would vote: else the last of them lets all stand at once.
+            Role::Prospective { .. } if !self.most(turn, FRESH_MS, |it| it.status.would_vote) => {
+                Role::Prospective {
+                    from: Instant(u64::MAX),
+                }
+            }
+            Role::Prospective {
+                from: Instant(u64::MAX),
+            } => self.prospective(turn),
             Role::Leader { since }
                 if !within(Some(since), SESSION_MS, turn)
                     && !self.most(turn, SESSION_MS, |it| {
