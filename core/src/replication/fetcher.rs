@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::appending::{Appending, Stop};
 use super::position::position_of;
 use crate::contract::peer::*;
 use crate::contract::Note;
 use crate::ids::PartitionId;
 use crate::partition::Watermark;
-use crate::storage::Storage;
+use crate::storage::{Continuing, Learned, Stop, Storage};
 use crate::time::Instant;
 use crate::timers::Timers;
 use crate::turn::Turn;
@@ -48,8 +47,10 @@ struct Session {
     to_ask: BTreeSet<PartitionId>,
     to_tell: BTreeSet<PartitionId>,
     /// What has come and is not taken yet: the batches of one answer at most.
-    answers: VecDeque<Appending>,
+    answers: VecDeque<Continuing>,
     watermarks: Vec<LeaderWatermark>,
+    /// The first answer has found no room in this turn.
+    lacks_room: bool,
 }
 
 impl Session {
@@ -137,63 +138,92 @@ impl Fetcher {
             pulled
                 .continuations
                 .into_iter()
-                .map(|it| Appending::new(it, is_alone)),
+                .map(|it| Continuing::new(it, is_alone)),
         );
         session.watermarks.extend(pulled.watermarks);
     }
 
-    /// Take what has come into the logs.
-    pub fn take_answers(&mut self, turn: &mut Turn, storage: &mut Storage) {
+    /// The high watermarks that have come.
+    pub fn take_watermarks(&mut self) -> Vec<(PartitionId, Learned)> {
+        let mut learned = Vec::new();
         for (leader, session) in &mut self.sessions {
-            let is_of = |row: &&mut Row, epoch| (row.leader, row.epoch) == (*leader, epoch);
-            for LeaderWatermark {
-                id,
-                leader_epoch: epoch,
-                start,
-                offset,
-            } in std::mem::take(&mut session.watermarks)
-            {
-                if let Some(row) = self.rows.get_mut(&id).filter(|it| is_of(it, epoch)) {
-                    row.start = start;
-                    storage.heard(id, leader.node, Watermark { epoch, offset });
+            for told in std::mem::take(&mut session.watermarks) {
+                let (epoch, offset) = (told.leader_epoch, told.offset);
+                if let Some(row) = self
+                    .rows
+                    .get_mut(&told.id)
+                    .filter(|it| (it.leader, it.epoch) == (*leader, epoch))
+                {
+                    row.start = told.start;
+                    learned.push((
+                        told.id,
+                        Learned::Heard(leader.node, Watermark { epoch, offset }),
+                    ));
                 }
-            }
-            while let Some(answer) = session.answers.front_mut() {
-                let LogPosition {
-                    id, leader_epoch, ..
-                } = answer.position();
-                if let Some(row) = self.rows.get_mut(&id).filter(|it| is_of(it, leader_epoch)) {
-                    match answer.go_on(turn, storage) {
-                        Ok(()) => drop(session.to_ask.insert(id)),
-                        Err(Stop::NoRoom) => break,
-                        Err(stop) => {
-                            self.retries
-                                .set(turn.now.mono.plus_millis(RETRY_MS), Retry::Position(id));
-                            if let (Stop::Refused(why), Some(it), false) =
-                                (stop, storage.replica(id), row.has_complained)
-                            {
-                                row.has_complained = true;
-                                turn.out.notes.push(Note::CannotReplicate {
-                                    why: format!("{}: {why}", it.log().dir()),
-                                });
-                            }
-                        }
-                    }
-                }
-                session.answers.pop_front();
             }
         }
+        learned
+    }
+
+    /// The next answer that a log is to take. [`Fetcher::answer_taken`] follows.
+    pub fn next_answer(&mut self) -> Option<Continuing> {
+        self.sessions
+            .iter_mut()
+            .filter(|(_, it)| !it.lacks_room)
+            .find_map(|(leader, session)| {
+                std::iter::from_fn(|| session.answers.pop_front()).find(|answer| {
+                    let LogPosition {
+                        id, leader_epoch, ..
+                    } = answer.position();
+                    self.rows
+                        .get(&id)
+                        .is_some_and(|it| (it.leader, it.epoch) == (*leader, leader_epoch))
+                })
+            })
+    }
+
+    /// What is left of it, and why.
+    pub fn answer_taken(&mut self, turn: &mut Turn, rest: Continuing, stop: Option<Stop>) {
+        let id = rest.position().id;
+        let Some(row) = self.rows.get_mut(&id) else {
+            return;
+        };
+        match (stop, self.sessions.get_mut(&row.leader)) {
+            (_, None) => {}
+            (None, Some(session)) => drop(session.to_ask.insert(id)),
+            (Some(Stop::NoRoom), Some(session)) => {
+                session.lacks_room = true;
+                session.answers.push_front(rest);
+            }
+            (Some(stop), _) => {
+                self.retries
+                    .set(turn.now.mono.plus_millis(RETRY_MS), Retry::Position(id));
+                if let (Stop::Refused(why), false) = (stop, row.has_complained) {
+                    row.has_complained = true;
+                    let name = turn.image.topic_of(id).map_or("metadata", |it| it.name());
+                    let why = format!("{name}-{}: {why}", id.index);
+                    turn.out.notes.push(Note::CannotReplicate { why });
+                }
+            }
+        }
+    }
+
+    /// Try again what has waited. Returns those that are to be looked at.
+    pub fn due(&mut self, turn: &Turn) -> BTreeSet<PartitionId> {
+        self.sessions
+            .values_mut()
+            .for_each(|it| it.lacks_room = false);
+        let mut due = BTreeSet::new();
         while let Some(retry) = self.retries.pop_due(turn.now.mono) {
             match retry {
                 Retry::Position(id) => self
                     .session_of(id)
                     .into_iter()
                     .for_each(|it| it.to_ask.extend([id])),
-                Retry::Starts => std::mem::take(&mut self.unstarted)
-                    .into_iter()
-                    .for_each(|id| self.look(turn, storage, id)),
+                Retry::Starts => due.append(&mut self.unstarted),
             }
         }
+        due
     }
 
     fn session_of(&mut self, id: PartitionId) -> Option<&mut Session> {
@@ -201,22 +231,20 @@ impl Fetcher {
     }
 
     /// This replica has changed.
-    pub fn look(&mut self, turn: &Turn, storage: &mut Storage, id: PartitionId) {
-        let (Some(row), Some(replica)) = (self.rows.get(&id), storage.replica(id)) else {
-            return;
-        };
+    pub fn look(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Option<Learned> {
+        self.session_of(id)?.to_tell.insert(id);
+        let (row, replica) = (self.rows.get(&id)?, storage.replica(id)?);
         let own = replica.log().start().max(replica.log().pending_start());
         if own < row.start && row.start <= replica.high_watermark() {
             if storage.admin_room(true).is_some() {
-                storage.stage_log_start(id, row.start, None);
-            } else if self.unstarted.insert(id) && self.unstarted.len() == 1 {
+                return Some(Learned::LogStart(row.start));
+            }
+            if self.unstarted.insert(id) && self.unstarted.len() == 1 {
                 self.retries
                     .set(turn.now.mono.plus_millis(RETRY_MS), Retry::Starts);
             }
         }
-        self.session_of(id)
-            .into_iter()
-            .for_each(|it| it.to_tell.extend([id]));
+        None
     }
 
     /// Tell each leader what is new. A replica that `counts` for nothing says that nothing is durable.

@@ -105,22 +105,27 @@ impl InSync {
         }
     }
 
-    /// This replica has changed, or what is known of its followers.
-    pub fn look(&mut self, turn: &Turn, storage: &mut Storage, server: &Server, id: PartitionId) {
+    /// This replica has changed, or what is known of its followers. Returns one that is now proposed for the ISR.
+    pub fn look(
+        &mut self,
+        turn: &Turn,
+        storage: &Storage,
+        server: &Server,
+        id: PartitionId,
+    ) -> Option<NodeId> {
         self.await_fenced(turn, id);
         let mut watch = self.watched.remove(&id).unwrap_or_default();
         let led = storage.replica(id).filter(|it| it.leader_epoch() >= 0);
         let (Some(replica), Some(state)) = (led, turn.image.partition(id)) else {
             let unknown = |(ask, _)| (ask, deleted(id, Err(ErrorCode::NotLeaderOrFollower)));
-            return self.answers.extend(watch.deletes.into_iter().map(unknown));
+            self.answers.extend(watch.deletes.into_iter().map(unknown));
+            return None;
         };
         let (log, me) = (replica.log(), turn.config.node);
+        let start = log.start();
+        let own = |end| Progress { id, start, end };
         let progress = |node| match node == me {
-            true => Some(Progress {
-                id,
-                start: log.start(),
-                end: log.counted_end(),
-            }),
+            true => Some(own(log.counted_end())),
             false => server.progress(turn, storage, node, id),
         };
         let lacks = |wanted: Progress| {
@@ -141,20 +146,11 @@ impl InSync {
         watch
             .proposal
             .take_if(|it| it.partition_epoch != state.partition_epoch);
-        let now = (
-            self.sweeps,
-            Progress {
-                id,
-                start: log.start(),
-                end: log.end(),
-            },
-        );
         let mut marks = watch
             .awaited
             .into_iter()
-            .chain([now])
-            .filter(|_| state.isr.len() > 1);
-        watch.awaited = marks.find(|(_, it)| lacks(*it).is_some());
+            .chain([(self.sweeps, own(log.end()))]);
+        watch.awaited = marks.find(|(_, it)| state.isr.len() > 1 && lacks(*it).is_some());
         let mut joins = None;
         if watch.proposal.is_none() {
             let late = watch
@@ -176,9 +172,12 @@ impl InSync {
             });
             self.to_send.extend(watch.proposal);
         }
-        if let Some((node, _)) = joins.filter(|_| !turn.has_bug(621)) {
-            storage.count_in(id, node);
-        }
+        self.keep(turn, id, watch);
+        joins.map(|it| it.0).filter(|_| !turn.has_bug(621))
+    }
+
+    /// Keep it, if it waits for something.
+    fn keep(&mut self, turn: &Turn, id: PartitionId, watch: Watch) {
         if watch.proposal.is_some() || watch.awaited.is_some() || !watch.deletes.is_empty() {
             self.watched.insert(id, watch);
             self.sweep_at

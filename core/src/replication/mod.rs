@@ -7,10 +7,9 @@
 //! A leader sends batches that it has not synced, and a follower asks for more before it has synced the last. Only
 //! durable ends count, and only as far as the leader has found the follower's log to be its own.
 //!
-//! - `fetcher.rs` a follower's sessions, `appending.rs` what it does with an answer
+//! - `fetcher.rs` a follower's sessions; `storage/continuing.rs` takes the answers into its logs
 //! - `server.rs` a leader's sessions, `position.rs` how a follower's log stands to its own; `isr.rs` who is in sync
 
-mod appending;
 mod fetcher;
 mod isr;
 mod position;
@@ -25,7 +24,8 @@ use crate::contract::PartitionResult;
 use crate::disk::DiskResult;
 use crate::ids::{OpId, PartitionId};
 use crate::metadata::{shard_of, METADATA};
-use crate::storage::Storage;
+use crate::partition::Replica;
+use crate::storage::{Continuing, Learned, Stop, Storage};
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -39,7 +39,7 @@ pub(crate) struct Standing {
     pub counts: bool,
 }
 
-/// One shard's part in replication. It works on the logs of [`Storage`], and keeps none.
+/// One shard's part in replication. It looks at the logs of [`Storage`], and says what is to change there.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replication {
     /// Only on the quorum's shard.
@@ -95,7 +95,7 @@ impl Replication {
         (leader.node != turn.config.node && !self.is_stopped).then_some((leader, epoch))
     }
 
-    /// Take a datagram, or give it back if it is not of replication. [`Replication::settle`] acts on it.
+    /// Take a datagram, or give it back if it is not of replication. It is acted on at the end of the turn.
     pub fn hear(&mut self, turn: &mut Turn, datagram: Datagram) -> Option<Datagram> {
         let is_for_us = self.me(turn) == Some(datagram.to) && !self.is_stopped;
         match datagram.message {
@@ -107,8 +107,8 @@ impl Replication {
         None
     }
 
-    /// It waits for this operation.
-    pub fn reads(&self, op: OpId) -> bool {
+    /// The partition that this operation reads.
+    pub fn reads(&self, op: OpId) -> Option<PartitionId> {
         self.server.reads(op)
     }
 
@@ -116,11 +116,11 @@ impl Replication {
     pub fn read_done(
         &mut self,
         turn: &mut Turn,
-        storage: &mut Storage,
+        replica: Option<&mut Replica>,
         op: OpId,
         result: DiskResult,
     ) {
-        self.server.read_done(turn, storage, op, result);
+        self.server.read_done(turn, replica, op, result);
     }
 
     /// The log start that DeleteRecords has asked for is durable here; `None` if the partition is gone. Returns the
@@ -135,37 +135,57 @@ impl Replication {
         self.in_sync.started(turn, id, ask, start)
     }
 
-    /// Act on what was heard and on what has changed in `storage`. Returns answers to DeleteRecords.
-    pub fn settle(
+    /// The end of a turn begins with the roles of what has `changed`: nothing is taken from, or told to, the leader of an
+    /// epoch that is over. Adds the others that are to be looked at, and returns what leaders have told.
+    pub fn begin(
         &mut self,
-        turn: &mut Turn,
-        storage: &mut Storage,
-    ) -> Vec<((u64, u32), PartitionResult)> {
-        let mut changed = storage.take_changed();
-        let Some(me) = self.me(turn) else {
-            return Vec::new();
-        };
-        // Roles first: nothing is taken from, or told to, the leader of an epoch that is over.
-        for id in &changed {
+        turn: &Turn,
+        storage: &Storage,
+        changed: &mut Vec<PartitionId>,
+    ) -> Vec<(PartitionId, Learned)> {
+        for id in &*changed {
             let leader = storage.replica(*id).and(self.leader_of(turn, *id));
             self.fetcher.follow(turn, *id, leader);
         }
-        self.fetcher.take_answers(turn, storage);
+        changed.extend(self.fetcher.due(turn));
         changed.extend(self.server.take_heard());
         changed.extend(self.in_sync.due(turn));
         changed.extend(self.in_sync.unfenced(turn));
-        while !changed.is_empty() || storage.has_changed() {
-            changed.sort();
-            changed.dedup();
-            for id in changed {
-                self.fetcher.look(turn, storage, id);
-                self.server.look(turn, storage, id);
-                if id != METADATA {
-                    self.in_sync.look(turn, storage, &self.server, id);
-                }
-            }
-            changed = storage.take_changed();
+        changed.sort();
+        changed.dedup();
+        self.fetcher.take_watermarks()
+    }
+
+    /// The next answer of a leader that a log is to take. [`Replication::answer_taken`] follows.
+    pub fn next_answer(&mut self) -> Option<Continuing> {
+        self.fetcher.next_answer()
+    }
+
+    /// What is left of it, and why.
+    pub fn answer_taken(&mut self, turn: &mut Turn, rest: Continuing, stop: Option<Stop>) {
+        self.fetcher.answer_taken(turn, rest, stop);
+    }
+
+    /// What follows for this replica, in order: one that is proposed counts before the high watermark can pass it.
+    pub fn look(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<Learned> {
+        let mut learned = self.server.look(turn, storage, id);
+        if id != METADATA {
+            let proposed = self.in_sync.look(turn, storage, &self.server, id);
+            learned.splice(..0, proposed.map(Learned::Proposed));
         }
+        learned.extend(self.fetcher.look(turn, storage, id));
+        learned
+    }
+
+    /// Tell other brokers what is new. Returns answers to DeleteRecords.
+    pub fn send(
+        &mut self,
+        turn: &mut Turn,
+        storage: &Storage,
+    ) -> Vec<((u64, u32), PartitionResult)> {
+        let Some(me) = self.me(turn) else {
+            return Vec::new();
+        };
         self.fetcher
             .send(turn, storage, me, self.standing.is_none_or(|it| it.counts));
         self.server.send(turn, storage, me);

@@ -13,8 +13,8 @@ use crate::disk::{DiskDone, DiskResult};
 use crate::ids::{NodeId, OpId, PartitionId};
 use crate::log::{ColdRead, Log, ReadPlan};
 use crate::metadata::{shard_of, METADATA};
-use crate::partition::Watermark;
-use crate::storage::Storage;
+use crate::partition::{Replica, Watermark};
+use crate::storage::{Learned, Storage};
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -42,8 +42,8 @@ struct Row {
 
 impl Row {
     /// Its log, if that is led here in its epoch.
-    fn log<'a>(&self, storage: &'a Storage) -> Option<&'a Log> {
-        let replica = storage.replica(self.position.id)?;
+    fn log<'a>(&self, replica: Option<&'a Replica>) -> Option<&'a Log> {
+        let replica = replica?;
         let is_led = replica.leader_epoch() == self.position.leader_epoch
             || (replica.log().knobs().has(617) && replica.leader_epoch() >= 0);
         is_led.then(|| replica.log())
@@ -114,13 +114,13 @@ impl Session {
     fn serve(
         &mut self,
         turn: &Turn,
-        storage: &Storage,
+        replica: Option<&Replica>,
         id: PartitionId,
         is_its_turn: bool,
     ) -> Option<(Continuation, ColdRead)> {
         let row = self.rows.get_mut(&id)?;
         row.is_queued = false;
-        let log = row.log(storage).filter(|_| row.is_open)?;
+        let log = row.log(replica).filter(|_| row.is_open)?;
         let (answer, read) = row.answer(log, answer_bytes(turn) / 2)?;
         row.is_open = read.is_some() && !is_its_turn;
         row.is_queued = row.is_open;
@@ -222,16 +222,18 @@ impl Server {
             .get(&registered(turn, node, id)?)?
             .rows
             .get(&id)?;
-        row.log(storage).and(row.verified())
+        row.log(storage.replica(id)).and(row.verified())
     }
 
     /// This replica has changed, or what is known of its followers.
-    pub fn look(&mut self, turn: &Turn, storage: &mut Storage, id: PartitionId) {
+    pub fn look(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<Learned> {
+        let mut learned = Vec::new();
         for (follower, session) in &mut self.sessions {
             let Some(row) = session.rows.get_mut(&id) else {
                 continue;
             };
-            let (Some(log), Some(replica)) = (row.log(storage), storage.replica(id)) else {
+            let (Some(log), Some(replica)) = (row.log(storage.replica(id)), storage.replica(id))
+            else {
                 continue;
             };
             row.has_matched = row.has_matched || is_match(&judge(log, row.position, false));
@@ -265,9 +267,10 @@ impl Server {
                     .iter()
                     .any(|(node, end)| *node == follower.node && *end < offset)
             {
-                storage.heard(id, follower.node, Watermark { epoch, offset });
+                learned.push(Learned::Heard(follower.node, Watermark { epoch, offset }));
             }
         }
+        learned
     }
 
     /// Tell each follower what is new.
@@ -288,7 +291,9 @@ impl Server {
                 let Some(id) = cold.or_else(|| session.ready.pop_front()) else {
                     break;
                 };
-                if let Some((answer, read)) = session.serve(turn, storage, id, cold.is_some()) {
+                if let Some((answer, read)) =
+                    session.serve(turn, storage.replica(id), id, cold.is_some())
+                {
                     session.is_reading = true;
                     self.reads.insert(
                         turn.disk(read.request()),
@@ -321,15 +326,15 @@ impl Server {
         }
     }
 
-    pub fn reads(&self, op: OpId) -> bool {
-        self.reads.contains_key(&op)
+    pub fn reads(&self, op: OpId) -> Option<PartitionId> {
+        self.reads.get(&op).map(|it| it.answer.position.id)
     }
 
     /// A read has ended. One that has failed is answered with nothing, and the follower asks again in a while.
     pub fn read_done(
         &mut self,
         turn: &mut Turn,
-        storage: &mut Storage,
+        mut replica: Option<&mut Replica>,
         op: OpId,
         result: DiskResult,
     ) {
@@ -355,7 +360,7 @@ impl Server {
             .rows
             .get_mut(&id)
             .filter(|it| it.position == answer.position && !it.is_open);
-        let (Some(row), Some(log)) = (row, storage.replica_mut(id).map(|it| it.log_mut())) else {
+        let (Some(row), Some(log)) = (row, replica.as_mut().map(|it| it.log_mut())) else {
             return;
         };
         row.is_open = match (&read, result) {
@@ -371,7 +376,7 @@ impl Server {
         };
         if row.is_open {
             // At once: rows that were read may not be kept beyond this turn.
-            if let Some((answer, read)) = session.serve(turn, storage, id, true) {
+            if let Some((answer, read)) = session.serve(turn, replica.as_deref(), id, true) {
                 session.is_reading = true;
                 self.reads.insert(
                     turn.disk(read.request()),

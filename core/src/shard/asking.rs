@@ -21,7 +21,8 @@ impl Shard {
         ask: Ask,
         out: &mut Effects,
     ) {
-        let offset = turn!(self, now, out).image.offset();
+        let turn = turn!(self, now, out);
+        let offset = turn.image.offset();
         if metadata > offset && !self.config.knobs.has(126) {
             return self.asks.wait_for_metadata(AwaitsMetadata {
                 call,
@@ -32,7 +33,7 @@ impl Shard {
         }
         match ask {
             Ask::Admin(request) => match &mut self.member {
-                Some(member) => member.forward(turn!(self, now, out), call, &request),
+                Some(member) => member.forward(turn, call, &request),
                 None => self.stall_or_go(now, Stalled::Admin(call, *request), out),
             },
             Ask::Groups(id, request) => {
@@ -74,9 +75,6 @@ impl Shard {
             return self.asks.unknown(turn, at, id, &what);
         };
         if replica.leader_epoch() < 0 && what != PartitionRequest::Size {
-            if let PartitionRequest::Produce(records) = &what {
-                self.storage.refuse(id, records);
-            }
             let part = what.failed(id.index as i32, ErrorCode::NotLeaderOrFollower, None);
             return self.asks.done(turn, at, part);
         }

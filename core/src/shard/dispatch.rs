@@ -134,9 +134,9 @@ impl Shard {
             .and_then(|id| self.storage.replica_mut(id))
         {
             self.groups.read_done(turn, replica, result);
-        } else if self.replication.reads(op) {
+        } else if let Some(id) = self.replication.reads(op) {
             self.replication
-                .read_done(turn, &mut self.storage, op, result);
+                .read_done(turn, self.storage.replica_mut(id), op, result);
         } else if self.committed.reads(op) {
             self.apply_metadata(now, Some(result), out);
         } else if self.startup.running() != Some(op) {

@@ -10,10 +10,7 @@ impl Shard {
     /// Act on what other brokers have said, and tell them what is new.
     pub(super) fn meet_peers(&mut self, now: Now, out: &mut Effects) {
         self.elect(now, out);
-        let turn = turn!(self, now, out);
-        for (ask, part) in self.replication.settle(turn, &mut self.storage) {
-            self.asks.done(turn, ask, part);
-        }
+        self.replicate(now, out);
         self.apply_metadata(now, None, out);
         self.run_pending(now, 0, out);
         if self.member.is_none() {
@@ -25,7 +22,8 @@ impl Shard {
             self.controller.hard(METADATA),
             self.storage.admin_room(false),
         ) {
-            match member.next_command(turn!(self, now, out), image, self.publisher.space(room)) {
+            let turn = turn!(self, now, out);
+            match member.next_command(turn, image, self.publisher.space(room)) {
                 Some((call, command)) => self.command(now, call, command, out),
                 None => break,
             }
@@ -34,6 +32,28 @@ impl Shard {
         let answers = self.member.as_mut().map(|it| it.answers(turn, published));
         for (call, response) in answers.into_iter().flatten() {
             self.publisher.answer(turn, call, response);
+        }
+    }
+
+    fn replicate(&mut self, now: Now, out: &mut Effects) {
+        let (turn, mut changed) = (turn!(self, now, out), self.storage.take_changed());
+        for (id, learned) in self.replication.begin(turn, &self.storage, &mut changed) {
+            self.storage.learn(id, learned);
+        }
+        while let Some(mut answer) = self.replication.next_answer() {
+            let stop = answer.go_on(turn, &mut self.storage).err();
+            self.replication.answer_taken(turn, answer, stop);
+        }
+        while !changed.is_empty() || self.storage.has_changed() {
+            for id in changed {
+                for learned in self.replication.look(turn, &self.storage, id) {
+                    self.storage.learn(id, learned);
+                }
+            }
+            changed = self.storage.take_changed();
+        }
+        for (ask, part) in self.replication.send(turn, &self.storage) {
+            self.asks.done(turn, ask, part);
         }
     }
 

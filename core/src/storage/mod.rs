@@ -8,7 +8,7 @@
 //! - `journal_file.rs` the journal's file; `recovery.rs` what a start reads from it
 //! - `checkpoints.rs`, `jobs.rs`, `checkpoint_log.rs`, `carry_forward.rs` what frees the ring
 //! - `hosting.rs`, `hosted.rs` partitions come and go with the metadata; `changes.rs` roles, truncation, log start
-//! - `replicated.rs`, `unreplicated.rs` what replication needs beside that
+//! - `replicated.rs`, `unreplicated.rs`, `continuing.rs` what replication needs beside that
 //! - `producing.rs` a batch goes into its log; `flushing.rs` topics that opt out of syncing
 //! - `retention.rs`, `steady.rs` what may go, and when; `unlinked.rs`, `unlinking.rs` its files
 //! - `cleaner.rs`, `cleaning.rs`, `pass.rs` compaction
@@ -22,6 +22,7 @@ mod checkpoint_log;
 mod checkpoints;
 mod cleaner;
 mod cleaning;
+mod continuing;
 mod dropped;
 mod flushing;
 mod hosted;
@@ -43,8 +44,10 @@ mod unlinked;
 mod unlinking;
 mod unreplicated;
 
+pub(crate) use continuing::{Continuing, Stop};
 pub use producing::{Appended, Appending};
 pub use rehoming::shards_to_run;
+pub(crate) use replicated::Learned;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;

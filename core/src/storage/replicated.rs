@@ -7,7 +7,19 @@ use crate::batch::{build_batch, place, BatchSpec};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
 use crate::log::frame::Fact;
+use crate::partition::Watermark;
 use crate::turn::Turn;
+
+/// What replication has learned about a replica.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Learned {
+    /// See [`Storage::heard`].
+    Heard(NodeId, Watermark),
+    /// Its leader's log starts there.
+    LogStart(i64),
+    /// This one is proposed for its ISR.
+    Proposed(NodeId),
+}
 
 impl Storage {
     /// A log, a role or a high watermark has changed since [`Storage::take_changed`].
@@ -26,12 +38,16 @@ impl Storage {
         })
     }
 
-    /// See [`crate::partition::Replica::count_in`].
-    pub fn count_in(&mut self, id: PartitionId, node: NodeId) {
-        self.change_replica(id, |replica| {
-            replica.count_in(node);
-            false
-        });
+    /// Act on it.
+    pub(crate) fn learn(&mut self, id: PartitionId, learned: Learned) {
+        match learned {
+            Learned::Heard(from, told) => self.heard(id, from, told),
+            Learned::LogStart(offset) => self.stage_log_start(id, offset, None),
+            Learned::Proposed(node) => self.change_replica(id, |replica| {
+                replica.count_in(node);
+                false
+            }),
+        }
     }
 
     /// A follower's log is to start, and end, at an offset above all that it has committed.

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use super::Storage;
 use crate::batch::parse_header;
 use crate::contract::peer::{Continuation, LogPosition};
 use crate::error_code::ErrorCode;
-use crate::storage::Storage;
 use crate::turn::Turn;
 
 /// Why an answer is not taken to its end.
@@ -22,15 +22,15 @@ pub enum Stop {
 
 /// What is left of an answer.
 #[derive(Clone, Debug)]
-pub struct Appending {
+pub struct Continuing {
     answer: Continuation,
     batches: VecDeque<(i64, Bytes)>,
 }
 
-impl Appending {
+impl Continuing {
     /// `is_alone`: no other partition's batches came with these. Else they are copied, as a tail that is written behind
     /// late would keep all of the datagram in memory.
-    pub fn new(mut answer: Continuation, is_alone: bool) -> Appending {
+    pub fn new(mut answer: Continuation, is_alone: bool) -> Continuing {
         let mut bytes = match &std::mem::take(&mut answer.batches)[..] {
             [one] if is_alone && one.len() >= 16 << 10 => one.clone(),
             pieces => pieces.concat().into(),
@@ -39,7 +39,7 @@ impl Appending {
             let head = parse_header(&bytes).ok()?;
             Some((head.base_offset, bytes.split_to(head.size)))
         });
-        Appending {
+        Continuing {
             answer,
             batches: batches.collect(),
         }
