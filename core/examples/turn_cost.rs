@@ -49,6 +49,9 @@ impl Broker {
         let shards = [0, 1].map(|shard| {
             let config = Config {
                 voters: Vec::new(),
+                peer_address: String::new(),
+                rack: None,
+                is_broker: true,
                 journal_initial_bytes: journal_bytes,
                 journal_max_bytes: journal_bytes,
                 ..turns::config(shard, 1)

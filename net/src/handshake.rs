@@ -8,12 +8,16 @@ use seedlog_core::api::table::{Api, ApiRequest, APIS, API_VERSIONS};
 use seedlog_core::api::*;
 use seedlog_core::codec::{Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
+use seedlog_core::metadata::{FEATURE, LEVEL};
 
 const SASL_HANDSHAKE: i16 = SaslHandshakeRequest::API.key;
 const SASL_AUTHENTICATE: i16 = SaslAuthenticateRequest::API.key;
 
+/// In a cluster: its level of [`FEATURE`], and the offset of the metadata that says so.
+pub type Finalized = Option<(i16, i64)>;
+
 /// Reads the body of a request, and writes that of its answer.
-pub type Handler = fn(&mut Reader, &mut Writer) -> Result<(), Malformed>;
+pub type Handler = fn(&mut Reader, &mut Writer, Finalized) -> Result<(), Malformed>;
 
 /// What answers this API, unless the core does.
 pub fn handler(key: i16) -> Option<Handler> {
@@ -25,14 +29,20 @@ pub fn handler(key: i16) -> Option<Handler> {
     }
 }
 
-fn api_versions(reader: &mut Reader, writer: &mut Writer) -> Result<(), Malformed> {
+fn api_versions(
+    reader: &mut Reader,
+    writer: &mut Writer,
+    level: Finalized,
+) -> Result<(), Malformed> {
     let request = ApiVersionsRequest::read(reader)?;
     let names = [
         request.client_software_name,
         request.client_software_version,
     ];
     match !request.is_named || names.iter().all(|name| is_client_name(name)) {
-        true => with_features(ranges(ErrorCode::None, &APIS), reader.version()).write(writer),
+        true => {
+            with_features(ranges(ErrorCode::None, &APIS), reader.version(), level).write(writer)
+        }
         false => ranges(ErrorCode::InvalidRequest, &[]).write(writer),
     }
     Ok(())
@@ -57,25 +67,32 @@ fn ranges(error: ErrorCode, apis: &[Api]) -> ApiVersionsResponse {
     }
 }
 
-/// `group.version` 1 is the consumer protocol. No level can be changed yet. Clients before version 4 cannot read a
-/// range that begins at 0 (KAFKA-17011).
-fn with_features(response: ApiVersionsResponse, version: i16) -> ApiVersionsResponse {
-    let name = || "group.version".to_string();
-    let supported = SupportedFeature {
-        name: name(),
-        min_version: 0,
-        max_version: 1,
-    };
-    ApiVersionsResponse {
-        supported_features: Vec::from_iter((version >= 4).then_some(supported)),
-        finalized_features_epoch: 0,
-        finalized_features: vec![FinalizedFeature {
-            name: name(),
-            max_version_level: 1,
-            min_version_level: 1,
-        }],
-        ..response
+/// `group.version` 1 is the consumer protocol. Clients before version 4 cannot read a range that begins at 0 (KAFKA-17011).
+fn with_features(
+    mut response: ApiVersionsResponse,
+    version: i16,
+    level: Finalized,
+) -> ApiVersionsResponse {
+    let own = level.map(|(level, _)| (FEATURE, 1, LEVEL, level));
+    for (name, min_version, max_version, level) in
+        [("group.version", 0, 1, 1)].into_iter().chain(own)
+    {
+        let supported = SupportedFeature {
+            name: name.into(),
+            min_version,
+            max_version,
+        };
+        response
+            .supported_features
+            .extend((version >= 4 || min_version > 0).then_some(supported));
+        response.finalized_features.push(FinalizedFeature {
+            name: name.into(),
+            max_version_level: level,
+            min_version_level: level,
+        });
     }
+    response.finalized_features_epoch = level.map_or(0, |(_, offset)| offset);
+    response
 }
 
 /// Letters, digits, '.' and '-' with a letter or digit at both ends (KIP-511, `ApiVersionsRequest.isValid`): metrics
@@ -86,7 +103,7 @@ fn is_client_name(name: &str) -> bool {
     name.first().is_some_and(outer) && name.last().is_some_and(outer) && name.iter().all(inner)
 }
 
-fn sasl_handshake(reader: &mut Reader, writer: &mut Writer) -> Result<(), Malformed> {
+fn sasl_handshake(reader: &mut Reader, writer: &mut Writer, _: Finalized) -> Result<(), Malformed> {
     SaslHandshakeRequest::read(reader)?;
     let response = SaslHandshakeResponse {
         error: ErrorCode::IllegalSaslState,
@@ -96,7 +113,11 @@ fn sasl_handshake(reader: &mut Reader, writer: &mut Writer) -> Result<(), Malfor
     Ok(())
 }
 
-fn sasl_authenticate(reader: &mut Reader, writer: &mut Writer) -> Result<(), Malformed> {
+fn sasl_authenticate(
+    reader: &mut Reader,
+    writer: &mut Writer,
+    _: Finalized,
+) -> Result<(), Malformed> {
     SaslAuthenticateRequest::read(reader)?;
     let response = SaslAuthenticateResponse {
         error: ErrorCode::IllegalSaslState,

@@ -99,7 +99,7 @@ schema! {
     pub struct Hello {
         /// Its cluster.
         cluster: Uuid;
-        /// All brokers of that, in rising order.
+        /// Its `--voters`, in rising order. A build of level 1 has no other peers.
         voters: Vec<NodeId>;
         /// Who speaks.
         from: NodeId;
@@ -111,6 +111,8 @@ schema! {
         has_key: bool;
         /// Drawn for this connection, so that a proof of the key is good for no other.
         challenge: Uuid;
+        /// Where it listens for peers; empty from a build of level 1.
+        address: String, tag(0);
     }
 }
 
@@ -135,13 +137,16 @@ impl Hello {
         Some(if theirs.cluster != self.cluster {
             let (theirs, ours) = (theirs.cluster.to_base64(), self.cluster.to_base64());
             format!("its cluster id is {theirs}, and this broker's {ours}")
-        } else if theirs.voters != self.voters {
+        } else if theirs.address.is_empty() && theirs.voters != self.voters {
             format!(
                 "its voters are {:?}, and this broker's {:?}",
                 ids(theirs),
                 ids(self)
             )
-        } else if other == me || !self.voters.contains(&theirs.from) {
+        } else if other == me
+            || other < 0
+            || (theirs.address.is_empty() && !self.voters.contains(&theirs.from))
+        {
             format!("it is broker {other}, which is no peer of broker {me}")
         } else if theirs.from != self.to {
             format!("it is broker {other}, not broker {}", self.to.0)

@@ -96,6 +96,7 @@ pub struct Connection {
     address: Address,
     /// The client's address, as members of groups are described.
     peer: String,
+    level: handshake::Finalized,
     limits: Limits,
     /// Whole frames, not decoded, without their lengths.
     frames: VecDeque<Bytes>,
@@ -132,6 +133,7 @@ impl Connection {
         Connection {
             address: Address { host, port },
             peer: String::new(),
+            level: None,
             limits,
             frames: VecDeque::new(),
             frame_bytes: 0,
@@ -154,6 +156,11 @@ impl Connection {
     pub fn with_peer(self, address: &str) -> Connection {
         let peer = format!("/{address}");
         Connection { peer, ..self }
+    }
+
+    /// ApiVersions tells the feature level of this metadata, if that is a cluster's.
+    pub fn tell_level(&mut self, image: &seedlog_core::metadata::Image) {
+        self.level = image.controller().map(|_| (image.level(), image.offset()));
     }
 
     /// Take bytes from the socket. They are cut into frames here, a few at a time, and decoded by
@@ -365,7 +372,7 @@ impl Connection {
         reader.skip_tagged()?;
         if let Some(handler) = handshake::handler(key) {
             let mut writer = slot.writer();
-            handler(&mut reader, &mut writer)?;
+            handler(&mut reader, &mut writer, self.level)?;
             self.answer_at_once(slot, writer);
             return Ok(None);
         }

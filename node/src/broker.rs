@@ -11,7 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use seedlog_core::config::{Config, Knobs, Settings};
-use seedlog_core::contract::{Halt, Input};
+use seedlog_core::contract::{Halt, Input, Note};
 use seedlog_core::ids::ShardId;
 use seedlog_core::limits::Limits;
 use seedlog_net::peer::frame_bytes_max;
@@ -43,6 +43,9 @@ const CONNECTIONS_MAX: usize = 20_000;
 const BACKLOG: u32 = 4096;
 /// How often the data folder is looked at, and free memory is given back if that is due.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// A broker that has handed its partitions over answers for so long, so that its clients hear who leads them now. A
+/// connection that closes first sends them into their backoff.
+const LINGER: Duration = Duration::from_millis(200);
 
 /// What a broker is started with.
 #[derive(Clone, Debug)]
@@ -78,6 +81,10 @@ pub struct Membership {
     pub listener: Arc<std::net::TcpListener>,
     /// Where clients are sent; port 0 is the one on which it listens.
     pub advertised: (String, u16),
+    /// `broker.rack`.
+    pub rack: Option<String>,
+    /// It may hold replicas.
+    pub is_broker: bool,
     /// Brokers in this process, which share its descriptors and its log.
     pub in_process: u16,
 }
@@ -98,6 +105,8 @@ impl Options {
     fn applied_to(&self, mut config: Config, local: SocketAddr) -> Config {
         if let Some(cluster) = &self.cluster {
             config.voters = cluster.me.ids();
+            config.peer_address = cluster.me.address.clone();
+            (config.rack, config.is_broker) = (cluster.rack.clone(), cluster.is_broker);
             config.advertised = Some(match cluster.advertised.clone() {
                 (host, 0) => (host, local.port()),
                 named => named,
@@ -245,7 +254,7 @@ struct Shards {
     wanted: u16,
     lanes: Vec<UnboundedSender<Event>>,
     halts: UnboundedReceiver<(ShardId, Halt)>,
-    readies: UnboundedReceiver<ShardId>,
+    stages: UnboundedReceiver<Note>,
     /// Sockets that there are descriptors for.
     sockets: usize,
     space: Arc<Space>,
@@ -265,7 +274,8 @@ impl Shards {
         space.refresh(&folder.path);
         let running = folder.shards_to_run(wanted)?;
         let (halted, halts) = unbounded_channel();
-        let (ready, readies) = unbounded_channel();
+        let (stage, stages) = unbounded_channel();
+        let started = std::time::Instant::now();
         let (sends, receives): (Vec<_>, Vec<_>) =
             (0..=running).map(|_| unbounded_channel()).unzip();
         let files = options.descriptors(running)?;
@@ -294,7 +304,8 @@ impl Shards {
                 disk,
                 work: work.clone(),
                 halted: halted.clone(),
-                ready: ready.clone(),
+                stages: stage.clone(),
+                started,
                 space: space.clone(),
             };
             start_shard(config, lanes)?;
@@ -303,12 +314,31 @@ impl Shards {
             wanted,
             lanes: sends,
             halts,
-            readies,
+            stages,
             sockets: usize::try_from(files.sockets).unwrap_or(usize::MAX),
             space,
             health,
             peers,
         })
+    }
+
+    fn name_of(&self, shard: ShardId) -> String {
+        match usize::from(shard.0) + 1 == self.lanes.len() {
+            true => "the metadata shard".into(),
+            false => format!("shard {}", shard.0),
+        }
+    }
+
+    /// The first signal asks for a clean stop, the second ends at once.
+    fn stop(&self, again: bool) {
+        if again {
+            std::process::exit(130);
+        }
+        log(Level::INFO, "stopping; another signal ends it at once");
+        match self.lanes.last().filter(|_| self.peers.is_some()) {
+            Some(quorum) => drop(quorum.send(Event::Input(Input::HandOver))),
+            None => shut_down(&self.lanes),
+        }
     }
 
     /// Serve until every shard is over: cleanly, or to be started again.
@@ -322,7 +352,7 @@ impl Shards {
         acceptor.allow(self.sockets.min(CONNECTIONS_MAX));
         let local = acceptor.local_addr().map_err(|e| e.to_string())?;
         let wanted = usize::from(self.wanted);
-        let mut stopping = None;
+        let (mut stopping, mut shutdown_at) = (None, None);
         let mut last = Halt::Clean;
         let (mut over, mut serving, mut next) = (0, 0, 0);
         let mut look = tokio::time::interval_at(Instant::now() + LOOK_EVERY, LOOK_EVERY);
@@ -331,26 +361,27 @@ impl Shards {
             tokio::select! {
                 biased;
                 halt = self.halts.recv() => match halt {
-                    Some((shard, Halt::Fatal(reason))) if usize::from(shard.0) + 1 == self.lanes.len() => {
-                        return Err(format!("the metadata shard stopped: {reason}"));
-                    }
-                    Some((shard, Halt::Fatal(reason))) => {
-                        return Err(format!("shard {} stopped: {reason}", shard.0));
-                    }
+                    Some((shard, Halt::Fatal(reason))) => return Err(format!("{} stopped: {reason}", self.name_of(shard))),
                     Some((_, halt)) => (over, last) = (over + 1, halt),
                     None => return Err("the shards are gone".into()),
                 },
-                Some(_) = self.readies.recv() => {
+                Some(stage) = self.stages.recv() => if stage == Note::HandedOver {
+                    shutdown_at = Some(Instant::now() + LINGER);
+                } else {
                     serving += 1;
                     if serving == wanted {
                         folder.is_still_there(&mut seen, self.wanted)?;
                         self.health.serves.store(true, Relaxed);
                         greet(local);
                     }
+                },
+                () = over_at(shutdown_at) => {
+                    shutdown_at = None;
+                    shut_down(&self.lanes);
                 }
                 () = signals.recv() => {
                     self.health.stops.store(true, Relaxed);
-                    stop(stopping.is_some(), &self.lanes);
+                    self.stop(stopping.is_some());
                     stopping = Some(Instant::now() + stop_max);
                 }
                 _ = look.tick() => {
@@ -397,8 +428,8 @@ fn hand_over(stream: tokio::net::TcpStream, place: Place, shard: &UnboundedSende
     }
 }
 
-/// Wait until a clean stop has lasted too long: a shard that has something to write to a full disk, or to
-/// one that stands still, does not end by itself.
+/// Wait for a deadline of the stop: a shard that has something to write to a full disk, or to one that stands still,
+/// does not end by itself.
 async fn over_at(deadline: Option<Instant>) {
     match deadline {
         Some(deadline) => tokio::time::sleep_until(deadline).await,
@@ -406,12 +437,7 @@ async fn over_at(deadline: Option<Instant>) {
     }
 }
 
-/// The first signal asks for a clean stop, the second ends at once.
-fn stop(again: bool, shards: &[UnboundedSender<Event>]) {
-    if again {
-        std::process::exit(130);
-    }
-    log(Level::INFO, "stopping; another signal ends it at once");
+fn shut_down(shards: &[UnboundedSender<Event>]) {
     for shard in shards {
         let _ = shard.send(Event::Input(Input::Shutdown));
     }
@@ -464,6 +490,9 @@ pub fn config(
             .to_string(),
         limits: Limits::default().for_shards(wanted),
         voters: Vec::new(),
+        peer_address: String::new(),
+        rack: None,
+        is_broker: true,
         journal_initial_bytes: journal_bytes.0,
         journal_max_bytes: journal_bytes.1,
         knobs: Knobs::default(),

@@ -26,6 +26,17 @@ pub struct Chosen {
     settings: Settings,
 }
 
+/// Words about the name that is most like this one, if it is no setting's.
+fn nearest(name: &str) -> String {
+    let found = Chosen::list()
+        .into_iter()
+        .map(|it| it.0)
+        .min_by_key(|it| strsim::levenshtein(it, name));
+    found
+        .filter(|it| *it != name)
+        .map_or(String::new(), |it| format!("; the nearest is {it}"))
+}
+
 impl Chosen {
     /// From texts of the form `name=value`. The error says which is wrong and why.
     pub fn parse(texts: &[String]) -> Result<Chosen, String> {
@@ -53,8 +64,9 @@ impl Chosen {
                 }
                 (name, value) => {
                     let known = chosen.settings.with(name, value);
-                    chosen.settings =
-                        known.map_err(|why| format!("{why}; `seedlog dev --help` lists all"))?
+                    chosen.settings = known.map_err(|why| {
+                        format!("{why}{}; `seedlog dev --help` lists all", nearest(name))
+                    })?
                 }
             }
         }
@@ -84,17 +96,40 @@ impl Chosen {
         }
     }
 
-    /// Every name with its default and its meaning, for people.
-    pub fn help() -> String {
+    /// Every name, its default and its meaning.
+    pub fn list() -> Vec<(&'static str, String, &'static str)> {
+        let own = [
+            (
+                AUTO_CREATE,
+                "true".into(),
+                "Topics are made when they are first named.",
+            ),
+            (
+                PARTITIONS,
+                "1".into(),
+                "Partitions of a topic that names no number.",
+            ),
+            (
+                FETCH_MAX,
+                FETCH_MAX_DEFAULT.to_string(),
+                "The largest answer to a Fetch, its first batch excepted.",
+            ),
+        ];
         let settings = Settings::DEFAULT
             .list()
             .into_iter()
-            .map(|it| format!("  {}={}\n      {}\n", it.name, it.default, it.documentation));
+            .map(|it| (it.name, it.default.to_string(), it.documentation));
+        own.into_iter().chain(settings).collect()
+    }
+
+    /// The same for `--help`.
+    pub fn help() -> String {
+        let lines = Self::list()
+            .into_iter()
+            .map(|(name, default, meaning)| format!("  {name}={default}\n      {meaning}\n"));
         format!(
-            "Settings for --config, with their defaults:\n  {AUTO_CREATE}=true\n      Topics are made when they are first named.\n  \
-             {PARTITIONS}=1\n      Partitions of a topic that names no number.\n  \
-             {FETCH_MAX}={FETCH_MAX_DEFAULT}\n      The largest answer to a Fetch, its first batch excepted.\n{}",
-            String::from_iter(settings)
+            "Settings for --config, with their defaults:\n{}",
+            String::from_iter(lines)
         )
     }
 }

@@ -10,15 +10,15 @@ use bytesize::ByteSize;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 
 use crate::alter::{self, Alter};
-use crate::blocking::Target;
+use crate::blocking::{Failure, Target};
 use crate::chosen::Chosen;
-use crate::cluster::{self, Seat};
+use crate::cluster::{self, Format, Seat};
 use crate::consume::Consume;
 use crate::group::{self, Group};
 use crate::inspect::{self, Inspect};
 use crate::operator::{self, tell};
 use crate::produce::Produce;
-use crate::{broker, check, commands, consume, folder, panics, produce};
+use crate::{broker, check, commands, config_file, consume, folder, panics, produce};
 
 /// A durable log that speaks Kafka's protocol.
 #[derive(Debug, Parser)]
@@ -42,6 +42,13 @@ enum Command {
         seat: Box<Seat>,
         #[command(flatten)]
         serving: Serving,
+    },
+    /// Make a data folder that of a cluster's node; `--config FILE` takes the file of `start`.
+    Format(Format),
+    /// The file for `start --config FILE`.
+    Config {
+        #[command(subcommand)]
+        command: ConfigFile,
     },
     /// Look through a data folder that no broker uses, and change nothing in it: every record is read, and what a
     /// start would cut, set aside or refuse is told.
@@ -76,6 +83,12 @@ enum Command {
     },
 }
 
+#[derive(Debug, Subcommand)]
+enum ConfigFile {
+    /// Print one with every key, its meaning and its default.
+    Default,
+}
+
 #[derive(Args, Debug)]
 struct Dev {
     /// Port to listen on.
@@ -93,9 +106,12 @@ struct Dev {
 
 #[derive(Args, Debug)]
 struct Serving {
-    /// Serve /metrics, /livez and /readyz over HTTP on this port of 127.0.0.1.
+    /// Serve /metrics, /livez and /readyz over HTTP on this port.
     #[arg(long)]
     metrics_port: Option<u16>,
+    /// And on this address.
+    #[arg(long, default_value = "127.0.0.1")]
+    metrics_host: IpAddr,
     /// Data folder.
     #[arg(long, default_value = "./seedlog-data")]
     data: PathBuf,
@@ -112,7 +128,7 @@ struct Serving {
     /// Seconds that a clean stop may take, on a full disk for example, before the process ends without.
     #[arg(long, default_value_t = 25)]
     stop_max_seconds: u32,
-    /// A setting under Kafka's name, as name=value; may be repeated.
+    /// A setting under Kafka's name, as name=value; may be repeated. For `start` also a file: see `seedlog config default`.
     #[arg(long = "config")]
     configs: Vec<String>,
     /// For tests: a disk that takes no more than this.
@@ -163,7 +179,15 @@ enum Topic {
 
 /// Parse the command line and run. Exit codes: 0 ok, and those of [`crate::blocking::Failure`].
 pub fn run() -> ExitCode {
-    let outcome = match Cli::parse().command {
+    let arguments = config_file::arguments(Cli::command).unwrap_or_else(|why| refuse(why));
+    let outcome = match Cli::parse_from(arguments).command {
+        Command::Format(format) => format
+            .run()
+            .map_err(Failure::failed)
+            .and_then(|it| commands::say(&it)),
+        Command::Config {
+            command: ConfigFile::Default,
+        } => commands::say(&config_file::documented(Cli::command())),
         Command::Dev(options) => return serve(|| dev(options)),
         Command::Start { seat, serving } => {
             return serve(|| one(&seat.take(serving.options(0, true))?))
@@ -204,18 +228,22 @@ pub fn run() -> ExitCode {
     }
 }
 
+fn refuse(why: String) -> ! {
+    Cli::command()
+        .error(clap::error::ErrorKind::InvalidValue, why)
+        .exit()
+}
+
 impl Serving {
     /// Those of a lone broker on this port.
     fn options(self, port: u16, must_exist: bool) -> broker::Options {
-        let chosen = Chosen::parse(&self.configs).unwrap_or_else(|why| {
-            Cli::command()
-                .error(clap::error::ErrorKind::InvalidValue, why)
-                .exit()
-        });
+        let chosen = Chosen::parse(&self.configs).unwrap_or_else(|why| refuse(why));
         let loopback = |port| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
         broker::Options {
             listen: loopback(port),
-            metrics: self.metrics_port.map(loopback),
+            metrics: self
+                .metrics_port
+                .map(|port| SocketAddr::new(self.metrics_host, port)),
             data: self.data,
             must_exist,
             cluster: None,

@@ -1,4 +1,4 @@
-//! From the command line to the brokers of a cluster: `start`, and `dev --brokers`.
+//! From the command line to the brokers of a cluster: `format`, `start`, and `dev --brokers`.
 
 use std::fs::File;
 use std::io::Read;
@@ -12,10 +12,10 @@ use seedlog_core::ids::{NodeId, Uuid};
 use sha2::{Digest, Sha256};
 
 use crate::broker::{Membership, Options};
-use crate::folder::{draw_id, stamp_of};
+use crate::folder::{draw_id, stamp_of, Folder};
 use crate::peers::{Identity, Key};
 
-/// Every broker is a voter, and speaks to every other one.
+/// Voters at most: each speaks to every other one.
 pub const BROKERS_MAX: u16 = 15;
 /// Bytes of a cluster key.
 const KEY_MIN: usize = 16;
@@ -46,6 +46,12 @@ impl HostPort {
         found.next().ok_or_else(|| format!("{text}: no address"))
     }
 
+    fn is_unspecified(&self) -> bool {
+        self.host
+            .parse()
+            .is_ok_and(|ip: IpAddr| ip.is_unspecified())
+    }
+
     /// Any other name may lead elsewhere tomorrow.
     fn is_loopback(&self) -> bool {
         self.host == "localhost" || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
@@ -54,10 +60,9 @@ impl HostPort {
 
 fn voter(text: &str) -> Result<(NodeId, HostPort), &'static str> {
     let (id, address) = text.split_once('@').ok_or("it must be ID@HOST:PORT")?;
-    // In a folder's stamp 0 stands for a lone broker.
-    let id = id.parse().ok().filter(|id| *id > 0);
+    let id = id.parse().ok().filter(|id| *id >= 0);
     Ok((
-        NodeId(id.ok_or("an id is a number from 1 on")?),
+        NodeId(id.ok_or("an id is a number from 0 on")?),
         HostPort::parse(address)?,
     ))
 }
@@ -96,9 +101,41 @@ fn bind(address: SocketAddr) -> Result<(Arc<TcpListener>, SocketAddr), String> {
 
 // A doc comment here would be taken for that of the command.
 #[derive(Args, Debug)]
+pub struct Format {
+    /// Data folder: empty, or not there.
+    #[arg(long, default_value = "./seedlog-data")]
+    data: PathBuf,
+    /// This node's id.
+    #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
+    node_id: i32,
+    /// The same on all nodes: an id as Kafka's, or any name.
+    #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]
+    cluster_id: Uuid,
+}
+
+impl Format {
+    /// A folder that is this node's already stays as it is. Returns what the operator is told.
+    pub fn run(&self) -> Result<String, String> {
+        let was = stamp_of(&self.data)?.map_or("is now", |_| "was already");
+        let stamp = Folder::open(
+            &self.data,
+            false,
+            Some((self.cluster_id, NodeId(self.node_id))),
+        )?
+        .stamp;
+        let [cluster, directory] = [stamp.cluster, stamp.directory].map(|it| it.to_base64());
+        Ok(format!(
+            "{} {was} formatted for node {} of cluster {cluster}, with directory id {directory}",
+            self.data.display(),
+            self.node_id
+        ))
+    }
+}
+
+#[derive(Args, Debug)]
 pub struct Seat {
-    /// Which of the voters this broker is.
-    #[arg(long)]
+    /// This node's id. A broker that was alone has 0.
+    #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
     node_id: i32,
     /// Where to listen for clients.
     #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
@@ -109,12 +146,22 @@ pub struct Seat {
     /// Where to listen for the other brokers.
     #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
     peer_listen: HostPort,
-    /// All brokers, this one too, and where they listen for each other. The ids cannot change later.
+    /// Where other nodes find this one, if neither --voters nor --peer-listen says so.
+    #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
+    peer_advertise: Option<HostPort>,
+    /// The nodes that found the cluster, and where they listen for peers; later, whom to ask first. A node that is no
+    /// voter joins as an observer.
     #[arg(long, required = true, value_name = "ID@HOST:PORT,...", value_delimiter = ',', value_parser = voter)]
     voters: Vec<(NodeId, HostPort)>,
-    /// The same on all brokers: an id as Kafka's, or any name.
+    /// The same on all nodes: an id as Kafka's, or any name. A formatted folder knows it.
     #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]
-    cluster_id: Uuid,
+    cluster_id: Option<Uuid>,
+    /// Replicas are spread over racks, and consumers may read from their own.
+    #[arg(long)]
+    rack: Option<String>,
+    /// Hold no replicas of topics. A node that was registered as a broker stays one.
+    #[arg(long)]
+    controller_only: bool,
     /// A file with a secret by which brokers know each other; needed off loopback. It encrypts nothing.
     #[arg(long)]
     cluster_key_file: Option<PathBuf>,
@@ -124,25 +171,22 @@ pub struct Seat {
 }
 
 impl Seat {
-    /// The options of `start`, from those that any broker has.
-    pub fn take(mut self, options: Options) -> Result<Options, String> {
+    /// Who it is among its peers.
+    fn identity(&self, cluster: Uuid) -> Result<Identity, String> {
         let node = NodeId(self.node_id);
-        self.voters.sort_by_key(|(id, _)| *id);
-        if self.voters.windows(2).any(|pair| pair[0].0 == pair[1].0)
-            || self.voters.len() > BROKERS_MAX.into()
+        let mut voters = Vec::from_iter(self.voters.iter().map(|(id, at)| (*id, at.text.clone())));
+        voters.sort();
+        if voters.windows(2).any(|pair| pair[0].0 == pair[1].0) || voters.len() > BROKERS_MAX.into()
         {
             return Err(format!(
                 "--voters names each broker once, and {BROKERS_MAX} at most"
             ));
         }
-        if self.voters.iter().all(|(id, _)| *id != node) {
-            return Err(format!("--node-id {} is not among --voters", node.0));
-        }
         let mut addresses = self
             .voters
             .iter()
             .map(|(_, at)| at)
-            .chain(Some(&self.peer_listen));
+            .chain([&self.peer_listen]);
         let key = match (
             &self.cluster_key_file,
             addresses.find(|at| !at.is_loopback()),
@@ -153,33 +197,49 @@ impl Seat {
                 return Err(format!("{text} is not on loopback: without --cluster-key-file anybody could speak as a broker"));
             }
         };
-        let HostPort { host, port, .. } = self.advertise.unwrap_or(self.listen.clone());
-        if host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
-            return Err(format!("clients cannot be sent to {host}: --advertise HOST:PORT says where they find this broker"));
+        let named = self.voters.iter().find(|it| it.0 == node).map(|it| &it.1);
+        let own = self
+            .peer_advertise
+            .as_ref()
+            .or(named)
+            .unwrap_or(&self.peer_listen);
+        let address = own.text.clone();
+        if own.is_unspecified() || own.port == 0 {
+            return Err(format!("peers cannot be sent to {address}: --peer-advertise HOST:PORT says where they find this node"));
         }
-        if !self.format_if_empty && stamp_of(&options.data)?.is_none() {
+        Ok(Identity {
+            node,
+            cluster,
+            address,
+            voters,
+            key,
+        })
+    }
+
+    /// The options of `start`, from those that any broker has.
+    pub fn take(self, options: Options) -> Result<Options, String> {
+        let stamped = stamp_of(&options.data)?.map(|it| it.cluster);
+        let me = self.identity(self.cluster_id.or(stamped).unwrap_or_default())?;
+        let advertised = self.advertise.unwrap_or(self.listen.clone());
+        if advertised.is_unspecified() {
+            return Err(format!("clients cannot be sent to {}: --advertise HOST:PORT says where they find this broker", advertised.host));
+        }
+        if stamped.is_none() && !(self.format_if_empty && self.cluster_id.is_some()) {
             return Err(format!(
-                "{}: no broker's data is in it; is its disk mounted? With --format-if-empty a new replica begins here",
+                "{}: no broker's data is in it; is its disk mounted? After `seedlog format`, or with --format-if-empty and \
+                 --cluster-id, a new replica begins here",
                 options.data.display()
             ));
         }
-        let voters = self
-            .voters
-            .into_iter()
-            .map(|(id, at)| (id, at.text))
-            .collect();
         Ok(Options {
             listen: self.listen.resolve()?,
             must_exist: !self.format_if_empty,
             cluster: Some(Membership {
-                me: Identity {
-                    node,
-                    cluster: self.cluster_id,
-                    voters,
-                    key,
-                },
+                me,
                 listener: bind(self.peer_listen.resolve()?)?.0,
-                advertised: (host, port),
+                advertised: (advertised.host, advertised.port),
+                rack: self.rack,
+                is_broker: !self.controller_only,
                 in_process: 1,
             }),
             ..options
@@ -200,7 +260,7 @@ fn above(address: SocketAddr, by: u16) -> Result<SocketAddr, String> {
 pub fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, String> {
     let name = options.data.display();
     if stamp_of(&options.data)?.is_some() {
-        return Err(format!("{name}: it is one broker's folder, which cannot become a cluster; --data names another"));
+        return Err(format!("{name}: it is one broker's folder, which `dev` makes no cluster of; --data names another"));
     }
     let folder = |id: u16| options.data.join(format!("broker-{id}"));
     let (mut cluster, mut voters, mut listeners) = (None, Vec::new(), Vec::new());
@@ -220,11 +280,14 @@ pub fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, S
                 me: Identity {
                     node: NodeId(id.into()),
                     cluster,
+                    address: voters[usize::from(id) - 1].1.clone(),
                     voters: voters.clone(),
                     key: key.clone(),
                 },
                 listener,
                 advertised: (options.listen.ip().to_string(), 0),
+                rack: None,
+                is_broker: true,
                 in_process: brokers,
             }),
             ..options.clone()

@@ -227,7 +227,8 @@ impl Folder {
         let lock = lock(path)?;
         let stamp = match read_stamp(path)? {
             Some((stamp, bad)) => {
-                if stamp.owner() != owner {
+                // A lone broker may go on as node 0 of a cluster.
+                if stamp.owner() != owner && owner != Some((stamp.cluster, stamp.node)) {
                     let (found, wanted) = (named(stamp.owner()), named(owner));
                     return Err(format!(
                         "{name}: it belongs to {found}, not to {wanted}; it is left untouched"

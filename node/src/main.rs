@@ -9,6 +9,7 @@ mod chosen;
 mod cli;
 mod cluster;
 mod commands;
+mod config_file;
 mod consume;
 mod disk;
 mod event;

@@ -15,9 +15,15 @@ pub fn level(note: &Note) -> Level {
         | Note::Retained { .. }
         | Note::Resharding
         | Note::Controller { .. }
+        | Note::PeerAddress { .. }
+        | Note::Voters(_)
+        | Note::HandedOver
+        | Note::Stalled(None)
         | Note::TornTail { .. }
         | Note::DiskFullOver => Level::INFO,
         Note::LossyRestart
+        | Note::Restored
+        | Note::Stalled(Some(_))
         | Note::CannotRemove { .. }
         | Note::CannotCompact { .. }
         | Note::Quarantined { .. }
@@ -41,7 +47,13 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         | Note::SegmentRolled
         | Note::Carried
         | Note::Compacted
+        | Note::PeerAddress { .. }
+        | Note::HandedOver
         | Note::Retained { .. } => return None,
+        Note::Voters(nodes) => format!("the voters are {:?}", Vec::from_iter(nodes.iter().map(|it| it.0))),
+        Note::Restored => "this folder is an older copy: the broker is a new replica, and votes again once the others have admitted it".into(),
+        Note::Stalled(Some(shard)) => format!("shard {}, or its disk, stands still: other brokers are to lead", shard.0),
+        Note::Stalled(None) => "all shards go on again".into(),
         Note::LossyRestart => format!(
             "{me}: not stopped cleanly, and a topic had opted out of syncing \
              (flush.messages): its last acknowledged records may be lost"

@@ -62,8 +62,10 @@ pub struct Lanes {
     pub work: crate::work::Jobs,
     /// A shard that is over says how.
     pub halted: UnboundedSender<(ShardId, Halt)>,
-    /// A shard that serves says so.
-    pub ready: UnboundedSender<ShardId>,
+    /// [`Note::Ready`] and [`Note::HandedOver`].
+    pub stages: UnboundedSender<Note>,
+    /// Where the monotonic clock of all shards begins.
+    pub started: StdInstant,
     /// What the data folder's file system holds.
     pub space: Arc<Space>,
 }
@@ -133,7 +135,7 @@ fn reason(why: CloseReason) -> &'static str {
 
 /// Run a shard until it halts.
 pub async fn run(config: Config, seed: [u8; 32], lanes: Lanes) {
-    let started = StdInstant::now();
+    let started = lanes.started;
     let me = config.shard;
     let mut out = Effects::default();
     let shard = Shard::boot(config.clone(), seed, now(started), &mut out);
@@ -344,6 +346,9 @@ impl Loop {
     ) -> Result<(), seedlog_net::server::Close> {
         let mut taken = 0;
         let mut codec = link.codec.borrow_mut();
+        if let Some(image) = self.shard.image() {
+            codec.tell_level(image);
+        }
         while let Some(mut waiting) = codec.waiting() {
             // Only produces run side by side. Another call behind an open one would just wait in the room that is
             // kept for small requests, and a crowd of them would keep out those that can be answered at once.
@@ -435,9 +440,12 @@ impl Loop {
         }
         self.answer(out);
         for note in out.notes.drain(..) {
-            if note == Note::Ready {
+            if let (Note::PeerAddress { node, address }, Some(peers)) = (&note, &self.lanes.peers) {
+                peers.locate(*node, address);
+            }
+            if matches!(note, Note::Ready | Note::HandedOver) {
                 // A broker that is over hears nothing any more.
-                let _ = self.lanes.ready.send(self.me);
+                let _ = self.lanes.stages.send(note.clone());
             }
             if let Some(text) = notes::text(&self.config, &note) {
                 log(notes::level(&note), &format!("{}{text}", self.lanes.label));

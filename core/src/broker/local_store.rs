@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 
 use crate::codec::{Form, Reader, Wire, Writer};
+use crate::contract::peer::VoterSet;
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult};
 use crate::ids::{NodeId, OpId, Uuid};
 use crate::log::journal::PAGE;
@@ -24,7 +25,6 @@ const VERSION: u8 = 1;
 
 schema! {
     /// What the store holds.
-    #[derive(Copy)]
     pub struct Facts {
         /// Starts of this broker so far.
         incarnation: i32;
@@ -36,14 +36,17 @@ schema! {
         vote_epoch: i32;
         /// For whom.
         voted_for: NodeId = NodeId(-1);
-        /// The checksum of its cluster's voters; 0 if it is alone. Older builds have left zeros from here on.
+        /// The checksum of [`crate::config::Config::voters`]; 0 if it is alone. Older builds have left zeros from here on.
         voters: u32;
         /// In a cluster: it votes.
         is_voter: bool;
+        /// The newest voters that it knows.
+        voter_set: VoterSet;
+        /// The metadata had its last registration that it knows of at this offset.
+        registered_at: i64;
     }
 
     /// One copy, between magic and version and the checksum at the end of its page.
-    #[derive(Copy)]
     struct Stored {
         directory: Uuid;
         /// One up with every change.
@@ -118,12 +121,15 @@ impl LocalStore {
 
     /// What it holds; `None` if there is no such file.
     pub fn facts(&self) -> Option<Facts> {
-        self.newest.map(|(stored, _)| stored.facts)
+        self.newest.as_ref().map(|(stored, _)| stored.facts.clone())
     }
 
     /// It holds these from now on.
     pub fn write(&mut self, turn: &mut Turn, facts: Facts) {
-        let sequence = self.newest.map_or(0, |(stored, _)| stored.sequence + 1);
+        let sequence = self
+            .newest
+            .as_ref()
+            .map_or(0, |(stored, _)| stored.sequence + 1);
         let stored = Stored {
             directory: turn.config.directory_id,
             sequence,
@@ -135,7 +141,7 @@ impl LocalStore {
             pieces: vec![stored.encode(); copies],
             sync: file == DRAFT || !turn.has_bug(411),
         };
-        self.requests = match self.newest.replace((stored, 0)) {
+        self.requests = match self.newest.replace((stored.clone(), 0)) {
             // The copy that is believed goes last: the other may be damaged.
             Some((_, page)) => [1 - page, page]
                 .map(|page| write(LOCAL_STORE, page, 1))

@@ -243,6 +243,9 @@ impl Startup {
         if at_home {
             self.phase = Phase::Voting;
             facts.incarnation += 1;
+            // A broker that was alone has been its own quorum.
+            facts.is_voter |= facts.voters == 0 && !turn.config.is_alone();
+            facts.voters = voters_checksum(turn.config);
             if turn.config.is_alone() {
                 (facts.vote_epoch, facts.voted_for) = (facts.vote_epoch + 1, turn.config.node);
             }
@@ -281,13 +284,16 @@ fn voters_checksum(config: &Config) -> u32 {
 /// Why a folder with these facts cannot start with this config.
 fn what_cannot_change(config: &Config, facts: Facts) -> Option<String> {
     let why = match facts.voters {
-        // A majority of other voters need not know what these have committed.
-        0 if !config.is_alone() => {
-            "is that of a broker that is alone, and cannot join a cluster".into()
+        0 if config.is_alone() => return None,
+        // A majority of other voters need not know what this one has committed.
+        0 if config.voters != [config.node] => {
+            "is that of a broker that is alone: it can become a cluster's first voter, with no other in --voters".into()
         }
-        voters if voters != voters_checksum(config) => "is of a cluster with other voters".into(),
+        1.. if config.is_alone() => "is of a cluster".into(),
+        // Once a leader has said who votes, the config only says whom to ask.
+        voters @ 1.. if voters != voters_checksum(config) && facts.voter_set.epoch == 0 => "is of a cluster with other voters".into(),
         // Only what is committed can leave a journal.
-        1.. if facts.home != config.shards => format!(
+        _ if facts.home != config.shards => format!(
             "is of a cluster, and keeps its number of shards: start with --shards {}",
             facts.home
         ),

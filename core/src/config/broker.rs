@@ -10,9 +10,15 @@ use crate::limits::Limits;
 pub struct Config {
     /// This broker.
     pub node: NodeId,
-    /// All brokers of its cluster, this one too, in rising order: each is a voter of the metadata quorum. Empty for a
-    /// broker that is alone. They are fixed at a folder's first start.
+    /// The nodes that found its cluster, if all of them are new; else whom it asks first for the voters of the metadata
+    /// quorum. In rising order; empty for a broker that is alone.
     pub voters: Vec<NodeId>,
+    /// Where other nodes reach this one. Only drivers read it.
+    pub peer_address: String,
+    /// `broker.rack`.
+    pub rack: Option<String>,
+    /// It may hold replicas of topics (`process.roles`).
+    pub is_broker: bool,
     /// The cluster's id, from the data folder's stamp.
     pub cluster_id: Uuid,
     /// This data folder's id, from its stamp.
@@ -54,20 +60,6 @@ impl Config {
     /// It has no peers.
     pub fn is_alone(&self) -> bool {
         self.voters.is_empty()
-    }
-
-    /// All brokers, this one too.
-    pub fn brokers(&self) -> &[NodeId] {
-        if self.is_alone() {
-            std::slice::from_ref(&self.node)
-        } else {
-            &self.voters
-        }
-    }
-
-    /// `default.replication.factor`.
-    pub fn default_replicas(&self) -> usize {
-        self.brokers().len().min(3)
     }
 
     /// The shard of the metadata quorum.
@@ -115,6 +107,9 @@ impl Config {
             data_dir: "/data".into(),
             limits: Limits::DEFAULT,
             voters: Vec::new(),
+            peer_address: String::new(),
+            rack: None,
+            is_broker: true,
             journal_initial_bytes: 1 << 20,
             journal_max_bytes: 4 << 20,
             knobs: Knobs::default(),

@@ -85,6 +85,9 @@ pub enum Input {
     },
     /// The operator asked for a clean stop: flush, answer parked calls, then halt cleanly.
     Shutdown,
+    /// For the quorum's shard in a cluster: a controlled shutdown. Other brokers are to lead what this one does, which
+    /// goes on answering. [`Note::HandedOver`] follows, and [`Input::Shutdown`] is to follow that.
+    HandOver,
     /// Another broker speaks, or seems to: see [`peer::Datagram::receiver`].
     Peer(Box<peer::Datagram>),
     /// For the quorum's shard: this broker's host refuses connections, so its process is most likely gone. It is only

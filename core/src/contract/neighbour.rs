@@ -101,6 +101,11 @@ pub enum NeighbourMessage {
         /// Which.
         partition: PartitionId,
     },
+    /// From the quorum: the metadata that was published is fresh enough to serve reads by until then. All shards of a
+    /// broker have one monotonic clock.
+    Lease(crate::time::Instant),
+    /// To the quorum, for each of those: the journal block that is being written, if one is.
+    Attested(Option<u64>),
     /// From the quorum: all are rehomed; the broker is booted again.
     Reboot,
     /// The broker stops, and this shard owes its clients no answer any more.

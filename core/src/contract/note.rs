@@ -88,6 +88,22 @@ pub enum Note {
         /// The quorum's epoch.
         epoch: i32,
     },
+    /// This node listens for peers there, as far as this one knows.
+    PeerAddress {
+        /// The node.
+        node: crate::ids::NodeId,
+        /// `HOST:PORT`.
+        address: String,
+    },
+    /// These are the voters of the metadata quorum now.
+    Voters(Vec<crate::ids::NodeId>),
+    /// The cluster knows a later start of this node than its folder does: it is a new replica, without a vote until it
+    /// is admitted again.
+    Restored,
+    /// This shard, or its disk, stands still, and the broker asks to be fenced; `None` once all go on again.
+    Stalled(Option<crate::ids::ShardId>),
+    /// After [`super::Input::HandOver`]: it leads nothing any more, or there is nobody to see to that.
+    HandedOver,
     /// A follower cannot go on with its leader's log, or a leader cannot read what a follower lacks.
     CannotReplicate {
         /// The partition's folder, and the reason.

@@ -23,7 +23,7 @@ schema! {
         shard: u16;
     }
 
-    /// Every voter tells every other one how it stands, several times a second and whenever that changes. It is Raft's
+    /// Every node tells every other one how it stands, several times a second and whenever that changes. It is Raft's
     /// heartbeat, vote request and vote, and a broker's registration and heartbeat.
     pub struct Status {
         /// One up with each that this process sends.
@@ -34,7 +34,7 @@ schema! {
         leader: NodeId = NodeId(-1);
         /// Its vote in that epoch. A candidate's is for itself.
         voted_for: NodeId = NodeId(-1);
-        /// It votes: a new folder does not before it is admitted.
+        /// Its votes count, if it is among the voters: those of a new folder do not before it is admitted.
         is_voter: bool;
         /// It would vote for the receiver in the next epoch (pre-vote).
         would_vote: bool;
@@ -46,6 +46,41 @@ schema! {
         applied: i64;
         /// What it wants to be registered as.
         registration: Registration;
+        /// The newest voters that are durable there.
+        voters: VoterSet, tag(0);
+        /// Its monotonic clock, ns; 0 from a build of level 1.
+        sent_at: u64, tag(1);
+        /// Between a leader and its follower: the receiver's last `sent_at` that this answers; else 0.
+        answers: u64, tag(2);
+        /// The high watermark of its metadata log.
+        committed: i64, tag(3);
+        /// How the receiver is registered at `applied`.
+        receiver: Registered, tag(4);
+        /// Where its leader listens for peers, for a receiver that hears none.
+        leader_address: String, tag(5);
+    }
+
+    /// Who elects and commits. Of two sets the one with the higher epoch, and then version, is the newer.
+    pub struct VoterSet {
+        /// The epoch of the last leader that has made it its own; 0 for the founders before there was one.
+        epoch: i32;
+        /// One up with each change.
+        version: i32;
+        /// The folder that has founded the cluster, if it did so alone; else zero.
+        founder: Uuid;
+        /// In rising order.
+        nodes: Vec<NodeId>;
+    }
+
+    /// The last start of a node that the metadata knows.
+    #[derive(Copy)]
+    pub struct Registered {
+        /// Its process; 0 if there is none.
+        incarnation: u64;
+        /// Its data folder.
+        directory: Uuid;
+        /// Its starts on that folder.
+        starts: i32;
     }
 
     /// A broker's process, as it describes itself.
@@ -62,6 +97,16 @@ schema! {
         host: String;
         /// And on which port.
         port: u16;
+        /// The highest feature level of its build.
+        level: i16 = 1, tag(0);
+        /// Its `broker.rack`.
+        rack: Option<String>, tag(1);
+        /// Where it listens for peers.
+        peer_address: String, tag(2);
+        /// It may hold replicas.
+        is_broker: bool = true, tag(3);
+        /// It is to be fenced: it stops, or a shard of it stands still (Kafka's `WantFence`).
+        wants_fence: bool, tag(4);
     }
 
     /// The sender's process ends.

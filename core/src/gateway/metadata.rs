@@ -133,19 +133,21 @@ impl<'a> Cluster<'a> {
 
     /// Those of all brokers.
     pub fn endpoints(&self) -> impl Iterator<Item = Endpoint> + '_ {
-        self.config
-            .brokers()
-            .iter()
-            .filter_map(|it| self.endpoint(*it))
+        self.image
+            .broker_ids(self.config)
+            .into_iter()
+            .filter_map(|it| self.endpoint(it))
     }
 
     /// The broker that administrators are sent to. Any would do.
     pub fn controller(&self) -> NodeId {
-        let controller = self
-            .image
-            .controller()
-            .and_then(|it| self.image.unfenced(it.node));
-        controller.map_or(self.config.node, |it| it.node)
+        let controller = self.image.controller().map(|it| it.node);
+        let mut all = controller
+            .into_iter()
+            .chain([self.config.node])
+            .chain(self.image.members().keys().copied());
+        all.find(|it| self.image.unfenced(*it).is_some_and(|it| it.is_broker))
+            .unwrap_or(self.config.node)
     }
 
     /// Answer Metadata from the image.

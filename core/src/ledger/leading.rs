@@ -70,6 +70,8 @@ pub struct Leading<L: Ledger> {
     bytes: u64,
     /// It is not worth a snapshot before it has twice as many as these.
     snapshot_bytes: u64,
+    /// See [`Ledger::needs_snapshot`].
+    owes_snapshot: bool,
     /// Offsets of a snapshot that is not committed.
     snapshot: Option<(i64, i64)>,
 }
@@ -84,6 +86,7 @@ impl<L: Ledger> Leading<L> {
             clock,
             bytes,
             snapshot_bytes: 0,
+            owes_snapshot: false,
             snapshot: None,
         }
     }
@@ -146,7 +149,8 @@ impl<L: Ledger> Leading<L> {
     /// A snapshot, if the log is worth one. If it is dropped, the next comes a while later.
     pub fn snapshot(&mut self, turn: &Turn) -> Option<Proposal<L>> {
         let least = turn.config.journal_max_bytes / 256;
-        let is_worth = |snapshot_bytes: u64| self.bytes > 2 * snapshot_bytes + least;
+        let is_worth =
+            |snapshot_bytes: u64| self.owes_snapshot || self.bytes > 2 * snapshot_bytes + least;
         if self.snapshot.is_some() || !is_worth(self.snapshot_bytes) {
             return None;
         }
@@ -170,6 +174,8 @@ impl<L: Ledger> Leading<L> {
         let (from, bytes) = (self.fold.end(), proposal.bytes() as u64);
         let (news, decision) = (!proposal.is_snapshot(), proposal.decision);
         let end = from + decision.records.len() as i64;
+        self.owes_snapshot =
+            news && (self.owes_snapshot || decision.records.iter().any(L::needs_snapshot));
         if end > from {
             self.fold
                 .apply((from..).zip(decision.records).collect(), end, news);

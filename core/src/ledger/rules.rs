@@ -79,6 +79,11 @@ pub trait Ledger: Clone + Debug {
         0
     }
 
+    /// A snapshot is to follow this record, however small the log is.
+    fn needs_snapshot(_record: &Self::Record) -> bool {
+        false
+    }
+
     /// Records that fold to this state from nothing, and of which none changes it. They are appended once the log has
     /// doubled, and the log starts with them once they are committed. None where compaction keeps the log small.
     fn snapshot(_hard: &Self::Hard, _turn: &Turn) -> Vec<Self::Record> {

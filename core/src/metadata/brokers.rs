@@ -22,15 +22,40 @@ pub fn changes_in(config: &Config, space: Space) -> usize {
 }
 
 /// What this broker appends first as the controller of an epoch, and the default that a cluster is never without.
-pub fn begin_epoch(config: &Config, image: &Image, epoch: i32) -> Vec<Record> {
+///
+/// The first controller of all enters its `founders`, as they were heard, so that the first topics have replicas on all.
+pub fn begin_epoch<'a>(
+    config: &Config,
+    image: &Image,
+    epoch: i32,
+    founders: impl Iterator<Item = (NodeId, &'a Registration)>,
+) -> Vec<Record> {
     let own = ControllerRecord {
         node: config.node,
         epoch,
     };
     let mut records =
         Vec::from_iter((image.controller() != Some(&own)).then_some(Record::Controller(own)));
+    if image.controller().is_none() {
+        let founders = Vec::from_iter(founders);
+        let level = founders
+            .iter()
+            .map(|(_, it)| it.level)
+            .fold(LEVEL, i16::min);
+        records.extend((level > 1).then_some(Record::Level(LevelRecord { level })));
+        records.extend(founders.into_iter().map(|(node, it)| {
+            Record::Member(at_level(
+                level,
+                MemberRecord {
+                    node,
+                    is_broker: it.is_broker,
+                    ..MemberRecord::default()
+                },
+            ))
+        }));
+    }
     let key = "min.insync.replicas";
-    if config.voters.len() >= 3 && value_of(image.cluster_configs(), key).is_none() {
+    if value_of(image.cluster_configs(), key).is_none() && image.default_replicas(config) >= 3 {
         let mut configs = image.cluster_configs().to_vec();
         configs.push(ConfigEntry {
             key: key.into(),
@@ -43,6 +68,19 @@ pub fn begin_epoch(config: &Config, image: &Image, epoch: i32) -> Vec<Record> {
         }));
     }
     records
+}
+
+/// What a cluster of this feature level can know of a member.
+pub fn at_level(level: i16, member: MemberRecord) -> MemberRecord {
+    match level {
+        1 => MemberRecord {
+            rack: None,
+            peer_address: String::new(),
+            is_broker: true,
+            ..member
+        },
+        _ => member,
+    }
 }
 
 /// This broker's session is over.
@@ -64,34 +102,47 @@ pub fn register(
     (incarnation, wanted, applied): (u64, &Registration, i64),
     most: usize,
 ) -> Vec<Record> {
-    let member = || {
-        Record::Member(MemberRecord {
+    let known = image.members().get(&node);
+    let member = at_level(
+        image.level(),
+        MemberRecord {
             node,
             incarnation,
             shards: wanted.shards,
             host: wanted.host.clone(),
             port: wanted.port,
             fenced_at: -1,
-        })
-    };
-    let known = image.members().get(&node);
+            rack: wanted.rack.clone(),
+            peer_address: wanted.peer_address.clone(),
+            // It may hold replicas until it is unregistered.
+            is_broker: wanted.is_broker || known.is_some_and(|it| it.is_broker),
+        },
+    );
+    if wanted.wants_fence || wanted.level < image.level() {
+        return fence(image, node);
+    }
     if let Some(known) = known.filter(|it| it.incarnation == incarnation) {
-        return Vec::from_iter((0..applied).contains(&known.fenced_at).then(member));
+        return Vec::from_iter(
+            (*known != member && known.fenced_at < applied).then_some(Record::Member(member)),
+        );
     }
     // It has yet to read the log, and its former process serves nobody meanwhile.
     if wanted.replaces != known.map_or(0, |it| it.incarnation) {
         return fence(image, node);
     }
+    // Nothing tells a copy of its folder from within its last life: it is in sync once its leaders have seen that.
+    let records = match image.unfenced(node) {
+        Some(_) => fence(image, node),
+        None => reconcile(turn, image, most),
+    };
+    if !records.is_empty() {
+        return records;
+    }
     // Another folder, or an older copy of the same, holds nothing of what was counted on.
     let before = image.brokers().get(&node).filter(|_| !turn.has_bug(608));
     if before.is_some_and(|it| it.directory != wanted.directory || it.incarnation >= wanted.starts)
     {
-        let mut records = fence(image, node);
-        records.extend(changed(image, most, |state, min_isr| {
-            shrink(state, min_isr, |it| it == node);
-            state.elr.retain(|it| *it != node);
-            elect(turn, image, state);
-        }));
+        let records = changed(image, most, |state, _| state.elr.retain(|it| *it != node));
         if !records.is_empty() {
             return records;
         }
@@ -101,7 +152,7 @@ pub fn register(
         directory: wanted.directory,
         incarnation: wanted.starts,
     };
-    vec![Record::RegisterBroker(start), member()]
+    vec![Record::RegisterBroker(start), Record::Member(member)]
 }
 
 /// Fenced brokers leave ISRs, and partitions that have no leader get one where they can.

@@ -20,6 +20,8 @@ pub const METADATA: PartitionId = PartitionId {
 pub(crate) enum Command {
     /// What a start, or the quorum, has decided about brokers.
     Append(Vec<Record>),
+    /// The same for a client, and its answer.
+    Answer(Vec<Record>, Box<Response>),
     /// A client's request, and what there is room for.
     Admin(Box<Request>, Space),
 }
@@ -68,6 +70,7 @@ impl Ledger for Controller {
         let (turn, mut ids) = (context.turn, draws.split());
         let (records, reply) = match command {
             Command::Append(records) => (records, Response::Nothing),
+            Command::Answer(records, response) => (records, *response),
             Command::Admin(request, space) => {
                 let decision = decide(image, space, turn.config, &request, &mut || ids.uuid());
                 decision.map_or((Vec::new(), Response::Nothing), |it| {
@@ -85,6 +88,11 @@ impl Ledger for Controller {
             replies: vec![(context.ticket, reply)],
             reads,
         }
+    }
+
+    /// After a downgrade the log is to start behind all that the older build cannot read.
+    fn needs_snapshot(record: &Record) -> bool {
+        matches!(record, Record::Level(it) if it.level < super::LEVEL)
     }
 
     fn snapshot(image: &Image, turn: &Turn) -> Vec<Record> {

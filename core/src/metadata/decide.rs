@@ -135,7 +135,13 @@ fn create_topics(
                     records.push(topic_record(config, topic, id, configs.clone()));
                     records.extend(new_partitions(image, config, topic, (id, partitions)));
                 }
-                created(config, topic, id, partitions, of_topic(image, &configs))
+                created(
+                    (image, config),
+                    topic,
+                    id,
+                    partitions,
+                    of_topic(image, &configs),
+                )
             }
             Err((error, text)) => TopicCreated {
                 name: topic.name.clone(),
@@ -164,8 +170,8 @@ fn topic_record(
 }
 
 /// Replicas that each partition of a topic is to have, if that is valid.
-fn factor_of(config: &Config, topic: &NewTopic) -> usize {
-    let named = usize::try_from(topic.replication_factor).unwrap_or(config.default_replicas());
+fn factor_of(image: &Image, config: &Config, topic: &NewTopic) -> usize {
+    let named = usize::try_from(topic.replication_factor).unwrap_or(image.default_replicas(config));
     topic
         .assignments
         .first()
@@ -181,7 +187,13 @@ fn new_partitions(
     let mut assigned = Vec::from_iter(&topic.assignments);
     assigned.sort_by_key(|it| it.index);
     let assigned = Vec::from_iter(assigned.iter().map(|it| &it.brokers[..]));
-    place(image, config, all, factor_of(config, topic), &assigned)
+    place(
+        image,
+        config,
+        all,
+        factor_of(image, config, topic),
+        &assigned,
+    )
 }
 
 /// Replicas that each partition of this topic has.
@@ -201,7 +213,7 @@ fn wanted_partitions(config: &Config, topic: &NewTopic) -> u64 {
 }
 
 fn created(
-    config: &Config,
+    (image, config): (&Image, &Config),
     topic: &NewTopic,
     id: Uuid,
     partitions: u32,
@@ -220,7 +232,7 @@ fn created(
         error: ErrorCode::None,
         error_message: None,
         partitions: partitions as i32,
-        replication_factor: factor_of(config, topic) as i16,
+        replication_factor: factor_of(image, config, topic) as i16,
         configs: Some(configs),
     }
 }
@@ -253,8 +265,8 @@ fn check_new_topic(
     // Configs go before counts (`ReplicationControlManager.createTopics`).
     let configs = check_configs(config, topic)?;
     let partitions = match topic.assignments.is_empty() {
-        true => check_counts(config, topic)?,
-        false => check_assignments(config, topic)?,
+        true => check_counts(image, config, topic)?,
+        false => check_assignments(image, config, topic)?,
     };
     Ok((partitions, configs))
 }
@@ -276,9 +288,9 @@ fn check_configs(config: &Config, topic: &NewTopic) -> Result<Vec<ConfigEntry>, 
 
 /// Partitions, as `ReplicationControlManager.createTopic` judges the counts: a replication factor that
 /// is no count, then the partitions, then whether there are brokers for it.
-fn check_counts(config: &Config, topic: &NewTopic) -> Result<u32, Refusal> {
+fn check_counts(image: &Image, config: &Config, topic: &NewTopic) -> Result<u32, Refusal> {
     let factor = topic.replication_factor;
-    let brokers = match config.brokers().len() {
+    let brokers = match image.broker_ids(config).len() {
         1 => "one broker".into(),
         count => format!("{count} brokers"),
     };
@@ -297,13 +309,13 @@ fn check_counts(config: &Config, topic: &NewTopic) -> Result<u32, Refusal> {
             return Err((ErrorCode::InvalidPartitions, text));
         }
     };
-    match factor_of(config, topic) <= config.brokers().len() {
+    match factor_of(image, config, topic) <= image.broker_ids(config).len() {
         true => Ok(partitions),
         false => bad_factor,
     }
 }
 
-fn check_assignments(config: &Config, topic: &NewTopic) -> Result<u32, Refusal> {
+fn check_assignments(image: &Image, config: &Config, topic: &NewTopic) -> Result<u32, Refusal> {
     let bad = |text: &str| Err((ErrorCode::InvalidReplicaAssignment, text.to_string()));
     if (topic.partitions, topic.replication_factor) != (-1, -1) {
         let text = "a manual assignment needs a partition count and a replication factor of -1";
@@ -317,7 +329,7 @@ fn check_assignments(config: &Config, topic: &NewTopic) -> Result<u32, Refusal> 
     if topic
         .assignments
         .iter()
-        .any(|it| !is_assignment(config, &it.brokers, factor_of(config, topic)))
+        .any(|it| !is_assignment(image, config, &it.brokers, factor_of(image, config, topic)))
     {
         return bad("every partition must have as many brokers of this cluster, each once");
     }
@@ -517,7 +529,7 @@ fn check_growth(
         rows.len() == added as usize
             && rows
                 .iter()
-                .all(|row| is_assignment(config, &row.brokers, factor_in(image, id)))
+                .all(|row| is_assignment(image, config, &row.brokers, factor_in(image, id)))
     };
     if assignment.is_some_and(|rows| !fits(rows)) {
         let text =

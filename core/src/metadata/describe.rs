@@ -96,24 +96,24 @@ fn from(value: &dyn ToString, default: &str) -> (String, i8) {
 }
 
 /// What clients read of a broker, and is the same in all.
-fn of_every_broker(config: &Config) -> [Fixed; 6] {
+fn of_every_broker(image: &Image, config: &Config) -> [Fixed; 6] {
     [
         (
             "process.roles",
             Kind::List,
             from(&"broker,controller", ""),
-            "Every broker is both.",
+            "Every broker can be made a voter.",
         ),
         (
             "default.replication.factor",
             Kind::Int,
-            from(&config.default_replicas(), "1"),
+            from(&image.default_replicas(config), "1"),
             "Replicas of a topic that names no number.",
         ),
         (
             "offsets.topic.replication.factor",
             Kind::Int,
-            from(&config.default_replicas(), "1"),
+            from(&image.default_replicas(config), "1"),
             "Replicas of __consumer_offsets.",
         ),
         (
@@ -202,7 +202,7 @@ fn of_broker(image: &Image, config: &Config) -> Vec<DescribedConfig> {
             it.documentation,
         )
     });
-    let read_only = of_every_broker(config)
+    let read_only = of_every_broker(image, config)
         .into_iter()
         .chain(of_start(config))
         .chain(settings)

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::{
-    ConfigEntry, ConfigsRecord, ControllerRecord, MemberRecord, PartitionState, PartitionsRecord,
-    ProducerIdsRecord, Record, RegisterBrokerRecord, TopicConfig, TopicRecord,
+    ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord, MemberRecord, PartitionState,
+    PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, TopicConfig, TopicRecord,
 };
 use crate::api::{TopicRef, RESOURCE_BROKER, RESOURCE_GROUP};
+use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId, Uuid};
 
@@ -30,6 +31,7 @@ pub struct Image {
     brokers: BTreeMap<NodeId, RegisterBrokerRecord>,
     members: BTreeMap<NodeId, MemberRecord>,
     controller: Option<ControllerRecord>,
+    level: Option<LevelRecord>,
     next_producer_id: i64,
     topics: BTreeMap<Uuid, Topic>,
     names: BTreeMap<String, Uuid>,
@@ -136,6 +138,7 @@ impl Image {
         brokers: BTreeMap::new(),
         members: BTreeMap::new(),
         controller: None,
+        level: None,
         next_producer_id: 0,
         topics: BTreeMap::new(),
         names: BTreeMap::new(),
@@ -164,6 +167,31 @@ impl Image {
     /// That of this broker, unless it is fenced.
     pub fn unfenced(&self, node: NodeId) -> Option<&MemberRecord> {
         self.members.get(&node).filter(|it| it.fenced_at < 0)
+    }
+
+    /// Who may hold replicas, fenced or not, in rising order.
+    pub fn broker_ids(&self, config: &Config) -> Vec<NodeId> {
+        let brokers = self
+            .members
+            .values()
+            .filter(|it| it.is_broker)
+            .map(|it| it.node);
+        brokers
+            .chain(config.is_alone().then_some(config.node))
+            .collect()
+    }
+
+    /// `default.replication.factor`. Where three controllers wait for their brokers, topics wait too.
+    pub fn default_replicas(&self, config: &Config) -> usize {
+        self.broker_ids(config)
+            .len()
+            .max(config.voters.len())
+            .min(3)
+    }
+
+    /// The finalized level of [`super::FEATURE`].
+    pub fn level(&self) -> i16 {
+        self.level.as_ref().map_or(1, |it| it.level)
     }
 
     /// The last controller of a cluster.
@@ -269,6 +297,11 @@ impl Image {
                 Record::Configs(record) => self.set_configs(record),
                 Record::Member(member) => drop(self.members.insert(member.node, member.clone())),
                 Record::Controller(record) => self.controller = Some(record.clone()),
+                Record::Level(record) => self.level = (record.level > 1).then(|| record.clone()),
+                Record::Unregister(record) => {
+                    self.members.remove(&record.node);
+                    self.brokers.remove(&record.node);
+                }
             }
         }
     }
@@ -410,6 +443,7 @@ impl Image {
             .map(Record::RegisterBroker)
             .collect();
         records.extend(self.members.values().cloned().map(Record::Member));
+        records.extend(self.level.clone().map(Record::Level));
         let next = self.next_producer_id;
         records.push(Record::ProducerIds(ProducerIdsRecord { next }));
         let of_groups = self

@@ -34,9 +34,9 @@ pub use image::{fold_name, Image, Topic};
 pub use keys::LISTED_CONFIGS;
 pub(crate) use publisher::Publisher;
 pub use record::{
-    decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, MemberRecord,
-    PartitionState, PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord,
-    RemoveTopicRecord, TopicRecord,
+    decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord,
+    MemberRecord, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
+    RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, UnregisterRecord, FEATURE, LEVEL,
 };
 pub(crate) use space::NAME_MAX;
 pub use space::{check_name as decide_name, partitions_max, Space};

@@ -6,8 +6,16 @@ use crate::config::Config;
 use crate::ids::{NodeId, Uuid};
 
 /// These are so many brokers of the cluster, each once.
-pub(super) fn is_assignment(config: &Config, brokers: &[NodeId], factor: usize) -> bool {
-    let known = config.brokers().iter().filter(|it| brokers.contains(it));
+pub(super) fn is_assignment(
+    image: &Image,
+    config: &Config,
+    brokers: &[NodeId],
+    factor: usize,
+) -> bool {
+    let known = image
+        .broker_ids(config)
+        .into_iter()
+        .filter(|it| brokers.contains(it));
     factor > 0 && brokers.len() == factor && known.count() == factor
 }
 
@@ -30,7 +38,7 @@ pub(super) fn place(
         .map_or(0, |it| it.incarnation);
     let is_up = |node: &NodeId| config.is_alone() || image.unfenced(*node).is_some();
     let (mut brokers, fenced): (Vec<NodeId>, Vec<_>) =
-        config.brokers().iter().partition(|it| is_up(it));
+        image.broker_ids(config).iter().partition(|it| is_up(it));
     brokers.extend(
         fenced
             .into_iter()
@@ -95,8 +103,18 @@ mod tests {
             voters: [1, 2, 3].map(NodeId).into(),
             ..Config::of_tests()
         };
+        let member = |node| {
+            Record::Member(crate::metadata::MemberRecord {
+                node: NodeId(node),
+                is_broker: node < 4,
+                ..Default::default()
+            })
+        };
+        let mut image = Image::default();
+        image.apply(&[1, 2, 3, 4].map(member), 4);
         let fits = |brokers: &[i32]| {
             is_assignment(
+                &image,
                 &config,
                 &Vec::from_iter(brokers.iter().copied().map(NodeId)),
                 2,

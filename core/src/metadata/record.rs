@@ -1,13 +1,19 @@
 //! Metadata records and their bytes: a kind, a version, and the fields of that version.
 //!
 //! To add a field, raise the record's version in the table below and state the field `since` that version, with the
-//! default that older records shall have. They stay readable.
+//! default that older records shall have. They stay readable. A record is written at the lowest version that holds it, and
+//! what a build of a lower [`LEVEL`] cannot read is decided only once the cluster's level allows it.
 
 use bytes::Bytes;
 
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
 use crate::ids::{NodeId, Uuid};
 use crate::schema;
+
+/// The highest level of the feature `seedlog.version` that this build has. docs/formats.md says what each brings.
+pub const LEVEL: i16 = 2;
+/// That feature's name.
+pub const FEATURE: &str = "seedlog.version";
 
 schema! {
     /// A broker has started.
@@ -34,6 +40,24 @@ schema! {
         port: u16;
         /// The offset at which it was fenced, which it must have read to come back; -1 if it is not.
         fenced_at: i64;
+        /// Its `broker.rack`.
+        rack: Option<String>, since(2);
+        /// Where it listens for peers.
+        peer_address: String, since(2);
+        /// It may hold replicas.
+        is_broker: bool = true, since(2);
+    }
+
+    /// The cluster has another feature level (KIP-584). Without this record it has level 1.
+    pub struct LevelRecord {
+        /// See [`LEVEL`].
+        level: i16;
+    }
+
+    /// A node has left the cluster for good.
+    pub struct UnregisterRecord {
+        /// Which.
+        node: NodeId;
     }
 
     /// A broker leads the quorum of a cluster. It is the first record of each epoch (Raft, 5.4.2) and the last of each
@@ -154,20 +178,36 @@ impl PartitionState {
     }
 }
 
+/// The first version that loses nothing of this record.
+fn lowest_version<T: Wire + PartialEq>(record: &T, newest: u8) -> u8 {
+    let holds = |version: &u8| {
+        let mut writer = Writer::new((*version).into(), Form::Stored);
+        record.write(&mut writer);
+        T::read(&mut Reader::new(
+            writer.into_bytes(),
+            (*version).into(),
+            Form::Stored,
+        ))
+        .is_ok_and(|it| it == *record)
+    };
+    (1..newest).find(holds).unwrap_or(newest)
+}
+
 macro_rules! records {
     ($($name:ident($record:ident) = $kind:literal, version($version:literal);)*) => {
         /// One change of the metadata.
         #[derive(Clone, Debug, PartialEq, Hash)]
         pub enum Record {
-            $(#[doc = concat!("Kind ", $kind, ", written at version ", $version, ".")] $name($record),)*
+            $(#[doc = concat!("Kind ", $kind, ", up to version ", $version, ".")] $name($record),)*
         }
 
         impl Record {
             fn write(&self, writer: &mut Writer) {
                 match self {$(
                     Record::$name(record) => {
-                        writer.raw(&[$kind, $version]);
-                        writer.switch($version, Form::Stored);
+                        let version = lowest_version(record, $version);
+                        writer.raw(&[$kind, version]);
+                        writer.switch(version.into(), Form::Stored);
                         record.write(writer);
                     }
                 )*}
@@ -192,8 +232,31 @@ records! {
     Partitions(PartitionsRecord) = 4, version(1);
     RemoveTopic(RemoveTopicRecord) = 5, version(1);
     Configs(ConfigsRecord) = 6, version(1);
-    Member(MemberRecord) = 7, version(1);
+    Member(MemberRecord) = 7, version(2);
     Controller(ControllerRecord) = 8, version(1);
+    Level(LevelRecord) = 9, version(1);
+    Unregister(UnregisterRecord) = 10, version(1);
+}
+
+impl Record {
+    /// The lowest feature level whose builds read it.
+    pub fn level(&self) -> i16 {
+        let configs = match self {
+            Record::Topic(it) => &it.configs[..],
+            Record::Configs(it) => &it.configs,
+            _ => &[],
+        };
+        match encode_records(std::slice::from_ref(self))[..] {
+            [..=8, 1, ..]
+                if configs
+                    .iter()
+                    .all(|it| !it.key.contains(".replication.throttled.")) =>
+            {
+                1
+            }
+            _ => 2,
+        }
+    }
 }
 
 /// The bytes of records that take effect together.

@@ -44,7 +44,7 @@ pub fn partitions_max(config: &Config) -> u64 {
 
 /// Bytes of a partition's record at most.
 pub(super) fn partitions_bytes(config: &Config) -> u64 {
-    PARTITIONS_BYTES + 8 * config.voters.len() as u64
+    PARTITIONS_BYTES + 8 * config.voters.len().max(3) as u64
 }
 
 /// What a request may still add, over all its topics.

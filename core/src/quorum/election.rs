@@ -1,6 +1,6 @@
 //! Who leads the metadata log: Raft's election, with pre-vote and check-quorum (Ongaro's thesis, 3.4, 6.2 and 9.6).
 //!
-//! There are no requests and responses. Each voter tells each other one its whole [`Status`] again and again, and all
+//! There are no requests and responses. Each node tells each other one its whole [`Status`] again and again, and all
 //! rules are about the last one heard, so a datagram that is lost or repeated needs no care.
 //!
 //! | from | when | to |
@@ -12,14 +12,19 @@
 //! | prospective | most voters would vote for it | candidate, in the next epoch |
 //! | candidate | most have | leader |
 //! | candidate, waiting | an election timeout has passed | prospective |
-//! | leader | most do not follow it | prospective |
+//! | leader | most do not follow it, or it is no voter any more | prospective |
 //!
 //! An empty folder may be one that has voted before it was wiped. So it is no voter until every other one says that it
 //! has never seen an epoch, or until the others have committed its registration without it ([`Election::admit`]).
+//! The same holds for a folder of which another node knows a later start.
+//!
+//! Who the voters are is not in the log, but beside the vote, and a node takes any newer set that it hears (Schultz and
+//! others, "Design and Analysis of a Logless Dynamic Reconfiguration Protocol", 2021). A vote comes with its voter's set,
+//! so a candidate counts by one that is at least as new as those of all who elect it. `voters.rs` changes it.
 
 use std::collections::BTreeMap;
 
-use crate::contract::peer::{Address, Registration, Status};
+use crate::contract::peer::{Address, Status, VoterSet};
 use crate::ids::NodeId;
 use crate::seed::Stream;
 use crate::time::Instant;
@@ -32,17 +37,26 @@ const FRESH_MS: u64 = 3 * STATUS_MS;
 /// A leader may be silent, and an election take, so long, ms.
 const ELECTION_MS: u64 = 1_000;
 /// A broker that has not followed the controller for so long is fenced, ms.
-const SESSION_MS: u64 = 1_500;
+pub const SESSION_MS: u64 = 1_500;
 /// Voters stand so long after each other, in the order of their ids, ms: time enough for a vote to become durable.
 const STAGGER_MS: u64 = 60;
 
 /// What must be durable before anybody hears of it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Vote {
     pub epoch: i32,
     pub voted_for: NodeId,
-    /// It votes, and its copy of the log counts.
+    /// Its votes and its copy of the log count, if it is among the voters.
     pub is_voter: bool,
+    pub voters: VoterSet,
+}
+
+impl Vote {
+    /// It may be told, where that is `durable`. The voters that are told are the durable ones, so nothing waits for them.
+    pub fn rests_on(&self, durable: &Vote) -> bool {
+        (self.epoch, self.voted_for, self.is_voter)
+            == (durable.epoch, durable.voted_for, durable.is_voter)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,8 +114,8 @@ impl Election {
         election
     }
 
-    pub fn vote(&self) -> Vote {
-        self.vote
+    pub fn vote(&self) -> &Vote {
+        &self.vote
     }
 
     /// The leader of its epoch, while it hears one.
@@ -127,6 +141,27 @@ impl Election {
     /// is in that log, or can win no election any more.
     pub fn admit(&mut self) {
         self.vote.is_voter = true;
+    }
+
+    /// Its folder is an older copy, and has forgotten promises.
+    pub fn expel(&mut self) {
+        self.vote.is_voter = false;
+    }
+
+    /// For a leader: these are the voters from now on.
+    pub fn change_voters(&mut self, nodes: Vec<NodeId>) {
+        self.vote.voters.version += 1;
+        self.vote.voters.nodes = nodes;
+    }
+
+    /// For a leader: most of its voters have that set durably and in its epoch, so no older one elects anybody any more.
+    pub fn are_voters_committed(&self, turn: &Turn, durable: &Vote) -> bool {
+        *durable == self.vote
+            && self.most(turn, SESSION_MS, |it| it.status.voters == self.vote.voters)
+    }
+
+    fn counts_itself(&self) -> bool {
+        self.vote.is_voter && self.vote.voters.nodes.contains(&self.me.node)
     }
 
     /// Keep this status, unless a newer one is known. [`Election::advance`] acts on it.
@@ -173,7 +208,11 @@ impl Election {
     }
 
     fn prospective(&mut self, turn: &Turn) -> Role {
-        let rank = turn.config.voters.partition_point(|it| *it < self.me.node) as u64;
+        let rank = self
+            .vote
+            .voters
+            .nodes
+            .partition_point(|it| *it < self.me.node) as u64;
         let wait = rank * STAGGER_MS + self.draws.number() % (STAGGER_MS / 2);
         Role::Prospective {
             from: turn.now.mono.plus_millis(wait),
@@ -197,11 +236,16 @@ impl Election {
 
     /// Those of whom this holds are, with this one, most voters.
     fn most(&self, turn: &Turn, millis: u64, agrees: impl Fn(&Peer) -> bool) -> bool {
-        let count = 1 + self
-            .heard(turn, millis)
-            .filter(|it| it.status.is_voter && agrees(it))
-            .count();
-        2 * count + usize::from(turn.has_bug(600)) * 2 > turn.config.voters.len()
+        let voters = &self.vote.voters.nodes;
+        let counts = |it: &Peer| {
+            it.status.is_voter && (voters.contains(&it.address.node) || turn.has_bug(630))
+        };
+        let count = usize::from(self.counts_itself())
+            + self
+                .heard(turn, millis)
+                .filter(|it| counts(it) && agrees(it))
+                .count();
+        2 * count + usize::from(turn.has_bug(600)) * 2 > voters.len()
     }
 
     /// Its log is at least as far as this one's (Raft, 5.4.1).
@@ -214,8 +258,8 @@ impl Election {
     }
 
     /// Act on what was heard and on the time. `log` is the last epoch and the end of its own; `durable` what the local
-    /// store holds, unless that is being written.
-    pub fn advance(&mut self, turn: &Turn, log: (i32, i64), durable: Option<Vote>) {
+    /// store holds for sure.
+    pub fn advance(&mut self, turn: &Turn, log: (i32, i64), durable: &Vote) {
         if !within(
             Some(std::mem::replace(&mut self.looked_at, turn.now.mono)),
             FRESH_MS,
@@ -230,8 +274,25 @@ impl Election {
                 until: self.timeout(turn),
             };
         }
+        let age = |it: &VoterSet| (it.epoch, it.version);
+        let newest = self
+            .peers
+            .values()
+            .map(|it| &it.status.voters)
+            .max_by_key(|it| age(it));
+        let is_deaf = turn.has_bug(631) && self.leader().is_none();
+        if let Some(newest) = newest.filter(|it| age(it) > age(&self.vote.voters) && !is_deaf) {
+            self.vote.voters = newest.clone();
+        }
+        // A build of level 1 names no founders, and meets only nodes that have its own.
+        let founders = &self.vote.voters.nodes;
+        let agrees = |it: &&Peer| {
+            founders.contains(&it.address.node)
+                && (it.status.voters.nodes == *founders || it.status.sent_at == 0)
+        };
         let all_are_new = self.vote.epoch == 0
-            && 1 + self.heard(turn, SESSION_MS).count() == turn.config.voters.len();
+            && founders.contains(&self.me.node)
+            && 1 + self.heard(turn, SESSION_MS).filter(agrees).count() == founders.len();
         self.vote.is_voter |= all_are_new || turn.has_bug(603);
         let leader = self
             .heard(turn, ELECTION_MS)
@@ -247,11 +308,12 @@ impl Election {
         if let Some(candidate) = candidate.map(|it| it.address.node).filter(|_| is_free) {
             self.vote.voted_for = candidate;
         }
-        self.role = self.next_role(turn, durable == Some(self.vote));
+        self.role = self.next_role(turn, durable);
     }
 
     /// Where no other leader is heard.
-    fn next_role(&mut self, turn: &Turn, is_durable: bool) -> Role {
+    fn next_role(&mut self, turn: &Turn, durable: &Vote) -> Role {
+        let is_durable = *durable == self.vote;
         let (now, me) = (turn.now.mono, self.me.node);
         match self.role {
             // The time that its own disk takes is not the election's.
@@ -261,9 +323,16 @@ impl Election {
             Role::Waiting { .. } if !is_durable => Role::Waiting {
                 until: self.timeout(turn),
             },
+            // Voters of its own epoch are those of another leader, who may have made a majority of its supporters.
             Role::Candidate { .. }
-                if self.most(turn, SESSION_MS, |it| it.status.voted_for == me) =>
+                if self.counts_itself()
+                    && (self.vote.voters.epoch < self.vote.epoch || turn.has_bug(632))
+                    && self.most(turn, SESSION_MS, |it| it.status.voted_for == me) =>
             {
+                // A change that an earlier leader has begun, and this one does not know, is now the older one.
+                if !turn.has_bug(633) || self.vote.voters.epoch == 0 {
+                    self.vote.voters.epoch = self.vote.epoch;
+                }
                 Role::Leader { since: now }
             }
             Role::Candidate { until } | Role::Waiting { until } if until <= now => {
@@ -272,7 +341,7 @@ impl Election {
             Role::Follower { .. } => self.prospective(turn),
             Role::Prospective { from }
                 if from <= now
-                    && self.vote.is_voter
+                    && self.counts_itself()
                     && self.most(turn, FRESH_MS, |it| it.status.would_vote) =>
             {
                 (self.vote.epoch, self.vote.voted_for) = (self.vote.epoch.saturating_add(1), me);
@@ -294,6 +363,12 @@ impl Election {
                     && !self.most(turn, SESSION_MS, |it| {
                         within(it.followed_at, SESSION_MS, turn)
                     }) =>
+            {
+                self.prospective(turn)
+            }
+            Role::Leader { .. }
+                if !self.vote.is_voter
+                    || (!self.counts_itself() && self.are_voters_committed(turn, durable)) =>
             {
                 self.prospective(turn)
             }
@@ -325,17 +400,45 @@ impl Election {
         }
     }
 
-    /// For a leader: the process of this broker that follows it now, and the offset that it has applied.
-    pub fn follower(&self, turn: &Turn, node: NodeId) -> Option<(u64, &Registration, i64)> {
+    /// What each node has said last, and when; no time if it is gone.
+    pub fn statuses(&self) -> impl Iterator<Item = (NodeId, &Status, Option<Instant>)> {
+        self.peers
+            .iter()
+            .map(|(node, it)| (*node, &it.status, it.heard_at))
+    }
+
+    /// What this one has.
+    pub fn status_of(&self, node: NodeId) -> Option<&Status> {
+        self.peers.get(&node).map(|it| &it.status)
+    }
+
+    /// For a leader: the process of this broker that follows it now, and what it says.
+    pub fn follower(&self, turn: &Turn, node: NodeId) -> Option<(u64, &Status)> {
         let peer = self
             .peers
             .get(&node)
             .filter(|it| it.followed_at == it.heard_at && within(it.heard_at, FRESH_MS, turn))?;
-        Some((
-            peer.address.incarnation,
-            &peer.status.registration,
-            peer.status.applied,
-        ))
+        Some((peer.address.incarnation, &peer.status))
+    }
+
+    /// When it sent the last status that its leader has answered, or most voters if it leads.
+    pub fn answered_at(&self, turn: &Turn) -> Option<Instant> {
+        let of = |it: &Peer| match (it.status.sent_at, it.status.answers) {
+            (0, _) => it.heard_at,
+            (_, answers) => (answers > 0).then_some(Instant(answers).min(turn.now.mono)),
+        };
+        let leader = self.leader()?.node;
+        if leader != self.me.node {
+            return of(self.peers.get(&leader)?);
+        }
+        let times = self.peers.values().filter_map(of).chain([turn.now.mono]);
+        times
+            .filter(|at| {
+                self.most(turn, SESSION_MS, |it| {
+                    it.status.leader == leader && of(it) >= Some(*at)
+                })
+            })
+            .max()
     }
 
     /// For a leader: this broker's session is over. One that was heard has the time to learn of a new leader, and after

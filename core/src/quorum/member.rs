@@ -1,51 +1,85 @@
 //! The quorum's door: what it hears and tells, and what its leader has the controller decide.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::election::{Election, Vote, STATUS_MS};
-use super::forwarding::{Incoming, Outgoing};
+use super::controlling::Controlling;
+use super::election::{Election, Vote, SESSION_MS, STATUS_MS};
+use super::forwarding::Outgoing;
+use super::lease::Lease;
+use super::view::View;
 use crate::api::{Request, Response};
 use crate::asks::CallOf;
 use crate::broker::Facts;
 use crate::contract::peer::*;
 use crate::contract::Note;
-use crate::ids::{NodeId, PartitionId};
-use crate::log::Log;
-use crate::metadata::{brokers, Command, Image, Record, Space};
-use crate::partition::{CommitRule, Leadership};
+use crate::ids::{NodeId, ShardId, Uuid};
+use crate::metadata::{Command, Image, Space, LEVEL};
+use crate::partition::{CommitRule, Leadership, Replica};
 use crate::replication::Standing;
 use crate::seed::Stream;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-fn vote_of(facts: Facts) -> Vote {
+/// A controlled shutdown waits no longer for the controller, ms.
+const HAND_OVER_MS: u64 = 2_000;
+
+fn vote_of(turn: &Turn, facts: &Facts) -> Vote {
+    let config = turn.config;
+    let founders = || VoterSet {
+        founder: if config.voters == [config.node] {
+            config.directory_id
+        } else {
+            Uuid::ZERO
+        },
+        nodes: config.voters.clone(),
+        ..VoterSet::default()
+    };
     Vote {
         epoch: facts.vote_epoch,
         voted_for: facts.voted_for,
         is_voter: facts.is_voter,
+        voters: if facts.voter_set.epoch == 0 {
+            founders()
+        } else {
+            facts.voter_set.clone()
+        },
     }
 }
 
-/// One broker's part in the metadata quorum.
+/// How far a stop is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Serving,
+    HandingOver { until: Instant },
+    HandedOver,
+    Left,
+}
+
+/// One node's part in the metadata quorum, as a voter or an observer.
 #[derive(Clone, Debug)]
 pub struct Member {
     election: Election,
-    /// As far as its vote is durable.
+    /// What the local store holds for sure, and what follows from that.
+    durable: Vote,
     standing: Standing,
     registration: Registration,
+    /// Offsets of the metadata: applied here, and known to be committed.
     applied: i64,
-    is_registered: bool,
-    has_left: bool,
-    /// What each voter was last told of the election, and when all are told again.
+    committed: i64,
+    /// See [`Facts::registered_at`].
+    registered_at: i64,
+    /// All nodes at `applied`.
+    registered: BTreeMap<NodeId, Registered>,
+    /// What the driver was told of them.
+    addresses: BTreeMap<NodeId, String>,
+    stage: Stage,
+    /// What each node was last told of the election, and when all are told again.
     told: BTreeMap<NodeId, (Address, Status)>,
     tell_at: Instant,
     sequence: u64,
+    lease: Lease,
     outgoing: Outgoing,
-    incoming: Incoming,
-    /// What leaders have proposed to this controller.
-    isr_changes: BTreeMap<PartitionId, (NodeId, IsrChange)>,
-    /// No broker was fenced or has come back since all partitions were looked at.
-    is_reconciled: bool,
+    controlling: Controlling,
 }
 
 impl Member {
@@ -58,17 +92,19 @@ impl Member {
             shard: QUORUM_SHARD,
         };
         let (host, port) = config.advertised.clone().unwrap_or_default();
-        let mut vote = vote_of(facts);
+        let mut vote = vote_of(turn, &facts);
         if turn.has_bug(604) {
             vote.voted_for = NodeId::NONE;
         }
         Member {
             election: Election::new(turn, me, vote, draws),
+            durable: vote_of(turn, &facts),
             standing: Standing {
                 me,
                 epoch: -1,
                 leader: None,
                 counts: false,
+                voters_version: 0,
             },
             registration: Registration {
                 directory: config.directory_id,
@@ -77,18 +113,34 @@ impl Member {
                 shards: config.shards,
                 host,
                 port,
+                level: LEVEL,
+                rack: config.rack.clone(),
+                peer_address: config.peer_address.clone(),
+                is_broker: config.is_broker,
+                wants_fence: false,
             },
             applied: 0,
-            is_registered: false,
-            has_left: false,
+            committed: 0,
+            registered_at: facts.registered_at,
+            registered: BTreeMap::new(),
+            addresses: BTreeMap::new(),
+            stage: Stage::Serving,
             told: BTreeMap::new(),
             tell_at: turn.now.mono,
             sequence: 0,
+            lease: Lease::default(),
             outgoing: Outgoing::default(),
-            incoming: Incoming::default(),
-            isr_changes: BTreeMap::new(),
-            is_reconciled: false,
+            controlling: Controlling::default(),
         }
+    }
+
+    /// The voters, as they are durable here.
+    pub fn voters(&self) -> &VoterSet {
+        &self.durable.voters
+    }
+
+    fn is_registered(&self) -> bool {
+        self.registration.replaces == self.standing.me.incarnation
     }
 
     fn leads(&self) -> bool {
@@ -96,26 +148,102 @@ impl Member {
     }
 
     /// Any datagram that is not of replication.
-    pub fn hear(&mut self, turn: &Turn, Datagram { from, to, message }: Datagram) {
+    ///
+    /// # Errors
+    /// Why the broker cannot go on.
+    pub fn hear(
+        &mut self,
+        turn: &mut Turn,
+        Datagram { from, to, message }: Datagram,
+    ) -> Result<(), String> {
         match message {
-            _ if !turn.config.voters.contains(&from.node) => {}
             PeerMessage::Status(status) if from.node != turn.config.node => {
-                self.election.hear(turn, (from, to), status)
+                return self.hear_status(turn, (from, to), status)
             }
             PeerMessage::Leaving(it) => self.election.lose(from, it.sequence),
             PeerMessage::Request(it) if self.leads() && it.epoch == self.standing.epoch => {
-                self.incoming.hear(from, it)
+                self.controlling.asked(from, it)
             }
             PeerMessage::Response(it) if to == self.standing.me => self.outgoing.answered(&it),
-            PeerMessage::AlterIsr(it) if self.leads() => self
-                .isr_changes
-                .extend(it.changes.iter().map(|it| (it.id, (from.node, *it)))),
+            PeerMessage::AlterIsr(it) if self.leads() => self.controlling.proposed(from.node, &it),
             PeerMessage::Status(_)
             | PeerMessage::Request(_)
             | PeerMessage::Response(_)
             | PeerMessage::AlterIsr(_)
             | PeerMessage::Pull(_)
             | PeerMessage::Pulled(_) => {}
+        }
+        Ok(())
+    }
+
+    fn hear_status(
+        &mut self,
+        turn: &mut Turn,
+        (from, to): (Address, Address),
+        status: Status,
+    ) -> Result<(), String> {
+        let (me, vote, known) = (self.standing.me, self.election.vote(), status.receiver);
+        let has_founded = vote.voters.epoch > 0 || vote.voters.nodes == [me.node];
+        if has_founded && status.voters.epoch > 0 && status.voters.founder != vote.voters.founder {
+            return match vote.voters.nodes == [me.node] && known.incarnation != 0 {
+                true => Err(format!("this folder has founded a cluster of its own, and node {} is of an older one with that id: start with an empty folder, and name its voters in --voters", from.node.0)),
+                false => Ok(()),
+            };
+        }
+        let is_later = status.applied >= self.registered_at
+            && ![0, me.incarnation].contains(&known.incarnation)
+            && (known.directory != self.registration.directory
+                || known.starts >= self.registration.starts);
+        if is_later && vote.is_voter && !self.is_registered() && !turn.has_bug(634) {
+            self.election.expel();
+            turn.out.notes.push(Note::Restored);
+        }
+        self.locate(turn, status.leader, &status.leader_address);
+        self.election.hear(turn, (from, to), status);
+        Ok(())
+    }
+
+    /// The driver is to know where this node listens.
+    fn locate(&mut self, turn: &mut Turn, node: NodeId, address: &String) {
+        if !address.is_empty()
+            && node != turn.config.node
+            && self.addresses.get(&node) != Some(address)
+        {
+            self.addresses.insert(node, address.clone());
+            turn.out.notes.push(Note::PeerAddress {
+                node,
+                address: address.clone(),
+            });
+        }
+    }
+
+    /// See [`crate::contract::NeighbourMessage::Attested`].
+    pub fn attested(&mut self, shard: ShardId, writing: Option<u64>) {
+        self.lease.attested(shard, writing);
+    }
+
+    /// See [`crate::contract::Input::HandOver`].
+    pub fn hand_over(&mut self, turn: &Turn) {
+        if self.stage == Stage::Serving {
+            self.stage = Stage::HandingOver {
+                until: turn.now.mono.plus_millis(HAND_OVER_MS),
+            };
+        }
+    }
+
+    /// Say so, once there is nothing more to wait for.
+    fn finish_handing_over(&mut self, turn: &mut Turn) {
+        let Stage::HandingOver { until } = self.stage else {
+            return;
+        };
+        let mut ranges = turn.image.topics().values().flat_map(|it| it.ranges());
+        let is_decided = self.election.answered_at(turn).is_some();
+        if until <= turn.now.mono
+            || !is_decided
+            || ranges.all(|it| !it.state.isr.contains(&turn.config.node))
+        {
+            self.stage = Stage::HandedOver;
+            turn.out.notes.push(Note::HandedOver);
         }
     }
 
@@ -126,7 +254,7 @@ impl Member {
 
     /// The broker stops: the others need not wait for its silence.
     pub fn leave(&mut self, turn: &mut Turn) {
-        self.has_left = true;
+        self.stage = Stage::Left;
         for (to, _) in std::mem::take(&mut self.told).into_values() {
             turn.send(
                 self.standing.me,
@@ -143,93 +271,183 @@ impl Member {
     pub fn advance(
         &mut self,
         turn: &mut Turn,
-        log: &Log,
+        replica: &Replica,
         stored: Option<Facts>,
     ) -> (Option<Facts>, Option<Standing>) {
-        let (log, durable) = ((log.last_epoch(), log.end()), stored.map(vote_of));
-        if !self.has_left {
-            self.election.advance(turn, log, durable);
+        if let Some(durable) = stored.as_ref().map(|it| vote_of(turn, it)) {
+            if durable.voters.nodes != self.durable.voters.nodes {
+                turn.out
+                    .notes
+                    .push(Note::Voters(durable.voters.nodes.clone()));
+            }
+            self.durable = durable;
         }
+        let (before, mut may_act) = (self.standing, false);
+        if self.stage != Stage::Left {
+            let log = (replica.log().last_epoch(), replica.log().end());
+            self.committed = replica.high_watermark();
+            self.controlling
+                .change_voters(turn, &mut self.election, &self.durable, self.committed);
+            self.election.advance(turn, log, &self.durable);
+            let grants = self.renew_lease(turn, replica);
+            let wants_fence = self.stage != Stage::Serving || self.lease.is_stalled();
+            let is_due = std::mem::replace(&mut self.registration.wants_fence, wants_fence)
+                != wants_fence
+                || self.tell_at <= turn.now.mono;
+            if is_due {
+                self.tell_at = turn.now.mono.plus_millis(STATUS_MS);
+            }
+            may_act = self.election.vote().rests_on(&self.durable) || turn.has_bug(605);
+            if may_act {
+                self.tell(turn, log, is_due, grants);
+            }
+        }
+        self.stand(turn, may_act);
         let vote = self.election.vote();
-        let may_act = (durable == Some(vote) || turn.has_bug(605)) && !self.has_left;
-        let is_due = self.tell_at <= turn.now.mono;
-        if is_due {
-            self.tell_at = turn.now.mono.plus_millis(STATUS_MS);
-        }
-        if may_act {
-            self.tell(turn, log, is_due);
-        }
-        let before = self.standing;
+        let is_stored =
+            |it: &Facts| *vote == self.durable && it.registered_at == self.registered_at;
+        let wanted = stored.filter(|it| !is_stored(it)).map(|it| Facts {
+            vote_epoch: vote.epoch,
+            voted_for: vote.voted_for,
+            is_voter: vote.is_voter,
+            voter_set: vote.voters.clone(),
+            registered_at: self.registered_at,
+            ..it
+        });
+        (wanted, Some(self.standing).filter(|it| *it != before))
+    }
+
+    /// It leads or follows anew only once its vote is durable.
+    fn stand(&mut self, turn: &mut Turn, may_act: bool) {
+        let (before, vote, has_left) = (
+            self.standing,
+            self.election.vote(),
+            self.stage == Stage::Left,
+        );
         let leader = self.election.leader().filter(|it| {
-            may_act || (!self.has_left && (before.leader, before.epoch) == (Some(*it), vote.epoch))
+            may_act || (!has_left && (before.leader, before.epoch) == (Some(*it), vote.epoch))
         });
         self.standing = Standing {
+            me: before.me,
             epoch: vote.epoch,
             leader,
             counts: vote.is_voter || turn.has_bug(606),
-            ..before
+            voters_version: self.durable.voters.version,
         };
         if leader != before.leader {
             turn.out
                 .notes
-                .extend((!self.has_left).then_some(Note::Controller {
+                .extend((!has_left).then_some(Note::Controller {
                     leader: leader.map(|it| it.node),
                     epoch: vote.epoch,
                 }));
-            self.incoming.clear();
-            self.isr_changes.clear();
+            self.controlling.resign();
         }
         if let Some(leader) = leader {
             self.outgoing.send(turn, (before.me, leader), vote.epoch);
         }
-        let wanted = stored.map(|it| Facts {
-            vote_epoch: vote.epoch,
-            voted_for: vote.voted_for,
-            is_voter: vote.is_voter,
-            ..it
-        });
-        (
-            wanted.filter(|_| wanted != stored),
-            Some(self.standing).filter(|it| *it != before),
-        )
     }
 
-    /// Tell each voter what has changed for it, or `all`.
-    fn tell(&mut self, turn: &mut Turn, log: (i32, i64), all: bool) {
-        let me = self.standing.me;
-        for node in turn.config.voters.iter().filter(|it| **it != me.node) {
-            let (to, status) = (
-                self.election.address_of(*node),
-                self.election.status(turn, *node, log),
-            );
-            let before = self.told.insert(*node, (to, status.clone()));
-            if all || before.is_none_or(|it| (it.0, &it.1) != (to, &status)) {
-                self.sequence += 1;
-                let status = Status {
-                    sequence: self.sequence,
-                    last_epoch: log.0,
-                    end: log.1,
-                    applied: self.applied,
-                    registration: self.registration.clone(),
-                    ..status
-                };
-                turn.send(me, to, PeerMessage::Status(status));
-            }
+    /// True if this is the controller, and may answer heartbeats: it knows all that is committed, and has a lease itself.
+    fn renew_lease(&mut self, turn: &Turn, replica: &Replica) -> bool {
+        let (Some(leader), Some(at)) = (self.election.leader(), self.election.answered_at(turn))
+        else {
+            return false;
+        };
+        let until = at.plus_millis(SESSION_MS);
+        let is_informed = replica.leader_epoch() == self.election.vote().epoch
+            && self.committed > replica.epoch_start();
+        match self.election.status_of(leader.node) {
+            Some(status) => self.lease.granted(status.committed, until),
+            None if is_informed => self.lease.granted(self.committed, until),
+            None => {}
         }
+        is_informed && turn.now.mono < until
     }
 
-    /// What the metadata log is told, if this broker leads it.
-    pub fn leadership(&self, turn: &Turn) -> Option<Leadership> {
-        let others = turn
+    /// Voters, registered nodes, whoever speaks to this one, and those of its config while it looks for a leader.
+    fn audience(&self, turn: &Turn) -> BTreeSet<NodeId> {
+        let speaks =
+            |at: Option<Instant>| at.is_some_and(|at| turn.now.mono < at.plus_millis(SESSION_MS));
+        let heard = self
+            .election
+            .statuses()
+            .filter(|it| speaks(it.2))
+            .map(|it| it.0);
+        let first = turn
             .config
             .voters
             .iter()
+            .filter(|_| self.standing.leader.is_none());
+        let known = self
+            .durable
+            .voters
+            .nodes
+            .iter()
+            .chain(self.registered.keys())
+            .chain(first);
+        known
             .copied()
-            .filter(|it| *it != turn.config.node);
+            .chain(heard)
+            .filter(|it| *it != turn.config.node)
+            .collect()
+    }
+
+    /// Tell each node what has changed for it, or `all`.
+    fn tell(&mut self, turn: &mut Turn, log: (i32, i64), all: bool, grants: bool) {
+        for node in self.audience(turn) {
+            let (to, mut status) = (
+                self.election.address_of(node),
+                self.election.status(turn, node, log),
+            );
+            let answers =
+                status.leader == node || (grants && self.election.follower(turn, node).is_some());
+            // These two are news only where they change.
+            (status.answers, status.voters.version) = (answers.into(), self.durable.voters.version);
+            let before = self.told.insert(node, (to, status.clone()));
+            if !all && before.is_some_and(|it| (it.0, &it.1) == (to, &status)) {
+                continue;
+            }
+            let theirs = self.election.status_of(node);
+            let leader = self
+                .election
+                .status_of(status.leader)
+                .filter(|_| theirs.is_some_and(|it| it.leader == NodeId::NONE));
+            self.sequence += 1;
+            let status = Status {
+                sequence: self.sequence,
+                last_epoch: log.0,
+                end: log.1,
+                applied: self.applied,
+                registration: self.registration.clone(),
+                voters: self.durable.voters.clone(),
+                sent_at: turn.now.mono.0.max(1),
+                answers: theirs.filter(|_| answers).map_or(0, |it| it.sent_at),
+                committed: self.committed,
+                receiver: self.registered.get(&node).copied().unwrap_or_default(),
+                leader_address: leader
+                    .map(|it| it.registration.peer_address.clone())
+                    .unwrap_or_default(),
+                ..status
+            };
+            turn.send(self.standing.me, to, PeerMessage::Status(status));
+        }
+    }
+
+    /// What the metadata log is told, if this broker leads it. One that has removed itself commits nothing more.
+    pub fn leadership(&self, turn: &Turn) -> Option<Leadership> {
+        let (voters, me) = (self.voters(), turn.config.node);
         self.leads().then(|| Leadership {
             epoch: self.standing.epoch,
             rule: CommitRule::Majority,
-            others: others.collect(),
+            others: voters
+                .nodes
+                .iter()
+                .copied()
+                .filter(|it| *it != me)
+                .collect(),
+            partition_epoch: if turn.has_bug(635) { 0 } else { voters.version },
+            is_under_min_isr: !voters.nodes.contains(&me) && !turn.has_bug(636),
             ..Leadership::default()
         })
     }
@@ -239,33 +457,43 @@ impl Member {
     ///
     /// # Errors
     /// Why the broker cannot go on.
-    pub fn applied(&mut self, turn: &Turn, image: &Image) -> Result<bool, String> {
+    pub fn applied(&mut self, turn: &mut Turn, image: &Image) -> Result<bool, String> {
+        for member in image.members().values() {
+            self.locate(turn, member.node, &member.peer_address);
+        }
         if image.controller().is_none() && !turn.has_bug(607) {
             return Ok(false);
         }
-        let registered = image
-            .members()
-            .get(&turn.config.node)
-            .map_or(0, |it| it.incarnation);
-        self.applied = image.offset();
-        if registered == self.standing.me.incarnation {
-            self.election.admit();
-            let is_first = !std::mem::replace(&mut self.is_registered, true);
-            return is_first
-                .then(|| image.fault())
-                .flatten()
-                .map_or(Ok(true), Err);
-        }
-        if self.is_registered {
-            return Err(format!(
-                "another process has registered as broker {}",
-                turn.config.node.0
-            ));
-        }
-        if std::mem::replace(&mut self.registration.replaces, registered) != registered {
+        let starts = image.members().iter().filter_map(|(node, member)| {
+            let start = image.brokers().get(node)?;
+            Some((
+                *node,
+                Registered {
+                    incarnation: member.incarnation,
+                    directory: start.directory,
+                    starts: start.incarnation,
+                },
+            ))
+        });
+        (self.applied, self.registered) = (image.offset(), starts.collect());
+        let (node, was_registered) = (turn.config.node, self.is_registered());
+        let process = self.registered.get(&node).map_or(0, |it| it.incarnation);
+        if std::mem::replace(&mut self.registration.replaces, process) != process {
             self.tell_at = turn.now.mono;
         }
-        Ok(false)
+        match (was_registered, self.is_registered()) {
+            (false, true) => {
+                self.election.admit();
+                self.registered_at = self.applied;
+                image.fault().map_or(Ok(true), Err)
+            }
+            (true, false) if process == 0 => Err(format!("broker {} was unregistered", node.0)),
+            (true, false) => Err(format!(
+                "another process has registered as broker {}",
+                node.0
+            )),
+            (_, is_registered) => Ok(is_registered),
+        }
     }
 
     /// A client of this broker asks the controller.
@@ -273,14 +501,18 @@ impl Member {
         self.outgoing.ask(turn, call, request);
     }
 
-    /// The answers to those that may go out, now that the shards are told of the metadata up to this offset.
-    pub fn answers(&mut self, turn: &Turn, published: i64) -> Vec<(CallOf, Response)> {
-        let now = if self.has_left {
-            Instant(u64::MAX)
-        } else {
-            turn.now.mono
-        };
-        self.outgoing.finished(now, self.standing.epoch, published)
+    /// The turn ends, and the shards are told of the metadata up to this offset. Returns the answers to those requests
+    /// that may go out.
+    pub fn published(&mut self, turn: &mut Turn, offset: i64) -> Vec<(CallOf, Response)> {
+        if self.stage == Stage::Left {
+            return self
+                .outgoing
+                .finished(Instant(u64::MAX), self.standing.epoch, offset);
+        }
+        self.lease.tell_shards(turn, offset);
+        self.finish_handing_over(turn);
+        self.outgoing
+            .finished(turn.now.mono, self.standing.epoch, offset)
     }
 
     /// The controller here answers what [`Member::next_command`] has asked; the log is committed up to `offset`.
@@ -291,8 +523,8 @@ impl Member {
         offset: i64,
         response: &Response,
     ) {
-        self.incoming
-            .answer(turn, self.standing.me, (number, offset), response);
+        self.controlling
+            .reply(turn, self.standing.me, (number, offset), response);
     }
 
     /// What the controller here is to decide next, and who waits for that. `image` has all that was appended.
@@ -302,51 +534,19 @@ impl Member {
         image: &Image,
         space: Space,
     ) -> Option<(Option<CallOf>, Command)> {
-        if !self.leads() {
-            return None;
-        }
-        let most = brokers::changes_in(turn.config, space);
-        let mut records = self.of_brokers(turn, image, most);
-        self.is_reconciled &= records.is_empty();
-        if records.is_empty() && !self.is_reconciled {
-            records = brokers::reconcile(turn, image, most);
-            self.is_reconciled = records.is_empty();
-        }
-        if records.is_empty() {
-            let proposed = std::iter::from_fn(|| self.isr_changes.pop_first());
-            records.extend(
-                proposed
-                    .filter_map(|(_, (leader, it))| brokers::alter_isr(turn, image, leader, it))
-                    .take(most),
-            );
-        }
-        if !records.is_empty() {
-            return Some((None, Command::Append(records)));
-        }
-        let (number, request) = self.incoming.next_request()?;
-        Some((
-            Some((turn.config.shard, number)),
-            Command::Admin(Box::new(request), space),
-        ))
-    }
-
-    /// The next change of who is the controller, registered or fenced.
-    fn of_brokers(&self, turn: &Turn, image: &Image, most: usize) -> Vec<Record> {
-        let me = self.standing.me;
-        let of = |node: &NodeId| {
-            let follower = match *node == me.node {
-                true => Some((me.incarnation, &self.registration, self.applied)),
-                false => self.election.follower(turn, *node),
-            };
-            match follower {
-                Some(process) => brokers::register(turn, image, *node, process, most),
-                None if self.election.has_expired(turn, *node) => brokers::fence(image, *node),
-                None => Vec::new(),
-            }
+        let view = View {
+            turn,
+            image,
+            election: &self.election,
+            own: (
+                self.standing.me.incarnation,
+                &self.registration,
+                self.applied,
+            ),
+            committed: self.committed,
         };
-        let first = brokers::begin_epoch(turn.config, image, self.standing.epoch);
-        let mut each = [first].into_iter().chain(turn.config.voters.iter().map(of));
-        each.find(|it| !it.is_empty()).unwrap_or_default()
+        self.leads()
+            .then(|| self.controlling.next_command(&view, space))?
     }
 
     /// When a turn is needed even without input.
@@ -356,11 +556,11 @@ impl Member {
             .next_deadline()
             .into_iter()
             .chain([self.tell_at]);
-        all.min().filter(|_| !self.has_left)
+        all.min().filter(|_| self.stage != Stage::Left)
     }
 
     /// Requests that have no answer yet.
     pub fn unfinished(&self) -> usize {
-        self.outgoing.unfinished() + self.incoming.unfinished() + self.isr_changes.len()
+        self.outgoing.unfinished() + self.controlling.unfinished()
     }
 }

@@ -23,7 +23,7 @@ use crate::contract::peer::{Address, Datagram, PeerMessage};
 use crate::contract::PartitionResult;
 use crate::disk::DiskResult;
 use crate::ids::{OpId, PartitionId};
-use crate::metadata::{shard_of, METADATA};
+use crate::metadata::METADATA;
 use crate::partition::Replica;
 use crate::storage::{Continuing, Learned, Stop, Storage};
 use crate::time::Instant;
@@ -37,6 +37,8 @@ pub(crate) struct Standing {
     pub leader: Option<Address>,
     /// Its copy counts towards a majority.
     pub counts: bool,
+    /// Of the voters that make one.
+    pub voters_version: i32,
 }
 
 /// One shard's part in replication. It looks at the logs of [`Storage`], and says what is to change there.
@@ -81,13 +83,8 @@ impl Replication {
             Some(standing) => (standing.leader?, standing.epoch),
             None => {
                 let state = turn.image.partition(id)?;
-                let it = turn.image.members().get(&state.leader)?;
                 (
-                    Address {
-                        node: it.node,
-                        incarnation: it.incarnation,
-                        shard: shard_of(id, it.shards),
-                    },
+                    server::registered(turn, state.leader, id)?,
                     state.leader_epoch,
                 )
             }

@@ -151,7 +151,7 @@ pub struct Server {
 }
 
 /// The shard that has this partition in the registered process of a broker.
-fn registered(turn: &Turn, node: NodeId, id: PartitionId) -> Option<Address> {
+pub fn registered(turn: &Turn, node: NodeId, id: PartitionId) -> Option<Address> {
     let it = turn.image.members().get(&node)?;
     Some(Address {
         node,

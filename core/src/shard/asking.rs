@@ -7,6 +7,7 @@ use crate::contract::{Answer, Ask, Effects, NeighbourMessage, PartitionRequest};
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
 use crate::metadata::Command;
+use crate::quorum::ShardLease;
 use crate::storage::Storage;
 use crate::time::Now;
 use crate::work::WorkResult;
@@ -36,6 +37,7 @@ impl Shard {
                 Some(member) => member.forward(turn, call, &request),
                 None => self.stall_or_go(now, Stalled::Admin(call, *request), out),
             },
+            Ask::Groups(id, _) if self.lease.is_over(turn) => ShardLease::refuse(turn, call, id),
             Ask::Groups(id, request) => {
                 self.groups
                     .ask(id, crate::group::Command::Client(request), call)
@@ -74,7 +76,9 @@ impl Shard {
         let Some(replica) = self.storage.replica(id) else {
             return self.asks.unknown(turn, at, id, &what);
         };
-        if replica.leader_epoch() < 0 && what != PartitionRequest::Size {
+        if (replica.leader_epoch() < 0 && what != PartitionRequest::Size)
+            || self.lease.forbids(turn, &what)
+        {
             let part = what.failed(id.index as i32, ErrorCode::NotLeaderOrFollower, None);
             return self.asks.done(turn, at, part);
         }

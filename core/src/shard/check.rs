@@ -44,6 +44,11 @@ impl Shard {
         self.storage.replica(METADATA)
     }
 
+    /// The voters as they are durable here, on the quorum's shard of a cluster.
+    pub fn voters(&self) -> Option<&crate::contract::peer::VoterSet> {
+        self.member.as_ref().map(|it| it.voters())
+    }
+
     /// Committed metadata in force here, once the quorum has told.
     pub fn image(&self) -> Option<&Image> {
         self.image.as_ref()

@@ -50,10 +50,15 @@ impl Shard {
             Input::Peer(datagram) => {
                 let other = self.replication.hear(turn, *datagram);
                 if let (Some(datagram), Some(member)) = (other, &mut self.member) {
-                    member.hear(turn, datagram);
+                    let heard = member.hear(turn, datagram);
+                    heard.unwrap_or_else(|reason| self.storage.halt(turn, reason));
                 }
             }
             Input::PeerLost(node) => self.member.iter_mut().for_each(|it| it.lose(node)),
+            Input::HandOver => match &mut self.member {
+                Some(member) => member.hand_over(turn),
+                None => out.notes.push(Note::HandedOver),
+            },
             Input::Shutdown => {
                 self.stopping.ask();
                 self.storage.stop();
@@ -172,6 +177,11 @@ impl Shard {
                 offset,
                 records,
             } => self.published(now, (first, offset), &records, out),
+            NeighbourMessage::Lease(until) => self.lease.renew(turn, until, self.storage.writing()),
+            NeighbourMessage::Attested(block) => self
+                .member
+                .iter_mut()
+                .for_each(|it| it.attested(from, block)),
             NeighbourMessage::Rehome => self.storage.begin_rehoming(turn),
             NeighbourMessage::Move {
                 partition,

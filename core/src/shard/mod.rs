@@ -30,7 +30,7 @@ use crate::group::GroupCoordinator;
 use crate::ids::Uuid;
 use crate::ledger::{Following, Ledgers};
 use crate::metadata::{Controller, Image, Publisher};
-use crate::quorum::Member;
+use crate::quorum::{Member, ShardLease};
 use crate::replication::Replication;
 use crate::seed::{Key, Seed};
 use crate::storage::Storage;
@@ -53,6 +53,7 @@ pub struct Shard {
     /// The id of `__consumer_offsets`, if there is that topic.
     offsets_topic: Option<Uuid>,
     replication: Replication,
+    lease: ShardLease,
     /// The rest is at work on the quorum's shard alone.
     startup: Startup,
     controller: Ledgers<Controller, CallOf>,
@@ -97,6 +98,7 @@ impl Shard {
             startup: Startup::default(),
             stopping: Stopping::default(),
             replication: Replication::default(),
+            lease: ShardLease::default(),
             member: None,
             committed: Following::new(),
             seed,

@@ -29,7 +29,7 @@ impl Shard {
             }
         }
         let (turn, published) = (turn!(self, now, out), self.publisher.published());
-        let answers = self.member.as_mut().map(|it| it.answers(turn, published));
+        let answers = self.member.as_mut().map(|it| it.published(turn, published));
         for (call, response) in answers.into_iter().flatten() {
             self.publisher.answer(turn, call, response);
         }
@@ -63,7 +63,7 @@ impl Shard {
             return;
         };
         let turn = turn!(self, now, out);
-        let (facts, standing) = member.advance(turn, replica.log(), self.startup.durable());
+        let (facts, standing) = member.advance(turn, replica, self.startup.durable());
         facts
             .into_iter()
             .for_each(|it| self.startup.store(turn, it));

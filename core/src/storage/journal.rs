@@ -150,6 +150,11 @@ impl Journal {
         !self.changes.is_empty()
     }
 
+    /// The block that is on its way to the disk.
+    pub fn writing(&self) -> Option<u64> {
+        self.in_flight.as_ref().map(|it| it.seq)
+    }
+
     pub fn is_writing(&self) -> bool {
         self.in_flight.is_some()
     }

@@ -151,6 +151,9 @@ impl Broker {
                     ..Limits::DEFAULT
                 },
                 voters: Vec::new(),
+                peer_address: String::new(),
+                rack: None,
+                is_broker: true,
                 journal_initial_bytes: 128 << 10,
                 journal_max_bytes: 256 << 10,
                 ..turns::config(shard, running)

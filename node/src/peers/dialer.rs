@@ -12,7 +12,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{timeout, Instant};
 use tracing::Level;
 
-use super::links::{LinkId, Peers, Queued};
+use super::links::{Link, Peers, Queued};
 use super::meeting::{is_refusal, MET_WITHIN};
 use crate::operator::{log, Once};
 
@@ -25,12 +25,12 @@ const CONNECTED_WITHIN: Duration = Duration::from_secs(1);
 const FRAMES_AT_ONCE: usize = 64;
 
 /// Keep a link up for good.
-pub async fn run(peers: Arc<Peers>, id: LinkId, mut queue: UnboundedReceiver<Queued>) {
-    let ((node, is_bulk), link) = (id, peers.link(id));
-    let whom = format!("broker {} at {}", node.0, link.address);
+pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceiver<Queued>) {
+    let (node, is_bulk) = link.id;
     let (mut pause, mut was_up, mut refusals) = (PAUSE_MIN, false, Once::default());
     loop {
-        let error = match dial(&peers, id).await {
+        let whom = format!("broker {} at {}", node.0, *link.address.borrow());
+        let error = match dial(&peers, &link).await {
             Ok(stream) => {
                 link.trouble.send_replace(None);
                 (was_up, refusals) = (true, Once::default());
@@ -62,9 +62,10 @@ pub async fn run(peers: Arc<Peers>, id: LinkId, mut queue: UnboundedReceiver<Que
 }
 
 /// The name is looked up each time: a broker may come back at another address.
-async fn dial(peers: &Peers, id: LinkId) -> io::Result<TcpStream> {
+async fn dial(peers: &Peers, link: &Link) -> io::Result<TcpStream> {
+    let (id, name) = (link.id, link.address.borrow().clone());
     let mut connected = Err(io::Error::other("its name has no address"));
-    for address in lookup_host(peers.link(id).address.as_str()).await? {
+    for address in lookup_host(name).await? {
         connected = match (connected, connect(address).await) {
             // That says more than an address of a family that this host does not have.
             (Err(first), Err(_)) if first.kind() == ErrorKind::ConnectionRefused => Err(first),

@@ -1,7 +1,7 @@
 //! What shards, dialers and the listener share: two links to each peer, and the way to the shards.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,12 +26,16 @@ const FLUSHED_WITHIN: Duration = Duration::from_millis(500);
 pub type LinkId = (NodeId, bool);
 /// A frame that waits for its socket, and its room in the queue.
 pub type Queued = (Vec<Bytes>, OwnedSemaphorePermit);
+/// A new link, and the other end of its queue.
+pub type Undialed = (Arc<Link>, UnboundedReceiver<Queued>);
 
 /// Both directions of one kind of traffic with one peer.
 #[derive(Debug)]
 pub struct Link {
+    /// Which.
+    pub id: LinkId,
     /// Where the peer listens.
-    pub address: String,
+    pub address: watch::Sender<String>,
     /// Why nothing can be sent, while that is so.
     pub trouble: watch::Sender<Option<String>>,
     /// The peer has called, so it is worth dialing at once.
@@ -48,46 +52,61 @@ pub struct Peers {
     pub me: Identity,
     /// Bytes of a frame at most. An outgoing queue holds twice as many.
     pub frame_max: usize,
-    links: BTreeMap<LinkId, Link>,
+    links: RwLock<BTreeMap<LinkId, Arc<Link>>>,
+    to_dial: UnboundedSender<Undialed>,
     shards: watch::Sender<Vec<UnboundedSender<Event>>>,
 }
 
 impl Peers {
-    /// With the other end of each link's queue.
-    pub(super) fn new(
-        me: Identity,
-        frame_max: usize,
-    ) -> (Peers, Vec<(LinkId, UnboundedReceiver<Queued>)>) {
-        let (mut links, mut queues) = (BTreeMap::new(), Vec::new());
-        for (node, address) in me.voters.iter().filter(|(node, _)| *node != me.node) {
-            for id in [(*node, false), (*node, true)] {
+    /// With the links as they come to be: first those to the nodes of `--voters`.
+    pub(super) fn new(me: Identity, frame_max: usize) -> (Peers, UnboundedReceiver<Undialed>) {
+        let (to_dial, undialed) = unbounded_channel();
+        let peers = Peers {
+            me,
+            frame_max,
+            links: RwLock::default(),
+            to_dial,
+            shards: watch::Sender::default(),
+        };
+        for (node, address) in peers
+            .me
+            .voters
+            .iter()
+            .filter(|(node, _)| *node != peers.me.node)
+        {
+            peers.locate(*node, address);
+        }
+        (peers, undialed)
+    }
+
+    /// This node listens there, by its own word or the metadata's. What `--voters` says of it goes before both.
+    /// Returns its links for control and for bulk.
+    pub fn locate(&self, node: NodeId, address: &str) -> [Arc<Link>; 2] {
+        let named = self.me.voters.iter().find(|it| it.0 == node);
+        let address = named.map_or(address, |it| &it.1);
+        let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
+        [(node, false), (node, true)].map(|id| {
+            let link = links.entry(id).or_insert_with(|| {
                 let (queue, queued) = unbounded_channel();
-                let link = Link {
-                    address: address.clone(),
+                let link = Arc::new(Link {
+                    id,
+                    address: watch::Sender::new(address.into()),
                     trouble: watch::Sender::new(Some("no answer yet".into())),
                     called: Notify::new(),
                     queue,
-                    outgoing: Arc::new(Semaphore::new(2 * frame_max)),
+                    outgoing: Arc::new(Semaphore::new(2 * self.frame_max)),
                     incoming: Arc::new(Semaphore::new(INCOMING_BYTES)),
-                };
-                links.insert(id, link);
-                queues.push((id, queued));
-            }
-        }
-        let shards = watch::Sender::default();
-        (
-            Peers {
-                me,
-                frame_max,
-                links,
-                shards,
-            },
-            queues,
-        )
+                });
+                let _ = self.to_dial.send((link.clone(), queued));
+                link
+            });
+            link.address.send_replace(address.into());
+            link.clone()
+        })
     }
 
-    pub(super) fn link(&self, id: LinkId) -> &Link {
-        &self.links[&id]
+    fn links(&self) -> RwLockReadGuard<'_, BTreeMap<LinkId, Arc<Link>>> {
+        self.links.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// From now on these shards get what comes. The last one is the quorum's.
@@ -97,7 +116,11 @@ impl Peers {
 
     /// Send it, or drop it if there is no room. It never waits.
     pub fn send(&self, datagram: Datagram) {
-        let Some(link) = self.links.get(&(datagram.to.node, datagram.is_bulk())) else {
+        let Some(link) = self
+            .links()
+            .get(&(datagram.to.node, datagram.is_bulk()))
+            .cloned()
+        else {
             return;
         };
         let frame = encode(&datagram);
@@ -110,14 +133,9 @@ impl Peers {
     }
 
     /// Hand over what came in a frame of so many bytes, once there is room.
-    pub(super) async fn deliver(&self, id: LinkId, datagram: Datagram, bytes: usize) {
+    pub(super) async fn deliver(&self, link: &Link, datagram: Datagram, bytes: usize) {
         let bytes = (bytes + OVERHEAD).min(INCOMING_BYTES) as u32;
-        let room = self
-            .link(id)
-            .incoming
-            .clone()
-            .acquire_many_owned(bytes)
-            .await;
+        let room = link.incoming.clone().acquire_many_owned(bytes).await;
         let shards = self.shards.borrow();
         let quorum = shards.len().checked_sub(1);
         let receiver = quorum.and_then(|last| datagram.receiver(ShardId(last as u16)));
@@ -136,19 +154,24 @@ impl Peers {
 
     /// Each peer that is not reached, and why.
     pub fn unreached(&self) -> Vec<String> {
-        let control = self.links.iter().filter(|((_, is_bulk), _)| !is_bulk);
+        let links = self.links();
+        let control = links.iter().filter(|((_, is_bulk), _)| !is_bulk);
         let lines = control.filter_map(|((node, _), link)| {
             let why = link.trouble.borrow().clone()?;
-            Some(format!("broker {} at {} ({why})", node.0, link.address))
+            Some(format!(
+                "broker {} at {} ({why})",
+                node.0,
+                *link.address.borrow()
+            ))
         });
         lines.collect()
     }
 
     /// Wait a little for what is queued: peers that hear of a stop need not wait for silence.
     pub async fn flush(&self) {
+        let links = self.links().clone();
         let emptied = async {
-            for link in self
-                .links
+            for link in links
                 .values()
                 .filter(|link| link.trouble.borrow().is_none())
             {

@@ -14,7 +14,7 @@ use tokio::task::{yield_now, AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::Level;
 
-use super::links::{LinkId, Peers};
+use super::links::{Link, Peers};
 use super::meeting::{is_refusal, malformed, read_frame, refusal, MET_WITHIN};
 use crate::operator::{Once, Rarely};
 
@@ -34,15 +34,17 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
         tokio::select! {
             biased;
             Some(met) = meetings.join_next() => match met {
-                Ok((_, Ok((id @ (_, is_bulk), stream)))) => {
+                Ok((_, Ok((link, stream)))) => {
+                    let link: Arc<Link> = link;
+                    let id @ (_, is_bulk) = link.id;
                     let runtime = if is_bulk { bulk.clone() } else { Handle::current() };
-                    let reading = read(peers.clone(), id, stream);
+                    let reading = read(peers.clone(), link.clone(), stream);
                     let reader = readers.spawn_on(async move { (id.0, reading.await) }, &runtime);
                     // A peer dials anew only when it has given the old connection up.
                     if let Some(old) = current.insert(id, reader) {
                         old.abort();
                     }
-                    peers.link(id).called.notify_one();
+                    link.called.notify_one();
                 }
                 Ok((host, Err(error))) if is_refusal(&error) => {
                     refusals.log(Level::WARN, format!("a peer from {host} is refused: {error}"));
@@ -75,15 +77,19 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
 async fn meet(
     peers: Arc<Peers>,
     mut stream: TcpStream,
-) -> io::Result<(LinkId, std::net::TcpStream)> {
+) -> io::Result<(Arc<Link>, std::net::TcpStream)> {
     let hello = timeout(MET_WITHIN, peers.me.answer(&mut stream)).await??;
-    Ok(((hello.from, hello.is_bulk), stream.into_std()?))
+    let [control, bulk] = peers.locate(hello.from, &hello.address);
+    Ok((
+        if hello.is_bulk { bulk } else { control },
+        stream.into_std()?,
+    ))
 }
 
 /// Until the connection breaks.
 async fn read(
     peers: Arc<Peers>,
-    id: LinkId,
+    link: Arc<Link>,
     stream: std::net::TcpStream,
 ) -> io::Result<Infallible> {
     let mut stream = BufReader::new(TcpStream::from_std(stream)?);
@@ -91,11 +97,12 @@ async fn read(
         let frame = read_frame(&mut stream, peers.frame_max).await?;
         let bytes = frame.len();
         let datagram = decode(frame).map_err(malformed)?;
-        if (datagram.from.node, datagram.is_bulk()) != id || datagram.to.node != peers.me.node {
+        if (datagram.from.node, datagram.is_bulk()) != link.id || datagram.to.node != peers.me.node
+        {
             return Err(refusal(
                 "a datagram names another sender or receiver than its connection",
             ));
         }
-        peers.deliver(id, datagram, bytes).await;
+        peers.deliver(&link, datagram, bytes).await;
     }
 }

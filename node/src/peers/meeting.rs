@@ -42,7 +42,9 @@ pub struct Identity {
     pub node: NodeId,
     /// Its cluster.
     pub cluster: Uuid,
-    /// All brokers in rising order, and where each listens for peers.
+    /// Where other nodes reach it.
+    pub address: String,
+    /// Those of `--voters` in rising order, and where each listens for peers.
     pub voters: Vec<(NodeId, String)>,
     /// What they share.
     pub key: Key,
@@ -106,6 +108,7 @@ impl Identity {
             is_bulk,
             has_key: !self.key.0.is_empty(),
             challenge,
+            address: self.address.clone(),
         })
     }
 

@@ -21,9 +21,9 @@ use tokio::runtime::{Builder, Handle};
 pub use links::Peers;
 pub use meeting::{Identity, Key};
 
-/// Descriptors that it takes at most: four connections with each peer, strangers, the listener and two runtimes.
+/// Descriptors that it takes in a cluster of 16 nodes at most: four connections with each peer, strangers, the listener and two runtimes.
 pub fn descriptors(me: &Identity) -> u64 {
-    (4 * me.voters.len() + listener::STRANGERS_MAX + 12) as u64
+    (4 * me.voters.len().max(16) + listener::STRANGERS_MAX + 12) as u64
 }
 
 /// Listen and dial until the process ends.
@@ -38,12 +38,14 @@ pub fn start(
         let _inside = control.enter();
         TcpListener::from_std(listener.try_clone()?)?
     };
-    let (peers, queues) = Peers::new(me, frame_max);
+    let (peers, mut links) = Peers::new(me, frame_max);
     let peers = Arc::new(peers);
-    for (id @ (_, is_bulk), queue) in queues {
-        let runtime = if is_bulk { &bulk } else { &control };
-        runtime.spawn(dialer::run(peers.clone(), id, queue));
-    }
+    let (dialing, runtimes) = (peers.clone(), [control.clone(), bulk.clone()]);
+    control.spawn(async move {
+        while let Some((link, queue)) = links.recv().await {
+            runtimes[usize::from(link.id.1)].spawn(dialer::run(dialing.clone(), link, queue));
+        }
+    });
     control.spawn(listener::run(peers.clone(), listener, bulk));
     Ok(peers)
 }

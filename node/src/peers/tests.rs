@@ -38,6 +38,7 @@ impl Scene {
             [port.local_addr(), port_of_two.local_addr()].map(|it| it.expect("bound").to_string());
         let identity = |node| Identity {
             node: NodeId(node),
+            address: addresses[node as usize - 1].clone(),
             cluster: Uuid([1; 16]),
             voters: (1..).map(NodeId).zip(addresses.clone()).collect(),
             key: Key(b"secret".into()),

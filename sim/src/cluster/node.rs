@@ -123,6 +123,9 @@ impl Node {
         Config {
             node: self.id,
             voters: (0..plan.brokers as i32).map(NodeId).collect(),
+            peer_address: String::new(),
+            rack: None,
+            is_broker: true,
             cluster_id: Uuid([1; 16]),
             directory_id: self.directory(),
             shard: ShardId(0),

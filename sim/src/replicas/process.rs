@@ -80,6 +80,9 @@ impl Process {
                 ..Limits::DEFAULT
             },
             voters: Vec::new(),
+            peer_address: String::new(),
+            rack: None,
+            is_broker: true,
             journal_initial_bytes: 64 << 10,
             journal_max_bytes: 96 << 10,
             knobs,

@@ -180,6 +180,9 @@ pub fn config(node: &Node, running: u16, shard: u16, knobs: Knobs) -> Config {
             ..LIMITS
         },
         voters: Vec::new(),
+        peer_address: String::new(),
+        rack: None,
+        is_broker: true,
         journal_initial_bytes: 128 << 10,
         journal_max_bytes: 256 << 10,
         knobs,

@@ -220,7 +220,13 @@ impl View<'_> {
             Note::CannotCompact { .. } => self.mark("cannot-compact"),
             Note::CannotLoad { .. } => self.mark("cannot-load"),
             Note::Carried => self.mark("carried"),
-            Note::Controller { .. } | Note::CannotReplicate { .. } => {}
+            Note::Controller { .. }
+            | Note::PeerAddress { .. }
+            | Note::Voters(_)
+            | Note::Restored
+            | Note::Stalled(_)
+            | Note::HandedOver
+            | Note::CannotReplicate { .. } => {}
             Note::CannotWrite { dir } => self.cannot_write(dir),
             Note::Retained { .. } => {
                 self.mark("retained");

@@ -1,0 +1,202 @@
+//! DescribeQuorum, UnregisterBroker and UpdateFeatures: their answers rest on heartbeats as well as on the metadata.
+
+use super::view::View;
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::ids::NodeId;
+use crate::metadata::{brokers, LevelRecord, Record, UnregisterRecord, FEATURE, LEVEL};
+
+type Outcome = Result<Vec<Record>, (ErrorCode, String)>;
+
+/// What to append and to answer; `None` for any other request. `next_voters` are those of a change that is under way.
+pub fn decide(
+    view: &View,
+    request: &Request,
+    next_voters: Option<&[NodeId]>,
+) -> Option<(Vec<Record>, Response)> {
+    let next_voters = next_voters.unwrap_or(view.voters());
+    let outcome = match request {
+        Request::DescribeQuorum(it) => {
+            return Some((Vec::new(), Response::DescribeQuorum(describe(view, it))))
+        }
+        Request::UnregisterBroker(it) => unregister(view, it.node, next_voters),
+        Request::UpdateFeatures(it) => update(view, it, next_voters).map(|records| {
+            if it.validate_only {
+                Vec::new()
+            } else {
+                records
+            }
+        }),
+        _ => return None,
+    };
+    Some(match outcome {
+        Ok(records) => (records, request.outcome(ErrorCode::None, "")),
+        Err((code, why)) => (Vec::new(), request.outcome(code, &why)),
+    })
+}
+
+fn describe(view: &View, request: &DescribeQuorumRequest) -> DescribeQuorumResponse {
+    let (
+        View {
+            turn,
+            image,
+            election,
+            ..
+        },
+        now,
+    ) = (*view, view.turn.now);
+    let replica = |node: NodeId| {
+        let (log_end_offset, at) = match election.statuses().find(|it| it.0 == node) {
+            Some((_, status, at)) => (status.end, at),
+            None if node == turn.config.node => (image.offset(), Some(now.mono)),
+            None => (-1, None),
+        };
+        let heard = at.map_or(-1, |at| {
+            now.wall_ms - (now.mono.0.saturating_sub(at.0) / 1_000_000) as i64
+        });
+        QuorumReplica {
+            node,
+            directory: image
+                .brokers()
+                .get(&node)
+                .map(|it| it.directory)
+                .unwrap_or_default(),
+            log_end_offset,
+            last_fetch_timestamp: heard,
+            last_caught_up_timestamp: if log_end_offset >= view.committed {
+                heard
+            } else {
+                -1
+            },
+        }
+    };
+    let (voters, observers) = view
+        .nodes()
+        .into_iter()
+        .map(replica)
+        .partition(|it| view.voters().contains(&it.node));
+    let listener = |node: &NodeId| {
+        let (host, port) = image.members().get(node)?.peer_address.rsplit_once(':')?;
+        let listener = Listener {
+            name: "CONTROLLER".into(),
+            host: host.trim_matches(['[', ']']).into(),
+            port: port.parse().ok()?,
+        };
+        Some(QuorumNode {
+            node: *node,
+            listeners: vec![listener],
+        })
+    };
+    let quorum = DescribedQuorum {
+        leader: turn.config.node,
+        leader_epoch: election.vote().epoch,
+        high_watermark: view.committed,
+        voters,
+        observers,
+        ..DescribedQuorum::default()
+    };
+    request.answer(quorum, view.voters().iter().filter_map(listener).collect())
+}
+
+/// Stricter than Kafka, which leaves partitions with a replica that nobody has.
+fn unregister(view: &View, node: NodeId, next_voters: &[NodeId]) -> Outcome {
+    let (image, refuse) = (view.image, |why: &str| {
+        Err((ErrorCode::InvalidRequest, why.into()))
+    });
+    if !image.members().contains_key(&node) {
+        return Err((
+            ErrorCode::BrokerIdNotRegistered,
+            "there is no such broker".into(),
+        ));
+    }
+    if view.voters().contains(&node) || next_voters.contains(&node) {
+        return refuse("it is a voter: remove it from those first");
+    }
+    let mut topics = image.topics().values();
+    if let Some(topic) = topics.find(|it| {
+        it.ranges()
+            .iter()
+            .any(|it| it.state.replicas.contains(&node))
+    }) {
+        return refuse(&format!(
+            "it has replicas of topic '{}': reassign them first",
+            topic.name()
+        ));
+    }
+    match image.unfenced(node) {
+        Some(_) => refuse("it runs: stop it first"),
+        None => Ok(vec![Record::Unregister(UnregisterRecord { node })]),
+    }
+}
+
+fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) -> Outcome {
+    let (image, refuse) = (view.image, |why| {
+        Err((ErrorCode::InvalidUpdateVersion, why))
+    });
+    let update = match &request.updates[..] {
+        [it] if it.feature == FEATURE && (1..=LEVEL).contains(&it.level) => it,
+        _ => {
+            return refuse(format!(
+                "only {FEATURE} can be set, to a level from 1 to {LEVEL}"
+            ))
+        }
+    };
+    let level = update.level;
+    if level < image.level() && !update.may_lower() {
+        return refuse(format!(
+            "the level is {}, and no downgrade was asked for",
+            image.level()
+        ));
+    }
+    // One that is down may come back with any build.
+    let lacks = |node: &NodeId| view.process(*node).is_none_or(|it| it.1.level < level);
+    if let Some(node) = view
+        .nodes()
+        .into_iter()
+        .find(lacks)
+        .filter(|_| level != image.level())
+    {
+        return refuse(format!(
+            "node {} is down, or its build lacks level {level}",
+            node.0
+        ));
+    }
+    if let Some(why) = (level == 1)
+        .then(|| needs_level_2(view, next_voters))
+        .flatten()
+    {
+        return refuse(format!("level 1 has no {why}"));
+    }
+    let members = image
+        .members()
+        .values()
+        .map(|it| Record::Member(brokers::at_level(level, it.clone())));
+    Ok(members
+        .chain([Record::Level(LevelRecord { level })])
+        .collect())
+}
+
+/// What a downgrade would lose, beside what nodes say of themselves.
+fn needs_level_2(view: &View, next_voters: &[NodeId]) -> Option<&'static str> {
+    let (members, voters) = (view.image.members(), &view.election.vote().voters);
+    let has_them = |node: &NodeId| {
+        view.election
+            .status_of(*node)
+            .is_none_or(|it| it.sent_at == 0 || it.voters == *voters)
+    };
+    if !members.keys().eq(&voters.nodes) || members.values().any(|it| !it.is_broker) {
+        return Some("observers, and no nodes that are only controllers");
+    }
+    if [next_voters, &view.turn.config.voters] != [view.voters(); 2]
+        || !voters.nodes.iter().all(has_them)
+    {
+        return Some("voters but those of --voters");
+    }
+    let is_lost =
+        |it: &Record| !matches!(it, Record::Member(_) | Record::Level(_)) && it.level() > 1;
+    view.image
+        .records()
+        .iter()
+        .any(is_lost)
+        .then_some("reassignments, throttles or records of data loss")
+}

@@ -1,0 +1,148 @@
+//! What waits for this node while it is the controller, and in which order it is decided: sessions of brokers, the
+//! leaders that follow from those, leaders' proposals, and last what clients ask.
+
+use std::collections::BTreeMap;
+
+use super::election::{Election, Vote};
+use super::forwarding::Incoming;
+use super::view::View;
+use super::voters::Change;
+use super::{admin, voters};
+use crate::api::Response;
+use crate::asks::CallOf;
+use crate::contract::peer::{Address, AlterIsr, Forwarded, IsrChange};
+use crate::error_code::ErrorCode;
+use crate::ids::{NodeId, PartitionId};
+use crate::metadata::{brokers, Command, Record, Space};
+use crate::turn::Turn;
+
+/// All of it ends with the leadership.
+#[derive(Clone, Debug, Default)]
+pub struct Controlling {
+    incoming: Incoming,
+    /// What leaders have proposed.
+    isr_changes: BTreeMap<PartitionId, (NodeId, IsrChange)>,
+    /// No broker was fenced or has come back since all partitions were looked at.
+    is_reconciled: bool,
+    /// With the number of its request, and the answer once it is made.
+    change: Option<(Change, u64, Response)>,
+}
+
+impl Controlling {
+    pub fn asked(&mut self, from: Address, request: Forwarded) {
+        self.incoming.hear(from, request);
+    }
+
+    pub fn proposed(&mut self, leader: NodeId, proposal: &AlterIsr) {
+        self.isr_changes
+            .extend(proposal.changes.iter().map(|it| (it.id, (leader, *it))));
+    }
+
+    pub fn resign(&mut self) {
+        self.incoming.clear();
+        self.isr_changes.clear();
+        self.change = None;
+    }
+
+    /// See [`Incoming::answer`].
+    pub fn reply(
+        &mut self,
+        turn: &mut Turn,
+        me: Address,
+        request: (u64, i64),
+        response: &Response,
+    ) {
+        self.incoming.answer(turn, me, request, response);
+    }
+
+    /// Go on with the change of voters, if there is one. Its answer does not wait for the log, of which a leader that
+    /// has removed itself commits no more.
+    pub fn change_voters(
+        &mut self,
+        turn: &mut Turn,
+        election: &mut Election,
+        durable: &Vote,
+        committed: i64,
+    ) {
+        let (Some((change, number, done)), Some(me)) = (&mut self.change, election.leader()) else {
+            return;
+        };
+        if let Some(is_made) = change.advance(turn, election, durable, committed) {
+            self.incoming.answer(
+                turn,
+                me,
+                (*number, 0),
+                if is_made { done } else { &Response::Nothing },
+            );
+            self.change = None;
+        }
+    }
+
+    /// What is to be decided next, and who waits for that.
+    pub fn next_command(&mut self, view: &View, space: Space) -> Option<(Option<CallOf>, Command)> {
+        let records = self.next_records(view, brokers::changes_in(view.turn.config, space));
+        if !records.is_empty() {
+            return Some((None, Command::Append(records)));
+        }
+        loop {
+            let (number, request) = self.incoming.next_request()?;
+            let refusal =
+                |code, why: &str| Command::Answer(Vec::new(), request.outcome(code, why).into());
+            let command = match voters::wanted(view, &request) {
+                // As Kafka's `AddVoterHandler`.
+                Some(_) if self.change.is_some() => refusal(
+                    ErrorCode::RequestTimedOut,
+                    "another change of the voters is under way",
+                ),
+                Some(Err((code, why))) => refusal(code, why),
+                Some(Ok(nodes)) => {
+                    self.change = Some((
+                        Change::new(view.turn, nodes),
+                        number,
+                        request.outcome(ErrorCode::None, ""),
+                    ));
+                    continue;
+                }
+                None => {
+                    match admin::decide(view, &request, self.change.as_ref().map(|it| it.0.nodes()))
+                    {
+                        Some((records, response)) => Command::Answer(records, response.into()),
+                        None => Command::Admin(Box::new(request), space),
+                    }
+                }
+            };
+            return Some((Some((view.turn.config.shard, number)), command));
+        }
+    }
+
+    /// What no client has asked for, of so many partitions at `most`.
+    fn next_records(&mut self, view: &View, most: usize) -> Vec<Record> {
+        let View { turn, image, .. } = *view;
+        let mut records = view.next_of_brokers(most);
+        self.is_reconciled &= records.is_empty();
+        if records.is_empty() && !self.is_reconciled {
+            records = brokers::reconcile(turn, image, most);
+            self.is_reconciled = records.is_empty();
+        }
+        if records.is_empty() {
+            let proposed = std::iter::from_fn(|| self.isr_changes.pop_first());
+            records.extend(
+                proposed
+                    .filter_map(|(_, (leader, it))| brokers::alter_isr(turn, image, leader, it))
+                    .take(most),
+            );
+        }
+        if self
+            .change
+            .as_mut()
+            .is_some_and(|it| it.0.needs_record(image.offset()))
+        {
+            records.extend(image.controller().cloned().map(Record::Controller));
+        }
+        records
+    }
+
+    pub fn unfinished(&self) -> usize {
+        self.incoming.unfinished() + self.isr_changes.len()
+    }
+}

@@ -1,0 +1,129 @@
+//! What a broker's heartbeats mean to its shards (design.md sections 3 and 4).
+//!
+//! A leader that is cut off does not hear that another has taken its place. So shards serve reads only for one session
+//! after the last heartbeat that was answered, and only once they have the metadata that was committed then. Writes need
+//! no lease: they wait for the other replicas.
+//!
+//! Each shard answers with what its journal does. A broker of which one does not, or does not get on, asks to be fenced.
+
+use std::collections::BTreeMap;
+
+use crate::asks::CallOf;
+use crate::contract::{Answer, NeighbourMessage, Note, PartitionRequest};
+use crate::error_code::ErrorCode;
+use crate::ids::{PartitionId, ShardId};
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// Shards are told so often, ms, and at once where their lease might not last until then.
+const ROUND_MS: u64 = 500;
+/// A shard that has not got on in so many rounds stands still. They are counted, and not the time: a pause of the whole
+/// process is no shard's fault.
+const STALLED_ROUNDS: u32 = 10;
+/// Messages that wait for one shard at most.
+const UNANSWERED_MAX: u32 = 32;
+
+#[derive(Clone, Debug, Default)]
+struct Attestation {
+    unanswered: u32,
+    writing: Option<u64>,
+    /// Since it last got on.
+    rounds: u32,
+}
+
+/// The quorum's side.
+#[derive(Clone, Debug, Default)]
+pub struct Lease {
+    /// It holds until then, once the metadata is published up to this offset.
+    granted: Option<(i64, Instant)>,
+    until: Instant,
+    told: Instant,
+    round_at: Instant,
+    shards: BTreeMap<ShardId, Attestation>,
+    stalled: Option<ShardId>,
+}
+
+impl Lease {
+    /// A heartbeat was answered. An older answer that waits is kept: else a broker that is always a little behind would
+    /// never have a lease.
+    pub fn granted(&mut self, offset: i64, until: Instant) {
+        self.granted.get_or_insert((offset, until));
+    }
+
+    pub fn attested(&mut self, shard: ShardId, writing: Option<u64>) {
+        let it = self.shards.entry(shard).or_default();
+        it.unanswered = it.unanswered.saturating_sub(1);
+        if std::mem::replace(&mut it.writing, writing) != writing || writing.is_none() {
+            it.rounds = 0;
+        }
+    }
+
+    pub fn is_stalled(&self) -> bool {
+        self.stalled.is_some()
+    }
+
+    /// The shards were told of the metadata up to this offset.
+    pub fn tell_shards(&mut self, turn: &mut Turn, published: i64) {
+        let now = turn.now.mono;
+        if let Some((_, until)) = self
+            .granted
+            .take_if(|it| it.0 <= published || turn.has_bug(638))
+        {
+            self.until = self.until.max(until);
+        }
+        let is_round = self.round_at <= now;
+        if !is_round && (self.until == self.told || now.plus_millis(ROUND_MS) < self.told) {
+            return;
+        }
+        self.told = self.until;
+        if is_round {
+            self.round_at = now.plus_millis(ROUND_MS);
+        }
+        for shard in (0..=turn.config.running).map(ShardId) {
+            let it = self.shards.entry(shard).or_default();
+            it.rounds = it.rounds.saturating_add(is_round.into());
+            if it.unanswered < UNANSWERED_MAX {
+                it.unanswered += 1;
+                turn.tell(shard, NeighbourMessage::Lease(self.until));
+            }
+        }
+        let stalled = self
+            .shards
+            .iter()
+            .find(|(_, it)| it.rounds > STALLED_ROUNDS && !turn.has_bug(639));
+        if std::mem::replace(&mut self.stalled, stalled.map(|it| *it.0)) != self.stalled {
+            turn.out.notes.push(Note::Stalled(self.stalled));
+        }
+    }
+}
+
+/// A shard's side.
+#[derive(Clone, Debug, Default)]
+pub struct ShardLease {
+    until: Instant,
+}
+
+impl ShardLease {
+    /// See [`NeighbourMessage::Lease`]; the journal is `writing` that block.
+    pub fn renew(&mut self, turn: &mut Turn, until: Instant, writing: Option<u64>) {
+        self.until = until;
+        turn.tell(turn.config.quorum(), NeighbourMessage::Attested(writing));
+    }
+
+    /// Another broker may lead what this one takes itself to.
+    pub fn is_over(&self, turn: &Turn) -> bool {
+        !turn.config.is_alone() && self.until <= turn.now.mono && !turn.has_bug(637)
+    }
+
+    /// It is, and the answer to this would tell how far a log goes.
+    pub fn forbids(&self, turn: &Turn, what: &PartitionRequest) -> bool {
+        use PartitionRequest::{Epoch, Fetch, Offset, Producers};
+        self.is_over(turn) && matches!(what, Fetch(_) | Offset(_) | Epoch(..) | Producers)
+    }
+
+    /// The answer to a request about the groups of this partition, while it is.
+    pub fn refuse(turn: &mut Turn, (to, token): CallOf, id: PartitionId) {
+        let answer = Answer::Groups(id.index, Err(ErrorCode::NotCoordinator));
+        turn.tell(to, NeighbourMessage::Answer { token, answer });
+    }
+}

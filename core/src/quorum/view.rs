@@ -1,0 +1,84 @@
+//! What a controller knows of the nodes: the metadata, and their last heartbeats.
+
+use std::collections::BTreeSet;
+
+use super::election::Election;
+use crate::contract::peer::Registration;
+use crate::ids::NodeId;
+use crate::metadata::{brokers, Image, Record};
+use crate::turn::Turn;
+
+/// A node's process: its incarnation, what it says of itself, and the offset that it has applied.
+pub type Process<'a> = (u64, &'a Registration, i64);
+
+/// What one decision is made with.
+#[derive(Clone, Copy)]
+pub struct View<'a> {
+    pub turn: &'a Turn<'a>,
+    /// With all that was appended.
+    pub image: &'a Image,
+    pub election: &'a Election,
+    pub own: Process<'a>,
+    /// The high watermark of the metadata log.
+    pub committed: i64,
+}
+
+impl View<'_> {
+    pub fn voters(&self) -> &[NodeId] {
+        &self.election.vote().voters.nodes
+    }
+
+    /// That of this node, if it follows now or is the controller's own.
+    pub fn process(&self, node: NodeId) -> Option<Process<'_>> {
+        if node == self.turn.config.node {
+            return Some(self.own);
+        }
+        let (incarnation, status) = self.election.follower(self.turn, node)?;
+        Some((incarnation, &status.registration, status.applied))
+    }
+
+    /// Those that are registered, or ask for that. A build of level 1 speaks to voters alone.
+    pub fn nodes(&self) -> BTreeSet<NodeId> {
+        let heard = self.election.statuses().map(|it| it.0);
+        let new = heard.filter(|it| self.image.level() > 1 && self.process(*it).is_some());
+        self.image
+            .members()
+            .keys()
+            .chain(self.voters())
+            .copied()
+            .chain(new)
+            .collect()
+    }
+
+    /// The next change of who is the controller, registered or fenced, of so many partitions at `most`.
+    pub fn next_of_brokers(&self, most: usize) -> Vec<Record> {
+        let View {
+            turn,
+            image,
+            election,
+            ..
+        } = *self;
+        let of = |node| match self.process(node) {
+            Some(process) => brokers::register(turn, image, node, process, most),
+            None if election.has_expired(turn, node) => brokers::fence(image, node),
+            None => Vec::new(),
+        };
+        // One that was not heard since this start is taken to be as this one is.
+        let founder = |node: &NodeId| {
+            (
+                *node,
+                election
+                    .status_of(*node)
+                    .map_or(self.own.1, |it| &it.registration),
+            )
+        };
+        let first = brokers::begin_epoch(
+            turn.config,
+            image,
+            election.vote().epoch,
+            self.voters().iter().map(founder),
+        );
+        let mut each = [first].into_iter().chain(self.nodes().into_iter().map(of));
+        each.find(|it| !it.is_empty()).unwrap_or_default()
+    }
+}

@@ -1,0 +1,151 @@
+//! A leader adds or removes one voter (AddRaftVoter and RemoveRaftVoter, KIP-853).
+//!
+//! Any majority of a set meets any majority of the next one, but not of the one after that. So before a change
+//!
+//! 1. most voters have the present set, in this leader's epoch: no older one can elect any more;
+//! 2. a record is committed that was appended after that: most of the present set hold all that older ones have committed.
+
+use super::election::{Election, Vote};
+use super::view::View;
+use crate::api::Request;
+use crate::error_code::ErrorCode;
+use crate::ids::NodeId;
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// Voters at most.
+const VOTERS_MAX: usize = 15;
+/// After so long the client is told that the outcome is not known, ms.
+const CHANGE_MS: u64 = 5_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Asked,
+    /// The first condition holds.
+    Ready,
+    /// The second does once the record at this offset is committed.
+    Appended(i64),
+    /// It can be undone by another leader until most of the new voters have it.
+    Changed,
+}
+
+/// One that is under way.
+#[derive(Clone, Debug)]
+pub struct Change {
+    nodes: Vec<NodeId>,
+    stage: Stage,
+    until: Instant,
+}
+
+impl Change {
+    /// To these voters.
+    pub fn new(turn: &Turn, nodes: Vec<NodeId>) -> Change {
+        Change {
+            nodes,
+            stage: Stage::Asked,
+            until: turn.now.mono.plus_millis(CHANGE_MS),
+        }
+    }
+
+    pub fn nodes(&self) -> &[NodeId] {
+        &self.nodes
+    }
+
+    /// True if some record is to be appended now to the log that ends there.
+    pub fn needs_record(&mut self, end: i64) -> bool {
+        let is_ready = self.stage == Stage::Ready;
+        if is_ready {
+            self.stage = Stage::Appended(end);
+        }
+        is_ready
+    }
+
+    /// Go on, where the log is `committed` so far. Once it is over: whether it is known to be made.
+    pub fn advance(
+        &mut self,
+        turn: &Turn,
+        election: &mut Election,
+        durable: &Vote,
+        committed: i64,
+    ) -> Option<bool> {
+        let is_settled = election.are_voters_committed(turn, durable) || turn.has_bug(640);
+        match self.stage {
+            Stage::Changed if is_settled => return Some(true),
+            _ if self.until <= turn.now.mono => return Some(false),
+            Stage::Asked if is_settled => self.stage = Stage::Ready,
+            Stage::Appended(offset) if offset < committed || turn.has_bug(641) => {
+                election.change_voters(self.nodes.clone());
+                self.stage = Stage::Changed;
+            }
+            Stage::Asked | Stage::Ready | Stage::Appended(_) | Stage::Changed => {}
+        }
+        None
+    }
+}
+
+/// The voters that this request wants, or why it cannot have them; `None` if it is about something else.
+pub fn wanted(
+    view: &View,
+    request: &Request,
+) -> Option<Result<Vec<NodeId>, (ErrorCode, &'static str)>> {
+    let (cluster, node, directory, adds) = match request {
+        Request::AddRaftVoter(it) => (&it.cluster_id, it.node, it.directory, true),
+        Request::RemoveRaftVoter(it) => (&it.cluster_id, it.node, it.directory, false),
+        _ => return None,
+    };
+    let (image, config, is_voter) = (view.image, view.turn.config, view.voters().contains(&node));
+    let is_named = directory.is_zero()
+        || image
+            .brokers()
+            .get(&node)
+            .is_some_and(|it| it.directory == directory);
+    let mut nodes = Vec::from_iter(
+        view.voters()
+            .iter()
+            .copied()
+            .filter(|it| *it != node)
+            .chain(adds.then_some(node)),
+    );
+    nodes.sort();
+    let can_vote = |it: &&NodeId| {
+        **it == config.node
+            || view
+                .election
+                .follower(view.turn, **it)
+                .is_some_and(|it| it.1.is_voter)
+    };
+    Some(Err(
+        if cluster
+            .as_ref()
+            .is_some_and(|it| *it != config.cluster_id.to_base64())
+        {
+            (
+                ErrorCode::InconsistentClusterId,
+                "this cluster has another id",
+            )
+        } else if image.level() < 2 {
+            (
+                ErrorCode::UnsupportedVersion,
+                "voters are fixed below level 2 of seedlog.version",
+            )
+        } else if adds && is_voter {
+            (ErrorCode::DuplicateVoter, "it is a voter")
+        } else if !(adds || is_voter && is_named) {
+            (ErrorCode::VoterNotFound, "no voter has that id and folder")
+        } else if adds && !(is_named && image.unfenced(node).is_some() && can_vote(&&node)) {
+            (
+                ErrorCode::RequestTimedOut,
+                "no node with that id and folder follows the controller: start it first",
+            )
+        } else if !(1..=VOTERS_MAX).contains(&nodes.len()) {
+            (ErrorCode::InvalidRequest, "a cluster has 1 to 15 voters")
+        } else if 2 * nodes.iter().filter(can_vote).count() <= nodes.len() {
+            (
+                ErrorCode::InvalidRequest,
+                "too few of the other voters are up to make a majority",
+            )
+        } else {
+            return Some(Ok(nodes));
+        },
+    ))
+}
