@@ -129,10 +129,18 @@ error_codes! {
     OffsetNotAvailable = 78, "OFFSET_NOT_AVAILABLE";
     /// The member is to join again with the id that this answer has (KIP-394).
     MemberIdRequired = 79, "MEMBER_ID_REQUIRED";
+    /// The first replica is not in sync.
+    PreferredLeaderNotAvailable = 80, "PREFERRED_LEADER_NOT_AVAILABLE";
     /// There is no room for this member.
     GroupMaxSizeReached = 81, "GROUP_MAX_SIZE_REACHED";
     /// Another member has taken this instance id over (KIP-345).
     FencedInstanceId = 82, "FENCED_INSTANCE_ID";
+    /// No replica is up that could lead.
+    EligibleLeadersNotAvailable = 83, "ELIGIBLE_LEADERS_NOT_AVAILABLE";
+    /// The partition has the leader that was asked for.
+    ElectionNotNeeded = 84, "ELECTION_NOT_NEEDED";
+    /// There is no reassignment to cancel.
+    NoReassignmentInProgress = 85, "NO_REASSIGNMENT_IN_PROGRESS";
     /// A member of the group reads this topic.
     GroupSubscribedToTopic = 86, "GROUP_SUBSCRIBED_TO_TOPIC";
     /// A record failed validation.
@@ -143,10 +151,16 @@ error_codes! {
     ResourceNotFound = 91, "RESOURCE_NOT_FOUND";
     /// A user is named twice.
     DuplicateResource = 92, "DUPLICATE_RESOURCE";
+    /// The feature cannot have this level.
+    InvalidUpdateVersion = 95, "INVALID_UPDATE_VERSION";
     /// The topic id is unknown.
     UnknownTopicId = 100, "UNKNOWN_TOPIC_ID";
+    /// There is no such broker.
+    BrokerIdNotRegistered = 102, "BROKER_ID_NOT_REGISTERED";
     /// The topic id does not match the name.
     InconsistentTopicId = 103, "INCONSISTENT_TOPIC_ID";
+    /// The request is meant for another cluster.
+    InconsistentClusterId = 104, "INCONSISTENT_CLUSTER_ID";
     /// A fetch session names topics by id and by name in turn.
     FetchSessionTopicIdError = 106, "FETCH_SESSION_TOPIC_ID_ERROR";
     /// The member must give up its partitions and join again (KIP-848).
@@ -161,6 +175,10 @@ error_codes! {
     MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE";
     /// There are no endpoints of this type.
     UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE";
+    /// It is a voter already.
+    DuplicateVoter = 126, "DUPLICATE_VOTER";
+    /// It is no voter.
+    VoterNotFound = 127, "VOTER_NOT_FOUND";
     /// The subscription is no regular expression, or too large a one.
     InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION";
 }

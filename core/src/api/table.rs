@@ -40,17 +40,31 @@ macro_rules! with_apis {
                 CreatePartitions = 37, CreatePartitionsRequest -> CreatePartitionsResponse,
                     versions(0, 3), flexible_since(2);
                 DeleteGroups = 42, DeleteGroupsRequest -> DeleteGroupsResponse, versions(0, 2), flexible_since(2);
+                ElectLeaders = 43, ElectLeadersRequest -> ElectLeadersResponse,
+                    versions(0, 2), flexible_since(2);
                 IncrementalAlterConfigs = 44, IncrementalAlterConfigsRequest -> IncrementalAlterConfigsResponse,
                     versions(0, 1), flexible_since(1);
+                AlterPartitionReassignments = 45,
+                    AlterPartitionReassignmentsRequest -> AlterPartitionReassignmentsResponse,
+                    versions(0, 1), flexible_since(0);
+                ListPartitionReassignments = 46,
+                    ListPartitionReassignmentsRequest -> ListPartitionReassignmentsResponse,
+                    versions(0, 0), flexible_since(0);
                 OffsetDelete = 47, OffsetDeleteRequest -> OffsetDeleteResponse, versions(0, 0);
                 DescribeClientQuotas = 48, DescribeClientQuotasRequest -> DescribeClientQuotasResponse,
                     versions(0, 1), flexible_since(1);
                 DescribeUserScramCredentials = 50,
                     DescribeUserScramCredentialsRequest -> DescribeUserScramCredentialsResponse,
                     versions(0, 0), flexible_since(0);
+                DescribeQuorum = 55, DescribeQuorumRequest -> DescribeQuorumResponse,
+                    versions(0, 2), flexible_since(0);
+                UpdateFeatures = 57, UpdateFeaturesRequest -> UpdateFeaturesResponse,
+                    versions(0, 2), flexible_since(0);
                 DescribeCluster = 60, DescribeClusterRequest -> DescribeClusterResponse,
                     versions(0, 2), flexible_since(0);
                 DescribeProducers = 61, DescribeProducersRequest -> DescribeProducersResponse,
+                    versions(0, 0), flexible_since(0);
+                UnregisterBroker = 64, UnregisterBrokerRequest -> UnregisterBrokerResponse,
                     versions(0, 0), flexible_since(0);
                 ConsumerGroupHeartbeat = 68, ConsumerGroupHeartbeatRequest -> ConsumerGroupHeartbeatResponse,
                     versions(0, 1), flexible_since(0);
@@ -59,6 +73,10 @@ macro_rules! with_apis {
                 ListConfigResources = 74, ListConfigResourcesRequest -> ListConfigResourcesResponse,
                     versions(0, 1), flexible_since(0);
                 DescribeTopicPartitions = 75, DescribeTopicPartitionsRequest -> DescribeTopicPartitionsResponse,
+                    versions(0, 0), flexible_since(0);
+                AddRaftVoter = 80, AddRaftVoterRequest -> AddRaftVoterResponse,
+                    versions(0, 0), flexible_since(0);
+                RemoveRaftVoter = 81, RemoveRaftVoterRequest -> RemoveRaftVoterResponse,
                     versions(0, 0), flexible_since(0);
             }
             // Answered by the connection.

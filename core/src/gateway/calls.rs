@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::call::{Awaited, Call};
 use super::describing::{no_acls, no_users};
+use super::late::timed_out;
 use super::metadata::Cluster;
 use super::partial::Asks;
 use super::split::split;
@@ -54,17 +55,18 @@ impl Gateway {
                 return self.metadata(turn, call.of(Awaited::AutoCreate(request), deadline));
             }
             Request::FindCoordinator(request) => return self.find_coordinator(turn, call, request),
-            Request::InitProducerId(request) => {
-                let deadline = self.timeout(turn, 0);
-                return self.init_producer_id(
-                    turn,
-                    call.of(Awaited::ProducerIds, deadline),
-                    request,
-                );
-            }
+            Request::InitProducerId(request) => return self.init_producer_id(turn, call, request),
             Request::CreateTopics(_)
             | Request::DeleteTopics(_)
             | Request::CreatePartitions(_)
+            | Request::ElectLeaders(_)
+            | Request::AlterPartitionReassignments(_)
+            | Request::ListPartitionReassignments(_)
+            | Request::DescribeQuorum(_)
+            | Request::UpdateFeatures(_)
+            | Request::UnregisterBroker(_)
+            | Request::AddRaftVoter(_)
+            | Request::RemoveRaftVoter(_)
             | Request::AlterConfigs(_)
             | Request::IncrementalAlterConfigs(_) => {
                 return self.change_metadata(turn, call, request)
@@ -285,6 +287,7 @@ impl Gateway {
     }
 
     fn init_producer_id(&mut self, turn: &mut Turn, call: Call, request: InitProducerIdRequest) {
+        let call = call.of(Awaited::ProducerIds, self.timeout(turn, 0));
         let half = (request.producer_id == -1) != (request.producer_epoch == -1);
         let error = match request.transactional_id.as_deref() {
             Some("") => Some(ErrorCode::InvalidRequest),
@@ -508,68 +511,4 @@ impl Gateway {
         // It is answered as if what it asked for might still come about: it need not.
         self.leave_unbegun(turn, token);
     }
-}
-
-/// How long a change of topics may take, and the answer if it takes longer (`KafkaApis.java`: the
-/// change may still come about).
-fn timed_out(request: &Request) -> Option<(i32, Response)> {
-    let error = ErrorCode::RequestTimedOut;
-    let why = "the request timed out; it may still take effect";
-    let text = || Some(why.to_string());
-    let altered = |resource_type, name: &String| ResourceAltered {
-        error,
-        error_message: text(),
-        resource_type,
-        resource_name: name.clone(),
-    };
-    Some(match request {
-        Request::AlterConfigs(request) => {
-            let results = request
-                .resources
-                .iter()
-                .map(|it| altered(it.resource_type, &it.resource_name))
-                .collect();
-            (0, Response::AlterConfigs(AlterConfigsResponse { results }))
-        }
-        Request::IncrementalAlterConfigs(request) => {
-            let results = request
-                .resources
-                .iter()
-                .map(|it| altered(it.resource_type, &it.resource_name))
-                .collect();
-            (
-                0,
-                Response::IncrementalAlterConfigs(IncrementalAlterConfigsResponse { results }),
-            )
-        }
-        Request::CreateTopics(request) => {
-            let topics = request.topics.iter().map(|topic| TopicCreated {
-                name: topic.name.clone(),
-                error,
-                error_message: text(),
-                ..TopicCreated::default()
-            });
-            let topics = topics.collect();
-            let response = Response::CreateTopics(CreateTopicsResponse { topics });
-            (request.timeout_ms, response)
-        }
-        Request::DeleteTopics(request) => {
-            let topics = request.topics.iter();
-            let topics = topics.map(|topic| topic.refused(error, why)).collect();
-            let response = Response::DeleteTopics(DeleteTopicsResponse { topics });
-            (request.timeout_ms, response)
-        }
-        Request::CreatePartitions(request) => {
-            let topics = request.topics.iter();
-            let topics = topics.map(|topic| TopicGrown {
-                name: topic.name.clone(),
-                error,
-                error_message: text(),
-            });
-            let topics = topics.collect();
-            let response = Response::CreatePartitions(CreatePartitionsResponse { topics });
-            (request.timeout_ms, response)
-        }
-        _ => return None,
-    })
 }

@@ -22,6 +22,7 @@ mod fetch;
 mod fetching;
 mod groups;
 mod hurry;
+mod late;
 mod metadata;
 mod parked;
 mod parking;

@@ -21,9 +21,6 @@ use crate::ids::{PartitionId, Uuid};
 /// (`ReplicationControlManager`), answered POLICY_VIOLATION as there.
 pub const ADDED_MAX: u64 = 10_000;
 
-/// Kafka's own log of metadata: not a topic that a client may have.
-const CLUSTER_METADATA: &str = "__cluster_metadata";
-
 /// What to append, and what to answer once it is durable and applied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
@@ -88,6 +85,16 @@ pub fn decide(
                 response: Response::InitProducerId(response),
             }
         }
+        Request::AlterPartitionReassignments(_)
+        | Request::ListPartitionReassignments(_)
+        | Request::ElectLeaders(_) => Decision {
+            records: Vec::new(),
+            response: request.outcome(ErrorCode::UnsupportedVersion, "partitions do not move yet"),
+        },
+        _ if config.is_alone() => Decision {
+            records: Vec::new(),
+            response: super::alone::answer(image, config, request)?,
+        },
         _ => return None,
     })
 }

@@ -9,6 +9,7 @@
 //! It holds nothing that concerns one node alone, and touches no log. What is refused, and with which error, follows
 //! Kafka's `ReplicationControlManager` and `ControllerApis`.
 
+mod alone;
 mod alter;
 pub(crate) mod brokers;
 mod configs;

@@ -151,6 +151,14 @@ fn a_version_that_was_served_once_is_still_served() {
         (ApiKey::ConsumerGroupDescribe, 0, 1),
         (ApiKey::ListConfigResources, 0, 1),
         (ApiKey::DescribeTopicPartitions, 0, 0),
+        (ApiKey::ElectLeaders, 0, 2),
+        (ApiKey::AlterPartitionReassignments, 0, 1),
+        (ApiKey::ListPartitionReassignments, 0, 0),
+        (ApiKey::DescribeQuorum, 0, 2),
+        (ApiKey::UpdateFeatures, 0, 2),
+        (ApiKey::UnregisterBroker, 0, 0),
+        (ApiKey::AddRaftVoter, 0, 0),
+        (ApiKey::RemoveRaftVoter, 0, 0),
     ] {
         let api = told.iter().find(|it| it.api_key == key as i16);
         let covers = api.is_some_and(|it| it.min_version <= min && max <= it.max_version);

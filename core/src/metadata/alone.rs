@@ -1,0 +1,48 @@
+//! What a broker that is alone says about its quorum, of which it is the only voter for good.
+
+use super::Image;
+use crate::api::*;
+use crate::config::Config;
+use crate::error_code::ErrorCode;
+
+/// The answer, if the request is about voters, brokers or features. None of them changes anything.
+pub(super) fn answer(image: &Image, config: &Config, request: &Request) -> Option<Response> {
+    let (error, why) = match request {
+        Request::DescribeQuorum(request) => {
+            let voter = QuorumReplica {
+                node: config.node,
+                directory: config.directory_id,
+                log_end_offset: image.offset(),
+                ..Default::default()
+            };
+            let quorum = DescribedQuorum {
+                leader: config.node,
+                leader_epoch: image
+                    .brokers()
+                    .get(&config.node)
+                    .map_or(0, |it| it.incarnation),
+                high_watermark: image.offset(),
+                voters: vec![voter],
+                ..Default::default()
+            };
+            return Some(Response::DescribeQuorum(request.answer(quorum, Vec::new())));
+        }
+        // As Kafka with a static quorum.
+        Request::AddRaftVoter(_) | Request::RemoveRaftVoter(_) => (
+            ErrorCode::UnsupportedVersion,
+            "this broker is alone: start it with --voters first",
+        ),
+        Request::UnregisterBroker(it) if it.node == config.node => {
+            (ErrorCode::InvalidRequest, "it is the only broker")
+        }
+        Request::UnregisterBroker(_) => {
+            (ErrorCode::BrokerIdNotRegistered, "there is no such broker")
+        }
+        Request::UpdateFeatures(_) => (
+            ErrorCode::InvalidUpdateVersion,
+            "a broker that is alone has no feature levels",
+        ),
+        _ => return None,
+    };
+    Some(request.outcome(error, why))
+}
