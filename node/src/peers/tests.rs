@@ -158,20 +158,18 @@ async fn the_shards_of_the_present_life_hear_of_a_peer_that_is_gone() {
 
 #[tokio::test]
 async fn queues_are_bounded_in_bytes() {
-    let (two, mut queues) = Peers::new(Scene::new().await.two, FRAME_MAX);
+    let (two, mut links) = Peers::new(Scene::new().await.two, FRAME_MAX);
+    let (link, mut queue) = links.try_recv().expect("a link");
     for _ in 0..2 {
         (0..100).for_each(|_| two.send(datagram(2, 1, 100_000)));
-        assert_eq!(
-            std::iter::from_fn(|| queues[0].1.try_recv().ok()).count(),
-            20
-        );
+        assert_eq!(std::iter::from_fn(|| queue.try_recv().ok()).count(), 20);
     }
     let (lane, mut events) = unbounded_channel();
     two.deliver_to(&[lane]);
     let deliver = || {
         timeout(
             Duration::ZERO,
-            two.deliver((NodeId(1), false), datagram(1, 2, 1), 5 << 20),
+            two.deliver(&link, datagram(1, 2, 1), 5 << 20),
         )
     };
     deliver().await.expect("there is room");
