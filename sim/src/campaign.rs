@@ -131,26 +131,39 @@ pub fn run_all(
     mode: Mode,
     done: &(dyn Fn(&Report) + Sync),
 ) -> Vec<Report> {
+    side_by_side(seeds, jobs, |seed| {
+        let report = on_a_thread(Plan::of(*seed), Knobs::default(), mode, Watch::All);
+        done(&report);
+        report
+    })
+}
+
+/// What `work` makes of each item, in their order, on `jobs` threads.
+pub fn side_by_side<I: Sync, O: Send>(
+    items: &[I],
+    jobs: u64,
+    work: impl Fn(&I) -> O + Sync,
+) -> Vec<O> {
     let next = AtomicU64::new(0);
-    let reports = Mutex::new(Vec::new());
+    let outcomes = Mutex::new(BTreeMap::new());
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| loop {
                 let at = next.fetch_add(1, Ordering::Relaxed);
-                let Some(seed) = seeds.get(at as usize) else {
+                let Some(outcome) = items.get(at as usize).map(&work) else {
                     return;
                 };
-                let report = on_a_thread(Plan::of(*seed), Knobs::default(), mode, Watch::All);
-                done(&report);
-                if let Ok(mut reports) = reports.lock() {
-                    reports.push(report);
+                if let Ok(mut outcomes) = outcomes.lock() {
+                    outcomes.insert(at, outcome);
                 }
             });
         }
     });
-    let mut reports = reports.into_inner().unwrap_or_default();
-    reports.sort_by_key(|report| report.seed);
-    reports
+    outcomes
+        .into_inner()
+        .unwrap_or_default()
+        .into_values()
+        .collect()
 }
 
 /// CPU seconds this process has used, where the system says so.

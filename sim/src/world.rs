@@ -19,6 +19,7 @@ mod endings;
 mod event;
 mod faults;
 mod fetches;
+pub(crate) mod files;
 mod fold;
 mod fork;
 mod idle;

@@ -282,6 +282,20 @@ impl Log {
         }
     }
 
+    /// It would be taken on trust, and may have overtaken a batch that went to another leader, or came before this one
+    /// led. A producer that is refused begins again with its oldest batch: what comes first twice has overtaken none.
+    pub fn may_have_overtaken(&self, admitted: &Admitted) -> bool {
+        let head = &admitted.head;
+        let follows = || {
+            self.producers.knows(head.producer_id) && self.producers.judge(head) == Verdict::Next
+        };
+        head.has_producer()
+            && head.base_sequence > 0
+            && !follows()
+            && !self.refused.is_first(head)
+            && self.judge(admitted) == Verdict::Next
+    }
+
     /// This batch is in the log already: its producer sent it again.
     pub fn has(&self, admitted: &Admitted) -> bool {
         matches!(self.judge(admitted), Verdict::Duplicate(..))

@@ -78,6 +78,12 @@ impl Refused {
         })
     }
 
+    /// This very batch is the first that its producer owes.
+    pub fn is_first(&self, head: &BatchHeader) -> bool {
+        let row = self.rows.get(&head.producer_id);
+        row.is_some_and(|it| (it.epoch, it.sequence) == (head.producer_epoch, head.base_sequence))
+    }
+
     /// Retention looks at the partition, as it does every few seconds: what nobody sends again is forgotten.
     pub fn grow_old(&mut self) {
         self.looks = self.looks.wrapping_add(1);

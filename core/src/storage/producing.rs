@@ -92,7 +92,9 @@ impl Storage {
         // What is in the log already needs no room: refused, it would be acknowledged after others
         // that were sent later.
         let here = log.has(&admitted) && !turn.has_bug(96);
-        if let Some(error) = unled.filter(|_| !here) {
+        let is_early =
+            !turn.config.is_alone() && log.may_have_overtaken(&admitted) && !turn.has_bug(700);
+        if let Some(error) = unled.or(is_early.then(send_again)).filter(|_| !here) {
             log.refuse(admitted.head());
             return Some(Appending::Refused(error, -1));
         }
@@ -230,6 +232,12 @@ fn cannot_commit(replica: &Replica) -> Option<AppendError> {
         _ => return None,
     };
     Some(AppendError::of_request(code, text))
+}
+
+/// Every client sends again after this code, and knows that nothing was appended.
+fn send_again() -> AppendError {
+    let text = "the producer's batch before this one is not known here: send again";
+    AppendError::of_request(ErrorCode::NotEnoughReplicas, text)
 }
 
 fn no_room(room: bool) -> AppendError {

@@ -46,7 +46,7 @@ pub struct Asked {
     sample: u64,
 }
 
-fn range(text: &str) -> Result<(u64, u64), String> {
+pub fn range(text: &str) -> Result<(u64, u64), String> {
     let both = text
         .split_once("..")
         .and_then(|(from, to)| Some((from.parse().ok()?, to.parse().ok()?)));

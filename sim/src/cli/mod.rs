@@ -108,8 +108,13 @@ enum Command {
         #[arg(default_value_t = 1)]
         count: u64,
     },
-    /// Whole clusters of three, five or seven brokers.
+    /// Whole clusters of one, three, five or seven brokers.
     Cluster(cluster::Asked),
+    /// Judge what real clients have seen by the rules of simulated clusters.
+    Judge {
+        /// The history, one JSON object a line: see sim/CLUSTERS.md.
+        file: PathBuf,
+    },
     /// Events per second and time per seed.
     Bench {
         /// Seeds.
@@ -181,6 +186,7 @@ pub fn main() -> ExitCode {
         } => mutate::mutate(only.as_deref(), Duration::from_secs(budget), first, shrink),
         Command::Replicas { first, count } => Ok(replicas(first, count)),
         Command::Cluster(asked) => cluster::run(&asked),
+        Command::Judge { file } => cluster::judge(&file),
         Command::Bench { seeds, against } => bench::bench(seeds, against.as_deref()),
     };
     done.unwrap_or_else(|text| usage(&text))

@@ -10,6 +10,7 @@ use super::findings::{require, Verdict};
 use super::history::records_of;
 use super::world::World;
 use crate::disk::SimDisk;
+use crate::world::files::unknown_file;
 
 impl World<'_> {
     pub fn audit(&self) -> Verdict {
@@ -18,8 +19,47 @@ impl World<'_> {
                 let named =
                     |(rule, text)| (rule, format!("{:?} on {:?}: {text}", log.id(), node.id));
                 self.audit_log(log, &node.disk).map_err(named)?;
+                self.audit_producers(log).map_err(named)?;
             }
         }
+        Ok(())
+    }
+
+    /// No file and no connection is left that nobody needs.
+    pub fn leaks_nothing(&self) -> Verdict {
+        for node in &self.nodes {
+            let file = unknown_file(&node.shards, &node.disk, |_| false, |_| false);
+            require!(file.is_none(), "leak", "{:?}: {file:?}", node.id);
+            require!(
+                node.shards.iter().all(|it| it.connections() == 0),
+                "leak",
+                "{:?} keeps a connection",
+                node.id
+            );
+        }
+        Ok(())
+    }
+
+    /// Whatever it has been through, a replica knows each producer's last batch above its log start (P7).
+    fn audit_producers(&self, log: &Log) -> Verdict {
+        let heads = self.monitor.commits[&log.id()]
+            .batches
+            .range(log.start()..)
+            .map(|(_, it)| it.0);
+        let folded: BTreeMap<i64, i64> = heads
+            .filter(|it| it.has_producer())
+            .map(|it| (it.producer_id, it.base_offset))
+            .collect();
+        let lasts = log
+            .producers()
+            .remembered()
+            .filter_map(|(id, _, batches)| Some((id, batches.last()?.2)));
+        let known: BTreeMap<i64, i64> = lasts.filter(|it| it.1 >= log.start()).collect();
+        require!(
+            known == folded,
+            "producers",
+            "{known:?}, and its batches say {folded:?}"
+        );
         Ok(())
     }
 

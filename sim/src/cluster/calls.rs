@@ -1,5 +1,5 @@
-//! Clients' calls on their way. Each has a connection of its own, and reaches every broker that serves: a leader that
-//! is cut off from its peers still hears clients.
+//! Clients' calls on their way. Each has a connection of its own, unless it is pipelined, and reaches every broker that
+//! serves: a leader that is cut off from its peers still hears clients.
 
 use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::Input;
@@ -37,49 +37,65 @@ impl World<'_> {
             Phase::Chaos => scene.draw.pick(&[150, 400, 400, 2_000]),
             _ => 2_000,
         };
-        self.findings
-            .tell("client", format_args!("c{index}>{node:?} {request:?}"));
-        self.after(100, Event::Request(conn, node.0 as usize, request));
-        self.after(patience_ms * 1_000, Event::Answer(conn, None));
-    }
-
-    pub fn request(&mut self, conn: ConnId, node: usize, request: Request) {
-        let (client, node) = (conn.0 % CLIENTS_MAX, &self.nodes[node]);
-        if !node.serves() {
-            return self.after(100, Event::Answer(conn, None));
+        let behind = client.behind(&mut scene);
+        let mut delay_us = 0;
+        for ((after_us, request), call) in [(100, request)].into_iter().chain(behind).zip(0..) {
+            delay_us += after_us;
+            self.findings
+                .tell("client", format_args!("c{index}>{node:?} {request:?}"));
+            self.after(
+                delay_us,
+                Event::Request(conn, CallId(call), node.0 as usize, request),
+            );
         }
-        let shard = self
-            .draws
-            .of("accept", client)
-            .below(node.wanted_shards.into());
-        let place = node.place(shard as usize);
-        self.clients[client as usize].place = Some(place);
-        self.deliver(place, Input::Connect { conn });
-        let (call, held) = (CallId(0), 1_024);
-        self.deliver(
-            place,
-            Input::Client {
-                conn,
-                call,
-                request,
-                held,
-            },
-        );
+        self.after(delay_us + patience_ms * 1_000, Event::Answer(conn, None));
     }
 
-    pub fn answer(&mut self, conn: ConnId, response: Option<Response>) -> Verdict {
+    pub fn request(&mut self, conn: ConnId, call: CallId, node: usize, request: Request) {
+        let (index, node) = (conn.0 % CLIENTS_MAX, &self.nodes[node]);
+        let client = &mut self.clients[index as usize];
+        if call == CallId(0) {
+            if !node.serves() {
+                return self.after(100, Event::Answer(conn, None));
+            }
+            let shards = if client.keeps_order() {
+                1
+            } else {
+                node.wanted_shards
+            };
+            let place = node.place(self.draws.of("accept", index).below(shards.into()) as usize);
+            client.place = Some(place);
+            self.deliver(place, Input::Connect { conn });
+        }
+        let client = &self.clients[index as usize];
+        if let Some(place) = client.place.filter(|_| client.conn == Some(conn)) {
+            self.deliver(
+                place,
+                Input::Client {
+                    conn,
+                    call,
+                    request,
+                    held: 1_024,
+                },
+            );
+        }
+    }
+
+    pub fn answer(&mut self, conn: ConnId, answer: Option<(CallId, Response)>) -> Verdict {
         let index = (conn.0 % CLIENTS_MAX) as usize;
-        if self.clients[index].conn.take_if(|it| *it == conn).is_none() {
+        if self.clients[index].conn != Some(conn) {
             return Ok(());
         }
-        if let Some(place) = self.clients[index].place.take() {
-            self.deliver(place, Input::Hangup { conn });
-        }
         self.findings
-            .tell("client", format_args!("c{index}< {response:?}"));
+            .tell("client", format_args!("c{index}< {answer:?}"));
         let (client, mut scene) = self.scene(index);
-        let pause_us = client.hear(response, &mut scene)?;
-        self.after(pause_us, Event::Act(index));
+        if let Some(pause_us) = client.take(answer, &mut scene)? {
+            client.conn = None;
+            if let Some(place) = client.place.take() {
+                self.deliver(place, Input::Hangup { conn });
+            }
+            self.after(pause_us, Event::Act(index));
+        }
         while let Some((id, end)) = self.history.fresh_acks.pop() {
             self.inside(self.monitor.acknowledged(id, end))?;
         }

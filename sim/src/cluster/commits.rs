@@ -52,7 +52,7 @@ impl Held {
 }
 
 /// What is known of one partition.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Commits {
     /// The highest high watermark.
     pub end: i64,

@@ -15,6 +15,9 @@ use crate::plan::FaultKind;
 /// The value with which a disk is armed so that a journal's ring is struck.
 const RING: u64 = 1;
 
+/// Beyond these a broker rightly refuses clients' timestamps (an hour behind) or forgets producers (a day ahead).
+const SKEWS_S: [i64; 7] = [-3_000, -60, -2, 0, 2, 60, 40_000];
+
 impl World<'_> {
     pub fn fault(&mut self, fault: Fault) {
         let end_us = self.plan.chaos_ms * 1_000;
@@ -85,7 +88,7 @@ impl World<'_> {
         has_other_copies && self.nodes.iter().all(|it| it.id == id || it.has_served)
     }
 
-    fn strike(&mut self, kind: Kind, index: usize, until_us: u64, mut draw: Choices) {
+    pub fn strike(&mut self, kind: Kind, index: usize, until_us: u64, mut draw: Choices) {
         let node = &mut self.nodes[index];
         match kind {
             Kind::Crash => self.kill(index, until_us),
@@ -95,6 +98,14 @@ impl World<'_> {
                     self.cut_power(index, draw.between(self.now_us, until_us), &mut draw);
                 }
             }
+            Kind::RollingRestart => {
+                self.rolling = (0..self.nodes.len())
+                    .rev()
+                    .map(|it| (index + it) % self.nodes.len())
+                    .collect()
+            }
+            Kind::Oracle => self.after(0, Event::Fork(draw.below(u64::MAX))),
+            Kind::ClockJump => node.set_clock(draw.pick(&SKEWS_S), self.options.bug),
             Kind::Stop => self.ask_to_stop(index, until_us),
             Kind::Reshard => {
                 let other = (node.wanted_shards + draw.below(2) as u16) % 3 + 1;
@@ -149,7 +160,9 @@ impl World<'_> {
             near |= 1 << draw.below(brokers);
         }
         let far = match kind {
-            Kind::Cut | Kind::CutOneWay => 1 << ((node + draw.between(1, brokers - 1)) % brokers),
+            Kind::Cut | Kind::CutOneWay => {
+                1 << ((node + draw.between(1, brokers.max(2) - 1)) % brokers)
+            }
             _ => !near,
         };
         let percent = draw.pick(&[3, 15, 50]);

@@ -1,6 +1,7 @@
 //! The black box: what clients have sent, and what they were told.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bytes::Bytes;
 use seedlog_core::batch::{verify, HEAD_LEN};
@@ -22,7 +23,7 @@ pub enum Phase {
     /// Faults strike.
     #[default]
     Chaos,
-    /// All is mended, but some brokers stay dead.
+    /// All is mended, but some brokers stay broken.
     Minority,
     /// All are back. Clients are silent, so that no request of theirs helps the cluster to converge.
     Healed,
@@ -35,7 +36,7 @@ pub enum Phase {
 }
 
 /// A record that was sent. Its value begins with its index among all.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Sent {
     id: PartitionId,
     record: Record,
@@ -43,33 +44,60 @@ struct Sent {
     not_before: i64,
     offset: Option<i64>,
     is_refused: bool,
+    /// Its producer, if that keeps an order among the records that it has under way.
+    producer: Option<i64>,
 }
 
 /// What clients know of a partition.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Known {
     /// Records that were acknowledged or read.
     numbers: BTreeMap<i64, usize>,
     /// Those that a reader of a compacted topic did not get.
     skipped: BTreeSet<i64>,
+    /// Offsets by producer and record.
+    ordered: BTreeMap<(i64, usize), i64>,
     /// The highest log start that was asked for, and the highest that was acknowledged.
     pub start_asked: i64,
     pub start_acked: i64,
 }
 
 impl Known {
+    /// This producer's records stand as it has sent them, but for second copies of what is deleted.
+    fn keeps_order(&mut self, key: (i64, usize), offset: i64) -> bool {
+        let before = self
+            .ordered
+            .range((key.0, 0)..key)
+            .next_back()
+            .map(|it| (*it.1, offset));
+        let after = self
+            .ordered
+            .range((key.0, key.1 + 1)..(key.0, usize::MAX))
+            .next()
+            .map(|it| (offset, *it.1));
+        self.ordered.insert(key, offset);
+        before
+            .into_iter()
+            .chain(after)
+            .all(|(first, second)| first < second || second < self.start_asked)
+    }
+
     pub fn end(&self) -> i64 {
         self.numbers.keys().next_back().map_or(0, |last| last + 1)
     }
 }
 
 /// What all clients know together.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct History {
     pub phase: Phase,
     pub phase_since_us: u64,
     /// Partitions that have done what this phase asks of them.
     pub done: BTreeSet<PartitionId>,
+    /// The minority that stays broken in this phase: a bit mask.
+    pub frozen: u8,
+    /// The assignment of each generation of the classic group.
+    pub generations: BTreeMap<i32, Bytes>,
     /// Brokers whose disk has failed them.
     pub bad_disks: BTreeSet<NodeId>,
     pub logs: BTreeMap<PartitionId, Known>,
@@ -120,8 +148,14 @@ impl History {
             not_before,
             offset: None,
             is_refused: false,
+            producer: None,
         });
         record
+    }
+
+    /// This record is to stand behind all that its producer has sent before.
+    pub fn sent_by(&mut self, producer: i64, record: &Record) {
+        self.sent[number_of(record).expect("it was made here")].producer = Some(producer);
     }
 
     pub fn producer_id(&mut self, id: i64) -> Verdict {
@@ -178,6 +212,14 @@ impl History {
             "duplicated",
             "{id:?}: record {number} at {other} and {offset}"
         );
+        let is_in_order = sent
+            .producer
+            .is_none_or(|it| log.keeps_order((it, number), offset));
+        require!(
+            is_in_order,
+            "reordered",
+            "{id:?}: record {number} at {offset}"
+        );
         Ok(())
     }
 
@@ -190,7 +232,21 @@ impl History {
         compacts: bool,
     ) -> Result<i64, Violation> {
         let (records, end) = records_of(pieces)?;
-        let mut skipped: BTreeSet<i64> = (from..end).collect();
+        self.polled(id, from..end, &records, compacts)
+            .map(|()| end.max(from))
+    }
+
+    /// A reader has passed these offsets, and got these records.
+    pub fn polled(
+        &mut self,
+        id: PartitionId,
+        passed: Range<i64>,
+        records: &[Record],
+        compacts: bool,
+    ) -> Verdict {
+        let from = passed.start;
+        // No run has so many records, and a history from outside may name any offset.
+        let mut skipped: BTreeSet<i64> = passed.take(1 << 20).collect();
         for record in records.iter().filter(|it| it.offset >= from) {
             self.stands(id, record)?;
             skipped.remove(&record.offset);
@@ -201,7 +257,7 @@ impl History {
             "{id:?}: a reader did not get {skipped:?}"
         );
         self.log(id).skipped.extend(skipped);
-        Ok(end.max(from))
+        Ok(())
     }
 
     /// Once all is read: compaction has taken no key's last record.

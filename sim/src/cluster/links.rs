@@ -36,7 +36,7 @@ impl Trouble {
 }
 
 /// All links of a cluster.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Links {
     pub troubles: Vec<Trouble>,
     /// When the last datagram of each link arrives.

@@ -106,6 +106,15 @@ impl World<'_> {
         }
     }
 
+    /// A rolling restart goes on.
+    pub fn roll(&mut self) {
+        if self.nodes.iter().all(|it| it.serves()) {
+            if let Some(next) = self.rolling.pop() {
+                self.ask_to_stop(next, self.now_us);
+            }
+        }
+    }
+
     pub fn halted(&mut self, place: Place, halt: &Halt) -> Verdict {
         self.findings.tell(
             "life",

@@ -2,9 +2,9 @@
 //!
 //! - `plan.rs`, `shape.rs`, `shrink.rs`: a run as data, how a seed draws one, and how it is made small
 //! - `world.rs`, `node.rs`, `links.rs`: what there is; `turns.rs`, `lives.rs`, `calls.rs`: how it works
-//! - `faults.rs`: what goes wrong; `phases.rs`: what must come right again, and by when
-//! - `monitor.rs`, `commits.rs`, `audit.rs`: the white box; `clients/`, `history.rs`: the black box
-//! - `findings.rs`, `dump.rs`: what a run tells; `planted.rs`: the bugs that it must find
+//! - `faults.rs`, `ordeals.rs`: what goes wrong; `phases.rs`: what must come right again, and by when
+//! - `monitor.rs`, `commits.rs`, `audit.rs`: the white box; `clients/`, `history.rs`, `ndjson.rs`: the black box
+//! - `findings.rs`, `floors.rs`, `dump.rs`: what a run tells; `planted.rs`: the bugs that it must find
 
 mod audit;
 mod calls;
@@ -13,24 +13,28 @@ mod commits;
 mod dump;
 mod faults;
 mod findings;
+mod floors;
 mod history;
 mod links;
 mod lives;
 mod monitor;
+mod ndjson;
 mod node;
+mod ordeals;
 mod phases;
 mod plan;
+pub mod planted;
 mod shape;
 mod shrink;
 mod turns;
 mod world;
 
 pub use findings::Findings;
+pub use floors::too_few;
+pub use ndjson::judge_history;
 pub use plan::Plan;
 pub use shrink::shrink;
-pub use world::{run, Options};
+pub use world::{run, run_inside_madsim, Options};
 
-#[cfg(test)]
-mod planted;
 #[cfg(test)]
 mod tests;

@@ -16,7 +16,7 @@ use super::plan::Cue;
 static NO_IMAGE: Image = Image::NONE;
 
 /// What all brokers together have shown so far.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Monitor {
     pub commits: BTreeMap<PartitionId, Commits>,
     /// What the last turn has done that a fault may wait for.

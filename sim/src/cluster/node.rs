@@ -28,7 +28,7 @@ pub struct Place {
 }
 
 /// What a driver keeps for a shard.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Thread {
     pub inbox: VecDeque<Input>,
     /// When its next turn is. Any other that is in the queue is void.
@@ -43,7 +43,7 @@ pub struct Thread {
 }
 
 /// A machine. It has no shards while no process runs.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Node {
     pub id: NodeId,
     pub clock: Clock,
@@ -90,6 +90,17 @@ impl Node {
         }
     }
 
+    /// Its wall clock is so far ahead from now on. Bug 701 is a driver's: it takes the time of timers from that clock.
+    pub fn set_clock(&mut self, skew_s: i64, bug: u16) {
+        if bug == 701 {
+            self.clock.uptime_s = self
+                .clock
+                .uptime_s
+                .saturating_add_signed(skew_s - self.clock.skew_ms / 1_000);
+        }
+        self.clock.skew_ms = skew_s * 1_000;
+    }
+
     pub fn directory(&self) -> Uuid {
         let mut id = [2; 16];
         (id[0], id[1]) = (self.id.0 as u8, self.wipes);
@@ -134,6 +145,7 @@ impl Node {
             settings: Settings {
                 offsets_partitions: OFFSETS_PARTITIONS.into(),
                 offsets_segment_bytes: 2_048,
+                initial_rebalance_delay_ms: 0,
                 ..Settings::DEFAULT
             },
             data_dir: "/data".into(),

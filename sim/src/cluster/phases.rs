@@ -10,8 +10,14 @@ use super::monitor::min_isr;
 use super::world::{Event, World};
 
 const LOOK_EVERY_US: u64 = 50_000;
-/// Five of the longest election timeouts.
-const CONTROLLER_WITHIN_US: u64 = 7_500_000;
+/// Five of the shortest election timeouts. From then on a phase has a controller whenever it is looked at.
+const CONTROLLER_WITHIN_US: u64 = 5_000_000;
+/// A minority that is not dead has so long to unseat it.
+const FROZEN_FOR_US: u64 = 8_000_000;
+/// A cluster that has converged has no backlog that feeds itself: it takes a write for every partition so soon.
+const WRITES_WITHIN_US: u64 = 5_000_000;
+/// Datagrams a second from one shard to another at rest: heartbeats are 15 at most.
+const CHATTER_MAX: u64 = 25;
 const PHASE_WITHIN_US: u64 = 30_000_000;
 const STOP_WITHIN_US: u64 = 10_000_000;
 /// More events between two looks are a storm of messages that feed each other.
@@ -49,13 +55,20 @@ impl World<'_> {
                 "{spent_us} us into {phase:?}"
             );
         }
+        if phase == Phase::Writing && spent_us > WRITES_WITHIN_US {
+            self.takes_writes()?;
+        }
         let (reached, next) = match phase {
-            Phase::Chaos if self.now_us < self.plan.chaos_ms * 1_000 => return Ok(()),
+            Phase::Chaos if self.now_us < self.plan.chaos_ms * 1_000 => {
+                self.roll();
+                return Ok(());
+            }
             // A broker that has not been admitted on its folder has no vote: it is one of the dead already.
             Phase::Chaos if self.plan.dead > 0 && self.nodes.iter().all(|it| it.has_served) => {
                 (Ok(()), Phase::Minority)
             }
             Phase::Chaos => (Ok(()), Phase::Healed),
+            Phase::Minority if self.plan.frozen > 0 && spent_us < FROZEN_FOR_US => return Ok(()),
             Phase::Minority => (self.takes_writes(), Phase::Healed),
             Phase::Healed => (self.has_converged(), Phase::Writing),
             Phase::Writing => (
@@ -67,7 +80,9 @@ impl World<'_> {
                 Phase::Resting,
             ),
             Phase::Resting | Phase::Over => (
-                self.is_calm().and_then(|()| self.has_converged()),
+                self.is_calm()
+                    .and_then(|()| self.has_converged())
+                    .and_then(|()| self.inside(self.leaks_nothing())),
                 Phase::Over,
             ),
         };
@@ -82,23 +97,28 @@ impl World<'_> {
 
     fn begin(&mut self, phase: Phase) -> Verdict {
         self.findings.tell("phase", format_args!("{phase:?}"));
+        let (spent_us, datagrams) = (
+            self.now_us - self.history.phase_since_us,
+            std::mem::take(&mut self.datagrams),
+        );
         self.history.begin(phase, self.now_us);
         self.nodes.iter_mut().for_each(|node| node.disk.heal());
         match phase {
-            Phase::Minority => {
-                self.findings.count("minority-dead");
-                let (brokers, first) = (self.plan.brokers, self.draws.of("dead", 0).below(1 << 16));
-                for node in first..first + self.plan.dead.min((brokers - 1) / 2) {
-                    self.kill((node % brokers) as usize, u64::MAX);
-                }
-            }
-            Phase::Healed => {
-                for node in 0..self.nodes.len() {
-                    self.nodes[node].down_until = 0;
-                    self.after(0, Event::Start(node));
-                }
-            }
+            Phase::Minority => self.freeze(),
+            Phase::Healed => self.thaw(),
             Phase::Over => {
+                let shards: u64 = self
+                    .nodes
+                    .iter()
+                    .map(|it| u64::from(it.wanted_shards))
+                    .sum();
+                let most =
+                    (shards.pow(2) + self.plan.brokers.pow(2)) * CHATTER_MAX * spent_us / 1_000_000;
+                require!(
+                    datagrams <= most,
+                    "chatter",
+                    "{datagrams} datagrams in {spent_us} us of rest"
+                );
                 self.history.keeps_last_values()?;
                 self.inside(self.audit())?;
             }
@@ -147,7 +167,7 @@ impl World<'_> {
 
     /// Every partition has acknowledged a write of this phase, unless it needs one of the dead for that.
     fn takes_writes(&self) -> Verdict {
-        let lives = |node: &&NodeId| self.nodes[node.0 as usize].down_until != u64::MAX;
+        let lives = |node: &&NodeId| self.history.frozen & 1 << node.0 == 0;
         for (id, state) in self.of_clients() {
             let has_copies =
                 state.replicas.iter().filter(lives).count() >= min_isr(self.monitor.newest(), id);

@@ -41,6 +41,12 @@ named! {
         /// All brokers lose power at once.
         Blackout = "blackout",
         Stop = "stop",
+        /// All brokers stop and start from this one on, each when all serve.
+        RollingRestart = "rolling-restart",
+        /// A copy of the world has a blackout, and must come right; this one goes on.
+        Oracle = "power-cut-oracle",
+        /// Its wall clock is set, by up to hours.
+        ClockJump = "clock-jump",
         /// It crashes, and starts with another number of shards once: a folder of a cluster must refuse that.
         Reshard = "reshard",
         /// It comes back with an empty folder, if the cluster can afford that.
@@ -156,7 +162,7 @@ header! {
     /// The key of all draws.
     seed = 0, 0..=u64::MAX;
     /// Brokers, all of them voters.
-    brokers = 3, 3..=7;
+    brokers = 3, 1..=7;
     /// Shards of a broker at most.
     shards = 1, 1..=3;
     /// The largest size of a journal.
@@ -173,8 +179,16 @@ header! {
     ballast_bytes = 0, 0..=2_000;
     /// All faults end then.
     chaos_ms = 5_000, 0..=600_000;
-    /// So many brokers are dead after that, until the others have taken writes. Never more than a minority.
+    /// So many brokers are broken after that, until the others have taken writes. Never more than a minority.
     dead = 0, 0..=3;
+    /// How: crashed, isolated, deaf, mute, linked to one other alone, without bulk links, a stalled disk, a stalled shard.
+    frozen = 0, 0..=7;
+    /// Producers with several requests on a connection.
+    pipeliners = 0, 0..=4;
+    /// Members of a group of the consumer protocol.
+    members = 0, 0..=4;
+    /// Members of a classic group.
+    classic_members = 0, 0..=4;
 }
 
 impl fmt::Display for Fault {
@@ -208,6 +222,11 @@ fn target_named(name: &str) -> Option<Target> {
 }
 
 impl Plan {
+    /// How many faults it has.
+    pub fn fault_lines(&self) -> usize {
+        self.faults.len()
+    }
+
     fn take_line(&mut self, line: &str) -> Option<()> {
         let words: Vec<&str> = line.split('#').next()?.split_whitespace().collect();
         match words[..] {

@@ -43,38 +43,30 @@ const SEEN_BY_CLIENTS: &[Row] = &[
     (623, 22, "commit-lost"),
 ];
 
-/// Any change of the core's timing deals the seeds anew. The search then goes on for so many, which only takes longer.
-const SEEDS_MAX: u64 = 500;
+/// A bug that so many seeds do not show is missed.
+const SEEDS_MAX: u64 = 2_000;
 
-fn is_found((bug, first, rule): Row, clients_only: bool) -> bool {
-    let broken = |plan: &Plan, bug| {
-        run(
-            plan,
-            Options {
-                bug,
-                clients_only,
-                trace: false,
-            },
-        )
-        .rule()
+/// The options that plant each bug.
+pub fn all() -> Vec<Options> {
+    let of = |rows: &'static [Row], clients_only| {
+        rows.iter().map(move |it| Options {
+            bug: it.0,
+            clients_only,
+            trace: false,
+        })
     };
-    let mut plans = (first..first + SEEDS_MAX).map(Plan::of_seed);
-    let found = plans.find(|it| broken(it, bug) == Some(rule) && broken(it, 0).is_none());
-    found
-        .inspect(|it| println!("({bug}, {}, {rule:?})", it.seed))
-        .is_some()
+    of(PLANTED, false)
+        .chain(of(SEEN_BY_CLIENTS, true))
+        .collect()
 }
 
-#[test]
-fn every_planted_bug_is_found() {
-    for row in PLANTED {
-        assert!(is_found(*row, false), "{row:?}");
-    }
-}
-
-#[test]
-fn clients_alone_see_what_is_lost() {
-    for row in SEEN_BY_CLIENTS {
-        assert!(is_found(*row, true), "{row:?}");
-    }
+/// The plan of the first seed that breaks a rule with this bug and none without it, and that rule.
+pub fn search(options: Options) -> Option<(Plan, &'static str)> {
+    (0..SEEDS_MAX).map(Plan::of_seed).find_map(|plan| {
+        let rule = run(&plan, options).rule()?;
+        run(&plan, Options::default())
+            .rule()
+            .is_none()
+            .then_some((plan, rule))
+    })
 }

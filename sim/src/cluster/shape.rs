@@ -5,24 +5,33 @@ use super::plan::{Cue, Fault, Kind, Plan, Target};
 use crate::choices::Choices;
 
 impl Plan {
-    /// The plan of this seed.
-    pub fn of_seed(seed: u64) -> Plan {
-        let mut draw = Choices::new(seed, "cluster-plan", 0);
-        let brokers = draw.pick(&[3, 3, 3, 3, 3, 3, 3, 5, 5, 7]);
-        let mut plan = Plan {
+    fn without_faults(seed: u64, draw: &mut Choices) -> Plan {
+        let brokers = draw.pick(&[1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 7]);
+        Plan {
             seed,
             brokers,
             shards: draw.pick(&[1, 1, 2, 3]),
             journal_kib: draw.pick(&[256, 256, 1024]),
-            least_copies: draw.between(1, 2),
+            least_copies: draw.between(1, 2).min(brokers),
             hints_percent: draw.pick(&[0, 50, 100, 100]),
             latency_us: draw.pick(&[200, 1_000, 5_000, 20_000]),
             pace_ms: draw.pick(&[40, 100, 200, 400]),
             ballast_bytes: draw.pick(&[0, 0, 0, 1_500]),
             chaos_ms: draw.between(6, 24) * 1_000,
             dead: draw.pick(&[0, 0, brokers / 2]),
+            frozen: draw.below(5),
+            pipeliners: draw.pick(&[0, 1, 2]),
+            members: draw.pick(&[0, 0, 3]),
+            classic_members: draw.pick(&[0, 0, 0, 2]),
             faults: Vec::new(),
-        };
+        }
+    }
+
+    /// The plan of this seed.
+    pub fn of_seed(seed: u64) -> Plan {
+        let mut draw = Choices::new(seed, "cluster-plan", 0);
+        let mut plan = Plan::without_faults(seed, &mut draw);
+        let brokers = plan.brokers;
         let mut kinds = vec![draw.pick(&[Kind::Crash, Kind::PowerLoss, Kind::Isolate])];
         kinds.extend((0..draw.between(1, 9)).map(|_| draw.pick(Kind::ALL)));
         // Where one copy may be the only one, no folder can be spared.
@@ -70,6 +79,16 @@ impl Plan {
             }
             at_ms += draw.between(200, 4_000);
         }
+        let (at_ms, value) = (draw.below(plan.chaos_ms), draw.below(10_000));
+        let oracle = Fault {
+            at_ms,
+            kind: Kind::Oracle,
+            target: target(&mut draw, brokers),
+            for_ms: 0,
+            value,
+        };
+        plan.faults
+            .insert(plan.faults.partition_point(|it| it.at_ms < at_ms), oracle);
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan
     }

@@ -19,7 +19,10 @@ pub fn shrink(mut plan: Plan, fails: impl Fn(&Plan) -> bool) -> Plan {
                 attempt(&mut plan, &|it| drop(it.faults.drain(first..end)));
             }
         }
-        attempt(&mut plan, &|it| it.dead = 0);
+        attempt(&mut plan, &|it| (it.dead, it.frozen) = (0, 0));
+        attempt(&mut plan, &|it| {
+            (it.pipeliners, it.members, it.classic_members) = (0, 0, 0)
+        });
         attempt(&mut plan, &|it| it.shards = 1);
         attempt(&mut plan, &|it| it.chaos_ms = it.chaos_ms / 1_500 * 1_000);
         if plan == before {

@@ -1,14 +1,17 @@
 //! Seeds and kept plans hold, and checkers that no planted bug reaches first are seen rejecting a doctored world.
 
+use std::collections::BTreeMap;
+
 use seedlog_core::contract::Halt;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
 
 use super::commits::Commits;
 use super::findings::{Findings, Violation};
+use super::floors::too_few;
 use super::history::{History, Phase, PLAIN, TRIMMED};
 use super::links::Trouble;
-use super::plan::{Cue, Kind, Plan};
+use super::plan::{Kind, Plan};
 use super::shrink::shrink;
 use super::world::{run, Options, World};
 
@@ -189,34 +192,6 @@ fn an_epoch_is_neither_shared_nor_resumed() {
     }
 }
 
-/// What forty seeds must come to at least: a third of what they do, or less.
-const FLOORS: &[(&str, u64)] = &[
-    ("acknowledged", 6_000),
-    ("below-log-start", 20),
-    ("cold-read", 9_000),
-    ("compacted", 1_000),
-    ("controller-elected", 60),
-    ("duplicate-sequence", 250),
-    ("elected-from-elr", 60),
-    ("halted", 3),
-    ("isr-grown", 500),
-    ("metadata-truncated", 8),
-    ("minority-dead", 3),
-    ("not-enough-replicas", 300),
-    ("offset-fetched", 500),
-    ("producer-id", 200),
-    ("read", 3_500),
-    ("records-deleted", 300),
-    ("ring-full", 100),
-    ("snapshot-sent", 25),
-    ("stale-datagram", 600),
-    ("stopped-cleanly", 24),
-    ("topic-altered", 450),
-    ("topic-deleted", 100),
-    ("topic-grown", 18),
-    ("truncated", 50),
-];
-
 fn holds(plan: &Plan) -> Findings {
     let found = run(plan, Options::default());
     assert_eq!(found.violation, None, "\n{plan}{}", found.dump);
@@ -225,15 +200,12 @@ fn holds(plan: &Plan) -> Findings {
 
 #[test]
 fn seeds_hold_and_are_not_vacuous() {
-    let all: Vec<Findings> = (0..40).map(|seed| holds(&Plan::of_seed(seed))).collect();
-    let names = Kind::ALL
-        .iter()
-        .map(|it| it.name())
-        .chain(Cue::ALL.iter().map(|it| it.name()));
-    for (name, floor) in names.map(|name| (name, 1)).chain(FLOORS.iter().copied()) {
-        let count: u64 = all.iter().filter_map(|it| it.counters.get(name)).sum();
-        assert!(count >= floor, "{name}: {count} of {floor}");
+    let mut counters = BTreeMap::new();
+    assert!(!too_few(&counters, 40).is_empty());
+    for (name, count) in (0..40).flat_map(|seed| holds(&Plan::of_seed(seed)).counters) {
+        *counters.entry(name).or_default() += count;
     }
+    assert_eq!(too_few(&counters, 40), [""; 0]);
 }
 
 #[test]

@@ -116,10 +116,10 @@ impl World<'_> {
         for note in &out.notes {
             self.note(place, note)?;
         }
-        for (conn, _, response) in out.replies {
+        for (conn, call, response) in out.replies {
             let bytes = response.held_bytes();
             self.deliver(place, Input::Sent { conn, bytes });
-            self.after(100, Event::Answer(conn, Some(response)));
+            self.after(100, Event::Answer(conn, Some((call, response))));
         }
         require!(
             out.closes.is_empty(),
@@ -168,6 +168,7 @@ impl World<'_> {
         let Datagram { from, to, message } = datagram;
         let is_voter = (0..self.plan.brokers as i32).contains(&to.node.0);
         require!(is_voter, "datagram", "to nobody: {datagram:?}");
+        self.datagrams += 1;
         let verdict = self.monitor.overhear(datagram, &mut self.findings);
         self.inside(verdict)?;
         let times =

@@ -1,12 +1,13 @@
 //! A cluster, its clients and its judges, stepped event by event.
 
 use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::time::Duration;
 
 use bytes::Bytes;
 use seedlog_core::api::{Request, Response};
 use seedlog_core::contract::Input;
 use seedlog_core::disk::DiskOp;
-use seedlog_core::ids::ConnId;
+use seedlog_core::ids::{CallId, ConnId};
 
 use super::clients::Client;
 use super::findings::{readable, Findings, Verdict};
@@ -31,7 +32,7 @@ pub struct Options {
     pub clients_only: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Event {
     Start(usize),
     Turn(Place),
@@ -42,13 +43,16 @@ pub enum Event {
     /// A client's next call.
     Act(usize),
     /// A request reaches a node.
-    Request(ConnId, usize, Request),
+    Request(ConnId, CallId, usize, Request),
     /// A call ends; without an answer if its connection broke or its client gave up.
-    Answer(ConnId, Option<Response>),
+    Answer(ConnId, Option<(CallId, Response)>),
+    /// The power-cut oracle, with a value for its draws.
+    Fork(u64),
     /// See whether the phase is over.
     Look,
 }
 
+#[derive(Clone)]
 pub struct World<'a> {
     pub plan: &'a Plan,
     pub options: Options,
@@ -62,6 +66,10 @@ pub struct World<'a> {
     /// Faults that wait for their cue.
     pub lurking: Vec<Fault>,
     pub last_struck: usize,
+    /// Those that a rolling restart has yet to stop, the next one last.
+    pub rolling: Vec<usize>,
+    /// Datagrams that were sent in this phase.
+    pub datagrams: u64,
     /// Events since the last look.
     pub events: u64,
     pub monitor: Monitor,
@@ -71,11 +79,36 @@ pub struct World<'a> {
 
 /// Run a plan until all has come to rest, or a rule is broken.
 pub fn run(plan: &Plan, options: Options) -> Findings {
-    let mut world = World::new(plan, options);
-    let ran = catch_unwind(AssertUnwindSafe(|| world.run()));
+    judge(World::new(plan, options), World::run)
+}
+
+/// The same inside madsim, whose clock follows the world's: a stray clock, draw or thread would show, or panic.
+pub fn run_inside_madsim(plan: &Plan, options: Options) -> Findings {
+    let steps = |world: &mut World| {
+        while !world.is_over() {
+            let before_us = world.now_us;
+            world.step()?;
+            madsim::time::advance(Duration::from_micros(world.now_us - before_us));
+        }
+        Ok(())
+    };
+    let plan = plan.clone();
+    // madsim seeds the hash maps of a thread only once.
+    let thread = std::thread::spawn(move || {
+        let runtime = madsim::runtime::Runtime::with_seed_and_config(plan.seed, Default::default());
+        runtime.block_on(async move { judge(World::new(&plan, options), steps) })
+    });
+    thread.join().expect("a world catches its own panics")
+}
+
+fn judge<'a>(mut world: World<'a>, steps: impl FnOnce(&mut World<'a>) -> Verdict) -> Findings {
+    let ran = catch_unwind(AssertUnwindSafe(|| steps(&mut world)));
     if let Err((rule, text)) = ran.unwrap_or_else(|panic| Err(("panic", panic_text(&*panic)))) {
         world.findings.violation = Some((rule, readable(&text)));
-        world.findings.dump = readable(&world.dump());
+        // A fork has left its own.
+        if world.findings.dump.is_empty() {
+            world.findings.dump = readable(&world.dump());
+        }
     }
     world.findings.hash = world.hash.0;
     world.findings
@@ -94,9 +127,11 @@ impl World<'_> {
             monitor: Monitor::new(nodes.iter().map(Node::directory).collect()),
             nodes,
             links: Links::default(),
-            clients: Client::all(),
+            clients: Client::all(plan),
             lurking: Vec::new(),
             last_struck: 0,
+            rolling: Vec::new(),
+            datagrams: 0,
             events: 0,
             history: History::default(),
             findings: Findings {
@@ -142,7 +177,8 @@ impl World<'_> {
             Event::Datagram(bytes) => self.receive(bytes)?,
             Event::Fault(fault) => self.fault(fault),
             Event::Act(client) => self.act(client),
-            Event::Request(conn, node, request) => self.request(conn, node, request),
+            Event::Request(conn, call, node, request) => self.request(conn, call, node, request),
+            Event::Fork(value) => self.fork(value)?,
             Event::Answer(conn, response) => self.answer(conn, response)?,
             Event::Look => self.look()?,
         }

@@ -1,13 +1,12 @@
 //! The world at rest: after the last reader, with no client at work and a disk that works, nothing may be
 //! held, nothing be left to do, and the files on disk are those that somebody knows.
 
-use std::collections::BTreeSet;
-
 use seedlog_core::partition::Replica;
-use seedlog_core::shard::{Shard, LOCAL_STORE};
+use seedlog_core::shard::Shard;
 
 use super::cluster::Rest;
 use super::event::Event;
+use super::files::unknown_file;
 use super::paths::part_of;
 use super::view::View;
 use crate::check::part::Part;
@@ -187,58 +186,12 @@ impl View<'_> {
         if waiting || self.events().any(under_way) {
             return Some("inputs are under way".into());
         }
-        self.unknown_file().or_else(|| self.foreign_gone())
-    }
-
-    /// A file that nobody knows, or one that is known and not there. What a crash left in a folder is looked
-    /// for before the partition is written behind again, and not earlier.
-    fn unknown_file(&self) -> Option<String> {
-        let broker = self.node.broker.as_ref()?;
-        let replicas = || {
-            broker
-                .shards
-                .iter()
-                .flat_map(|it| it.replicas().chain(it.metadata_replica()))
-        };
-        let mut known: BTreeSet<String> = BTreeSet::new();
-        for replica in replicas() {
-            for name in replica
-                .log()
-                .segments()
-                .iter()
-                .map(|segment| segment.name())
-            {
-                let paths = [
-                    replica.log().segment_path(name),
-                    replica.log().rows_path(name),
-                ];
-                known.extend(paths.map(|path| path.to_string()));
-            }
-        }
-        let names = (1..broker.shards.len()).map(|n| format!("shard-{}", n - 1));
-        for name in names.chain(["metadata".into()]) {
-            known.insert(format!("journal/{name}.ring"));
-            // They are made when they are first needed.
-            let checkpoints = (0..2).map(|n| format!("journal/{name}.checkpoints{n}"));
-            known.extend(checkpoints.filter(|path| self.node.disk.has(path)));
-        }
-        known.insert(LOCAL_STORE.into());
-        let unlisted: Vec<&str> = replicas()
-            .filter(|replica| !replica.log().listed() && !replica.log().tail().is_empty())
-            .map(|replica| replica.log().dir())
-            .collect();
-        let found: BTreeSet<&str> = self.node.disk.paths().collect();
-        let excused = |path: &str| {
-            path.rsplit_once('/')
-                .is_some_and(|(dir, _)| unlisted.contains(&dir))
-                || self.may_be_unlisted(path)
-        };
-        let mut strays = found.iter().filter(|path| !known.contains(**path));
-        if let Some(stray) = strays.find(|path| !excused(path)) {
-            return Some(format!("nobody knows {stray}"));
-        }
-        let there = |path: &str| found.contains(path) || self.node.lost.contains(path);
-        let mut gone = known.iter().filter(|path| !there(path));
-        gone.next().map(|path| format!("{path} is not there"))
+        unknown_file(
+            &broker.shards,
+            &self.node.disk,
+            |it| self.may_be_unlisted(it),
+            |it| self.node.lost.contains(it),
+        )
+        .or_else(|| self.foreign_gone())
     }
 }

@@ -25,7 +25,7 @@ const TAG: &str = "retention.ms";
 const FIRST_TAG: u64 = 1_000_000_000;
 const TIMEOUT_MS: i32 = 1_500;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Admin {
     /// So many of the lasting topics are there.
     made: usize,
@@ -66,11 +66,11 @@ impl Admin {
             configs.push(NewConfig::new("max.compaction.lag.ms", "1000"));
         }
         let copies = match name == PLAIN || scene.draw.chance(1, 2) {
-            true => scene.draw.pick(&[-1, 3]),
-            false => scene
-                .draw
-                .between(scene.plan.least_copies, scene.plan.brokers.min(5))
-                as i16,
+            true => scene.draw.pick(&[-1, scene.plan.brokers.min(3) as i16]),
+            false => scene.draw.between(
+                scene.plan.least_copies.min(scene.plan.brokers),
+                scene.plan.brokers.min(5),
+            ) as i16,
         };
         let topic = NewTopic {
             name: name.into(),

@@ -3,28 +3,17 @@
 use std::collections::BTreeSet;
 
 use seedlog_core::api::{
-    FindCoordinatorRequest, GroupOffsetQuery, OffsetCommitRequest, OffsetFetchRequest,
-    PartitionCommit, Request, Response, TopicCommit, TopicIndexes,
+    GroupOffsetQuery, OffsetCommitRequest, OffsetFetchRequest, PartitionCommit, Request, Response,
+    TopicCommit, TopicIndexes,
 };
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::group::partition_of;
-use seedlog_core::ids::{NodeId, PartitionId};
-use seedlog_core::metadata::OFFSETS_TOPIC;
+use seedlog_core::ids::NodeId;
 
-use super::scene::{unasked, Call, Routes, Scene, Script};
+use super::scene::{unasked, Call, Routes, Scene, Script, NO_COORDINATOR};
 use crate::cluster::findings::{require, Verdict, Violation};
 use crate::cluster::history::{Phase, PLAIN};
-use crate::cluster::node::OFFSETS_PARTITIONS;
 
-const RETRIABLE: &[ErrorCode] = &[
-    ErrorCode::NotCoordinator,
-    ErrorCode::CoordinatorNotAvailable,
-    ErrorCode::CoordinatorLoadInProgress,
-    ErrorCode::RequestTimedOut,
-    ErrorCode::UnknownTopicOrPartition,
-];
-
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Committer {
     group: String,
     /// Forgotten with each call, until that is answered well.
@@ -83,18 +72,11 @@ impl Script for Committer {
         let topic = routes.values().find(|it| it.name == PLAIN)?.by_name();
         let Some(node) = self.coordinator.take() else {
             self.is_read = false;
-            let request = FindCoordinatorRequest {
-                keys: vec![group_id],
-                ..Default::default()
-            };
-            return Some((scene.any_node(), Request::FindCoordinator(request)));
+            return Some(scene.find_coordinator(&group_id));
         };
         self.asked = node;
         if !self.is_read || self.read_in != phase || scene.draw.chance(1, 4) {
-            let index = partition_of(&group_id, OFFSETS_PARTITIONS);
-            let offsets = scene.monitor.newest().named(OFFSETS_TOPIC);
-            self.must_be_current = offsets
-                .is_some_and(|(topic, _)| scene.is_last_leader(PartitionId { topic, index }, node));
+            self.must_be_current = scene.is_last_leader(scene.home_of(&group_id), node);
             let topics = Some(vec![TopicIndexes {
                 topic,
                 partitions: vec![0],
@@ -155,7 +137,7 @@ impl Script for Committer {
         };
         self.coordinator = (error == ErrorCode::None).then_some(self.asked);
         scene
-            .allows(api, error, &[RETRIABLE])
+            .allows(api, error, &[NO_COORDINATOR])
             .map(|()| error == ErrorCode::None)
     }
 

@@ -23,7 +23,7 @@ const NEW_LEADER: &[ErrorCode] = &[
     ErrorCode::OffsetNotAvailable,
 ];
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Consumer {
     positions: BTreeMap<PartitionId, i64>,
     phase: Phase,

@@ -1,36 +1,45 @@
 //! Clients that find leaders through Metadata, and judge every answer.
 
 mod admin;
+mod classic;
 mod committer;
 mod consumer;
+mod members;
+mod pipeliner;
 mod producer;
 mod scene;
 mod trimmer;
 
+use std::collections::BTreeMap;
+
 use seedlog_core::api::{MetadataRequest, MetadataResponse, Request, Response};
-use seedlog_core::ids::{ConnId, PartitionId};
+use seedlog_core::ids::{CallId, ConnId, PartitionId};
 
 use super::findings::{require, Verdict, Violation};
 use super::history::Phase;
 use super::node::Place;
+use super::plan::Plan;
 pub use scene::Scene;
 use scene::{Call, Route, Routes, Script};
 
 /// A script, what it knows of leaders, and its call.
+#[derive(Clone)]
 pub struct Client {
     script: Box<dyn Script>,
     /// It is so many times slower than the plan's pace.
     slowness: u64,
     routes: Routes,
     trusts_routes: bool,
+    /// The calls of its connection that it has not heard of, with the answers that have overtaken others.
+    open: BTreeMap<CallId, Option<Response>>,
     pub calls: u64,
     pub conn: Option<ConnId>,
     pub place: Option<Place>,
 }
 
 impl Client {
-    pub fn all() -> Vec<Client> {
-        let scripts: [(Box<dyn Script>, u64); 9] = [
+    pub fn all(plan: &Plan) -> Vec<Client> {
+        let mut scripts: Vec<(Box<dyn Script>, u64)> = vec![
             (Box::new(admin::Admin::default()), 2),
             (Box::new(producer::Producer::new(true)), 1),
             (Box::new(producer::Producer::new(true)), 1),
@@ -41,16 +50,26 @@ impl Client {
             (Box::new(committer::Committer::new("b")), 2),
             (Box::new(trimmer::Trimmer::default()), 6),
         ];
+        for _ in 0..plan.pipeliners {
+            scripts.push((Box::new(pipeliner::Pipeliner::default()), 1));
+        }
+        for _ in 0..plan.classic_members {
+            scripts.push((Box::new(classic::Member::default()), 2));
+        }
+        if plan.members > 0 {
+            scripts.push((Box::new(members::Members::new(plan.members)), 1));
+        }
         let client = |(script, slowness)| Client {
             script,
             slowness,
             routes: Routes::new(),
             trusts_routes: false,
+            open: BTreeMap::new(),
             calls: 0,
             conn: None,
             place: None,
         };
-        scripts.map(client).into()
+        scripts.into_iter().map(client).collect()
     }
 
     pub fn is_done(&self, phase: Phase) -> bool {
@@ -72,12 +91,39 @@ impl Client {
         self.script.ask(&self.routes, scene)
     }
 
-    /// Its call has ended. Returns the microseconds until the next.
-    pub fn hear(
+    pub fn keeps_order(&self) -> bool {
+        self.script.keeps_order()
+    }
+
+    /// See [`Script::behind`].
+    pub fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
+        let behind = self.script.behind(scene);
+        self.open = (0..)
+            .map(|call| (CallId(call), None))
+            .take(1 + behind.len())
+            .collect();
+        behind
+    }
+
+    /// An answer has come, or none will. Once no call is open, returns the microseconds until the next.
+    pub fn take(
         &mut self,
-        response: Option<Response>,
+        answer: Option<(CallId, Response)>,
         scene: &mut Scene,
-    ) -> Result<u64, Violation> {
+    ) -> Result<Option<u64>, Violation> {
+        let Some((call, response)) = answer else {
+            return self.hear(None, scene).map(Some);
+        };
+        self.open.insert(call, Some(response));
+        let mut pause_us = 0;
+        while let Some(first) = self.open.first_entry().filter(|it| it.get().is_some()) {
+            let response = first.remove();
+            pause_us = self.hear(response, scene)?;
+        }
+        Ok(self.open.is_empty().then_some(pause_us))
+    }
+
+    fn hear(&mut self, response: Option<Response>, scene: &mut Scene) -> Result<u64, Violation> {
         match response {
             Some(Response::Metadata(told)) => return self.learn(&told, scene).map(|()| 100),
             Some(response) => self.trusts_routes = self.script.hear(response, scene)?,

@@ -16,7 +16,7 @@ use crate::cluster::history::Phase;
 use crate::plan::Clock;
 
 /// A producer's way to one partition.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Lane {
     sequence: i32,
     /// The batch that is not acknowledged, and when it was made.
@@ -26,7 +26,7 @@ struct Lane {
     is_misled: bool,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Producer {
     is_idempotent: bool,
     id: Option<i64>,

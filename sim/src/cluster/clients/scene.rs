@@ -2,20 +2,32 @@
 
 use std::collections::BTreeMap;
 
-use seedlog_core::api::{Request, Response, TopicRef};
+use seedlog_core::api::{FindCoordinatorRequest, Request, Response, TopicRef};
 use seedlog_core::error_code::ErrorCode;
+use seedlog_core::group::partition_of;
 use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::metadata::OFFSETS_TOPIC;
 
 use crate::choices::Choices;
 use crate::cluster::findings::{require, Findings, Verdict, Violation};
 use crate::cluster::history::{History, Phase};
 use crate::cluster::monitor::Monitor;
+use crate::cluster::node::OFFSETS_PARTITIONS;
 use crate::cluster::plan::Plan;
 
 /// What a broker says that does not lead a partition, or does not know it yet or any more.
 pub const ELSEWHERE: &[ErrorCode] = &[
     ErrorCode::NotLeaderOrFollower,
     ErrorCode::UnknownTopicId,
+    ErrorCode::UnknownTopicOrPartition,
+];
+
+/// The same of a group.
+pub const NO_COORDINATOR: &[ErrorCode] = &[
+    ErrorCode::NotCoordinator,
+    ErrorCode::CoordinatorNotAvailable,
+    ErrorCode::CoordinatorLoadInProgress,
+    ErrorCode::RequestTimedOut,
     ErrorCode::UnknownTopicOrPartition,
 ];
 
@@ -49,11 +61,38 @@ pub type Routes = BTreeMap<PartitionId, Route>;
 /// A request, and whom it is for.
 pub type Call = (NodeId, Request);
 
-/// A kind of client. It has one call under way at most.
-pub trait Script {
+/// What lets a world be forked with its clients.
+pub trait Boxed {
+    fn boxed(&self) -> Box<dyn Script>;
+}
+
+impl<T: Script + Clone + 'static> Boxed for T {
+    fn boxed(&self) -> Box<dyn Script> {
+        Box::new(self.clone())
+    }
+}
+
+impl Clone for Box<dyn Script> {
+    fn clone(&self) -> Self {
+        self.boxed()
+    }
+}
+
+/// A kind of client. It has one connection at a time.
+pub trait Script: Boxed {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call>;
 
-    /// The answer to its last call, if one comes. False if it is to look for leaders anew.
+    /// What follows its last call on the same connection, each so many microseconds after the one before.
+    fn behind(&mut self, _scene: &mut Scene) -> Vec<(u64, Request)> {
+        Vec::new()
+    }
+
+    /// Its protocol counts on it that a call which it gave up is not overtaken by its next at the same broker.
+    fn keeps_order(&self) -> bool {
+        false
+    }
+
+    /// The answer to its next open call, if one comes. False if it is to look for leaders anew.
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation>;
 
     /// It has been served as this phase demands.
@@ -73,7 +112,32 @@ pub struct Scene<'a> {
 
 impl Scene<'_> {
     pub fn any_node(&mut self) -> NodeId {
-        NodeId(self.draw.below(self.plan.brokers) as i32)
+        let frozen = self.history.frozen;
+        let sound = (0..self.plan.brokers as i32).filter(|it| frozen & 1 << it == 0);
+        NodeId(self.any_of(sound).expect("most are sound"))
+    }
+
+    pub fn find_coordinator(&mut self, group: &str) -> Call {
+        let request = FindCoordinatorRequest {
+            keys: vec![group.into()],
+            ..Default::default()
+        };
+        (self.any_node(), Request::FindCoordinator(request))
+    }
+
+    /// The partition that holds this group.
+    pub fn home_of(&self, group: &str) -> PartitionId {
+        let topic = self
+            .monitor
+            .newest()
+            .names()
+            .get(OFFSETS_TOPIC)
+            .copied()
+            .unwrap_or_default();
+        PartitionId {
+            topic,
+            index: partition_of(group, OFFSETS_PARTITIONS),
+        }
     }
 
     pub fn any_of<T: Copy>(&mut self, all: impl Iterator<Item = T>) -> Option<T> {

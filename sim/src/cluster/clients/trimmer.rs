@@ -8,7 +8,7 @@ use super::scene::{unasked, Call, Routes, Scene, Script, ELSEWHERE};
 use crate::cluster::findings::{require, Violation};
 use crate::cluster::history::{Phase, TRIMMED};
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Trimmer {
     asked: (PartitionId, i64),
 }

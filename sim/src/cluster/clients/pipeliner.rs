@@ -1,0 +1,174 @@
+//! An idempotent producer with up to five batches under way on one connection. It often begins anew, or comes back to
+//! a partition whose log start has passed it: where a leader knows nothing of it, sequences alone keep no order.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use seedlog_core::api::{
+    PartitionProduce, PartitionProduced, ProduceRequest, Request, Response, TopicProduce,
+};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::PartitionId;
+use seedlog_net::records::{self, Record};
+
+use super::scene::{unasked, Call, Route, Routes, Scene, Script, ELSEWHERE, NO_COORDINATOR};
+use crate::cluster::findings::{require, Verdict, Violation};
+use crate::cluster::history::{Phase, PLAIN, TRIMMED};
+use crate::plan::Clock;
+
+#[derive(Clone, Default)]
+pub struct Pipeliner {
+    id: Option<i64>,
+    /// The next sequence of each partition.
+    sequences: BTreeMap<PartitionId, i32>,
+    route: Route,
+    /// Batches of one record, from the first that is not acknowledged.
+    window: VecDeque<(i32, Record)>,
+    /// How many of them have had their answer on this connection.
+    answered: usize,
+    unsent: Vec<Request>,
+    /// They went to another broker than the last leader.
+    is_misled: bool,
+}
+
+impl Pipeliner {
+    fn request(&self, (sequence, record): &(i32, Record)) -> Request {
+        let batch = records::build(
+            std::slice::from_ref(record),
+            self.id.map(|id| (id, 0, *sequence)),
+        );
+        let partitions = vec![PartitionProduce {
+            index: self.route.id.index as i32,
+            records: Some(batch),
+        }];
+        let topics = vec![TopicProduce {
+            topic: self.route.by_id(),
+            partitions,
+        }];
+        Request::Produce(ProduceRequest {
+            acks: -1,
+            timeout_ms: 1_500,
+            by_id: true,
+            topics,
+            ..ProduceRequest::default()
+        })
+    }
+
+    fn fill(&mut self, producer: i64, scene: &mut Scene) {
+        let (id, time) = (
+            self.route.id,
+            Clock::default().wall_ms(scene.findings.now_us),
+        );
+        let next = self.sequences.entry(id).or_default();
+        for _ in 0..scene.draw.between(2, 5) {
+            let record = scene.history.record(id, 0, 20, time);
+            scene.history.sent_by(producer, &record);
+            self.window.push_back((*next, record));
+            *next += 1;
+        }
+    }
+
+    /// This batch was committed and may be deleted. As in Kafka, a replica that began behind it cannot know it again.
+    fn is_deleted(&self, sequence: i32, scene: &mut Scene) -> bool {
+        let start = scene.history.log(self.route.id).start_asked;
+        let mut deleted = scene.monitor.commits[&self.route.id].batches.range(..start);
+        deleted.any(|(_, (it, _))| (Some(it.producer_id), it.base_sequence) == (self.id, sequence))
+    }
+
+    fn produced(&mut self, told: &PartitionProduced, scene: &mut Scene) -> Verdict {
+        let (id, is_first) = (self.route.id, self.answered == 0);
+        let (sequence, record) = self.window[self.answered].clone();
+        let is_over = match told.error {
+            ErrorCode::None => {
+                scene.findings.count("pipelined");
+                scene.history.fresh_acks.push((id, told.base_offset + 1));
+                scene.history.stands(
+                    id,
+                    &Record {
+                        offset: told.base_offset,
+                        ..record
+                    },
+                )?;
+                is_first
+            }
+            ErrorCode::OutOfOrderSequenceNumber if is_first && !self.is_misled => {
+                require!(
+                    self.is_deleted(sequence, scene),
+                    "overtaken",
+                    "{id:?} refuses {sequence}, the oldest batch of producer {:?}",
+                    self.id
+                );
+                true
+            }
+            error => {
+                let again = [
+                    ErrorCode::OutOfOrderSequenceNumber,
+                    ErrorCode::NotEnoughReplicas,
+                    ErrorCode::RequestTimedOut,
+                ];
+                scene.allows("Produce", error, &[ELSEWHERE, &again])?;
+                false
+            }
+        };
+        match is_over {
+            true => drop(self.window.pop_front()),
+            false => self.answered += 1,
+        }
+        Ok(())
+    }
+}
+
+impl Script for Pipeliner {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        let is_chaos = scene.history.phase == Phase::Chaos;
+        if self.window.is_empty() {
+            let lasting = routes
+                .values()
+                .filter(|it| is_chaos && [PLAIN, TRIMMED].contains(&&it.name[..]));
+            self.route = scene.any_of(lasting)?.clone();
+            match self.id.filter(|_| scene.draw.chance(2, 3)) {
+                Some(id) => self.fill(id, scene),
+                None => {
+                    return Some((
+                        scene.any_node(),
+                        Request::InitProducerId(Default::default()),
+                    ))
+                }
+            }
+        }
+        // Its metadata may be of any age.
+        let leader = routes
+            .get(&self.route.id)
+            .filter(|_| !is_chaos || scene.draw.chance(2, 3));
+        let node = leader.map_or_else(|| scene.any_node(), |it| it.leader);
+        (self.answered, self.is_misled) = (0, !scene.is_last_leader(self.route.id, node));
+        self.unsent = self.window.iter().map(|it| self.request(it)).collect();
+        Some((node, self.unsent.remove(0)))
+    }
+
+    fn behind(&mut self, scene: &mut Scene) -> Vec<(u64, Request)> {
+        self.unsent
+            .drain(..)
+            .map(|it| (scene.draw.pick(&[0, 1_000, 30_000, 200_000]), it))
+            .collect()
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        match response {
+            Response::InitProducerId(told) if told.error == ErrorCode::None => {
+                scene.history.producer_id(told.producer_id)?;
+                self.id = Some(told.producer_id);
+                self.sequences.clear();
+            }
+            Response::InitProducerId(told) => {
+                scene.allows("InitProducerId", told.error, &[NO_COORDINATOR])?
+            }
+            Response::Produce(told) => self.produced(&told.topics[0].partitions[0], scene)?,
+            other => return Err(unasked(&other)),
+        }
+        Ok(self.answered == 0)
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        phase == Phase::Chaos || self.window.is_empty()
+    }
+}

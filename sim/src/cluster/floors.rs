@@ -1,0 +1,47 @@
+//! Seeds in which little has happened are no evidence (`failures.md` 2.8).
+
+use std::collections::BTreeMap;
+
+use super::plan::{Cue, Kind};
+
+/// What forty seeds must come to at least: a third of what they do, or less.
+const FLOORS: &[(&str, u64)] = &[
+    ("acknowledged", 6_000),
+    ("below-log-start", 20),
+    ("cold-read", 9_000),
+    ("compacted", 1_000),
+    ("controller-elected", 60),
+    ("duplicate-sequence", 250),
+    ("elected-from-elr", 60),
+    ("halted", 3),
+    ("isr-grown", 500),
+    ("metadata-truncated", 8),
+    ("minority-dead", 3),
+    ("not-enough-replicas", 300),
+    ("offset-fetched", 500),
+    ("producer-id", 200),
+    ("read", 3_500),
+    ("records-deleted", 300),
+    ("ring-full", 100),
+    ("snapshot-sent", 25),
+    ("stale-datagram", 600),
+    ("stopped-cleanly", 24),
+    ("topic-altered", 450),
+    ("topic-deleted", 100),
+    ("topic-grown", 18),
+    ("truncated", 50),
+];
+
+/// What so many seeds have counted less often than they must.
+pub fn too_few(counters: &BTreeMap<&str, u64>, seeds: u64) -> Vec<String> {
+    let names = Kind::ALL
+        .iter()
+        .map(|it| it.name())
+        .chain(Cue::ALL.iter().map(|it| it.name()));
+    let floors = names.map(|name| (name, 1)).chain(FLOORS.iter().copied());
+    let short = floors.filter_map(|(name, floor)| {
+        let (count, floor) = (counters.get(name).copied().unwrap_or(0), floor * seeds / 40);
+        (count < floor).then(|| format!("{name}: {count} of {floor}"))
+    });
+    short.collect()
+}

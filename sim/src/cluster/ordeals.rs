@@ -1,0 +1,116 @@
+//! Faults that outlast the chaos (`failures.md` 2.7), and the power-cut oracle (2.6).
+
+use seedlog_core::metadata::METADATA;
+
+use super::findings::{readable, Verdict};
+use super::links::Trouble;
+use super::plan::{Kind, Plan};
+use super::world::{Event, World};
+use crate::choices::Choices;
+
+/// By [`Plan::frozen`].
+const FROZEN: [Kind; 8] = [
+    Kind::Crash,
+    Kind::Isolate,
+    Kind::Deafen,
+    Kind::Mute,
+    Kind::Cut,
+    Kind::CutBulk,
+    Kind::StalledDisk,
+    Kind::PauseShard,
+];
+/// No run lasts so long.
+const NEVER_US: u64 = 1 << 50;
+
+impl World<'_> {
+    /// A minority breaks, and stays so. The controller is often among it.
+    pub fn freeze(&mut self) {
+        self.findings.count("minority-dead");
+        let (count, mut draw) = (self.nodes.len(), self.draws.of("dead", 0));
+        let any = draw.below(1 << 16) as usize;
+        let first = self
+            .monitor
+            .last_leader(METADATA)
+            .filter(|_| draw.chance(1, 3))
+            .unwrap_or(any);
+        let (dead, kind) = (
+            (self.plan.dead as usize).min((count - 1) / 2),
+            FROZEN[self.plan.frozen as usize],
+        );
+        for node in (first..first + dead).map(|it| it % count) {
+            self.history.frozen |= 1 << node;
+            self.findings
+                .tell("fault", format_args!("n{node}: {} for good", kind.name()));
+            if kind == Kind::Cut {
+                let (near, bridge) = (1 << node, 1 << ((node + dead) % count));
+                self.links.troubles.push(Trouble {
+                    kind,
+                    near,
+                    far: !(near | bridge),
+                    percent: 100,
+                    until_us: NEVER_US,
+                });
+            } else {
+                let draw = self.draws.of("frozen", 0);
+                self.strike(kind, node, NEVER_US, draw);
+            }
+        }
+    }
+
+    /// Whatever still lasts ends now.
+    pub fn thaw(&mut self) {
+        self.history.frozen = 0;
+        self.links.troubles.clear();
+        for op in self.queue.take(|_, it| matches!(it, Event::Disk(..))) {
+            self.after(0, op);
+        }
+        for index in 0..self.nodes.len() {
+            let node = &mut self.nodes[index];
+            node.busy_until.clear();
+            let pauses = node.threads.iter_mut().map(|it| &mut it.paused_until);
+            for until in pauses.chain([
+                &mut node.down_until,
+                &mut node.slow_until,
+                &mut node.stalled_until,
+                &mut node.full_until,
+            ]) {
+                *until = self.now_us.min(*until);
+            }
+            for shard in 0..node.shards.len() {
+                self.wake(self.nodes[index].place(shard), self.now_us);
+            }
+            self.after(0, Event::Start(index));
+        }
+    }
+
+    /// In a copy of the world all lose power now, with what was on its way between them, and the chaos is over.
+    pub fn fork(&mut self, value: u64) -> Verdict {
+        let plan = Plan {
+            chaos_ms: self.now_us / 1_000,
+            dead: 0,
+            ..self.plan.clone()
+        };
+        let mut fork = World {
+            plan: &plan,
+            ..self.clone()
+        };
+        fork.queue
+            .take(|_, it| matches!(it, Event::Datagram(_) | Event::Fork(_)));
+        fork.strike(
+            Kind::Blackout,
+            0,
+            self.now_us,
+            Choices::new(value, "fork", 0),
+        );
+        let verdict = fork.run();
+        self.hash.0 = fork.hash.0;
+        verdict.map_err(|(rule, text)| {
+            fork.findings.dump = readable(&fork.dump());
+            self.findings = fork.findings;
+            (
+                rule,
+                format!("after a power cut at {}: {text}", self.now_us),
+            )
+        })
+    }
+}

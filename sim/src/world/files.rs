@@ -1,0 +1,62 @@
+//! The files of a broker at rest are those that its shards know.
+
+use std::collections::BTreeSet;
+
+use seedlog_core::shard::{Shard, LOCAL_STORE};
+
+use crate::disk::SimDisk;
+
+/// A file that nobody knows, or one that is known and not there. What a crash left in a folder is looked
+/// for before the partition is written behind again, and not earlier.
+pub fn unknown_file(
+    shards: &[Shard],
+    disk: &SimDisk,
+    may_be_unlisted: impl Fn(&str) -> bool,
+    is_lost: impl Fn(&str) -> bool,
+) -> Option<String> {
+    let replicas = || {
+        shards
+            .iter()
+            .flat_map(|it| it.replicas().chain(it.metadata_replica()))
+    };
+    let mut known: BTreeSet<String> = BTreeSet::new();
+    for replica in replicas() {
+        for name in replica
+            .log()
+            .segments()
+            .iter()
+            .map(|segment| segment.name())
+        {
+            let paths = [
+                replica.log().segment_path(name),
+                replica.log().rows_path(name),
+            ];
+            known.extend(paths.map(|path| path.to_string()));
+        }
+    }
+    let names = (1..shards.len()).map(|n| format!("shard-{}", n - 1));
+    for name in names.chain(["metadata".into()]) {
+        known.insert(format!("journal/{name}.ring"));
+        // They are made when they are first needed.
+        let checkpoints = (0..2).map(|n| format!("journal/{name}.checkpoints{n}"));
+        known.extend(checkpoints.filter(|path| disk.has(path)));
+    }
+    known.insert(LOCAL_STORE.into());
+    let unlisted: Vec<&str> = replicas()
+        .filter(|replica| !replica.log().listed() && !replica.log().tail().is_empty())
+        .map(|replica| replica.log().dir())
+        .collect();
+    let found: BTreeSet<&str> = disk.paths().collect();
+    let excused = |path: &str| {
+        path.rsplit_once('/')
+            .is_some_and(|(dir, _)| unlisted.contains(&dir))
+            || may_be_unlisted(path)
+    };
+    let mut strays = found.iter().filter(|path| !known.contains(**path));
+    if let Some(stray) = strays.find(|path| !excused(path)) {
+        return Some(format!("nobody knows {stray}"));
+    }
+    let there = |path: &str| found.contains(path) || is_lost(path);
+    let mut gone = known.iter().filter(|path| !there(path));
+    gone.next().map(|path| format!("{path} is not there"))
+}
