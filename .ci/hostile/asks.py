@@ -86,6 +86,7 @@ def rarer():
     member = nobody + struct.pack(">i", 1) + text("member")
     indexes = array([text("nowhere") + array([struct.pack(">i", 0)])])
     resource = b"\2" + text("nowhere") + none
+    wait = struct.pack(">i", 30_000)
     return [
         (8, 2, member + struct.pack(">q", -1) + array([text("nowhere") + array([struct.pack(">iq", 0, 0) + text("")])]), False),
         (9, 1, nobody + indexes, False),
@@ -102,16 +103,24 @@ def rarer():
         (36, 0, struct.pack(">i", 0), False),
         (37, 0, array([text("nowhere") + struct.pack(">ii", 2, -1)]) + struct.pack(">i?", 30_000, False), False),
         (42, 0, names, False),
+        (43, 0, indexes + wait, False),
         (44, 0, array([resource]) + b"\1", False),
+        (45, 0, wait + b"\2\2t\2" + bytes(8), True),
+        (46, 0, wait + b"\0\0", True),
         (47, 0, nobody + indexes, False),
         (48, 0, none + b"\0", False),
         (50, 0, b"\1\0", True),
+        (55, 0, b"\2\2t\2" + bytes(7), True),
+        (57, 0, wait + b"\1\0", True),
         (60, 0, b"\0\0", True),
         (61, 0, b"\1\0", True),
+        (64, 0, bytes(5), True),
         (68, 0, b"\2g\2m" + struct.pack(">ibbi", 1, 0, 0, -1) + b"\0\0\0\0", True),
         (69, 0, b"\2\2g\0\0", True),
         (74, 0, b"\0", True),
         (75, 0, b"\2\2t\0" + struct.pack(">ib", 1, -1) + b"\0", True),
+        (80, 0, b"\0" + wait + bytes(20) + b"\1\0", True),
+        (81, 0, bytes(22), True),
     ]
 
 
@@ -187,14 +196,20 @@ def arrays_of_one_byte(size):
         (37, 2, items),
         (37, 2, topic + struct.pack(">i", 2) + items),
         (42, 2, items),
+        (43, 2, bytes(1) + items),
         (44, 1, items),
         (44, 1, resource + items),
+        (45, 0, bytes(4) + items),
+        (46, 0, bytes(4) + items),
         (48, 1, items),
         (50, 0, items),
+        (55, 0, items),
+        (57, 0, bytes(4) + items),
         (61, 0, items),
         (68, 0, beat + items),
         (68, 0, beat + b"\0\0" + items),
         (69, 0, items),
         (74, 1, items),
         (75, 0, items),
+        (80, 0, bytes(25) + items),
     ]

@@ -30,8 +30,10 @@ def main(binary):
         broker = Broker(os.path.abspath(binary), os.path.join(folder, "broker"), options=options)
         # The cleaner takes its time, which passes while the clients run.
         segments.write(broker)
-        if java("seedlog.Main", broker.addr).returncode:
+        three = Broker(os.path.abspath(binary), os.path.join(folder, "three"), options=["--brokers", "3"])
+        if java("seedlog.Main", broker.addr, three.addr).returncode:
             sys.exit("   the Java clients failed")
+        three.stop(signal.SIGTERM)
         admins.run(broker.addr)
         served = segments.read_when_on_disk(broker)
         broker.stop(signal.SIGTERM)

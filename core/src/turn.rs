@@ -6,7 +6,8 @@ use crate::config::Config;
 use crate::contract::peer::{Address, Datagram, PeerMessage};
 use crate::contract::{Effects, NeighbourMessage};
 use crate::disk::{DiskOp, DiskRequest};
-use crate::ids::{OpId, ShardId};
+use crate::error_code::ErrorCode;
+use crate::ids::{OpId, PartitionId, ShardId};
 use crate::metadata::Image;
 use crate::time::Now;
 
@@ -38,6 +39,14 @@ impl Turn<'_> {
             true => self.mailbox.push_back(message),
             false if self.has_bug(432) => self.out.neighbours.insert(0, (to, message)),
             false => self.out.neighbours.push((to, message)),
+        }
+    }
+
+    /// What a client is told of a partition that has no replica on this shard.
+    pub fn not_hosted(&self, id: PartitionId) -> ErrorCode {
+        match self.image.partition(id) {
+            Some(_) if !self.config.is_alone() => ErrorCode::NotLeaderOrFollower,
+            _ => ErrorCode::UnknownTopicOrPartition,
         }
     }
 

@@ -5,13 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use seedlog_core::api::table::{find, Api, ApiRequest, APIS, API_VERSIONS, FETCH, PRODUCE};
 use seedlog_core::api::{
-    ApiVersionsResponse, OffsetCommitRequest, OffsetFetchRequest, Request, Response,
+    ApiVersionsRequest, ApiVersionsResponse, FinalizedFeature, OffsetCommitRequest,
+    OffsetFetchRequest, Request, Response,
 };
 use seedlog_core::codec::{Form, Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
 
 use crate::compat;
 use crate::server::Close;
+
+/// The first version of ApiVersions that has features (KIP-584).
+const LEVELS_SINCE: i16 = 3;
 
 /// The highest version at which a client that knows no topic ids can speak.
 fn highest(api: &Api) -> i16 {
@@ -77,6 +81,26 @@ impl Connection {
             }
         }
         Ok(())
+    }
+
+    /// The frame that asks for the cluster's feature levels. The answer is for [`Connection::levels_in`].
+    pub fn ask_levels(&mut self) -> Bytes {
+        let request = ApiVersionsRequest {
+            client_software_name: "seedlog".into(),
+            client_software_version: env!("CARGO_PKG_VERSION").into(),
+            ..Default::default()
+        };
+        let mut writer = Writer::new(LEVELS_SINCE, Form::Flexible);
+        writer.tagged(&[]);
+        request.write(&mut writer);
+        self.frame((API_VERSIONS, LEVELS_SINCE), &writer.finish()).1
+    }
+
+    /// The levels in that answer's frame, which lacks its length.
+    pub fn levels_in(mut frame: Bytes) -> Option<Vec<FinalizedFeature>> {
+        frame.try_get_i32().ok()?;
+        let told = ApiVersionsResponse::read(&mut Reader::new(frame, LEVELS_SINCE, Form::Flexible));
+        Some(told.ok()?.finalized_features)
     }
 
     /// The broker serves no version of this request's API that this build knows: returns its name.

@@ -4,7 +4,8 @@
 use std::mem::take;
 
 use seedlog_core::api::{
-    Client, LeavingMember, PartitionOffsetQuery, Request, Response, TopicToDelete,
+    Client, FetchResponse, LeavingMember, PartitionOffsetQuery, ProduceResponse, Request, Response,
+    TopicToDelete,
 };
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
@@ -104,18 +105,23 @@ pub fn response_to_write(response: &mut Response, version: i16, address: &Addres
                 .iter_mut()
                 .map(|it| (&mut it.host, &mut it.port)),
         ),
-        (Response::Fetch(response), 6..) => address.fill(
-            response
-                .endpoints
-                .iter_mut()
-                .map(|it| (&mut it.host, &mut it.port)),
-        ),
+        (Response::Fetch(FetchResponse { endpoints, .. }), 6..)
+        | (Response::Produce(ProduceResponse { endpoints, .. }), _) => {
+            address.fill(endpoints.iter_mut().map(|it| (&mut it.host, &mut it.port)))
+        }
         // Clients of that age do not know this error, and take it for a final one
         // (`KafkaApis.maybeDownConvertStorageError`).
         (Response::Fetch(response), ..=5) => {
             let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
             for part in parts.filter(|it| it.error == ErrorCode::KafkaStorageError) {
                 part.error = ErrorCode::NotLeaderOrFollower;
+            }
+        }
+        // The same (KIP-207).
+        (Response::ListOffsets(response), ..=4) => {
+            let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
+            for part in parts.filter(|it| it.error == ErrorCode::OffsetNotAvailable) {
+                part.error = ErrorCode::LeaderNotAvailable;
             }
         }
         (Response::FindCoordinator(response), _) => {

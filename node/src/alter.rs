@@ -55,7 +55,7 @@ pub fn alter(options: &Alter) -> Result<(), Failure> {
         grow(client, name, total, true)?;
     }
     if !changes.is_empty() {
-        configure(client, name, changes)?;
+        configure(client, Some(name), changes)?;
     }
     if let Some(total) = options.partitions {
         grow(client, name, total, false)?;
@@ -63,11 +63,16 @@ pub fn alter(options: &Alter) -> Result<(), Failure> {
     say(&format!("altered {name}"))
 }
 
-fn configure(client: &mut Client, name: &str, configs: Vec<ConfigChange>) -> Result<(), Failure> {
+/// Change configs of this topic, or of all brokers.
+pub fn configure(
+    client: &mut Client,
+    topic: Option<&str>,
+    configs: Vec<ConfigChange>,
+) -> Result<(), Failure> {
     let request = IncrementalAlterConfigsRequest {
         resources: vec![ConfigChanges {
-            resource_type: RESOURCE_TOPIC,
-            resource_name: name.to_string(),
+            resource_type: topic.map_or(RESOURCE_BROKER, |_| RESOURCE_TOPIC),
+            resource_name: topic.unwrap_or_default().into(),
             configs,
         }],
         validate_only: false,
@@ -77,7 +82,7 @@ fn configure(client: &mut Client, name: &str, configs: Vec<ConfigChange>) -> Res
             (response.results.iter()).try_for_each(|it| {
                 ok(
                     it.error,
-                    &format!("topic {name}"),
+                    &topic.map_or("all brokers".into(), |name| format!("topic {name}")),
                     it.error_message.as_deref(),
                 )
             })

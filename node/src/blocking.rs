@@ -19,7 +19,9 @@ pub const PASSING_MAX: Duration = Duration::from_secs(15);
 const KNOWN_WITHIN: Duration = Duration::from_secs(2);
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 /// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(40);
+pub const PATIENCE: Duration = Duration::from_secs(40);
+/// Where another broker may take its place, one that does not even tell its versions for so long is given up.
+pub const PULSE: Duration = Duration::from_secs(2);
 
 /// Which broker to speak to.
 #[derive(Args, Clone, Debug)]
@@ -29,6 +31,7 @@ pub struct Target {
     pub bootstrap: String,
 }
 
+const NO_KAFKA: &str = "it does not answer as a Kafka broker does";
 /// An answer to ApiVersions is some hundred bytes.
 const VERSIONS_BYTES_MAX: u32 = 64 << 10;
 
@@ -144,6 +147,7 @@ pub struct Line {
     address: String,
     stream: TcpStream,
     codec: Connection,
+    patience: Duration,
 }
 
 /// An address with its port, whether or not one was named.
@@ -156,12 +160,12 @@ fn with_port(address: &str) -> String {
 }
 
 /// Why no answer came.
-fn unanswered(error: &io::Error) -> String {
+fn unanswered(error: &io::Error, waited: Duration) -> String {
     match error.kind() {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => {
             format!(
                 "no answer within {} s; it may still be starting",
-                PATIENCE.as_secs()
+                waited.as_secs()
             )
         }
         _ => format!("the connection broke: {error}"),
@@ -179,8 +183,8 @@ fn advice(error: &io::Error) -> &'static str {
 }
 
 impl Line {
-    /// Connect, and agree on versions.
-    pub fn connect(address: &str) -> Result<Line, Failure> {
+    /// Connect, and agree on versions, which may take so long.
+    pub fn connect(address: &str, patience: Duration) -> Result<Line, Failure> {
         let address = &with_port(address);
         let unreachable = |why: String| Failure::unreachable(format!("{address}: {why}"));
         let resolved = address
@@ -188,20 +192,20 @@ impl Line {
             .map_err(|e| unreachable(e.to_string()))?;
         let mut last = unreachable("no address".into());
         for target in resolved {
-            match TcpStream::connect_timeout(&target, Duration::from_secs(5)) {
+            match TcpStream::connect_timeout(&target, patience.min(Duration::from_secs(5))) {
                 Ok(stream) => {
-                    let set = stream
+                    stream
                         .set_nodelay(true)
-                        .and_then(|()| stream.set_read_timeout(Some(PATIENCE)))
-                        .and_then(|()| stream.set_write_timeout(Some(PATIENCE)));
-                    set.map_err(|e| unreachable(e.to_string()))?;
+                        .map_err(|e| unreachable(e.to_string()))?;
                     let codec = Connection::new("seedlog-cli");
                     let address = address.clone();
                     let mut client = Line {
                         address,
                         stream,
                         codec,
+                        patience,
                     };
+                    client.set_patience(patience)?;
                     client.agree().map_err(unreachable)?;
                     return Ok(client);
                 }
@@ -211,15 +215,68 @@ impl Line {
         Err(last)
     }
 
-    /// Ask which versions the broker serves. Who does not answer that speaks no Kafka.
+    /// After each silence of this length the broker must show on a new connection that it does not stand still.
+    pub fn set_patience(&mut self, patience: Duration) -> Result<(), Failure> {
+        self.patience = patience;
+        let set = self
+            .stream
+            .set_read_timeout(Some(patience))
+            .and(self.stream.set_write_timeout(Some(patience)));
+        set.map_err(|e| Failure::unreachable(format!("{}: {e}", self.address)))
+    }
+
+    /// Read or write something, for as long as the broker lives, up to [`PATIENCE`].
+    fn transfer(
+        &mut self,
+        mut act: impl FnMut(&mut TcpStream) -> io::Result<usize>,
+    ) -> Result<usize, Failure> {
+        let mut waited = Duration::ZERO;
+        loop {
+            let error = match act(&mut self.stream) {
+                Ok(0) => return Err(Failure::unreachable("the broker closed the connection")),
+                Ok(size) => return Ok(size),
+                // A process that was stopped and goes on (Ctrl-Z, `fg`) hears of it here: signal(7).
+                Err(e) if e.kind() == ErrorKind::Interrupted => continue,
+                Err(e) => e,
+            };
+            waited += self.patience;
+            if waited >= PATIENCE
+                || !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
+            {
+                return Err(Failure::unreachable(unanswered(&error, waited)));
+            }
+            Line::connect(&self.address, self.patience)?;
+        }
+    }
+
+    /// Ask which versions the broker serves.
     fn agree(&mut self) -> Result<(), String> {
+        let asked = self.codec.ask_versions();
+        let told = self.greet(&asked)?;
+        self.codec
+            .take_versions(told)
+            .map_err(|close| format!("{NO_KAFKA}: {}", close.reason))
+    }
+
+    /// The cluster's level of this feature, if the broker tells one.
+    pub fn level_of(&mut self, feature: &str) -> Option<i16> {
+        let asked = self.codec.ask_levels();
+        let levels = Connection::levels_in(self.greet(&asked).ok()?)?;
+        Some(
+            levels
+                .iter()
+                .find(|it| it.name == feature)?
+                .max_version_level,
+        )
+    }
+
+    /// The answer to an ApiVersions. Who does not answer that speaks no Kafka.
+    fn greet(&mut self, asked: &[u8]) -> Result<Bytes, String> {
         let none = |e: io::Error| match e.kind() {
-            ErrorKind::WouldBlock | ErrorKind::TimedOut => unanswered(&e),
-            _ => format!("it does not answer as a Kafka broker does: {e}"),
+            ErrorKind::WouldBlock | ErrorKind::TimedOut => unanswered(&e, self.patience),
+            _ => format!("{NO_KAFKA}: {e}"),
         };
-        self.stream
-            .write_all(&self.codec.ask_versions())
-            .map_err(none)?;
+        self.stream.write_all(asked).map_err(none)?;
         let mut size = [0; 4];
         self.stream.read_exact(&mut size).map_err(none)?;
         let size = u32::from_be_bytes(size);
@@ -228,8 +285,7 @@ impl Line {
         }
         let mut frame = vec![0; size as usize];
         self.stream.read_exact(&mut frame).map_err(none)?;
-        let taken = self.codec.take_versions(frame.into());
-        taken.map_err(|close| none(io::Error::other(close.reason)))
+        Ok(frame.into())
     }
 
     /// Where it leads.
@@ -251,12 +307,11 @@ impl Line {
     /// started again. For what may be asked twice.
     pub fn call_anew(&mut self, request: &Request) -> Result<Response, Failure> {
         let asked = match self.call(request) {
-            Err(failure) if failure.is_unreachable() => {
-                Line::connect(&self.address).and_then(|client| {
+            Err(failure) if failure.is_unreachable() => Line::connect(&self.address, self.patience)
+                .and_then(|client| {
                     *self = client;
                     self.call(request)
-                })
-            }
+                }),
             asked => asked,
         };
         asked.map_err(|failure| match failure.is_unreachable() {
@@ -276,18 +331,13 @@ impl Line {
             )));
         }
         let (correlation, frame) = self.codec.request(request);
-        let lost = |e: io::Error| Failure::unreachable(unanswered(&e));
-        self.stream.write_all(&frame).map_err(lost)?;
+        let mut sent = 0;
+        while sent < frame.len() {
+            sent += self.transfer(|it| it.write(&frame[sent..]))?;
+        }
         let mut chunk = vec![0; 256 << 10];
         loop {
-            let size = match self.stream.read(&mut chunk) {
-                // A process that was stopped and goes on (Ctrl-Z, `fg`) hears of it here: signal(7).
-                Err(e) if e.kind() == ErrorKind::Interrupted => continue,
-                read => read.map_err(lost)?,
-            };
-            if size == 0 {
-                return Err(Failure::unreachable("the broker closed the connection"));
-            }
+            let size = self.transfer(|it| it.read(&mut chunk))?;
             let responses = self
                 .codec
                 .receive(Bytes::copy_from_slice(&chunk[..size]))

@@ -215,7 +215,14 @@ async fn serve(
     let listener = bind(listen).map_err(|e| format!("{listen}: {e}"))?;
     let local = listener.local_addr().map_err(|e| e.to_string())?;
     survive_file_size_limit().map_err(|e| e.to_string())?;
-    let health = Arc::<Health>::default();
+    let health = Arc::new(Health {
+        cluster: options
+            .cluster
+            .as_ref()
+            .and(options.metrics)
+            .map(|_| Default::default()),
+        ..Health::default()
+    });
     if let Some(at) = options.metrics {
         let started = metrics::start(at, local, health.clone());
         started.map_err(|e| format!("metrics at {at}: {e}; --metrics-port names another port"))?;
@@ -307,6 +314,7 @@ impl Shards {
                 stages: stage.clone(),
                 started,
                 space: space.clone(),
+                health: health.clone(),
             };
             start_shard(config, lanes)?;
         }

@@ -16,6 +16,7 @@ use crate::cluster::{self, Format, Seat};
 use crate::consume::Consume;
 use crate::group::{self, Group};
 use crate::inspect::{self, Inspect};
+use crate::operate::{self, Operate};
 use crate::operator::{self, tell};
 use crate::produce::Produce;
 use crate::{broker, check, commands, config_file, consume, folder, panics, produce};
@@ -62,6 +63,8 @@ enum Command {
         #[command(subcommand)]
         command: Topic,
     },
+    /// A cluster: its health, its members, and where partitions live.
+    Cluster(Operate),
     /// Consumer groups.
     Group {
         #[command(subcommand)]
@@ -192,6 +195,7 @@ pub fn run() -> ExitCode {
         Command::Start { seat, serving } => {
             return serve(|| one(&seat.take(serving.options(0, true))?))
         }
+        Command::Cluster(options) => operate::run(&options),
         Command::Group { command } => group::run(&command),
         Command::Inspect { command } => inspect::run(&command),
         Command::Check { data } => check::check(&data),

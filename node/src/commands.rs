@@ -35,6 +35,11 @@ pub(crate) fn say(text: &str) -> Result<(), Failure> {
     writeln!(io::stdout(), "{text}").map_err(not_written)
 }
 
+/// Brokers, with commas between them.
+pub(crate) fn ids(nodes: &[NodeId]) -> String {
+    Vec::from_iter(nodes.iter().map(|it| it.0.to_string())).join(",")
+}
+
 /// A topic by its name.
 pub(crate) fn topic_ref(name: &str) -> TopicRef {
     TopicRef {
@@ -251,8 +256,7 @@ pub fn describe(target: &Target, name: &str) -> Result<(), Failure> {
         let mark = |marks: &BTreeMap<i32, i64>| marks.get(&index).copied().unwrap_or(-1);
         let (leader, epoch) = (partition.leader.0, partition.leader_epoch);
         let (start, end) = (mark(&starts), mark(&ends));
-        let ids =
-            |nodes: &[NodeId]| Vec::from_iter(nodes.iter().map(|it| it.0.to_string())).join(",");
+
         let copies = match partition.replicas == [partition.leader] {
             true => String::new(),
             false => format!(

@@ -23,6 +23,7 @@ mod memory;
 mod metrics;
 mod notes;
 mod open_files;
+mod operate;
 mod operator;
 mod panics;
 mod peers;

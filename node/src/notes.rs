@@ -32,6 +32,7 @@ pub fn level(note: &Note) -> Level {
         | Note::ProducersForgotten => Level::WARN,
         Note::CannotWrite { .. }
         | Note::CannotLoad { .. }
+        | Note::DataLoss { .. }
         | Note::CannotReplicate { .. }
         | Note::FaultyRange { .. }
         | Note::DiskFull => Level::ERROR,
@@ -82,6 +83,9 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
                 true => String::new(),
                 false => format!(", of this start {}", aside.now.join(" ")),
             }
+        ),
+        Note::DataLoss { dir, end } => format!(
+            "{dir}: another replica was elected uncleanly: this log, which ends at {end}, is deleted and fetched anew"
         ),
         Note::SegmentsGrow => format!(
             "{me}: there are more segments than max.segments: they grow beyond \

@@ -9,7 +9,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, Uuid};
 
-use crate::blocking::{ok, patiently, unexpected, Failure, Line, PASSING_MAX};
+use crate::blocking::{ok, patiently, unexpected, Failure, Line, PASSING_MAX, PATIENCE, PULSE};
 
 /// Leaders are fetched from in turn, so all of them together park a Fetch no longer than this.
 const ROUND_MS: i32 = 100;
@@ -44,7 +44,7 @@ fn passing(failure: Failure) -> Failure {
 fn first_that_answers<'a>(addresses: impl Iterator<Item = &'a str>) -> Result<Line, Failure> {
     let mut line = Err(Failure::unreachable("no broker is known"));
     for address in addresses {
-        line = line.or_else(|_| Line::connect(address));
+        line = line.or_else(|_| Line::connect(address, PULSE));
     }
     line
 }
@@ -71,7 +71,10 @@ impl Client {
     /// Connect to the first that answers of these addresses, which have commas between them.
     pub fn connect(addresses: &str) -> Result<Client, Failure> {
         Ok(Client {
-            home: first_that_answers(addresses.split(','))?,
+            home: match addresses.contains(',') {
+                true => first_that_answers(addresses.split(','))?,
+                false => Line::connect(addresses, PATIENCE)?,
+            },
             lines: BTreeMap::new(),
             brokers: BTreeMap::new(),
             leaders: BTreeMap::new(),
@@ -84,6 +87,11 @@ impl Client {
     /// See [`Line::version_of`].
     pub fn version_of(&self, key: i16) -> i16 {
         self.home.version_of(key)
+    }
+
+    /// See [`Line::level_of`].
+    pub fn level_of(&mut self, feature: &str) -> Option<i16> {
+        self.home.level_of(feature)
     }
 
     /// See [`Line::is_served`].
@@ -107,6 +115,14 @@ impl Client {
     /// Ask, and wait for the answer. One about partitions is about one topic.
     pub fn call(&mut self, request: &Request) -> Result<Response, Failure> {
         self.route(request, Line::call)
+    }
+
+    /// The same of this broker, which is not fenced.
+    pub fn call_at(&mut self, node: NodeId, request: &Request) -> Result<Response, Failure> {
+        match self.brokers.is_empty() {
+            true => self.home.call(request),
+            false => self.ask(node, request),
+        }
     }
 
     /// The same for what may be asked twice: see [`Line::call_anew`].
@@ -139,13 +155,17 @@ impl Client {
                 let coordinator = self.coordinator()?;
                 self.ask(coordinator, request)
             }
-            Request::Metadata(_) | Request::FindCoordinator(_) | Request::InitProducerId(_) => {
-                self.ask_any(request)
-            }
+            Request::Metadata(_)
+            | Request::FindCoordinator(_)
+            | Request::InitProducerId(_)
+            | Request::ListPartitionReassignments(_) => self.ask_any(request),
             _ => call(&mut self.home, request),
         }?;
         if let Response::Metadata(metadata) = &response {
             self.learn(metadata);
+            if !self.brokers.is_empty() {
+                self.home.set_patience(PULSE)?;
+            }
         }
         Ok(response)
     }

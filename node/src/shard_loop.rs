@@ -68,6 +68,8 @@ pub struct Lanes {
     pub started: StdInstant,
     /// What the data folder's file system holds.
     pub space: Arc<Space>,
+    /// What the metrics port tells.
+    pub health: Arc<crate::metrics::Health>,
 }
 
 /// A client as the loop holds it.
@@ -439,6 +441,9 @@ impl Loop {
             }
         }
         self.answer(out);
+        if let (Some(seen), true) = (&self.lanes.health.cluster, self.config.is_quorum()) {
+            seen.look(self.config.node, self.shard.image(), &out.notes);
+        }
         for note in out.notes.drain(..) {
             if let (Note::PeerAddress { node, address }, Some(peers)) = (&note, &self.lanes.peers) {
                 peers.locate(*node, address);

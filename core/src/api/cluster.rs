@@ -14,7 +14,8 @@ schema! {
         operations: bool, kafka("include_cluster_authorized_operations");
         /// 1 for brokers, 2 for controllers (KIP-919).
         endpoint_type: i8 = 1, since(1);
-        unused include_fenced_brokers: bool, since(2);
+        /// Fenced brokers are asked for too (KIP-1073).
+        include_fenced_brokers: bool, since(2);
     }
 
     /// Answer to DescribeCluster.
@@ -44,8 +45,10 @@ schema! {
         host: Option<String>, nullable_since(NEVER);
         /// Port.
         port: i32;
-        unused rack: Option<String>;
-        unused is_fenced: bool, since(2);
+        /// Its `broker.rack`.
+        rack: Option<String>;
+        /// The controller does not hear it.
+        is_fenced: bool, since(2);
     }
 }
 
@@ -117,7 +120,8 @@ schema! {
         elr: Option<Vec<NodeId>>, kafka("eligible_leader_replicas");
         /// Those that did before they stopped uncleanly.
         last_known_elr: Option<Vec<NodeId>>;
-        unused offline_replicas: Vec<NodeId>;
+        /// Replicas on brokers that are fenced.
+        offline_replicas: Vec<NodeId>;
     }
 }
 

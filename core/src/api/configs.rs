@@ -6,6 +6,8 @@ use crate::schema;
 
 /// A config's value was set on the topic (Kafka's `ConfigSource`).
 pub const SOURCE_TOPIC: i8 = 1;
+/// It was set for this broker.
+pub const SOURCE_BROKER: i8 = 2;
 /// It was set for all brokers, by a request.
 pub const SOURCE_CLUSTER: i8 = 3;
 /// The broker was started with it.

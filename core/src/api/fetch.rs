@@ -33,7 +33,8 @@ schema! {
         topics: Vec<TopicFetch>;
         /// Partitions that leave the session.
         forgotten: Vec<ForgottenTopic>, since(7), kafka("forgotten_topics_data");
-        unused rack_id: String, since(11);
+        /// The consumer's `client.rack` (KIP-392).
+        rack_id: String, since(11);
         /// See [`FetchRequest::is_from_replica`].
         replica_state: ReplicaState, since(15), tag(1);
     }
@@ -71,6 +72,8 @@ schema! {
         unused log_start_offset: i64 = -1, since(5);
         /// At most this many bytes of this partition.
         max_bytes: i32, kafka("partition_max_bytes");
+        /// The follower in the consumer's rack that is to serve it, as the gateway has found. Not sent.
+        local follower: Option<NodeId>;
     }
 
     /// Partitions that leave a fetch session (KIP-227).
@@ -86,8 +89,8 @@ schema! {
 }
 
 impl FetchRequest {
-    /// The client calls itself a broker that follows partitions. It is answered NOT_LEADER_OR_FOLLOWER, because no
-    /// partition has another replica.
+    /// The client calls itself a broker that follows partitions. It is answered NOT_LEADER_OR_FOLLOWER, because
+    /// replicas here have a protocol of their own.
     pub fn is_from_replica(&self) -> bool {
         self.replica_id >= 0 || self.replica_state.replica_id >= 0
     }
@@ -132,7 +135,8 @@ schema! {
         log_start_offset: i64 = -1, since(5);
         /// Empty or null: no transaction is served.
         aborted: Option<Vec<AbortedTransaction>>, kafka("aborted_transactions");
-        unused preferred_read_replica: i32 = -1, since(11);
+        /// The follower that the consumer is to ask instead (KIP-392); -1 for none.
+        preferred_read_replica: NodeId = NodeId::NONE, since(11);
         /// Whole record batches, in pieces to be sent one after the other.
         records: Vec<Bytes>;
         /// Where the log goes another way than the client's last epoch, if it does (KIP-595).
@@ -145,7 +149,7 @@ schema! {
         local ends_early: bool;
         /// Bytes of the partition's own limit that the next batch, which can be read, is too large for. They
         /// count towards what is waited for, as if some of it had been read (`DelayedFetch.scala`). Not sent.
-        local unread: u64;
+        local unread: u32;
     }
 
     /// A transaction whose records a reader of what is committed leaves out (KIP-98).
@@ -188,6 +192,11 @@ impl PartitionFetched {
             last_stable_offset: -1,
             ..PartitionFetched::default()
         }
+    }
+
+    /// The client is to go on at another offset, or with another broker.
+    pub fn redirects(&self) -> bool {
+        self.diverging.is_some() || self.preferred_read_replica != NodeId::NONE
     }
 
     /// Bytes of its records.

@@ -83,7 +83,8 @@ schema! {
         host: Option<String>, nullable_since(NEVER);
         /// Port.
         port: i32;
-        unused rack: Option<String>, since(1);
+        /// Its `broker.rack`.
+        rack: Option<String>, since(1);
     }
 
     /// One topic of a Metadata answer.
@@ -116,7 +117,8 @@ schema! {
         replicas: Vec<NodeId>, kafka("replica_nodes");
         /// In-sync replicas.
         isr: Vec<NodeId>, kafka("isr_nodes");
-        unused offline_replicas: Vec<NodeId>, since(5);
+        /// Replicas on brokers that are fenced.
+        offline_replicas: Vec<NodeId>, since(5);
     }
 }
 

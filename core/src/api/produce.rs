@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use super::fetch::CurrentLeader;
+use super::metadata::Endpoint;
 use super::topic_ref::{per_topic, TopicRef};
 use crate::error_code::ErrorCode;
 use crate::ids::Uuid;
@@ -48,6 +50,8 @@ schema! {
         /// Per topic, in request order.
         topics: Vec<TopicProduced>, kafka("responses");
         unused throttle_time_ms: i32;
+        /// Where the leaders are reached that partitions name.
+        endpoints: Vec<Endpoint>, since(10), tag(0), kafka("node_endpoints");
     }
 
     /// Outcomes for one topic of a Produce.
@@ -77,6 +81,8 @@ schema! {
         record_errors: Vec<RecordError>, since(8);
         /// What went wrong, for people.
         error_message: Option<String>, since(8);
+        /// Who leads, where the client asked another broker (KIP-951).
+        leader: Option<Box<CurrentLeader>>, since(10), tag(0), kafka("current_leader");
     }
 
     /// A record for which its batch was refused.

@@ -1,6 +1,7 @@
 //! Who is in a cluster, and at which level: DescribeQuorum, AddRaftVoter, RemoveRaftVoter, UnregisterBroker and
 //! UpdateFeatures.
 
+use super::topic_ref::{per_topic, TopicRef};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, Uuid};
 use crate::schema;
@@ -11,14 +12,16 @@ pub const CLUSTER_METADATA: &str = "__cluster_metadata";
 schema! {
     /// DescribeQuorum (KIP-595).
     pub struct DescribeQuorumRequest {
-        /// Only partition 0 of [`CLUSTER_METADATA`] has a quorum.
+        /// Partition 0 of [`CLUSTER_METADATA`]; or, unlike in Kafka, partitions of topics (`asks/standing.rs`).
         topics: Vec<QuorumTopic>;
     }
 
     /// A topic whose quorums are asked for.
     pub struct QuorumTopic {
-        /// Name.
-        name: String, kafka("topic_name");
+        /// The topic.
+        topic: TopicRef {
+            name: String, kafka("topic_name");
+        }
         /// Its partitions.
         partitions: Vec<QuorumPartition>;
     }
@@ -43,8 +46,10 @@ schema! {
 
     /// The quorums of a topic.
     pub struct TopicQuorums {
-        /// Name.
-        name: String, kafka("topic_name");
+        /// The topic.
+        topic: TopicRef {
+            name: String, kafka("topic_name");
+        }
         /// Per partition.
         partitions: Vec<DescribedQuorum>;
     }
@@ -103,40 +108,39 @@ schema! {
 }
 
 impl DescribeQuorumRequest {
-    /// The one that has an answer.
+    /// The one that the controller answers.
     pub fn of_metadata() -> DescribeQuorumRequest {
         let (name, partitions) = (CLUSTER_METADATA.into(), vec![QuorumPartition { index: 0 }]);
         DescribeQuorumRequest {
-            topics: vec![QuorumTopic { name, partitions }],
+            topics: vec![QuorumTopic {
+                topic: TopicRef {
+                    name,
+                    id: Uuid::ZERO,
+                },
+                partitions,
+            }],
         }
     }
 
-    /// Its answer where the quorum is so. As in Kafka, one that asks for anything else is told that nothing is known.
+    /// The answer to that, where the quorum is so.
     pub fn answer(
         &self,
         quorum: DescribedQuorum,
         nodes: Vec<QuorumNode>,
     ) -> DescribeQuorumResponse {
-        let is_valid = *self == Self::of_metadata();
-        let one = |asked: &QuorumPartition| match is_valid {
-            true => quorum.clone(),
-            false => DescribedQuorum {
-                index: asked.index,
-                error: ErrorCode::UnknownTopicOrPartition,
-                ..Default::default()
-            },
-        };
-        let topics = self.topics.iter().map(|it| TopicQuorums {
-            name: it.name.clone(),
-            partitions: it.partitions.iter().map(one).collect(),
+        let topic = self.topics.first().map(|it| TopicQuorums {
+            topic: it.topic.clone(),
+            partitions: vec![quorum],
         });
         DescribeQuorumResponse {
-            topics: topics.collect(),
+            topics: Vec::from_iter(topic),
             nodes,
             ..Default::default()
         }
     }
 }
+
+per_topic!(QuorumTopic: QuorumPartition, TopicQuorums: DescribedQuorum);
 
 schema! {
     /// AddRaftVoter (KIP-853).

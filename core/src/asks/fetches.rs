@@ -5,6 +5,7 @@ use super::Asks;
 use crate::api::{DivergingEpoch, PartitionFetch, PartitionFetched};
 use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
+use crate::ids::NodeId;
 use crate::log::ReadPlan;
 use crate::partition::Replica;
 use crate::turn::Turn;
@@ -28,11 +29,47 @@ pub fn fetched(
     match limit {
         Limit::OfAll => part.ends_early = more,
         Limit::Own(bytes) if more => {
-            part.unread = bytes.saturating_sub(part.bytes()) as u64;
+            part.unread = bytes.saturating_sub(part.bytes()) as u32;
         }
         Limit::Own(_) => {}
     }
     PartitionResult::Fetched(part)
+}
+
+/// What a client is told that is to go on at another offset, or with another broker.
+fn instead_of_records(
+    turn: &Turn,
+    fetch: PartitionFetch,
+    replica: &Replica,
+) -> Result<Option<PartitionResult>, ErrorCode> {
+    let log = replica.log();
+    // Of a fetch every negative epoch is none (`FetchRequest.optionalEpoch`), not -1 alone.
+    let epoch = fetch.current_leader_epoch.max(-1);
+    if replica.leader_epoch() < 0 {
+        // It is for the leader to say what is wrong: a follower's word would have the consumer reset its offset.
+        let is_current = turn.image.partition(log.id()).is_some_and(|it| {
+            [-1, it.leader_epoch].contains(&epoch) && it.isr.contains(&turn.config.node)
+        });
+        let has_offset = (log.start()..=log.end()).contains(&fetch.fetch_offset);
+        return (is_current && has_offset)
+            .then_some(None)
+            .ok_or(ErrorCode::NotLeaderOrFollower);
+    }
+    Asks::epoch_error(replica, epoch).map_or(Ok(()), Err)?;
+    let diverging = replica.diverging(fetch.last_fetched_epoch, fetch.fetch_offset)?;
+    let follower = fetch.follower.filter(|it| {
+        *it != turn.config.node
+            && (log.start()..=replica.high_watermark()).contains(&fetch.fetch_offset)
+    });
+    Ok((diverging.is_some() || follower.is_some()).then(|| {
+        let mut part = fetched(replica, Vec::new(), (false, Limit::OfAll));
+        if let PartitionResult::Fetched(part) = &mut part {
+            part.diverging =
+                diverging.map(|(epoch, end_offset)| Box::new(DivergingEpoch { epoch, end_offset }));
+            part.preferred_read_replica = follower.unwrap_or(NodeId::NONE);
+        }
+        part
+    }))
 }
 
 impl Asks {
@@ -48,21 +85,10 @@ impl Asks {
             return;
         };
         let failed = |code| PartitionResult::Fetched(PartitionFetched::failed(fetch.index, code));
-        // Of a fetch every negative epoch is none (`FetchRequest.optionalEpoch`), not -1 alone.
-        if let Some(code) = Self::epoch_error(replica, fetch.current_leader_epoch.max(-1)) {
-            return self.done(turn, at, failed(code));
-        }
-        match replica.diverging(fetch.last_fetched_epoch, fetch.fetch_offset) {
-            Err(code) => return self.done(turn, at, failed(code)),
-            Ok(Some(diverging)) => {
-                let mut part = fetched(replica, Vec::new(), (false, Limit::OfAll));
-                if let PartitionResult::Fetched(part) = &mut part {
-                    let (epoch, end_offset) = diverging;
-                    part.diverging = Some(Box::new(DivergingEpoch { epoch, end_offset }));
-                }
-                return self.done(turn, at, part);
-            }
-            Ok(None) => {}
+        if let Some(part) =
+            instead_of_records(turn, fetch, replica).unwrap_or_else(|code| Some(failed(code)))
+        {
+            return self.done(turn, at, part);
         }
         let wanted = usize::try_from(fetch.max_bytes).unwrap_or(0);
         // The first partition with data always gives a whole batch; others only what fits.

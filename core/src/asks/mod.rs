@@ -23,6 +23,7 @@ mod produces;
 mod reading;
 mod reads;
 mod room;
+mod standing;
 mod turns;
 
 pub(crate) use ask::{AwaitsMetadata, Batch, CallOf, Stalled};
@@ -162,10 +163,7 @@ impl Asks {
         id: PartitionId,
         what: &PartitionRequest,
     ) {
-        let code = match turn.image.partition(id) {
-            Some(_) if !turn.config.is_alone() => ErrorCode::NotLeaderOrFollower,
-            _ => ErrorCode::UnknownTopicOrPartition,
-        };
+        let code = turn.not_hosted(id);
         self.done(turn, at, what.failed(id.index as i32, code, None));
     }
 

@@ -99,7 +99,7 @@ impl Asks {
     /// Go on with a lookup in its partition: into the next batch that may hold the record.
     pub fn look(&mut self, turn: &mut Turn, mut lookup: Lookup, replica: Option<&Replica>) {
         let Some(replica) = replica else {
-            let code = ErrorCode::UnknownTopicOrPartition;
+            let code = turn.not_hosted(lookup.id);
             if turn.has_bug(149) {
                 let none = PartitionOffset::none(lookup.id.index as i32, code);
                 return self.done(

@@ -158,6 +158,7 @@ impl Asks {
             self.interests.appended(id, bytes);
         }
         let part = PartitionResult::Produced(PartitionProduced {
+            leader: None,
             index: id.index as i32,
             error: ErrorCode::None,
             base_offset: appended.base_offset,
@@ -187,6 +188,7 @@ impl Asks {
     pub fn refused(&mut self, turn: &mut Turn, batch: &Batch, error: AppendError, log_start: i64) {
         let records = error.records.into_iter();
         let part = PartitionResult::Produced(PartitionProduced {
+            leader: None,
             index: batch.id.index as i32,
             error: error.code,
             base_offset: -1,

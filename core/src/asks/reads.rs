@@ -77,7 +77,8 @@ impl Asks {
     ) -> Option<(OffsetRange, bool)> {
         let row = self.reads.end(turn, op)?;
         let Some(replica) = replica else {
-            self.read_failed(turn, row, ErrorCode::UnknownTopicOrPartition);
+            let code = turn.not_hosted(row.id);
+            self.read_failed(turn, row, code);
             return None;
         };
         let Ok(DiskDone::Data(bytes)) = result else {

@@ -156,6 +156,8 @@ pub enum PartitionRequest {
     Size,
     /// Tell its producers.
     Producers,
+    /// Tell how far it is, and what it waits for.
+    Standing,
 }
 
 /// The outcome for one partition.
@@ -175,6 +177,8 @@ pub enum PartitionResult {
     Size(Result<PartitionSize, ErrorCode>),
     /// Of one about its producers.
     Producers(PartitionProducers),
+    /// Of one about how far it is.
+    Standing(Box<DescribedQuorum>),
 }
 
 // One request may have 100,000 of them, in several places at once: 24 bytes more cost 13 MiB.
@@ -195,7 +199,7 @@ impl PartitionResult {
     /// Bytes that count towards what a fetch waits for.
     pub(crate) fn counted_bytes(&self) -> u64 {
         match self {
-            PartitionResult::Fetched(part) => part.bytes() as u64 + part.unread,
+            PartitionResult::Fetched(part) => part.bytes() as u64 + u64::from(part.unread),
             _ => 0,
         }
     }
@@ -210,11 +214,20 @@ impl PartitionResult {
             PartitionResult::Deleted(_, _, error) => *error,
             PartitionResult::Size(outcome) => outcome.err().unwrap_or_default(),
             PartitionResult::Producers(part) => part.error,
+            PartitionResult::Standing(part) => part.error,
         }
     }
 }
 
 impl PartitionRequest {
+    /// This broker answers it only if it leads.
+    pub fn needs_leader(&self, me: crate::ids::NodeId) -> bool {
+        match self {
+            PartitionRequest::Fetch(it) => it.follower != Some(me),
+            other => !matches!(other, PartitionRequest::Size | PartitionRequest::Standing),
+        }
+    }
+
     /// The outcome that is this error and nothing else.
     pub fn failed(&self, index: i32, error: ErrorCode, text: Option<&str>) -> PartitionResult {
         match self {
@@ -226,6 +239,7 @@ impl PartitionRequest {
                 log_start_offset: -1,
                 record_errors: Vec::new(),
                 error_message: text.map(str::to_string),
+                leader: None,
             }),
             PartitionRequest::Fetch(_) => {
                 PartitionResult::Fetched(PartitionFetched::failed(index, error))
@@ -240,6 +254,11 @@ impl PartitionRequest {
                 end_offset: -1,
             }),
             PartitionRequest::Delete(_) => PartitionResult::Deleted(index, -1, error),
+            PartitionRequest::Standing => PartitionResult::Standing(Box::new(DescribedQuorum {
+                index,
+                error,
+                ..Default::default()
+            })),
             PartitionRequest::Size => PartitionResult::Size(Err(error)),
             PartitionRequest::Producers => PartitionResult::Producers(PartitionProducers {
                 index,

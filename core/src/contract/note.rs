@@ -77,6 +77,13 @@ pub enum Note {
     /// More idempotent producers than `max.producers` have written here: the oldest are forgotten before they expire.
     /// Told once in a life.
     ProducersForgotten,
+    /// Another replica was elected uncleanly, so this one's log is deleted.
+    DataLoss {
+        /// Its folder.
+        dir: String,
+        /// Where it ended.
+        end: i64,
+    },
     /// The disk is full: writes are refused.
     DiskFull,
     /// Space is back: writes are accepted again.

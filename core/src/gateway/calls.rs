@@ -56,6 +56,9 @@ impl Gateway {
             }
             Request::FindCoordinator(request) => return self.find_coordinator(turn, call, request),
             Request::InitProducerId(request) => return self.init_producer_id(turn, call, request),
+            Request::DescribeQuorum(ref it) if *it != DescribeQuorumRequest::of_metadata() => {
+                return self.ask_partitions(turn, call, request)
+            }
             Request::CreateTopics(_)
             | Request::DeleteTopics(_)
             | Request::CreatePartitions(_)
@@ -195,6 +198,7 @@ impl Gateway {
     }
 
     pub fn finish(&mut self, turn: &mut Turn, call: Call, mut response: Response) {
+        Cluster::of(turn).name_leaders(&mut response);
         if let Response::DescribeLogDirs(told) = &mut response {
             told.dirs
                 .iter_mut()

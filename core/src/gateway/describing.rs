@@ -31,7 +31,10 @@ impl Cluster<'_> {
             let found = leader(&key)
                 .filter(|_| request.key_type == 0)
                 .map(|it| self.endpoint(it));
-            if let Some(Some(Endpoint { node, host, port })) = found {
+            if let Some(Some(Endpoint {
+                node, host, port, ..
+            })) = found
+            {
                 return Coordinator {
                     key,
                     node,
@@ -75,13 +78,35 @@ impl Cluster<'_> {
 
     /// Answer DescribeCluster.
     pub fn describe_cluster(&self, request: &DescribeClusterRequest) -> DescribeClusterResponse {
-        let described = |Endpoint { node, host, port }| DescribedBroker { node, host, port };
+        let described = |node| match (self.endpoint(node), self.image.members().get(&node)) {
+            (_, Some(it)) if it.fenced_at >= 0 && request.include_fenced_brokers => {
+                Some(DescribedBroker {
+                    node,
+                    host: Some(it.host.clone()),
+                    port: it.port.into(),
+                    rack: it.rack.clone(),
+                    is_fenced: true,
+                })
+            }
+            (endpoint, _) => endpoint.map(|it| DescribedBroker {
+                node,
+                host: it.host,
+                port: it.port,
+                rack: it.rack,
+                is_fenced: false,
+            }),
+        };
         let (error, why) = match request.endpoint_type {
             1 => {
                 return DescribeClusterResponse {
                     cluster_id: self.config.cluster_id.to_base64(),
                     controller: self.controller(),
-                    brokers: self.endpoints().map(described).collect(),
+                    brokers: self
+                        .image
+                        .broker_ids(self.config)
+                        .into_iter()
+                        .filter_map(described)
+                        .collect(),
                     operations: if request.operations {
                         CLUSTER_OPERATIONS
                     } else {
@@ -151,7 +176,8 @@ impl Cluster<'_> {
             };
             let from = usize::from(*name == first) * partition_index as usize;
             let states = topic.states().skip(from).take(left);
-            let partitions = Vec::from_iter(states.map(|(index, it)| described(index as i32, it)));
+            let partitions =
+                Vec::from_iter(states.map(|(index, it)| described(self, index as i32, it)));
             let next = from + partitions.len();
             if left > 0 {
                 left -= partitions.len();
@@ -182,13 +208,16 @@ impl Cluster<'_> {
                 name: topic.name().into(),
                 ..TopicRef::default()
             };
-            SizeQuery::new(name, (0..topic.partitions() as i32).collect())
+            let here = topic.states().filter(|(_, it)| {
+                self.config.is_alone() || it.replicas.contains(&self.config.node)
+            });
+            SizeQuery::new(name, here.map(|(index, _)| index as i32).collect())
         });
         each.collect()
     }
 }
 
-fn described(index: i32, state: &PartitionState) -> DescribedPartition {
+fn described(cluster: &Cluster, index: i32, state: &PartitionState) -> DescribedPartition {
     DescribedPartition {
         error: ErrorCode::None,
         index,
@@ -198,6 +227,7 @@ fn described(index: i32, state: &PartitionState) -> DescribedPartition {
         isr: state.isr.clone(),
         elr: Some(state.elr.clone()),
         last_known_elr: Some(Vec::new()),
+        offline_replicas: cluster.offline(&state.replicas),
     }
 }
 

@@ -16,7 +16,6 @@ use super::sessions::InSession;
 use super::split::split;
 use super::Gateway;
 use crate::api::*;
-use crate::error_code::ErrorCode;
 use crate::metadata::shard_of;
 use crate::turn::Turn;
 
@@ -56,7 +55,9 @@ impl Gateway {
         let max_bytes = max_bytes.min(turn.config.limits.fetch_max_bytes);
         // More than an answer may hold is not waited for (`KafkaApis.handleFetchRequest`).
         let min_bytes = min_bytes.min(max_bytes);
-        let (partial, asks) = split(turn.image, Request::Fetch(request));
+        let rack = std::mem::take(&mut request.rack_id);
+        let (partial, mut asks) = split(turn.image, Request::Fetch(request));
+        Cluster::of(turn).choose_followers(&rack, &mut asks);
         let last = wait == 0 || asks.is_empty() || self.is_leaving(call.conn);
         let batches = self.largest_batches(turn, &asks);
         let fetch = Fetching {
@@ -184,7 +185,6 @@ impl Gateway {
         if enough || fetch.last {
             let (mut response, conn, session) = (fetch.partial.take(), call.conn, fetch.session);
             if let Response::Fetch(response) = &mut response {
-                self.name_leaders(turn, response);
                 self.sessions.finish(turn, conn, session, response);
             }
             return self.reply(turn, token, response);
@@ -196,35 +196,6 @@ impl Gateway {
         fetch.partial.drop_records();
         self.pools.fetches.give(std::mem::take(&mut fetch.reserved));
         self.park(turn, token);
-    }
-
-    /// Who asked another leader, or of an older epoch, is told who leads and how it is reached (KIP-951).
-    fn name_leaders(&self, turn: &mut Turn, fetch: &mut FetchResponse) {
-        for topic in &mut fetch.topics {
-            let named = &topic.topic;
-            let stale = [ErrorCode::FencedLeaderEpoch, ErrorCode::NotLeaderOrFollower];
-            for part in topic
-                .partitions
-                .iter_mut()
-                .filter(|it| stale.contains(&it.error))
-            {
-                let topic = *turn.image.names().get(&named.name).unwrap_or(&named.id);
-                let Some(state) = turn.image.partition(crate::ids::PartitionId {
-                    topic,
-                    index: part.index as u32,
-                }) else {
-                    continue;
-                };
-                let (node, epoch) = (
-                    state.leader,
-                    state.leader_epoch + i32::from(turn.has_bug(232)),
-                );
-                part.leader = Some(Box::new(CurrentLeader { node, epoch }));
-                if fetch.endpoints.iter().all(|it| it.node != node) {
-                    fetch.endpoints.extend(Cluster::of(turn).endpoint(node));
-                }
-            }
-        }
     }
 
     /// Something a parked fetch waits for has moved.

@@ -107,7 +107,7 @@ impl PartialResponse {
     /// What was refused before a shard was asked keeps no reader from waiting for the rest
     /// (`KafkaApis.handleFetchRequest`).
     pub fn has_news(&self, asks: &Asks) -> bool {
-        let diverges = |part: &PartitionResult| matches!(part, PartitionResult::Fetched(part) if part.diverging.is_some());
+        let diverges = |part: &PartitionResult| matches!(part, PartitionResult::Fetched(part) if part.redirects());
         let mut parts = asks.iter().filter_map(|(slot, ..)| self.slot(*slot));
         parts.any(|part| part.error() != ErrorCode::None || diverges(part))
     }

@@ -128,7 +128,19 @@ impl<'a> Cluster<'a> {
             node,
             host,
             port: port.map_or(0, i32::from),
+            rack: self
+                .image
+                .members()
+                .get(&node)
+                .and_then(|it| it.rack.clone()),
         })
+    }
+
+    /// Those of these brokers that are fenced.
+    pub fn offline(&self, nodes: &[NodeId]) -> Vec<NodeId> {
+        let is_fenced =
+            |node: &NodeId| !self.config.is_alone() && self.image.unfenced(*node).is_none();
+        nodes.iter().copied().filter(is_fenced).collect()
     }
 
     /// Those of all brokers.
@@ -247,6 +259,7 @@ impl<'a> Cluster<'a> {
             leader_epoch: state.leader_epoch,
             replicas: state.replicas.clone(),
             isr: state.isr.clone(),
+            offline_replicas: self.offline(&state.replicas),
         }));
         TopicMetadata {
             is_internal: is_internal(known.name()),
@@ -307,6 +320,9 @@ impl<'a> Cluster<'a> {
             Request::ListGroups(_)
             | Request::DescribeLogDirs(_)
             | Request::DescribeProducers(_)
+            | Request::DescribeQuorum(_)
+            | Request::ListPartitionReassignments(_)
+            | Request::ElectLeaders(_)
             | Request::DescribeTopicPartitions(_)
             | Request::ListConfigResources(_) => UNKNOWN_BYTES,
             // No more than was sent, but for what the leader of a group is told, which a request of each member has brought.

@@ -21,6 +21,7 @@ mod describing;
 mod fetch;
 mod fetching;
 mod groups;
+mod hints;
 mod hurry;
 mod late;
 mod metadata;

@@ -18,6 +18,7 @@ pub enum PartitionApi {
     Deletes,
     Sizes,
     Producers,
+    Standings,
 }
 
 /// The shape of an answer: topics and slots in request order, and what has come in.
@@ -65,6 +66,7 @@ impl PartialResponse {
             PartitionApi::Epochs => PartitionRequest::Epoch(-1, -1),
             PartitionApi::Deletes => PartitionRequest::Delete(0),
             PartitionApi::Sizes => PartitionRequest::Size,
+            PartitionApi::Standings => PartitionRequest::Standing,
             PartitionApi::Producers => PartitionRequest::Producers,
         };
         for (index, part) in &mut self.slots {
@@ -104,6 +106,17 @@ impl PartialResponse {
         })
     }
 
+    fn take_standings(&mut self) -> Response {
+        let topics = self.gather(|part| match part {
+            PartitionResult::Standing(part) => Some(*part),
+            _ => None,
+        });
+        Response::DescribeQuorum(DescribeQuorumResponse {
+            topics,
+            ..Default::default()
+        })
+    }
+
     /// The response; the layout is empty afterwards.
     pub fn take(&mut self) -> Response {
         match self.api {
@@ -112,7 +125,10 @@ impl PartialResponse {
                     PartitionResult::Produced(part) => Some(part),
                     _ => None,
                 });
-                Response::Produce(ProduceResponse { topics })
+                Response::Produce(ProduceResponse {
+                    topics,
+                    endpoints: Vec::new(),
+                })
             }
             PartitionApi::Fetch => {
                 let committed = self.committed;
@@ -156,6 +172,7 @@ impl PartialResponse {
                 Response::DeleteRecords(DeleteRecordsResponse { topics })
             }
             PartitionApi::Sizes => self.take_sizes(),
+            PartitionApi::Standings => self.take_standings(),
             PartitionApi::Producers => {
                 let topics = self.gather(|part| match part {
                     PartitionResult::Producers(part) => Some(part),

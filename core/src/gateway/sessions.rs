@@ -125,7 +125,7 @@ impl Session {
             ));
             let is_new = std::mem::replace(&mut cached.told, told) != told
                 || told.is_none()
-                || part.diverging.is_some();
+                || part.redirects();
             if !part.records.is_empty() && !turn.has_bug(553) {
                 self.next_turn += 1;
                 cached.turn = self.next_turn;

@@ -79,6 +79,10 @@ fn questions(request: Request) -> Option<(PartitionApi, Topics)> {
             PartitionApi::Producers,
             each(request.topics, |index| (index, PartitionRequest::Producers)),
         ),
+        Request::DescribeQuorum(request) => (
+            PartitionApi::Standings,
+            each(request.topics, |it| (it.index, PartitionRequest::Standing)),
+        ),
         _ => return None,
     })
 }

@@ -1,7 +1,7 @@
 //! AlterConfigs and IncrementalAlterConfigs (Kafka's `ConfigAdminManager.scala`, `ConfigurationControlManager.java`).
 //!
 //! Topics and groups have configs of their own. Of a broker's only the defaults of topic configs can be changed, and
-//! only for all brokers: replicas of one partition must not go by different rules.
+//! only for all brokers: replicas of one partition must not go by different rules. Throttles are for one or for all.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,15 @@ use super::keys::{Key, Kind};
 use super::quote::Quote;
 use super::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
 use super::space::{doubled, Refusal, Room};
+use super::throttles::{is_rate, is_throttle, rate_of};
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
 
 /// What is set, by name.
 pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;
+
+const FOR_ALL: &str = "configs are changed for all brokers, under an empty name (--entity-default)";
 
 fn invalid(text: String) -> Refusal {
     (ErrorCode::InvalidConfig, text)
@@ -57,18 +60,39 @@ pub(super) fn check_topic(config: &Config, name: &str, set: &mut Set) -> Result<
     }
 }
 
+/// Check the throttles among these.
+pub(super) fn check_throttles(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
+    let mut throttles = set.iter().filter(|(name, value)| is_throttle(name, value));
+    throttles.try_for_each(|(name, value)| match image.level() {
+        _ if config.is_alone() => Err(invalid(format!(
+            "{name} can only be '' on a broker that is alone"
+        ))),
+        ..2 => Err((
+            ErrorCode::UnsupportedVersion,
+            format!("{name} takes `seedlog cluster upgrade` first"),
+        )),
+        _ if is_rate(name) && rate_of(value).is_none() => {
+            Err(invalid(format!("{name} is a number above 0")))
+        }
+        _ => Ok(()),
+    })
+}
+
 /// Check all that is to be set for all brokers.
 fn check_cluster(config: &Config, set: &Set) -> Result<(), Refusal> {
-    let of_topics = set.iter().map(|(name, value)| match Key::of_broker(name) {
-        Some(key) => Ok((key.name, *value)),
-        None => Err((
-            ErrorCode::InvalidRequest,
-            format!(
-                "{} is no config that changes while a broker runs",
-                Quote(name)
-            ),
-        )),
-    });
+    let of_topics = set
+        .iter()
+        .filter(|it| config.is_alone() || !is_rate(it.0))
+        .map(|(name, value)| match Key::of_broker(name) {
+            Some(key) => Ok((key.name, *value)),
+            None => Err((
+                ErrorCode::InvalidRequest,
+                format!(
+                    "{} is no config that changes while a broker runs",
+                    Quote(name)
+                ),
+            )),
+        });
     check_topic(config, "", &mut of_topics.collect::<Result<_, _>>()?)
 }
 
@@ -144,11 +168,10 @@ fn alter_one(
             .1
             .configs(),
         RESOURCE_BROKER if name.is_empty() => image.cluster_configs(),
-        RESOURCE_BROKER => {
-            return refused(
-                "configs are changed for all brokers, under an empty name (--entity-default)",
-            )
+        RESOURCE_BROKER if image.members().keys().any(|it| it.0.to_string() == *name) => {
+            image.broker_configs(name)
         }
+        RESOURCE_BROKER => return refused(FOR_ALL),
         RESOURCE_GROUP if !name.is_empty() => {
             image.group_configs().get(name).map_or(&[][..], |it| it)
         }
@@ -163,9 +186,13 @@ fn alter_one(
         .collect();
     match asked.resource_type {
         RESOURCE_TOPIC => check_topic(config, name, &mut set)?,
+        RESOURCE_BROKER if !name.is_empty() && !set.keys().all(|it| is_rate(it)) => {
+            return refused(FOR_ALL)
+        }
         RESOURCE_BROKER => check_cluster(config, &set)?,
         _ => GroupConfig::validate(&config.settings, &set).map_err(invalid)?,
     }
+    check_throttles(image, config, &set)?;
     let configs = entries(&set);
     if configs == before {
         return Ok(None);

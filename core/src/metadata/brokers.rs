@@ -3,12 +3,12 @@
 //! Each says what is to change in an image, a bounded part at a time, and is asked again until nothing is: a
 //! controller that takes over in the middle needs to know nothing of the one before it.
 //!
-//! Every member of a partition's ISR and ELR holds all that is committed, and no other replica ever leads. A leader
-//! commits nothing while there is an ELR, and only its own proposal empties that.
+//! Every member of a partition's ISR and ELR holds all that is committed, and no other replica leads unless an
+//! operator says so. A leader commits nothing while there is an ELR, and only its own proposal empties that.
 
 use super::record::*;
 use super::space::{partitions_bytes, Space};
-use super::Image;
+use super::{Image, Topic};
 use crate::api::RESOURCE_BROKER;
 use crate::config::Config;
 use crate::contract::peer::{IsrChange, Registration};
@@ -157,9 +157,12 @@ pub fn register(
 
 /// Fenced brokers leave ISRs, and partitions that have no leader get one where they can.
 pub fn reconcile(turn: &Turn, image: &Image, most: usize) -> Vec<Record> {
-    changed(image, most, |state, min_isr| {
-        shrink(state, min_isr, |it| image.unfenced(it).is_none());
+    changed(image, most, |state, topic| {
+        shrink(state, topic.min_isr(state), |it| {
+            image.unfenced(it).is_none()
+        });
         elect(turn, image, state);
+        finish_move(turn.config, topic, state);
     })
 }
 
@@ -193,6 +196,7 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
     if state.isr.len() >= min_isr && !turn.has_bug(610) {
         state.elr.clear();
     }
+    finish_move(turn.config, image.topic_of(id)?, &mut state);
     let state = next_state(before, state);
     Some(Record::Partitions(PartitionsRecord {
         topic: id.topic,
@@ -202,15 +206,19 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
     }))
 }
 
-/// Records for so many of the partitions that `change`, which is told their min ISR, does not leave as they are.
-fn changed(image: &Image, most: usize, change: impl Fn(&mut PartitionState, usize)) -> Vec<Record> {
+/// Records for so many of the partitions that `change`, which is told their topic, does not leave as they are.
+fn changed(
+    image: &Image,
+    most: usize,
+    change: impl Fn(&mut PartitionState, &Topic),
+) -> Vec<Record> {
     let ranges = image
         .topics()
         .values()
         .flat_map(|topic| topic.ranges().iter().map(move |it| (topic, it)));
     let records = ranges.filter_map(|(topic, range)| {
         let mut state = range.state.clone();
-        change(&mut state, topic.min_isr(&range.state));
+        change(&mut state, topic);
         (state != range.state).then(|| {
             Record::Partitions(PartitionsRecord {
                 state: next_state(&range.state, state),
@@ -221,11 +229,32 @@ fn changed(image: &Image, most: usize, change: impl Fn(&mut PartitionState, usiz
     records.take(most).collect()
 }
 
-fn next_state(before: &PartitionState, state: PartitionState) -> PartitionState {
+/// A reassignment ends once all that it adds are in sync, and enough of those that stay to commit without the others.
+pub(super) fn finish_move(config: &Config, topic: &Topic, state: &mut PartitionState) {
+    let in_sync = |all: &[NodeId]| all.iter().filter(|it| state.isr.contains(it)).count();
+    let needed = match config.knobs.has(660) {
+        true => 1,
+        false => state
+            .target
+            .len()
+            .min(topic.effective().min_isr as usize)
+            .max(1),
+    };
+    if in_sync(&state.target) >= needed && in_sync(state.added_replicas()) == state.adding.into() {
+        state.set_replicas(state.target.clone());
+        state.leader = state.first_in_sync();
+    }
+}
+
+/// The state with its epochs. Other replicas make a new leadership: what one that was removed has told of its log must not
+/// count when it comes back without it, and who joins an only replica must first have all that this took for committed.
+pub(super) fn next_state(before: &PartitionState, state: PartitionState) -> PartitionState {
+    let has_same_replicas = state.replicas.len() == before.replicas.len()
+        && state.replicas.iter().all(|it| before.replicas.contains(it));
     PartitionState {
-        leader_epoch: before
-            .leader_epoch
-            .saturating_add(i32::from(state.leader != before.leader)),
+        leader_epoch: before.leader_epoch.saturating_add(i32::from(
+            state.leader != before.leader || !has_same_replicas,
+        )),
         partition_epoch: before.partition_epoch.saturating_add(1),
         ..state
     }

@@ -211,6 +211,7 @@ impl TopicConfig {
             "file.delete.delay.ms" => drop(long(0)?),
             "index.interval.bytes" => drop(int(0)?),
             "segment.index.bytes" => drop(int(4)?),
+            _ if super::throttles::is_list(name, value) => {}
             _ => only_default(name, value)?,
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::alter::{alter, as_changes, check_topic, entries, Set};
+use super::alter::{alter, as_changes, check_throttles, check_topic, entries, Set};
 use super::configs::OFFSETS_TOPIC;
 use super::describe::of_topic;
 use super::keys::LISTED_CONFIGS;
@@ -85,17 +85,17 @@ pub fn decide(
                 response: Response::InitProducerId(response),
             }
         }
-        Request::AlterPartitionReassignments(_)
-        | Request::ListPartitionReassignments(_)
-        | Request::ElectLeaders(_) => Decision {
-            records: Vec::new(),
-            response: request.outcome(ErrorCode::UnsupportedVersion, "partitions do not move yet"),
-        },
-        _ if config.is_alone() => Decision {
-            records: Vec::new(),
-            response: super::alone::answer(image, config, request)?,
-        },
-        _ => return None,
+        _ => {
+            let of_one = || {
+                Some((
+                    Vec::new(),
+                    super::alone::answer(image, config, request).filter(|_| config.is_alone())?,
+                ))
+            };
+            let (records, response) =
+                super::reassign::decide(image, space, config, request).or_else(of_one)?;
+            Decision { records, response }
+        }
     })
 }
 
@@ -207,7 +207,7 @@ fn new_partitions(
 fn factor_in(image: &Image, topic: Uuid) -> usize {
     image
         .partition(PartitionId { topic, index: 0 })
-        .map_or(1, |it| it.replicas.len().max(1))
+        .map_or(1, |it| it.final_replicas().len().max(1))
 }
 
 /// Partitions that a topic asks for, valid or not.
@@ -270,7 +270,7 @@ fn check_new_topic(
         return Err((ErrorCode::InvalidTopic, text));
     }
     // Configs go before counts (`ReplicationControlManager.createTopics`).
-    let configs = check_configs(config, topic)?;
+    let configs = check_configs(image, config, topic)?;
     let partitions = match topic.assignments.is_empty() {
         true => check_counts(image, config, topic)?,
         false => check_assignments(image, config, topic)?,
@@ -279,7 +279,11 @@ fn check_new_topic(
 }
 
 /// Of a key that is named twice the last value counts, but none may be null: as in Kafka 4.3.
-fn check_configs(config: &Config, topic: &NewTopic) -> Result<Vec<ConfigEntry>, Refusal> {
+fn check_configs(
+    image: &Image,
+    config: &Config,
+    topic: &NewTopic,
+) -> Result<Vec<ConfigEntry>, Refusal> {
     let invalid = |text| (ErrorCode::InvalidConfig, text);
     if let Some(NewConfig { name, .. }) = topic.configs.iter().find(|it| it.value.is_none()) {
         return Err(invalid(format!("{} has no value", Quote(name))));
@@ -290,6 +294,7 @@ fn check_configs(config: &Config, topic: &NewTopic) -> Result<Vec<ConfigEntry>, 
         .filter_map(|it| Some((&it.name[..], it.value.as_deref()?)));
     let mut set: Set = set.collect();
     check_topic(config, &topic.name, &mut set)?;
+    check_throttles(image, config, &set)?;
     Ok(entries(&set))
 }
 

@@ -2,11 +2,12 @@
 //! (Kafka's `ConfigHelper.scala`).
 
 use super::group_config::GROUP_KEYS;
-use super::image::Image;
+use super::image::{Image, Topic};
 use super::keys::{Key, Kind, KEYS};
 use super::quote::Quote;
 use super::record::{value_of, ConfigEntry};
 use super::space::{check_name, Refusal};
+use super::throttles::is_rate;
 use crate::api::*;
 use crate::codec::Wire;
 use crate::config::Config;
@@ -40,6 +41,42 @@ pub(super) fn of_topic(image: &Image, set: &[ConfigEntry]) -> Vec<DescribedConfi
             )
         }))
         .collect()
+}
+
+/// The read-only config that a topic has once a partition of it has had an unclean election.
+pub const DATA_LOSS: &str = "seedlog.data.loss";
+
+fn data_loss(topic: &Topic) -> Option<DescribedConfig> {
+    let losses = topic
+        .states()
+        .filter_map(|(index, state)| Some((index, state.loss?)));
+    let all = Vec::from_iter(
+        losses.map(|(index, it)| format!("{index}:{}:{}", it.leader.0, it.leader_epoch)),
+    );
+    let what = "partition:broker:leader epoch of each partition's last unclean election, which may have lost records.";
+    (!all.is_empty()).then(|| plain(DATA_LOSS, Kind::List, (all.join(","), SOURCE_STATIC), what))
+}
+
+/// The throttles that hold for the broker of this id, or for all.
+fn rates<'a>(image: &'a Image, id: &str) -> impl Iterator<Item = DescribedConfig> + 'a {
+    let own = image.broker_configs(id);
+    let for_all = image
+        .cluster_configs()
+        .iter()
+        .filter(move |it| is_rate(&it.key) && value_of(own, &it.key).is_none());
+    let all = own
+        .iter()
+        .map(|it| (it, SOURCE_BROKER))
+        .chain(for_all.map(|it| (it, SOURCE_CLUSTER)));
+    all.map(|(it, source)| DescribedConfig {
+        read_only: false,
+        ..plain(
+            &it.key,
+            Kind::Long,
+            (it.value.clone(), source),
+            "Bytes a second of throttled replicas.",
+        )
+    })
 }
 
 /// A config that has one value, from one source.
@@ -208,6 +245,7 @@ fn of_broker(image: &Image, config: &Config) -> Vec<DescribedConfig> {
         .chain(settings)
         .map(|(name, kind, value, what)| plain(name, kind, value, what));
     let mut all = Vec::from_iter(read_only.chain(topic_defaults(image)));
+    all.extend(rates(image, &config.node.0.to_string()));
     all.sort_by(|one, other| one.name.cmp(&other.name));
     all
 }
@@ -247,10 +285,13 @@ fn of_resource(
             let (_, topic) = image
                 .named(name)
                 .ok_or((ErrorCode::UnknownTopicOrPartition, "no such topic".into()))?;
-            Ok(of_topic(image, topic.configs()))
+            let mut all = of_topic(image, topic.configs());
+            all.extend(data_loss(topic));
+            Ok(all)
         }
         RESOURCE_BROKER if name.is_empty() => Ok(topic_defaults(image)
             .filter(|it| it.source == SOURCE_CLUSTER)
+            .chain(rates(image, ""))
             .collect()),
         RESOURCE_BROKER | RESOURCE_LOGGER if name.parse() != Ok(config.node.0) => invalid(format!(
             "this is broker {}, not '{}'",

@@ -37,6 +37,7 @@ pub struct Image {
     names: BTreeMap<String, Uuid>,
     folded: BTreeMap<String, String>,
     cluster_configs: Vec<ConfigEntry>,
+    broker_configs: BTreeMap<String, Vec<ConfigEntry>>,
     group_configs: BTreeMap<String, Vec<ConfigEntry>>,
     partitions: u64,
     topic_bytes: u64,
@@ -86,9 +87,10 @@ impl Topic {
         &self.ranges
     }
 
-    /// How many replicas of this partition of it must be in sync: no more than there are (KIP-966).
+    /// How many replicas of this partition of it must be in sync: no more than there are (KIP-966), without those
+    /// that are being added.
     pub fn min_isr(&self, state: &PartitionState) -> usize {
-        (self.effective.min_isr as usize).min(state.replicas.len())
+        (self.effective.min_isr as usize).min(state.former_replicas().len())
     }
 
     /// Bytes of its record, to within a few.
@@ -144,6 +146,7 @@ impl Image {
         names: BTreeMap::new(),
         folded: BTreeMap::new(),
         cluster_configs: Vec::new(),
+        broker_configs: BTreeMap::new(),
         group_configs: BTreeMap::new(),
         partitions: 0,
         topic_bytes: 0,
@@ -241,6 +244,11 @@ impl Image {
         &self.cluster_configs
     }
 
+    /// What is set for the broker of this id alone.
+    pub fn broker_configs(&self, id: &str) -> &[ConfigEntry] {
+        self.broker_configs.get(id).map_or(&[], |it| it)
+    }
+
     /// What is set on groups, by their ids.
     pub fn group_configs(&self) -> &BTreeMap<String, Vec<ConfigEntry>> {
         &self.group_configs
@@ -301,6 +309,11 @@ impl Image {
                 Record::Unregister(record) => {
                     self.members.remove(&record.node);
                     self.brokers.remove(&record.node);
+                    self.set_configs(&ConfigsRecord {
+                        resource_type: RESOURCE_BROKER,
+                        name: record.node.0.to_string(),
+                        configs: Vec::new(),
+                    });
                 }
             }
         }
@@ -339,8 +352,12 @@ impl Image {
 
     fn set_configs(&mut self, record: &ConfigsRecord) {
         let configs = record.configs.clone();
+        let named = match record.resource_type {
+            RESOURCE_BROKER => &mut self.broker_configs,
+            _ => &mut self.group_configs,
+        };
         let (name, before) = match record.resource_type {
-            RESOURCE_BROKER => {
+            RESOURCE_BROKER if record.name.is_empty() => {
                 for topic in self.topics.values_mut() {
                     topic.effective = TopicConfig::of(&topic.record, &configs);
                 }
@@ -349,11 +366,8 @@ impl Image {
                     Some(std::mem::replace(&mut self.cluster_configs, configs)),
                 )
             }
-            _ if configs.is_empty() => (&record.name[..], self.group_configs.remove(&record.name)),
-            _ => (
-                &record.name[..],
-                self.group_configs.insert(record.name.clone(), configs),
-            ),
+            _ if configs.is_empty() => (&record.name[..], named.remove(&record.name)),
+            _ => (&record.name[..], named.insert(record.name.clone(), configs)),
         };
         let bytes = |configs: &[ConfigEntry]| {
             if configs.is_empty() {
@@ -397,7 +411,7 @@ impl Image {
         if let Some(ConfigEntry { key, value }) = self
             .cluster_configs
             .iter()
-            .find(|it| !TopicConfig::is_default(it))
+            .find(|it| !TopicConfig::is_default(it) && !super::throttles::is_rate(&it.key))
         {
             return Some(format!(
                 "the config {key}={value} of all brokers is unknown to this build"
@@ -451,6 +465,11 @@ impl Image {
             .iter()
             .map(|(id, set)| (RESOURCE_GROUP, &id[..], set));
         let all = of_groups
+            .chain(
+                self.broker_configs
+                    .iter()
+                    .map(|(id, set)| (RESOURCE_BROKER, &id[..], set)),
+            )
             .chain([(RESOURCE_BROKER, "", &self.cluster_configs)])
             .filter(|it| !it.2.is_empty());
         records.extend(all.map(|(resource_type, name, set)| {

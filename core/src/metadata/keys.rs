@@ -58,9 +58,11 @@ keys! {
         "1 syncs before every acknowledgement. With more, a crash of the machine may lose so many records.";
     "flush.ms" Long NEVER "log.flush.interval.ms"
         "How long an acknowledged record may wait for its sync, where flush.messages lets it wait.";
-    "follower.replication.throttled.replicas" List "" "" ONLY_DEFAULT;
+    "follower.replication.throttled.replicas" List "" ""
+        "In a cluster: * or partition:broker, which catch up at follower.replication.throttled.rate.";
     "index.interval.bytes" Int "4096" "log.index.interval.bytes" "No effect: every batch is in the index.";
-    "leader.replication.throttled.replicas" List "" "" ONLY_DEFAULT;
+    "leader.replication.throttled.replicas" List "" ""
+        "In a cluster: * or partition:broker, which let others catch up at leader.replication.throttled.rate.";
     "local.retention.bytes" Long "-2" "log.local.retention.bytes" ONLY_DEFAULT;
     "local.retention.ms" Long "-2" "log.local.retention.ms" ONLY_DEFAULT;
     "max.compaction.lag.ms" Long NEVER "log.cleaner.max.compaction.lag.ms"

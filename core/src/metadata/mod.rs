@@ -1,7 +1,8 @@
 //! The cluster's metadata, the first ledger: `record.rs` folds to `image.rs`, `decide.rs` looks at that and proposes
 //! records, `controller.rs` makes a ledger of the three, and `publisher.rs` tells the shards what is committed.
 //!
-//! Clusters: `brokers.rs` registers and fences brokers and elects leaders, `placement.rs` places new partitions.
+//! Clusters: `brokers.rs` registers and fences brokers and elects leaders, `placement.rs` places new partitions,
+//! `reassign.rs` moves them and `throttles.rs` says how fast. `alone.rs` answers operators where there is no cluster.
 //!
 //! Configs: `keys.rs` lists those of topics, `configs.rs` and `group_config.rs` parse them, `alter.rs` changes them
 //! and `describe.rs` tells them. `space.rs` bounds what all decisions may add.
@@ -22,25 +23,29 @@ mod keys;
 mod placement;
 mod publisher;
 mod quote;
+mod reassign;
 mod record;
 mod space;
+mod throttles;
 
 pub use configs::{TopicConfig, OFFSETS_TOPIC};
 pub use controller::METADATA;
 pub(crate) use controller::{Command, Controller};
 pub use decide::{decide, Decision, ADDED_MAX};
+pub use describe::DATA_LOSS;
 pub(crate) use describe::{describe_configs, list_config_resources, DESCRIBED_BYTES};
 pub use group_config::GroupConfig;
 pub use image::{fold_name, Image, Topic};
 pub use keys::LISTED_CONFIGS;
 pub(crate) use publisher::Publisher;
 pub use record::{
-    decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord,
-    MemberRecord, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
+    decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss,
+    LevelRecord, MemberRecord, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
     RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, UnregisterRecord, FEATURE, LEVEL,
 };
 pub(crate) use space::NAME_MAX;
 pub use space::{check_name as decide_name, partitions_max, Space};
+pub use throttles::ThrottleKeys;
 
 use crate::ids::PartitionId;
 

@@ -44,10 +44,16 @@ pub(super) fn place(
             .into_iter()
             .take(factor.saturating_sub(brokers.len())),
     );
+    let rack_of = |node| image.members().get(&node).and_then(|it| it.rack.as_ref());
     let each = (first..total).map(|index| {
         let replicas = match assigned.get((index - first) as usize) {
             Some(assigned) => assigned.to_vec(),
-            None => striped(&brokers, usize::from(topic.0[15]) + index as usize, factor),
+            None => striped(
+                &brokers,
+                usize::from(topic.0[15]) + index as usize,
+                factor,
+                rack_of,
+            ),
         };
         let (isr, mut elr): (Vec<NodeId>, Vec<_>) = replicas.iter().partition(|it| is_up(it));
         // All hold what an empty partition has committed.
@@ -59,7 +65,7 @@ pub(super) fn place(
             elr,
             leader,
             leader_epoch,
-            partition_epoch: 0,
+            ..PartitionState::default()
         };
         PartitionsRecord {
             topic,
@@ -74,11 +80,25 @@ pub(super) fn place(
 }
 
 /// Leaders take turns, and so do the second replicas of each: what a broker has led is spread over all others when it fails.
-fn striped(brokers: &[NodeId], nth: usize, factor: usize) -> Vec<NodeId> {
+/// No rack gets a second replica before each has one (KIP-36).
+fn striped<R: PartialEq>(
+    brokers: &[NodeId],
+    nth: usize,
+    factor: usize,
+    rack_of: impl Fn(NodeId) -> R,
+) -> Vec<NodeId> {
     let (mut replicas, count) = (brokers.to_vec(), brokers.len());
     if count > 1 {
         replicas.rotate_left(nth % count);
         replicas[1..].rotate_left(nth / count % (count - 1));
+        let order = replicas.clone();
+        replicas.sort_by_cached_key(|node| {
+            order
+                .iter()
+                .take_while(|it| *it != node)
+                .filter(|it| rack_of(**it) == rack_of(*node))
+                .count()
+        });
     }
     replicas.truncate(factor);
     replicas
@@ -91,10 +111,21 @@ mod tests {
     #[test]
     fn every_pair_of_leader_and_successor_comes_once_in_a_round() {
         let brokers = [1, 2, 3, 4, 5].map(NodeId);
-        let pairs =
-            std::collections::BTreeSet::from_iter((7..27).map(|nth| striped(&brokers, nth, 2)));
+        let pairs = std::collections::BTreeSet::from_iter(
+            (7..27).map(|nth| striped(&brokers, nth, 2, |_| ())),
+        );
         assert_eq!(pairs.len(), 20);
         assert!(pairs.iter().all(|it| it.len() == 2 && it[0] != it[1]));
+    }
+
+    #[test]
+    fn replicas_are_in_as_many_racks_as_can_be_and_leaders_still_take_turns() {
+        let brokers = [10, 11, 12, 20, 21, 30].map(NodeId);
+        for nth in 0..30 {
+            let replicas = striped(&brokers, nth, 3, |it| it.0 / 10);
+            let racks = std::collections::BTreeSet::from_iter(replicas.iter().map(|it| it.0 / 10));
+            assert_eq!((racks.len(), replicas[0]), (3, brokers[nth % 6]));
+        }
     }
 
     #[test]

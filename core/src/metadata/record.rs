@@ -85,11 +85,11 @@ schema! {
         configs: Vec<ConfigEntry>;
     }
 
-    /// All brokers, or a group, have other configs.
+    /// All brokers, one, or a group, have other configs.
     pub struct ConfigsRecord {
         /// [`crate::api::RESOURCE_BROKER`] or [`crate::api::RESOURCE_GROUP`].
         resource_type: i8;
-        /// The group's id.
+        /// The group's id, or the broker's; empty for all brokers.
         name: String;
         /// All that is set.
         configs: Vec<ConfigEntry>;
@@ -130,6 +130,23 @@ schema! {
         leader_epoch: i32;
         /// Rises with every change.
         partition_epoch: i32;
+        /// The replicas that it is to have, while it is reassigned (KIP-455); else empty.
+        target: Vec<NodeId>, since(2);
+        /// So many of `replicas`, at their end, are added by that.
+        adding: u16, since(2);
+        /// Its last unclean election.
+        loss: Option<DataLoss>, since(2);
+    }
+
+    /// An operator has had a replica elected that may lack committed records. All other logs from before are void.
+    #[derive(Copy)]
+    pub struct DataLoss {
+        /// Metadata up to this offset knows nothing of it.
+        offset: i64;
+        /// Whose log counts.
+        leader: NodeId;
+        /// Its first epoch.
+        leader_epoch: i32;
     }
 
     /// A topic was deleted.
@@ -166,6 +183,41 @@ impl PartitionsRecord {
 }
 
 impl PartitionState {
+    /// The replicas that it had before the reassignment that is under way; all, if none is.
+    pub fn former_replicas(&self) -> &[NodeId] {
+        &self.replicas[..self.replicas.len().saturating_sub(self.adding.into())]
+    }
+
+    /// The others.
+    pub fn added_replicas(&self) -> &[NodeId] {
+        &self.replicas[self.former_replicas().len()..]
+    }
+
+    /// Those that it has afterwards.
+    pub fn final_replicas(&self) -> &[NodeId] {
+        if self.target.is_empty() {
+            &self.replicas
+        } else {
+            &self.target
+        }
+    }
+
+    /// It has these and no others, and does not move.
+    pub(super) fn set_replicas(&mut self, replicas: Vec<NodeId>) {
+        self.isr.retain(|it| replicas.contains(it));
+        self.elr.retain(|it| replicas.contains(it));
+        (self.replicas, self.target, self.adding) = (replicas, Vec::new(), 0);
+    }
+
+    /// The most preferred replica of the ISR; -1 if that is empty.
+    pub(super) fn first_in_sync(&self) -> NodeId {
+        self.replicas
+            .iter()
+            .copied()
+            .find(|it| self.isr.contains(it))
+            .unwrap_or(NodeId::NONE)
+    }
+
     /// A new partition on one broker.
     pub fn alone(leader: NodeId, leader_epoch: i32) -> PartitionState {
         PartitionState {
@@ -229,7 +281,7 @@ records! {
     RegisterBroker(RegisterBrokerRecord) = 1, version(1);
     ProducerIds(ProducerIdsRecord) = 2, version(1);
     Topic(TopicRecord) = 3, version(1);
-    Partitions(PartitionsRecord) = 4, version(1);
+    Partitions(PartitionsRecord) = 4, version(2);
     RemoveTopic(RemoveTopicRecord) = 5, version(1);
     Configs(ConfigsRecord) = 6, version(1);
     Member(MemberRecord) = 7, version(2);
@@ -304,6 +356,7 @@ mod tests {
             leader: NodeId(4),
             leader_epoch: 5,
             partition_epoch: 6,
+            ..PartitionState::default()
         };
         let configs = vec![ConfigEntry {
             key: "k".into(),

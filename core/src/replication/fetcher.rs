@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::position::position_of;
+use super::throttle::Throttle;
 use crate::contract::peer::*;
 use crate::contract::Note;
 use crate::ids::PartitionId;
+use crate::metadata::ThrottleKeys;
 use crate::partition::Watermark;
 use crate::storage::{Continuing, Learned, Stop, Storage};
 use crate::time::Instant;
@@ -86,6 +88,7 @@ pub struct Fetcher {
     retries: Timers<Retry>,
     /// Those whose log start waits for room in the journal.
     unstarted: BTreeSet<PartitionId>,
+    throttle: Throttle,
 }
 
 impl Fetcher {
@@ -133,6 +136,8 @@ impl Fetcher {
         }
         (session.expected, session.heard_at) = (pulled.sequence + 1, turn.now.mono);
         session.has_asked &= pulled.continuations.is_empty();
+        self.throttle
+            .charge(turn, turn.config.node, &pulled.continuations);
         let is_alone = pulled.continuations.len() == 1;
         session.answers.extend(
             pulled
@@ -190,6 +195,7 @@ impl Fetcher {
         };
         match (stop, self.sessions.get_mut(&row.leader)) {
             (_, None) => {}
+            (None, _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (None, Some(session)) => drop(session.to_ask.insert(id)),
             (Some(Stop::NoRoom), Some(session)) => {
                 session.lacks_room = true;
@@ -213,6 +219,9 @@ impl Fetcher {
         self.sessions
             .values_mut()
             .for_each(|it| it.lacks_room = false);
+        for id in self.throttle.release(turn, ThrottleKeys::FOLLOWER) {
+            self.retries.set(turn.now.mono, Retry::Position(id));
+        }
         let mut due = BTreeSet::new();
         while let Some(retry) = self.retries.pop_due(turn.now.mono) {
             match retry {

@@ -69,7 +69,7 @@ impl InSync {
                 .or_default()
                 .deletes
                 .push((ask, start)),
-            _ => return Some(deleted(id, start.ok_or(ErrorCode::UnknownTopicOrPartition))),
+            _ => return Some(deleted(id, start.ok_or(turn.not_hosted(id)))),
         }
         None
     }

@@ -9,11 +9,13 @@
 //!
 //! - `fetcher.rs` a follower's sessions; `storage/continuing.rs` takes the answers into its logs
 //! - `server.rs` a leader's sessions, `position.rs` how a follower's log stands to its own; `isr.rs` who is in sync
+//! - `throttle.rs` how fast the others catch up
 
 mod fetcher;
 mod isr;
 mod position;
 mod server;
+mod throttle;
 
 use fetcher::Fetcher;
 use isr::InSync;
@@ -145,7 +147,7 @@ impl Replication {
             self.fetcher.follow(turn, *id, leader);
         }
         changed.extend(self.fetcher.due(turn));
-        changed.extend(self.server.take_heard());
+        changed.extend(self.server.take_heard(turn));
         changed.extend(self.in_sync.due(turn));
         changed.extend(self.in_sync.unfenced(turn));
         changed.sort();

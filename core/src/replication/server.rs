@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::fetcher::{KEEPALIVE_MS, SILENCE_MS};
 use super::position::{is_match, judge};
+use super::throttle::Throttle;
 use crate::contract::peer::*;
 use crate::contract::Note;
 use crate::disk::{DiskDone, DiskResult};
 use crate::ids::{NodeId, OpId, PartitionId};
 use crate::log::{ColdRead, Log, ReadPlan};
-use crate::metadata::{shard_of, METADATA};
+use crate::metadata::{shard_of, ThrottleKeys, METADATA};
 use crate::partition::{Replica, Watermark};
 use crate::storage::{Learned, Storage};
 use crate::time::Instant;
@@ -46,7 +47,10 @@ impl Row {
         let replica = replica?;
         let is_led = replica.leader_epoch() == self.position.leader_epoch
             || (replica.log().knobs().has(617) && replica.leader_epoch() >= 0);
-        is_led.then(|| replica.log())
+        // What it took for committed as the only replica must be durable before another one builds on it.
+        let log = replica.log();
+        let may_shrink = log.id() != METADATA && log.durable_end() < log.committed().min(log.end());
+        (is_led && !may_shrink).then_some(log)
     }
 
     /// What of this log is durable at the follower.
@@ -148,6 +152,7 @@ pub struct Server {
     sessions: BTreeMap<Address, Session>,
     reads: BTreeMap<OpId, Reading>,
     heard: Vec<PartitionId>,
+    throttle: Throttle,
 }
 
 /// The shard that has this partition in the registered process of a broker.
@@ -204,8 +209,10 @@ impl Server {
         }
     }
 
-    /// The partitions of which followers have told since this was last asked.
-    pub fn take_heard(&mut self) -> Vec<PartitionId> {
+    /// The partitions of which followers have told since this was last asked, and those that were throttled.
+    pub fn take_heard(&mut self, turn: &Turn) -> Vec<PartitionId> {
+        self.heard
+            .extend(self.throttle.release(turn, ThrottleKeys::LEADER));
         std::mem::take(&mut self.heard)
     }
 
@@ -291,6 +298,10 @@ impl Server {
                 let Some(id) = cold.or_else(|| session.ready.pop_front()) else {
                     break;
                 };
+                if self.throttle.holds(turn, id, follower.node) {
+                    session.rows.entry(id).and_modify(|it| it.is_queued = false);
+                    continue;
+                }
                 if let Some((answer, read)) =
                     session.serve(turn, storage.replica(id), id, cold.is_some())
                 {
@@ -313,6 +324,7 @@ impl Server {
                 watermarks: std::mem::take(&mut session.watermarks),
             };
             if session.wants_batches && !session.answers.is_empty() {
+                self.throttle.charge(turn, follower.node, &session.answers);
                 pulled.continuations = std::mem::take(&mut session.answers);
                 (session.wants_batches, session.answer_bytes) = (false, 0);
             }

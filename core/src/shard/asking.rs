@@ -76,7 +76,7 @@ impl Shard {
         let Some(replica) = self.storage.replica(id) else {
             return self.asks.unknown(turn, at, id, &what);
         };
-        if (replica.leader_epoch() < 0 && what != PartitionRequest::Size)
+        if (replica.leader_epoch() < 0 && what.needs_leader(turn.config.node))
             || self.lease.forbids(turn, &what)
         {
             let part = what.failed(id.index as i32, ErrorCode::NotLeaderOrFollower, None);
@@ -101,6 +101,7 @@ impl Shard {
             }
             PartitionRequest::Fetch(fetch) => self.asks.fetch(turn, at, fetch, replica),
             PartitionRequest::Offset(query) => self.asks.find_offset(turn, at, replica, query),
+            PartitionRequest::Standing => self.asks.standing(turn, at, replica),
             PartitionRequest::Size => self.asks.size(turn, at, replica.log()),
             PartitionRequest::Producers => self.asks.producers(turn, at, replica.log()),
             PartitionRequest::Epoch(current, asked) => {

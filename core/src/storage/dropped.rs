@@ -4,10 +4,11 @@
 //! The folder is removed without waiting for either: committed metadata says the same to every start, and on a full disk
 //! the ring may have no page left until then. The tombstone stays until frame and removal are durable: a crash, or a
 //! clean stop, in between leaves it to the next start.
-//! A folder bears its topic's id, so no later partition uses it.
+//! A folder bears its topic's id, so no later partition uses it. A replica that is reassigned away may come back: its folder
+//! goes only once the frame is durable, and it is hosted again only once the folder is gone.
 //! They count as partitions of the broker until then: new ones are refused where there are too many.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::Path;
 use crate::ids::PartitionId;
@@ -74,6 +75,8 @@ pub struct Dropping {
     pub(super) active: usize,
     pub(super) removed: Vec<PartitionId>,
     pub(super) syncing: bool,
+    /// Those that are to be hosted again.
+    pub(super) returning: BTreeSet<PartitionId>,
 }
 
 impl Dropping {
@@ -107,6 +110,23 @@ impl Dropping {
         {
             self.waiting.set(Instant(0), id);
         }
+    }
+
+    /// Its folder stays until the frame is durable, after all.
+    pub(super) fn await_frame(&mut self, id: PartitionId) {
+        self.waiting.cancel(Instant(0), id);
+    }
+
+    /// Those that are to be hosted again, and of which nothing is left.
+    pub(super) fn take_returning(&mut self) -> Vec<PartitionId> {
+        let free = Vec::from_iter(
+            self.returning
+                .iter()
+                .copied()
+                .filter(|it| !self.rows.contains_key(it)),
+        );
+        free.iter().for_each(|it| _ = self.returning.remove(it));
+        free
     }
 
     /// Nothing more is done about it. True if there was something.

@@ -6,7 +6,9 @@ use crate::contract::Note;
 use crate::ids::PartitionId;
 use crate::log::frame::{Fact, METADATA_DIR, TOPICS};
 use crate::log::Log;
-use crate::metadata::{shard_of, Image, Record, RemoveTopicRecord, TopicConfig, METADATA};
+use crate::metadata::{
+    shard_of, Image, PartitionState, Record, RemoveTopicRecord, TopicConfig, METADATA,
+};
 use crate::partition::{CommitRule, Leadership};
 use crate::turn::Turn;
 
@@ -88,12 +90,12 @@ impl Storage {
         }
     }
 
-    fn follow_partition(&mut self, turn: &Turn, image: &Image, id: PartitionId) {
+    fn follow_partition(&mut self, turn: &mut Turn, image: &Image, id: PartitionId) {
         let (Some(topic), Some(state)) = (image.topic_of(id), image.partition(id)) else {
             return;
         };
         let me = turn.config.node;
-        if !turn.config.is_alone() && !state.replicas.contains(&me) {
+        if !turn.config.is_alone() && !self.make_way(turn, id, state) {
             return;
         }
         let (mut config, only) = (*topic.effective(), state.replicas == [me]);
@@ -142,6 +144,46 @@ impl Storage {
                 is_under_min_isr: state.isr.len() < topic.min_isr(state) || !state.elr.is_empty(),
             },
         );
+    }
+
+    /// A log goes that this broker is no replica of any more, or that an unclean election has made void: what is committed
+    /// cannot be cut off. True if the partition is to be hosted here, and nothing is left in its folder of an earlier log.
+    fn make_way(&mut self, turn: &mut Turn, id: PartitionId, state: &PartitionState) -> bool {
+        let me = turn.config.node;
+        let is_wanted = state.replicas.contains(&me);
+        let is_void = |log: &Log| {
+            state
+                .loss
+                .is_some_and(|it| it.leader != me && log.seen() <= it.offset)
+        };
+        if let Some(log) = self
+            .replicas
+            .log(&id)
+            .filter(|it| (!is_wanted && !turn.has_bug(663)) || is_void(it))
+        {
+            turn.out.notes.extend(is_void(log).then(|| Note::DataLoss {
+                dir: log.dir().into(),
+                end: log.end(),
+            }));
+            self.resign(id, state.leader_epoch);
+            self.drop_replica(turn, id);
+            self.cleaner.replaced.retain(|it| it.1 != id);
+            self.failing.remove(&id);
+            // The next start may find that it is a replica again, and must find the log whole or not at all.
+            if !turn.has_bug(664) {
+                self.dropping.await_frame(id);
+            }
+        }
+        let waits = is_wanted && self.dropping.rows.contains_key(&id) && !turn.has_bug(665);
+        self.dropping.returning.extend(waits.then_some(id));
+        is_wanted && !waits
+    }
+
+    /// Host those that have waited for that.
+    pub(super) fn host_returning(&mut self, turn: &mut Turn) {
+        for id in self.dropping.take_returning() {
+            self.follow_partition(turn, turn.image, id);
+        }
     }
 
     /// The metadata log is hosted here. Snapshots keep it small.

@@ -349,6 +349,7 @@ impl Storage {
         self.move_on(turn);
         self.remove_folders(turn);
         self.unlink_gone(turn);
+        self.host_returning(turn);
         self.stage_creates();
         self.waited_for = waited_for || self.journal.is_stuck();
         let limits = &turn.config.limits;

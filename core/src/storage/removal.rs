@@ -109,7 +109,7 @@ impl Storage {
             }
             // A write-behind or a compaction that was given to the disk may yet write, and would make the folder anew.
             let writes = |task: &DiskTask| matches!(task, DiskTask::Job(of, _) | DiskTask::Clean(of, ..) if *of == id);
-            if self.ops.values().any(writes) {
+            if self.ops.values().any(writes) || (!turn.config.is_alone() && self.is_worked_on(id)) {
                 self.removal_waits(turn, id);
                 continue;
             }
@@ -132,6 +132,17 @@ impl Storage {
                 DiskTask::SyncRemoved(removed),
             );
         }
+    }
+
+    /// Something has yet to end that a later replica of this partition would take for its own.
+    fn is_worked_on(&self, id: PartitionId) -> bool {
+        let is_of_it = |task: &DiskTask| match task {
+            DiskTask::Strays(of, _) | DiskTask::Unlink(of) => *of == id,
+            DiskTask::SyncJobs(jobs) => jobs.iter().any(|it| it.0 == id),
+            _ => false,
+        };
+        self.ops.values().any(is_of_it)
+            || self.cleaner.running.as_ref().is_some_and(|it| it.id == id)
     }
 
     fn removal_waits(&mut self, turn: &mut Turn, id: PartitionId) {

@@ -1,5 +1,6 @@
 //! The metrics port: `/metrics`, `/livez` and `/readyz` over HTTP/1, on a thread of its own.
 
+mod cluster;
 mod groups;
 
 use std::convert::Infallible;
@@ -35,6 +36,8 @@ const PRESSED_WITHIN: Duration = Duration::from_millis(100);
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// After an accept failed the next one waits this long.
 const PAUSE: Duration = Duration::from_millis(100);
+/// So long a cluster's metrics wait for those of its groups; Prometheus gives up after 10 s.
+const GROUPS_WITHIN: Duration = Duration::from_secs(5);
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// What the broker's main loop tells of itself.
@@ -44,6 +47,8 @@ pub struct Health {
     pub serves: AtomicBool,
     /// It was asked to stop.
     pub stops: AtomicBool,
+    /// Only where a cluster's node serves metrics.
+    pub cluster: Option<cluster::Seen>,
 }
 
 struct Port {
@@ -179,18 +184,30 @@ impl Port {
     }
 
     /// All or an error: a lag that is left out would look like one that has gone.
-    async fn scrape(&self) -> Response<String> {
-        let ready = self.readiness(false);
-        if ready.status() != StatusCode::OK {
-            return ready;
-        }
+    async fn groups(&self) -> Result<String, String> {
         let (turn, broker) = (self.scraping.clone().lock_owned().await, self.broker);
         let scraped = tokio::task::spawn_blocking(move || {
             // It is held until the work is over, also where who asked has gone.
             let _turn = turn;
             groups::scrape(broker).map_err(|failure| failure.text)
         });
-        match scraped.await.unwrap_or_else(|error| Err(error.to_string())) {
+        scraped.await.unwrap_or_else(|error| Err(error.to_string()))
+    }
+
+    async fn scrape(&self) -> Response<String> {
+        let ready = self.readiness(false);
+        if ready.status() != StatusCode::OK {
+            return ready;
+        }
+        let scraped = match &self.health.cluster {
+            None => self.groups().await,
+            // They are needed most while no leader answers.
+            Some(cluster) => match tokio::time::timeout(GROUPS_WITHIN, self.groups()).await {
+                Ok(Ok(groups)) => Ok(cluster.text(true) + &groups),
+                _ => Ok(cluster.text(false) + "# EOF\n"),
+            },
+        };
+        match scraped {
             Ok(body) => {
                 let mut response = text(StatusCode::OK, body);
                 let kind = HeaderValue::from_static(OPEN_METRICS);

@@ -9,13 +9,13 @@ use std::process::{Child, Command, Stdio};
 use crate::process::*;
 
 /// Peers' ports must be known before they start, so this process takes a loopback address of its own.
-fn address(port: usize) -> String {
+pub fn address(port: usize) -> String {
     let [_, a, b, c] = std::process::id().to_be_bytes();
     format!("127.{}.{b}.{c}:{port}", a + 1)
 }
 
 /// One of three brokers whose peers' ports follow `ports`.
-fn member(data: &Path, ports: usize, id: usize, more: &str) -> Command {
+pub fn member(data: &Path, ports: usize, id: usize, more: &str) -> Command {
     let voters = [1, 2, 3]
         .map(|id| format!("{id}@{}", address(ports + id)))
         .join(",");
@@ -40,7 +40,7 @@ fn logged(process: &mut Child, words: &str) -> String {
         .expect(words)
 }
 
-fn scraped(broker: &mut Broker) -> String {
+pub fn scraped(broker: &mut Broker) -> String {
     let at = logged(&mut broker.process, "metrics are at http://").replace("/metrics", "");
     let (mut stream, mut text) = (TcpStream::connect(at).expect("connected"), String::new());
     stream
@@ -51,7 +51,7 @@ fn scraped(broker: &mut Broker) -> String {
     text
 }
 
-fn produce(broker: &Broker, numbers: std::ops::Range<u32>) {
+pub fn produce(broker: &Broker, numbers: std::ops::Range<u32>) {
     let lines = String::from_iter(numbers.map(|n| format!("{n}:{n}\n")));
     client_with(
         broker,
@@ -60,7 +60,7 @@ fn produce(broker: &Broker, numbers: std::ops::Range<u32>) {
     );
 }
 
-fn consumed(broker: &Broker, more: &str) -> Vec<u32> {
+pub fn consumed(broker: &Broker, more: &str) -> Vec<u32> {
     let told = client(broker, &words(&format!("consume t --until-end{more}")));
     let mut numbers = Vec::from_iter(told.lines().map(|line| line.parse::<u32>().expect(line)));
     numbers.sort();

@@ -8,6 +8,7 @@ mod groups;
 mod inspect;
 mod memory;
 mod metrics;
+mod operate;
 mod process;
 
 use std::fs;

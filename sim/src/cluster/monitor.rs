@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use seedlog_core::contract::peer::{Address, Datagram, IsrChange, PeerMessage, Status};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
-use seedlog_core::metadata::{Image, PartitionState, Topic, METADATA};
+use seedlog_core::metadata::{shard_of, Image, PartitionState, Topic, METADATA};
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 
@@ -53,9 +53,9 @@ pub fn min_isr(image: &Image, id: PartitionId) -> usize {
     let set = image
         .topic_of(id)
         .and_then(|it| setting(it, "min.insync.replicas"));
-    image
-        .partition(id)
-        .map_or(0, |it| it.replicas.len().min(set.unwrap_or(2) as usize))
+    image.partition(id).map_or(0, |it| {
+        (it.replicas.len() - usize::from(it.adding)).min(set.unwrap_or(2) as usize)
+    })
 }
 
 fn partitions_of(image: &Image) -> impl Iterator<Item = (PartitionId, &PartitionState)> {
@@ -201,6 +201,9 @@ impl Monitor {
         if before < image.offset() {
             verdict = self.look_at_image(image, findings);
         }
+        if before < image.offset() {
+            self.forget_removed(place, shard, image);
+        }
         for replica in replicas_of(shard).filter(|_| shard.has_recovered()) {
             let (id, marks) = (replica.log().id(), Marks::of(replica, place.life));
             let held = self.commits.entry(id).or_default().held.get(&place.node);
@@ -233,11 +236,51 @@ impl Monitor {
         verdict
     }
 
+    /// A replica that was reassigned away holds nothing from now on, as if it was wiped.
+    fn forget_removed(&mut self, place: Place, shard: &Shard, image: &Image) {
+        let config = shard.config();
+        for (id, _) in
+            partitions_of(image).filter(|it| shard_of(it.0, config.shards) == config.shard.0)
+        {
+            if let Some(commits) = self
+                .commits
+                .get_mut(&id)
+                .filter(|_| shard.replicas().all(|it| it.log().id() != id))
+            {
+                commits.wiped.extend(commits.held.remove_entry(&place.node));
+            }
+        }
+    }
+
+    /// No reassignment, and no cancel, takes a copy of what is committed unless enough stay in sync.
+    fn keeps_copies(&self, image: &Image) -> Verdict {
+        let old = self.newest();
+        for (id, state) in partitions_of(image) {
+            let before = old
+                .partition(id)
+                .filter(|it| it.partition_epoch + 1 == state.partition_epoch);
+            let has_lost = before.is_some_and(|it| {
+                it.isr
+                    .iter()
+                    .chain(&it.elr)
+                    .any(|it| !state.replicas.contains(it))
+            });
+            let least = min_isr(old, id).min(min_isr(image, id));
+            require!(
+                !has_lost || state.isr.len() >= least,
+                "moved-too-soon",
+                "{id:?}: {before:?}, then {state:?}"
+            );
+        }
+        Ok(())
+    }
+
     fn look_at_image(&mut self, image: &Image, findings: &mut Findings) -> Verdict {
-        let offset = image.offset();
+        let (offset, mut verdict) = (image.offset(), Ok(()));
         if offset > self.newest().offset() {
             self.changed_us = findings.now_us;
             self.tell_changes(image, findings);
+            verdict = self.keeps_copies(image);
             for (node, broker) in image.brokers() {
                 if broker.directory == self.directories[node.0 as usize] {
                     self.unadmitted &= !(1 << node.0);
@@ -250,7 +293,7 @@ impl Monitor {
             "image",
             "two at one offset: {known:?} and {image:?}"
         );
-        Ok(())
+        verdict
     }
 
     fn tell_changes(&self, image: &Image, findings: &mut Findings) {
@@ -270,6 +313,9 @@ impl Monitor {
                 );
             }
             match before {
+                Some(it) if it.replicas.iter().any(|it| !state.replicas.contains(it)) => {
+                    findings.count("replica-removed")
+                }
                 Some(it) if it.elr.contains(&state.leader) => findings.count("elected-from-elr"),
                 Some(it) if it.isr.len() > state.isr.len() => findings.count("isr-shrunk"),
                 Some(it) if it.isr.len() < state.isr.len() => findings.count("isr-grown"),

@@ -135,7 +135,9 @@ impl Node {
             node: self.id,
             voters: (0..plan.brokers as i32).map(NodeId).collect(),
             peer_address: String::new(),
-            rack: None,
+            rack: (self.id.0 as u64)
+                .checked_rem(plan.racks)
+                .map(|it| it.to_string()),
             is_broker: true,
             cluster_id: Uuid([1; 16]),
             directory_id: self.directory(),

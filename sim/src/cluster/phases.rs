@@ -220,7 +220,9 @@ impl World<'_> {
         let voters: Vec<NodeId> = self.nodes.iter().map(|it| it.id).collect();
         self.are_level(METADATA, &voters)?;
         for (id, state) in self.monitor.partitions() {
-            let is_full = state.isr.len() == state.replicas.len() && state.leader.0 >= 0;
+            let is_full = state.isr.len() == state.replicas.len()
+                && state.leader.0 >= 0
+                && state.target.is_empty();
             require!(is_full, "isr-not-full", "{id:?} {state:?}");
             self.are_level(id, &state.replicas)?;
         }

@@ -187,6 +187,10 @@ header! {
     pipeliners = 0, 0..=4;
     /// Members of a group of the consumer protocol.
     members = 0, 0..=4;
+    /// An operator reassigns partitions, so many times slower than the pace; 0 for none.
+    mover = 0, 0..=20;
+    /// Brokers are in so many racks in turn, and consumers read from them in turn; 0 for none.
+    racks = 0, 0..=3;
     /// Members of a classic group.
     classic_members = 0, 0..=4;
 }

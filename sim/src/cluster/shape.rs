@@ -23,6 +23,8 @@ impl Plan {
             pipeliners: draw.pick(&[0, 1, 2]),
             members: draw.pick(&[0, 0, 3]),
             classic_members: draw.pick(&[0, 0, 0, 2]),
+            mover: Choices::new(seed, "cluster-mover", 0).pick(&[0, 0, 1, 5]),
+            racks: Choices::new(seed, "cluster-racks", 0).pick(&[0, 0, 2, 3]),
             faults: Vec::new(),
         }
     }

@@ -7,7 +7,7 @@ use seedlog_core::api::{
     Request, Response, TopicFetch, TopicOffsetQuery,
 };
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::PartitionId;
+use seedlog_core::ids::{NodeId, PartitionId};
 
 use super::scene::{unasked, Call, Route, Routes, Scene, Script, ELSEWHERE};
 use crate::cluster::findings::{require, Verdict, Violation};
@@ -33,6 +33,9 @@ pub struct Consumer {
     /// The log start and end that its answer must reach.
     least_start: i64,
     least_end: i64,
+    /// The follower that it was sent to last, with the call that it is to get.
+    sent_on: Option<NodeId>,
+    fetch: FetchRequest,
 }
 
 impl Consumer {
@@ -48,6 +51,7 @@ impl Consumer {
             return scene.allows("Fetch", told.error, &[ELSEWHERE, NEW_LEADER]);
         }
         self.starts_at(told.log_start_offset, scene)?;
+        self.sent_on = Some(told.preferred_read_replica).filter(|it| it.0 >= 0);
         let next = scene
             .history
             .read(id, from, &told.records, self.route.name == KEYED)?;
@@ -66,6 +70,41 @@ impl Consumer {
             scene.history.done.insert(id);
         }
         Ok(())
+    }
+
+    /// A follower may be behind, but what it serves is committed, and it never has the consumer reset its offset in vain.
+    fn ask_follower(&mut self, scene: &mut Scene) -> Option<Call> {
+        let follower = self.sent_on.take().filter(|_| self.phase == Phase::Chaos)?;
+        scene.findings.count("sent-to-follower");
+        self.least_start = 0;
+        Some((follower, Request::Fetch(self.fetch.clone())))
+    }
+
+    fn fetch_of(&mut self, current_leader_epoch: i32, scene: &mut Scene) -> Request {
+        let max_bytes = scene.draw.pick(&[2_000, 100_000]);
+        let partition = PartitionFetch {
+            index: self.route.id.index as i32,
+            current_leader_epoch,
+            fetch_offset: self.asked,
+            max_bytes,
+            ..Default::default()
+        };
+        self.fetch = FetchRequest {
+            max_wait_ms: scene.draw.pick(&[0, 100]),
+            min_bytes: 1,
+            max_bytes,
+            by_id: true,
+            rack_id: match scene.plan.racks {
+                racks @ 1.. if self.phase == Phase::Chaos => scene.draw.below(racks).to_string(),
+                _ => String::new(),
+            },
+            topics: vec![TopicFetch {
+                topic: self.route.by_id(),
+                partitions: vec![partition],
+            }],
+            ..FetchRequest::default()
+        };
+        Request::Fetch(self.fetch.clone())
     }
 
     fn starts_at(&self, start: i64, scene: &mut Scene) -> Verdict {
@@ -104,6 +143,9 @@ impl Script for Consumer {
             self.positions.clear();
         }
         let is_chaos = self.phase == Phase::Chaos;
+        if let Some(call) = self.ask_follower(scene) {
+            return Some(call);
+        }
         let route = scene
             .any_due(routes)
             .filter(|_| is_chaos || self.phase == Phase::Reading)?;
@@ -141,26 +183,7 @@ impl Script for Consumer {
                 }),
             ));
         }
-        let max_bytes = scene.draw.pick(&[2_000, 100_000]);
-        let partition = PartitionFetch {
-            index,
-            current_leader_epoch,
-            fetch_offset: self.asked,
-            max_bytes,
-            ..Default::default()
-        };
-        let request = FetchRequest {
-            max_wait_ms: scene.draw.pick(&[0, 100]),
-            min_bytes: 1,
-            max_bytes,
-            by_id: true,
-            topics: vec![TopicFetch {
-                topic: route.by_id(),
-                partitions: vec![partition],
-            }],
-            ..FetchRequest::default()
-        };
-        Some((route.leader, Request::Fetch(request)))
+        Some((route.leader, self.fetch_of(current_leader_epoch, scene)))
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {

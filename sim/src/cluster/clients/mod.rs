@@ -5,6 +5,7 @@ mod classic;
 mod committer;
 mod consumer;
 mod members;
+mod mover;
 mod pipeliner;
 mod producer;
 mod scene;
@@ -58,6 +59,9 @@ impl Client {
         }
         if plan.members > 0 {
             scripts.push((Box::new(members::Members::new(plan.members)), 1));
+        }
+        if plan.mover > 0 {
+            scripts.push((Box::new(mover::Mover::default()), plan.mover));
         }
         let client = |(script, slowness)| Client {
             script,

@@ -3,7 +3,7 @@ package seedlog;
 import java.util.Map;
 import org.apache.kafka.clients.admin.Admin;
 
-/** Kafka's Java clients against the broker at the address that is given. */
+/** Kafka's Java clients against the lone broker and the cluster at the addresses that are given. */
 public final class Main {
     public static void main(String[] arguments) {
         String address = arguments[0];
@@ -14,6 +14,7 @@ public final class Main {
             new Topics(admin, address).run();
             new Groups(admin, address, "classic").run();
             new Groups(admin, address, "consumer").run();
+            new Cluster(Admin.create(Map.of("bootstrap.servers", arguments[1])), arguments[1]).run();
         } catch (Throwable failure) {
             failure.printStackTrace();
             code = 1;

@@ -1,0 +1,285 @@
+//! What operators ask of partitions: other replicas (KIP-455) and other leaders (KIP-460).
+//!
+//! While a partition moves, its replicas are those that it had and then those that are added, so a cancel is no more
+//! than a move to the former. [`brokers::finish_move`] ends it.
+
+use std::collections::BTreeMap;
+
+use super::brokers;
+use super::placement::is_assignment;
+use super::record::*;
+use super::space::{partitions_bytes, Refusal, Space};
+use super::{Image, Topic};
+use crate::api::*;
+use crate::config::Config;
+use crate::error_code::ErrorCode;
+use crate::ids::{NodeId, PartitionId};
+
+fn refuse<T>(error: ErrorCode, why: &str) -> Result<T, Refusal> {
+    Err((error, why.into()))
+}
+
+/// The partitions that one request changes.
+struct Changes<'a> {
+    image: &'a Image,
+    config: &'a Config,
+    /// So many fit into its batch.
+    most: usize,
+    states: BTreeMap<PartitionId, PartitionState>,
+}
+
+/// The records and the answer, if the request is about reassignments or elections.
+pub(super) fn decide(
+    image: &Image,
+    space: Space,
+    config: &Config,
+    request: &Request,
+) -> Option<(Vec<Record>, Response)> {
+    // A partition that moves has a record of up to twice the size.
+    let most = (space.journal_bytes / (2 * partitions_bytes(config))).max(1) as usize;
+    let mut changes = Changes {
+        image,
+        config,
+        most,
+        states: BTreeMap::new(),
+    };
+    let response = match request {
+        Request::AlterPartitionReassignments(request) => {
+            Response::AlterPartitionReassignments(request.answer(|name, asked| {
+                changes.change(name, asked.index, |changes, topic, state| {
+                    changes.moved(topic, state, asked, request.allow_replication_factor_change)
+                })
+            }))
+        }
+        Request::ListPartitionReassignments(request) => {
+            Response::ListPartitionReassignments(list(image, request))
+        }
+        Request::ElectLeaders(it)
+            if [ELECTION_PREFERRED, ELECTION_UNCLEAN].contains(&it.election_type) =>
+        {
+            Response::ElectLeaders(changes.elect(it))
+        }
+        Request::ElectLeaders(_) => request.outcome(ErrorCode::InvalidRequest, ""),
+        _ => return None,
+    };
+    let record = |(id, state): (PartitionId, _)| {
+        Record::Partitions(PartitionsRecord {
+            topic: id.topic,
+            first: id.index,
+            count: 1,
+            state,
+        })
+    };
+    Some((changes.states.into_iter().map(record).collect(), response))
+}
+
+impl Changes<'_> {
+    /// A partition becomes what `next` makes of it. Returns what its client is told.
+    fn change(
+        &mut self,
+        name: &str,
+        index: i32,
+        next: impl Fn(&Self, &Topic, &PartitionState) -> Result<PartitionState, Refusal>,
+    ) -> (ErrorCode, Option<String>) {
+        let found = self.image.named(name).and_then(|(topic, known)| {
+            let id = PartitionId {
+                topic,
+                index: index.try_into().ok()?,
+            };
+            Some((
+                id,
+                known,
+                self.states.get(&id).or(self.image.partition(id))?,
+            ))
+        });
+        let Some((id, topic, before)) = found else {
+            return (ErrorCode::UnknownTopicOrPartition, None);
+        };
+        match next(self, topic, before) {
+            Err((error, why)) => return (error, Some(why).filter(|it| !it.is_empty())),
+            Ok(state) if state == *before => {}
+            Ok(_) if self.states.len() >= self.most => {
+                return (
+                    ErrorCode::ThrottlingQuotaExceeded,
+                    Some("ask for fewer at once".into()),
+                )
+            }
+            Ok(state) => drop(self.states.insert(id, brokers::next_state(before, state))),
+        }
+        (ErrorCode::None, None)
+    }
+
+    fn needs_level_2(&self) -> Result<(), Refusal> {
+        match self.image.level() {
+            2.. => Ok(()),
+            _ => refuse(
+                ErrorCode::UnsupportedVersion,
+                "it takes `seedlog cluster upgrade` first",
+            ),
+        }
+    }
+
+    fn moved(
+        &self,
+        topic: &Topic,
+        before: &PartitionState,
+        asked: &PartitionTarget,
+        may_resize: bool,
+    ) -> Result<PartitionState, Refusal> {
+        let former = before.former_replicas();
+        let target = match &asked.replicas {
+            None if before.target.is_empty() => {
+                return refuse(ErrorCode::NoReassignmentInProgress, "")
+            }
+            None => former,
+            Some(it) if !is_assignment(self.image, self.config, it, it.len()) => {
+                return refuse(
+                    ErrorCode::InvalidReplicaAssignment,
+                    "replicas are brokers of this cluster, each once",
+                )
+            }
+            Some(it) if !may_resize && it.len() != before.final_replicas().len() => {
+                return refuse(
+                    ErrorCode::InvalidReplicationFactor,
+                    "the number of replicas is not to change",
+                )
+            }
+            Some(it) => it,
+        };
+        let adding = Vec::from_iter(target.iter().copied().filter(|it| !former.contains(it)));
+        let mut state = before.clone();
+        if adding.is_empty() && target.len() == former.len() {
+            state.set_replicas(target.to_vec());
+        } else {
+            self.needs_level_2()?;
+            state.set_replicas([former, &adding].concat());
+            (state.target, state.adding) = (target.to_vec(), adding.len() as u16);
+        }
+        // Those that an earlier request has added may be among the few that hold what is committed.
+        let loses_copies = (&state.isr, &state.elr) != (&before.isr, &before.elr);
+        if loses_copies && state.isr.len() < topic.min_isr(&state) && !self.config.knobs.has(661) {
+            return refuse(
+                ErrorCode::InvalidReplicaAssignment,
+                "without the replicas that were being added too few are in sync",
+            );
+        }
+        if !state.replicas.contains(&state.leader) {
+            state.leader = state.first_in_sync();
+        }
+        brokers::finish_move(self.config, topic, &mut state);
+        Ok(state)
+    }
+
+    /// Where all partitions are meant, those that need no election are left out of the answer.
+    fn elect(&mut self, request: &ElectLeadersRequest) -> ElectLeadersResponse {
+        let all = self.image.topics().values().map(|it| TopicElections {
+            name: it.name().into(),
+            partitions: (0..it.partitions() as i32).collect(),
+        });
+        let asked = request.topics.clone().unwrap_or_else(|| all.collect());
+        let elected =
+            |changes: &Self, topic: &Topic, state: &PartitionState| match request.election_type {
+                ELECTION_UNCLEAN => changes.unclean(topic, state),
+                _ => changes.preferred(state),
+            };
+        let topics = asked.iter().map(|topic| {
+            let mut told = topic.answer(|index| self.change(&topic.name, index, elected));
+            told.partitions
+                .retain(|it| request.topics.is_some() || it.error != ErrorCode::ElectionNotNeeded);
+            told.partitions.shrink_to_fit();
+            told
+        });
+        ElectLeadersResponse {
+            error: ErrorCode::None,
+            topics: topics.collect(),
+        }
+    }
+
+    fn preferred(&self, before: &PartitionState) -> Result<PartitionState, Refusal> {
+        match before.replicas.first().copied() {
+            Some(leader) if leader == before.leader => refuse(ErrorCode::ElectionNotNeeded, ""),
+            Some(leader) if before.isr.contains(&leader) || self.config.knobs.has(662) => {
+                Ok(PartitionState {
+                    leader,
+                    ..before.clone()
+                })
+            }
+            _ => refuse(ErrorCode::PreferredLeaderNotAvailable, ""),
+        }
+    }
+
+    /// The first replica that is up leads. No eligible one is: it would have been elected before any request is decided.
+    fn unclean(&self, topic: &Topic, before: &PartitionState) -> Result<PartitionState, Refusal> {
+        if before.leader != NodeId::NONE {
+            return refuse(ErrorCode::ElectionNotNeeded, "");
+        }
+        self.needs_level_2()?;
+        let Some(&leader) = before
+            .replicas
+            .iter()
+            .find(|it| self.image.unfenced(**it).is_some())
+        else {
+            return refuse(
+                ErrorCode::EligibleLeadersNotAvailable,
+                "none of its replicas is up",
+            );
+        };
+        let loss = DataLoss {
+            offset: self.image.offset(),
+            leader,
+            leader_epoch: before.leader_epoch.saturating_add(1),
+        };
+        let mut state = PartitionState {
+            leader,
+            isr: vec![leader],
+            elr: Vec::new(),
+            loss: Some(loss),
+            ..before.clone()
+        };
+        brokers::finish_move(self.config, topic, &mut state);
+        Ok(state)
+    }
+}
+
+/// What is not there, or does not move, is left out.
+fn list(
+    image: &Image,
+    request: &ListPartitionReassignmentsRequest,
+) -> ListPartitionReassignmentsResponse {
+    let named = request
+        .topics
+        .iter()
+        .flatten()
+        .flat_map(|it| it.partitions.iter().map(|index| (&it.name[..], *index)));
+    let named = std::collections::BTreeSet::from_iter(named);
+    let topics = image.topics().values().filter_map(|topic| {
+        let moving = topic.states().filter(|(index, state)| {
+            !state.target.is_empty()
+                && (request.topics.is_none() || named.contains(&(topic.name(), *index as i32)))
+        });
+        let partitions = Vec::from_iter(moving.map(|(index, state)| {
+            let removing = Vec::from_iter(
+                state
+                    .replicas
+                    .iter()
+                    .copied()
+                    .filter(|it| !state.target.contains(it)),
+            );
+            // Kafka's tools take the target's order from this list.
+            Reassignment {
+                index: index as i32,
+                replicas: [&state.target[..], &removing].concat(),
+                adding: state.added_replicas().to_vec(),
+                removing,
+            }
+        }));
+        (!partitions.is_empty()).then(|| TopicReassignments {
+            name: topic.name().into(),
+            partitions,
+        })
+    });
+    ListPartitionReassignmentsResponse {
+        topics: topics.collect(),
+        ..Default::default()
+    }
+}

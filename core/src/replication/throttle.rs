@@ -1,0 +1,88 @@
+//! A bound on the bytes a second that a shard sends to, or fetches as, replicas that are not in sync (KIP-73).
+//!
+//! An answer is paid for after it is made, and nothing throttled goes on until the debt is gone. There is no timer: every
+//! session brings about a turn each [`KEEPALIVE_MS`](super::fetcher::KEEPALIVE_MS).
+
+use std::collections::BTreeSet;
+
+use crate::contract::peer::Continuation;
+use crate::ids::{NodeId, PartitionId};
+use crate::metadata::ThrottleKeys;
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// What was not used of so long may be used at once, ms.
+const BURST_MS: u64 = 1_000;
+
+/// One direction of one shard.
+#[derive(Clone, Debug, Default)]
+pub struct Throttle {
+    /// This shard's part of its broker's rate, if one is set, and the direction's configs.
+    rate: Option<(u64, ThrottleKeys)>,
+    /// The metadata that says so.
+    offset: i64,
+    /// When all that was charged is paid for, and what is left over of less than a millisecond, in bytes * 1,000.
+    paid_at: Instant,
+    rest: u64,
+    held: BTreeSet<PartitionId>,
+}
+
+impl Throttle {
+    /// At the beginning of a turn's replication. Returns those that were held, and are to be tried again.
+    pub fn release(&mut self, turn: &Turn, keys: ThrottleKeys) -> BTreeSet<PartitionId> {
+        let (image, config) = (turn.image, turn.config);
+        // One that has joined the ISR must not hold back commits.
+        let is_new = std::mem::replace(&mut self.offset, image.offset()) != image.offset();
+        if is_new {
+            let set = keys
+                .rate_in(image.broker_configs(&config.node.0.to_string()))
+                .or(keys.rate_in(image.cluster_configs()));
+            let rate = set.map(|it| it.div_ceil(config.shards.max(1).into()));
+            if rate != self.rate.map(|it| it.0) {
+                (self.rate, self.paid_at, self.rest) = (rate.map(|it| (it, keys)), Instant(0), 0);
+            }
+        }
+        match (is_new || !self.is_in_debt(turn)) && !turn.has_bug(666) {
+            true => std::mem::take(&mut self.held),
+            false => BTreeSet::new(),
+        }
+    }
+
+    fn is_in_debt(&self, turn: &Turn) -> bool {
+        self.paid_at > turn.now.mono.plus_millis(BURST_MS)
+    }
+
+    /// The rate, if it holds for what this follower gets of this partition.
+    fn rate_of(&self, turn: &Turn, id: PartitionId, follower: NodeId) -> Option<u64> {
+        let (rate, keys) = self.rate?;
+        let is_behind = !turn.image.partition(id)?.isr.contains(&follower);
+        (is_behind
+            && keys.names(
+                turn.image.topic_of(id)?.configs(),
+                id.index,
+                turn.config.node,
+            ))
+        .then_some(rate)
+    }
+
+    /// True if it is to wait for [`Throttle::release`].
+    pub fn holds(&mut self, turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
+        let holds = self.is_in_debt(turn) && self.rate_of(turn, id, follower).is_some();
+        self.held.extend(holds.then_some(id));
+        holds
+    }
+
+    /// This follower gets these.
+    pub fn charge(&mut self, turn: &Turn, follower: NodeId, answers: &[Continuation]) {
+        for answer in answers {
+            if let Some(rate) = self.rate_of(turn, answer.position.id, follower) {
+                let bytes: u64 = answer.batches.iter().map(|it| it.len() as u64).sum();
+                let owed = self.rest.saturating_add(bytes * 1_000);
+                (self.paid_at, self.rest) = (
+                    self.paid_at.max(turn.now.mono).plus_millis(owed / rate),
+                    owed % rate,
+                );
+            }
+        }
+    }
+}

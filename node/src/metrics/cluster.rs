@@ -1,0 +1,225 @@
+//! The metrics of a cluster, as this node's metadata has it. The quorum's shard keeps them, so that they are there also
+//! while no controller or leader answers.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::sync::{Mutex, PoisonError};
+
+use seedlog_core::contract::Note;
+use seedlog_core::ids::{NodeId, Uuid};
+use seedlog_core::metadata::{Image, PartitionState, Topic};
+
+/// A gauge's name, its help, and what a partition of a topic adds to it on this broker.
+type Sum = (
+    &'static str,
+    &'static str,
+    fn(&Topic, &PartitionState, NodeId) -> bool,
+);
+
+const OVER_PARTITIONS: [Sum; 9] = [
+    (
+        "cluster_partitions",
+        "Partitions of all topics",
+        |_, _, _| true,
+    ),
+    (
+        "cluster_offline_partitions",
+        "Without a leader",
+        |_, it, _| it.leader == NodeId::NONE,
+    ),
+    (
+        "cluster_under_min_isr_partitions",
+        "That take no writes",
+        |topic, it, _| it.isr.len() < topic.min_isr(it),
+    ),
+    (
+        "cluster_under_replicated_partitions",
+        "With fewer in sync than they have replicas, new ones aside",
+        |_, it, _| it.isr.len() < it.former_replicas().len(),
+    ),
+    (
+        "cluster_reassigning_partitions",
+        "On their way to other brokers",
+        |_, it, _| !it.target.is_empty(),
+    ),
+    (
+        "cluster_data_loss_partitions",
+        "That have had an unclean election",
+        |_, it, _| it.loss.is_some(),
+    ),
+    ("broker_replicas", "Replicas on this broker", |_, it, me| {
+        it.replicas.contains(&me)
+    }),
+    (
+        "broker_in_sync_replicas",
+        "Those that are in sync",
+        |_, it, me| it.isr.contains(&me),
+    ),
+    ("broker_leaders", "Those that lead", |_, it, me| {
+        it.leader == me
+    }),
+];
+
+/// What counters tell the changes of.
+#[derive(Clone, Copy, Debug)]
+struct Marks {
+    in_sync: i32,
+    leader_epoch: i32,
+    loss_epoch: i32,
+}
+
+/// A counter's name, its help, and what a partition adds to it that was so and is now so.
+type Change = (&'static str, &'static str, fn(Marks, Marks) -> i32);
+
+const CHANGES: [Change; 4] = [
+    (
+        "cluster_isr_shrinks",
+        "Replicas that have left an ISR",
+        |was, is| was.in_sync - is.in_sync,
+    ),
+    (
+        "cluster_isr_expands",
+        "Replicas that have joined one",
+        |was, is| is.in_sync - was.in_sync,
+    ),
+    (
+        "cluster_leader_epochs",
+        "Leader epochs that partitions have gone on by",
+        |was, is| is.leader_epoch - was.leader_epoch,
+    ),
+    (
+        "cluster_unclean_elections",
+        "Elections that may have lost records",
+        |was, is| i32::from(is.loss_epoch != was.loss_epoch),
+    ),
+];
+
+#[derive(Debug, Default)]
+struct State {
+    offset: i64,
+    marks: BTreeMap<Uuid, Vec<Marks>>,
+    /// Help and value, by name.
+    gauges: BTreeMap<&'static str, (&'static str, i64)>,
+    counters: [i64; CHANGES.len()],
+}
+
+impl State {
+    fn count(&mut self, me: NodeId, image: &Image) {
+        let mut before = std::mem::take(&mut self.marks);
+        let mut sums = [0; OVER_PARTITIONS.len()];
+        for (id, topic) in image.topics() {
+            let (was, marks) = (
+                before.remove(id).unwrap_or_default(),
+                self.marks.entry(*id).or_default(),
+            );
+            for (_, state) in topic.states() {
+                sums.iter_mut()
+                    .zip(&OVER_PARTITIONS)
+                    .for_each(|(sum, it)| *sum += i64::from(it.2(topic, state, me)));
+                marks.push(Marks {
+                    in_sync: state.isr.len() as i32,
+                    leader_epoch: state.leader_epoch,
+                    loss_epoch: state.loss.map_or(-1, |it| it.leader_epoch),
+                });
+            }
+            for (counter, it) in self.counters.iter_mut().zip(&CHANGES) {
+                *counter += was
+                    .iter()
+                    .zip(&*marks)
+                    .map(|(was, is)| i64::from(it.2(*was, *is).max(0)))
+                    .sum::<i64>();
+            }
+        }
+        self.offset = image.offset();
+        let fenced = image
+            .members()
+            .values()
+            .filter(|it| it.fenced_at >= 0)
+            .count();
+        self.gauges.extend(
+            OVER_PARTITIONS
+                .iter()
+                .zip(sums)
+                .map(|(it, sum)| (it.0, (it.1, sum))),
+        );
+        self.gauges.extend([
+            (
+                "cluster_nodes",
+                ("Nodes that are registered", image.members().len() as i64),
+            ),
+            (
+                "cluster_fenced_nodes",
+                ("Those that the controller does not hear", fenced as i64),
+            ),
+            (
+                "cluster_feature_level",
+                ("Of seedlog.version", image.level().into()),
+            ),
+            (
+                "quorum_applied_offset",
+                ("How far this node follows the metadata", image.offset()),
+            ),
+        ]);
+    }
+}
+
+/// What the quorum's shard has last seen.
+#[derive(Debug, Default)]
+pub struct Seen(Mutex<State>);
+
+impl Seen {
+    /// A turn of that shard on this node has ended with this metadata and these notes.
+    pub fn look(&self, me: NodeId, image: Option<&Image>, notes: &[Note]) {
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(image) = image.filter(|it| it.offset() != state.offset) {
+            state.count(me, image);
+        }
+        for note in notes {
+            if let Note::Controller { leader, epoch } = *note {
+                state.gauges.extend([
+                    (
+                        "quorum_leader",
+                        (
+                            "The controller that this node hears; -1 for none",
+                            leader.map_or(-1, |it| it.0.into()),
+                        ),
+                    ),
+                    ("quorum_epoch", ("Its epoch", epoch.into())),
+                ]);
+            }
+        }
+    }
+
+    /// Its part of `/metrics`, which says too whether the groups' part follows.
+    pub fn text(&self, has_groups: bool) -> String {
+        let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let groups = (
+            "group_scraped",
+            (
+                "0 if the metrics of groups could not be had",
+                has_groups.into(),
+            ),
+        );
+        let gauges = state
+            .gauges
+            .clone()
+            .into_iter()
+            .chain([groups])
+            .map(|(name, (help, value))| (name, help, ("gauge", ""), value));
+        let counters = CHANGES
+            .iter()
+            .zip(state.counters)
+            .map(|(it, value)| (it.0, it.1, ("counter", "_total"), value));
+        gauges.chain(counters).fold(
+            String::new(),
+            |mut text, (name, help, (kind, suffix), value)| {
+                let name = format!("seedlog_{name}");
+                let _ = writeln!(
+                    text,
+                    "# HELP {name} {help}.\n# TYPE {name} {kind}\n{name}{suffix} {value}"
+                );
+                text
+            },
+        )
+    }
+}

@@ -1,0 +1,167 @@
+//! `seedlog cluster`: how a cluster is, who is in it, and where its partitions live.
+
+mod asking;
+mod plan;
+mod reassign;
+mod status;
+
+use clap::{Args, Subcommand};
+use seedlog_core::api::*;
+use seedlog_core::ids::NodeId;
+use seedlog_core::metadata::{FEATURE, LEVEL};
+
+use crate::blocking::{ok, unexpected, Failure};
+use crate::commands::say;
+use crate::routing::Client;
+use asking::{Named, TIMEOUT_MS};
+
+/// A command for a cluster.
+#[derive(Args, Debug)]
+pub struct Operate {
+    #[command(subcommand)]
+    command: Command,
+    /// A broker's address, or several with commas between them.
+    #[arg(long, short = 'b', default_value = "127.0.0.1:9092", global = true)]
+    bootstrap: String,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// The controller, the brokers, and every partition that is not as it should be.
+    Status {
+        /// Say what holds back the high watermark of this partition, or of each of this topic's.
+        #[arg(long, value_name = "TOPIC[/PARTITION]")]
+        why: Option<Named>,
+    },
+    /// Voters and observers, and how far each follows the metadata.
+    Members,
+    /// Give a vote to a node that runs as an observer.
+    AddVoter {
+        /// Its id.
+        node: i32,
+    },
+    /// Take a node's vote. It goes on as an observer.
+    RemoveVoter {
+        /// Its id.
+        node: i32,
+    },
+    /// Forget a node that has stopped, and has neither a vote nor replicas.
+    Unregister {
+        /// Its id.
+        node: i32,
+    },
+    /// Move partitions to other brokers, or give them more or fewer replicas.
+    Reassign(reassign::Reassign),
+    /// Have the first replica of each partition lead, where it is in sync.
+    Elect {
+        /// All, if none is named.
+        #[arg(value_name = "TOPIC[/PARTITION]")]
+        partitions: Vec<Named>,
+        /// Where there is no leader, elect the longest log that is up. Acknowledged records that it lacks are lost for
+        /// good: all other replicas delete their logs.
+        #[arg(long, requires = "partitions")]
+        unclean: bool,
+    },
+    /// Raise the feature level, once all nodes run a build that has it.
+    Upgrade {
+        /// The level.
+        #[arg(long, default_value_t = LEVEL)]
+        to: i16,
+    },
+    /// Lower the feature level, so that an older build can run again.
+    Downgrade {
+        /// The level.
+        #[arg(long)]
+        to: i16,
+    },
+}
+
+/// `cluster`
+pub fn run(options: &Operate) -> Result<(), Failure> {
+    let client = &mut Client::connect(&options.bootstrap)?;
+    client.brokers()?;
+    let level = |level, upgrade_type| {
+        let update = FeatureUpdate {
+            feature: FEATURE.into(),
+            level,
+            upgrade_type,
+            allow_downgrade: upgrade_type > 1,
+        };
+        let request = UpdateFeaturesRequest {
+            timeout_ms: TIMEOUT_MS,
+            updates: vec![update],
+            validate_only: false,
+        };
+        (
+            Request::UpdateFeatures(request),
+            FEATURE.to_string(),
+            format!("is {level}"),
+        )
+    };
+    let of_node = |request, node, done: &str| (request, format!("node {node}"), done.to_string());
+    let (request, what, done) = match &options.command {
+        Command::Status { why: None } => return status::status(client),
+        Command::Status { why: Some(named) } => return status::why(client, named),
+        Command::Members => return status::members(client),
+        Command::Reassign(options) => return reassign::reassign(client, options),
+        Command::Elect {
+            partitions,
+            unclean,
+        } => return reassign::elect(client, partitions, *unclean),
+        Command::AddVoter { node: id } => {
+            let QuorumReplica {
+                node, directory, ..
+            } = member(client, *id)?;
+            let request = AddRaftVoterRequest {
+                timeout_ms: TIMEOUT_MS,
+                node,
+                directory,
+                ..Default::default()
+            };
+            of_node(Request::AddRaftVoter(request), id, "is a voter")
+        }
+        Command::RemoveVoter { node: id } => {
+            let QuorumReplica {
+                node, directory, ..
+            } = member(client, *id)?;
+            let request = RemoveRaftVoterRequest {
+                cluster_id: None,
+                node,
+                directory,
+            };
+            of_node(
+                Request::RemoveRaftVoter(request),
+                id,
+                "is no voter any more",
+            )
+        }
+        Command::Unregister { node } => of_node(
+            Request::UnregisterBroker(UnregisterBrokerRequest {
+                node: NodeId(*node),
+            }),
+            node,
+            "is unregistered",
+        ),
+        Command::Upgrade { to } => level(*to, 1),
+        Command::Downgrade { to } => level(*to, 2),
+    };
+    let (error, why) = match client.call(&request)? {
+        Response::AddRaftVoter(it) => (it.error, it.error_message),
+        Response::RemoveRaftVoter(it) => (it.error, it.error_message),
+        Response::UnregisterBroker(it) => (it.error, it.error_message),
+        Response::UpdateFeatures(it) => (it.error, it.error_message),
+        other => return unexpected(&other),
+    };
+    ok(error, &what, why.as_deref())?;
+    say(&format!("{what} {done}"))
+}
+
+fn member(client: &mut Client, id: i32) -> Result<QuorumReplica, Failure> {
+    let quorum = asking::quorum(client)?;
+    let found = quorum
+        .voters
+        .into_iter()
+        .chain(quorum.observers)
+        .find(|it| it.node.0 == id);
+    found.ok_or_else(|| Failure::failed(format!("node {id}: the controller does not know it")))
+}

@@ -1,0 +1,269 @@
+//! `cluster reassign` and `cluster elect`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use clap::{ArgGroup, Args};
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::NodeId;
+use seedlog_core::metadata::ThrottleKeys;
+
+use super::asking::{self, call, Key, Named, Partitions, AT_ONCE, TIMEOUT_MS};
+use super::plan::Plan;
+use crate::alter::configure;
+use crate::blocking::{ok, patiently, Failure};
+use crate::commands::{ids, say};
+use crate::routing::Client;
+
+/// How often `--wait` looks.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// Which partitions are to move, and where.
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("which").required(true).args(["partitions", "all"])))]
+#[command(group(ArgGroup::new("where").required(true).multiple(true).args(["replicas", "replication_factor", "without", "cancel"])))]
+pub struct Reassign {
+    /// Which.
+    #[arg(value_name = "TOPIC[/PARTITION]")]
+    partitions: Vec<Named>,
+    /// Those of all topics, __consumer_offsets too.
+    #[arg(long)]
+    all: bool,
+    /// To these brokers, the preferred leader first: 3,1,2.
+    #[arg(long, value_delimiter = ',', conflicts_with_all = ["replication_factor", "without"])]
+    replicas: Vec<i32>,
+    /// To so many brokers, chosen by racks and load.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    replication_factor: Option<u16>,
+    /// Away from these brokers.
+    #[arg(long, value_delimiter = ',', value_name = "BROKERS")]
+    without: Vec<i32>,
+    /// Back to where they were, if they are still on their way.
+    #[arg(long, conflicts_with_all = ["replicas", "replication_factor", "without", "throttle"])]
+    cancel: bool,
+    /// Bytes a second that a broker sends or fetches for this, such as 50MiB. It waits, and then takes the throttle
+    /// away; if it is interrupted, run it again.
+    #[arg(long, value_name = "BYTES")]
+    throttle: Option<ByteSize>,
+    /// End only once they have arrived.
+    #[arg(long)]
+    wait: bool,
+}
+
+/// Where partitions are to go; `None` cancels.
+type Moves = BTreeMap<Key, Option<Vec<NodeId>>>;
+
+/// `cluster reassign`
+pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> {
+    let all = asking::partitions(client)?;
+    let chosen = asking::chosen(all.clone(), &options.partitions)?;
+    let moves = plan(client, options, &all, &chosen)?;
+    if let Some(rate) = options.throttle {
+        throttle(client, &chosen, Some(rate.as_u64()))?;
+    }
+    begin(client, &moves)?;
+    if !options.wait && options.throttle.is_none() {
+        return say(&format!(
+            "{} partitions are changed; `seedlog cluster status` lists those on their way",
+            moves.len()
+        ));
+    }
+    while patiently(|| asking::targets(client))?
+        .keys()
+        .any(|it| chosen.contains_key(it))
+    {
+        std::thread::sleep(LOOK_EVERY);
+    }
+    let now = asking::partitions(client)?;
+    if options.throttle.is_some() {
+        throttle(client, &chosen, None)?;
+    }
+    match moves.iter().find(|(key, target)| {
+        target.is_some() && now.get(key).map(|it| &it.replicas) != target.as_ref()
+    }) {
+        Some((key, _)) => Err(Failure::failed(format!(
+            "{key}: somebody has changed it meanwhile"
+        ))),
+        None => say("all have arrived"),
+    }
+}
+
+fn plan(
+    client: &mut Client,
+    options: &Reassign,
+    all: &Partitions,
+    chosen: &Partitions,
+) -> Result<Moves, Failure> {
+    let (targets, mut brokers) = (asking::targets(client)?, asking::cluster(client)?.brokers);
+    if options.cancel {
+        return Ok(targets
+            .into_keys()
+            .filter(|it| chosen.contains_key(it))
+            .map(|it| (it, None))
+            .collect());
+    }
+    brokers.retain(|it| !options.without.contains(&it.node.0));
+    let bound_for = |key| {
+        &targets
+            .get(key)
+            .map_or(&all[key].replicas, |it| &it.replicas)[..]
+    };
+    let (mut plan, mut moves) = (Plan::new(brokers, all.keys().map(bound_for)), Moves::new());
+    for key in chosen.keys() {
+        let factor = options
+            .replication_factor
+            .map_or(bound_for(key).len(), usize::from);
+        let too_few = || {
+            Failure::failed(format!(
+                "{key}: too few brokers are up for {factor} replicas"
+            ))
+        };
+        let target = match &options.replicas[..] {
+            [] => plan.replicas(bound_for(key), factor).ok_or_else(too_few)?,
+            named => named.iter().copied().map(NodeId).collect(),
+        };
+        moves.extend((target != bound_for(key)).then(|| (key.clone(), Some(target))));
+    }
+    Ok(moves)
+}
+
+/// Say what has come of one partition. A refusal becomes the command's `outcome`, and the others go on.
+fn tell(
+    outcome: &mut Result<(), Failure>,
+    key: &Key,
+    (error, why): (ErrorCode, Option<String>),
+    done: &str,
+) -> Result<(), Failure> {
+    match ok(error, &key.to_string(), why.as_deref()) {
+        Ok(()) => say(&format!("{key}: {done}")),
+        Err(failure) => {
+            std::mem::replace(outcome, Err(failure)).or_else(|earlier| say(&earlier.text))
+        }
+    }
+}
+
+fn begin(client: &mut Client, moves: &Moves) -> Result<(), Failure> {
+    let mut outcome = Ok(());
+    for some in Vec::from_iter(moves).chunks(AT_ONCE) {
+        let topics = some.iter().map(|&(key, replicas)| TopicTargets {
+            name: key.topic.clone(),
+            partitions: vec![PartitionTarget {
+                index: key.index,
+                replicas: replicas.clone(),
+            }],
+        });
+        let request = AlterPartitionReassignmentsRequest {
+            timeout_ms: TIMEOUT_MS,
+            topics: topics.collect(),
+            ..Default::default()
+        };
+        let told = call!(client, AlterPartitionReassignments, request);
+        ok(told.error, "reassignments", told.error_message.as_deref())?;
+        for ((key, target), it) in some
+            .iter()
+            .zip(told.topics.into_iter().flat_map(|it| it.partitions))
+        {
+            let done = target
+                .as_ref()
+                .map_or("cancelled".into(), |it| format!("to {}", ids(it)));
+            tell(&mut outcome, key, (it.error, it.error_message), &done)?;
+        }
+    }
+    outcome
+}
+
+/// Set this rate for all brokers and for these partitions' topics, or take it away.
+fn throttle(
+    client: &mut Client,
+    partitions: &Partitions,
+    rate: Option<u64>,
+) -> Result<(), Failure> {
+    let operation = rate.map_or(OPERATION_DELETE, |_| OPERATION_SET);
+    let change = |name: &str, value| ConfigChange {
+        name: name.into(),
+        operation,
+        value,
+    };
+    let rates = ThrottleKeys::BOTH.map(|it| change(it.rate, rate.map(|it| it.to_string())));
+    configure(client, None, rates.into())?;
+    let lists = ThrottleKeys::BOTH.map(|it| change(it.replicas, rate.map(|_| "*".into())));
+    let topics = BTreeSet::from_iter(partitions.keys().map(|it| &it.topic));
+    topics
+        .into_iter()
+        .try_for_each(|it| configure(client, Some(it), lists.to_vec()))
+}
+
+/// `cluster elect`
+pub fn elect(client: &mut Client, named: &[Named], unclean: bool) -> Result<(), Failure> {
+    let mut chosen = asking::chosen(asking::partitions(client)?, named)?;
+    let (election_type, done) = if unclean {
+        chosen.retain(|_, it| it.leader == NodeId::NONE);
+        prefer_longest(client, &chosen)?;
+        (ELECTION_UNCLEAN, "it has a leader, and records may be lost")
+    } else {
+        chosen.retain(|_, it| it.replicas.first() != Some(&it.leader));
+        (ELECTION_PREFERRED, "its first replica leads")
+    };
+    let mut outcome = if chosen.is_empty() {
+        say("no election is needed")
+    } else {
+        Ok(())
+    };
+    for some in Vec::from_iter(chosen.keys()).chunks(AT_ONCE) {
+        let topics = some.iter().map(|it| TopicElections {
+            name: it.topic.clone(),
+            partitions: vec![it.index],
+        });
+        let request = ElectLeadersRequest {
+            election_type,
+            topics: Some(topics.collect()),
+            timeout_ms: TIMEOUT_MS,
+        };
+        let told = call!(client, ElectLeaders, request);
+        ok(told.error, "elections", None)?;
+        for (key, it) in some
+            .iter()
+            .zip(told.topics.into_iter().flat_map(|it| it.partitions))
+        {
+            match it.error {
+                ErrorCode::ElectionNotNeeded => say(&format!("{key}: no election is needed"))?,
+                error => tell(&mut outcome, key, (error, it.error_message), done)?,
+            }
+        }
+    }
+    outcome
+}
+
+/// The controller knows no logs, and elects the first replica that is up: that is to be the one with the longest.
+fn prefer_longest(client: &mut Client, partitions: &Partitions) -> Result<(), Failure> {
+    let (targets, mut moves) = (asking::targets(client)?, Moves::new());
+    for (key, it) in partitions {
+        let mut ends = Vec::new();
+        for node in it
+            .replicas
+            .iter()
+            .filter(|node| !it.offline_replicas.contains(node))
+        {
+            ends.push((
+                *node,
+                patiently(|| asking::standing(client, *node, key))?.end,
+            ));
+        }
+        if let Some((longest, _)) = ends
+            .iter()
+            .max_by_key(|it| it.1)
+            .filter(|it| it.1 > ends[0].1)
+        {
+            if targets.contains_key(key) {
+                let (first, longest) = (ends[0].0 .0, longest.0);
+                return Err(Failure::failed(format!("{key} is being reassigned, so broker {first} would lead, and broker {longest} has more: stop broker {first} first")));
+            }
+            let mut replicas = it.replicas.clone();
+            replicas.sort_by_key(|it| it != longest);
+            moves.insert(key.clone(), Some(replicas));
+        }
+    }
+    begin(client, &moves)
+}

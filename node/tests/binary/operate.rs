@@ -1,0 +1,264 @@
+//! `seedlog cluster` on real processes: a lone folder grows to three, replicas move slowly, and records are given up.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::NodeId;
+
+use crate::cluster::{address, consumed, member, produce, scraped};
+use crate::process::*;
+
+fn run(broker: &Broker, line: &str) -> String {
+    client(broker, &words(line))
+}
+
+/// Wait until a command says this, whether it succeeds or not.
+fn says(broker: &Broker, line: &str, wanted: &str) -> String {
+    let look = || {
+        output_of(
+            Command::new(SEEDLOG)
+                .args(words(line))
+                .args(["-b", &broker.address]),
+        )
+    };
+    until(
+        || String::from_utf8_lossy(&look().stdout).into(),
+        |it| it.contains(wanted),
+    )
+}
+
+/// One of three, in a rack of its own.
+fn racked(data: &Path, ports: usize, id: usize) -> Broker {
+    let more =
+        format!("--cluster-id test --format-if-empty --metrics-port 0 --shards 1 --rack r{id}");
+    spawned(&mut member(&data.join(id.to_string()), ports, id, &more))
+}
+
+#[test]
+fn a_lone_folder_grows_to_three_and_its_broker_leaves() {
+    let data = folder("grows");
+    let mut lone = started(dev_for_groups(&data.join("0")).args(["--shards", "1"]));
+    run(&lone, "topic create t --partitions 3");
+    produce(&lone, 0..100);
+    assert_eq!(consumed(&lone, " -g g"), Vec::from_iter(0..100));
+    let status = says(&lone, "cluster status", "5 of 5");
+    let cluster = status.split_whitespace().nth(1).expect("an id");
+    assert!(client_refused(&lone, &words("cluster add-voter 0")).contains("is alone"));
+    assert_eq!(stop(&mut lone, "-TERM"), Some(0));
+    let [mut first, second, third] = [0, 1, 2].map(|id| {
+        let (own, voter) = (address(7600 + id), address(7600));
+        let line = format!(
+            "start --node-id {id} --listen 127.0.0.1:0 --peer-listen {own} --voters 0@{voter} --shards 1 \
+             --cluster-id {cluster} --format-if-empty --journal-initial-bytes 128KiB --data"
+        );
+        started(Command::new(SEEDLOG).args(words(&line)).arg(data.join(id.to_string())).stderr(Stdio::piped()))
+    });
+    run(&second, "cluster add-voter 1");
+    run(&second, "cluster add-voter 2");
+    run(
+        &third,
+        "cluster reassign --all --replication-factor 3 --wait",
+    );
+    let members = run(&third, "cluster members");
+    assert_eq!(
+        (
+            members.matches("voter").count(),
+            members.matches("replicas=5").count()
+        ),
+        (2, 3),
+        "{members}"
+    );
+    assert_eq!(stop(&mut first, "-KILL"), None);
+    produce(&second, 100..200);
+    says(&third, "cluster status", "0 of 5");
+    assert!(client_refused(&third, &words("cluster unregister 0")).contains("is a voter"));
+    run(
+        &third,
+        "cluster reassign --all --without 0 --replication-factor 2 --wait",
+    );
+    run(&third, "cluster remove-voter 0");
+    run(&third, "cluster unregister 0");
+    assert!(says(&second, "cluster status", "up=1,2 fenced=\n").contains("5 of 5"));
+    assert_eq!(consumed(&third, ""), Vec::from_iter(0..200));
+    assert_eq!(consumed(&second, " -g g"), Vec::from_iter(100..200));
+    drop((second, third));
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn a_replica_moves_at_its_throttle_and_leaves_nothing_behind() {
+    let data = folder("moves");
+    let brokers = [1, 2, 3].map(|id| racked(&data, 7700, id)).map(ready);
+    let any = &brokers[0];
+    run(
+        any,
+        "topic create t --partitions 1 --config internal.segment.bytes=65536",
+    );
+    run(any, "cluster downgrade --to 1");
+    says(any, "cluster status", "seedlog.version=1");
+    assert!(
+        client_refused(any, &words("cluster reassign t --replicas 1"))
+            .contains("UNSUPPORTED_VERSION")
+    );
+    run(any, "cluster upgrade");
+    run(any, "cluster reassign t --replicas 1 --wait");
+    let lines = format!("{}\n", "x".repeat(9_999)).repeat(600);
+    client_with(any, &words("produce t"), lines.as_bytes());
+    let folders = || {
+        fs::read_dir(data.join("1/topics"))
+            .map_or(0, Iterator::count)
+            .to_string()
+    };
+    until(folders, |it| it == "1");
+    // Of 6 MB, a second's worth and the last answer need not wait.
+    let began = Instant::now();
+    run(any, "cluster reassign t --replicas 2 --throttle 1500KB");
+    assert!(
+        began.elapsed() > Duration::from_secs(2),
+        "{:?}",
+        began.elapsed()
+    );
+    assert!(!run(any, "topic describe t").contains("throttled"));
+    until(folders, |it| it == "0");
+    run(any, "cluster reassign t --replicas 1,2 --wait");
+    assert!(run(any, "consume t --until-end") == lines);
+    run(any, "cluster reassign t/0 --replicas 2,1");
+    assert_eq!(run(any, "cluster elect"), "t/0: its first replica leads\n");
+    says(
+        any,
+        "cluster status --why t/0",
+        "all that was appended is committed",
+    );
+    clients_are_sent_to_the_leader_or_their_rack(&brokers);
+    drop(brokers);
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+/// Broker 2 leads `t`, and broker 1 follows.
+fn clients_are_sent_to_the_leader_or_their_rack([follower, leader, _]: &[Broker; 3]) {
+    let topic = || TopicRef {
+        name: "t".into(),
+        ..Default::default()
+    };
+    let fetch = |broker, rack: &str, fetch_offset| {
+        let topics = vec![TopicFetch::new(
+            topic(),
+            vec![PartitionFetch {
+                fetch_offset,
+                ..Default::default()
+            }],
+        )];
+        let Response::Fetch(told) = ask(
+            broker,
+            &Request::Fetch(FetchRequest {
+                topics,
+                rack_id: rack.into(),
+                ..Default::default()
+            }),
+        ) else {
+            panic!("another answer");
+        };
+        let told = &told.topics[0].partitions[0];
+        (told.error, told.preferred_read_replica.0, told.bytes() > 0)
+    };
+    let (served, elsewhere) = (
+        (ErrorCode::None, -1, true),
+        (ErrorCode::NotLeaderOrFollower, -1, false),
+    );
+    assert_eq!(fetch(leader, "r1", 0), (ErrorCode::None, 1, false));
+    assert_eq!(
+        [
+            fetch(follower, "r1", 0),
+            fetch(leader, "r2", 0),
+            fetch(leader, "r3", 0)
+        ],
+        [served; 3]
+    );
+    assert_eq!(
+        [fetch(follower, "", 0), fetch(follower, "r1", 601)],
+        [elsewhere; 2]
+    );
+    assert_eq!(fetch(leader, "r1", 601).0, ErrorCode::OffsetOutOfRange);
+    let topics = vec![TopicProduce::new(
+        topic(),
+        vec![PartitionProduce::default()],
+    )];
+    let Response::Produce(told) = ask(
+        follower,
+        &Request::Produce(ProduceRequest {
+            topics,
+            acks: -1,
+            ..Default::default()
+        }),
+    ) else {
+        panic!("another answer");
+    };
+    assert_eq!(
+        told.topics[0].partitions[0]
+            .leader
+            .as_ref()
+            .map(|it| it.node),
+        Some(NodeId(2))
+    );
+    assert_eq!(told.endpoints[0].rack.as_deref(), Some("r2"));
+}
+
+#[test]
+fn after_an_unclean_election_the_loss_is_told_and_the_longer_log_gives_way() {
+    let data = folder("unclean");
+    let [mut one, mut two, mut three] = [1, 2, 3].map(|id| racked(&data, 7800, id)).map(ready);
+    run(&three, "topic create t --partitions 1");
+    run(&three, "cluster reassign t --replicas 1,2 --wait");
+    produce(&three, 0..10);
+    hold_still(&two.process);
+    let both = format!("{},{}", two.address, three.address);
+    let began = Instant::now();
+    assert!(
+        output_of(Command::new(SEEDLOG).args(["topic", "ls", "-b", &both]))
+            .status
+            .success()
+    );
+    assert!(
+        began.elapsed() < Duration::from_secs(30),
+        "it has waited for the broker that stands still"
+    );
+    says(
+        &three,
+        "cluster status --why t",
+        "held back: min.insync.replicas is 2, and the ISR has 1",
+    );
+    says(&three, "cluster status", "under-min-isr");
+    stop(&mut two, "-KILL");
+    run(&three, "topic alter t --config min.insync.replicas=1");
+    produce(&three, 10..20);
+    stop(&mut one, "-KILL");
+    let two = ready(racked(&data, 7800, 2));
+    says(&three, "cluster status --why t", "start one of 1");
+    assert!(client_refused(&three, &words("cluster elect t"))
+        .contains("PREFERRED_LEADER_NOT_AVAILABLE"));
+    run(&three, "cluster elect t/0 --unclean");
+    // Beyond the end of the other log, which would else be found too long.
+    produce(&three, 20..40);
+    let one = ready(racked(&data, 7800, 1));
+    says(&one, "cluster status --why t", "leader=1");
+    assert_eq!(consumed(&one, ""), Vec::from_iter((0..10).chain(20..40)));
+    says(&three, "cluster status", "data loss   t/0: broker 2");
+    assert!(client_refused(&three, &words("cluster downgrade --to 1")).contains("data loss"));
+    let metrics = scraped(&mut three);
+    for line in [
+        "data_loss_partitions 1",
+        "unclean_elections_total 1",
+        "offline_partitions 0",
+    ] {
+        assert!(
+            metrics.contains(&format!("\nseedlog_cluster_{line}\n")),
+            "{line}: {metrics}"
+        );
+    }
+    drop((one, two, three));
+    fs::remove_dir_all(&data).expect("removed");
+}

@@ -1,0 +1,193 @@
+//! An operator who reassigns partitions, changes their mind, throttles, and asks for preferred leaders. Half of the time
+//! it stays with the last partition, so that a replica is back before its folder is gone.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::metadata::{PartitionState, ThrottleKeys, OFFSETS_TOPIC};
+
+use super::scene::{unasked, Call, Routes, Scene, Script};
+use crate::cluster::findings::{require, Verdict, Violation};
+use crate::cluster::history::{Phase, KEYED, PLAIN, TRIMMED};
+
+const TIMEOUT_MS: i32 = 1_500;
+/// Bytes a second at which what a run writes is still copied well within a phase.
+const RATES: [&str; 2] = ["150000", "600000"];
+/// What a controller may say to any of these.
+const NOT_NOW: &[ErrorCode] = &[
+    ErrorCode::RequestTimedOut,
+    ErrorCode::ThrottlingQuotaExceeded,
+    ErrorCode::UnknownTopicOrPartition,
+];
+
+#[derive(Clone, Default)]
+pub struct Mover {
+    /// Of the last call: its partition, and where that is to go.
+    id: PartitionId,
+    target: Option<Vec<NodeId>>,
+    /// Changes that have had no answer, and may come about at any time.
+    open: BTreeMap<PartitionId, u64>,
+}
+
+impl Mover {
+    fn reassign(&mut self, name: String, state: &PartitionState, scene: &mut Scene) -> Request {
+        let brokers = scene
+            .monitor
+            .newest()
+            .members()
+            .values()
+            .filter(|it| it.is_broker);
+        let mut target = Vec::from_iter(brokers.map(|it| it.node));
+        let count = scene.draw.between(scene.plan.least_copies, 4) as usize;
+        target.sort_by_cached_key(|_| scene.draw.below(1 << 20));
+        match scene.draw.chance(1, 5) {
+            true => target.retain(|it| state.replicas.contains(it)),
+            false => target.truncate(count),
+        }
+        let cancels = scene
+            .draw
+            .chance(1, if state.target.is_empty() { 20 } else { 2 });
+        self.target = Some(target).filter(|_| !cancels);
+        *self.open.entry(self.id).or_default() += 1;
+        let partitions = vec![PartitionTarget {
+            index: self.id.index as i32,
+            replicas: self.target.clone(),
+        }];
+        Request::AlterPartitionReassignments(AlterPartitionReassignmentsRequest {
+            timeout_ms: TIMEOUT_MS,
+            topics: vec![TopicTargets { name, partitions }],
+            ..Default::default()
+        })
+    }
+
+    /// What is acknowledged is in the metadata.
+    fn reassigned(&mut self, error: ErrorCode, scene: &mut Scene) -> Verdict {
+        let refusals = [
+            ErrorCode::InvalidReplicaAssignment,
+            ErrorCode::NoReassignmentInProgress,
+        ];
+        scene.allows(
+            "AlterPartitionReassignments",
+            error,
+            &[NOT_NOW, &refusals[..=usize::from(self.target.is_none())]],
+        )?;
+        let open = self.open.entry(self.id).or_default();
+        *open -= u64::from(error != ErrorCode::RequestTimedOut);
+        let image = scene.monitor.newest();
+        let (Some(topic), Some(state), ErrorCode::None) =
+            (image.topic_of(self.id), image.partition(self.id), error)
+        else {
+            return Ok(());
+        };
+        scene.findings.count(if self.target.is_some() {
+            "reassigned"
+        } else {
+            "reassignment-cancelled"
+        });
+        // A late request may have been meant for an earlier topic of another one's name.
+        let is_known = *open == 0 && [PLAIN, TRIMMED, KEYED, OFFSETS_TOPIC].contains(&topic.name());
+        let is_so = self
+            .target
+            .as_ref()
+            .map_or(state.target.is_empty(), |it| it == state.final_replicas());
+        require!(
+            is_so || !is_known,
+            "not-reassigned",
+            "{:?} is {state:?}, and was to be {:?}",
+            self.id,
+            self.target
+        );
+        Ok(())
+    }
+}
+
+fn throttle(topic: String, scene: &mut Scene) -> Request {
+    let (keys, operation) = (
+        scene.draw.pick(&ThrottleKeys::BOTH),
+        scene
+            .draw
+            .pick(&[OPERATION_SET, OPERATION_SET, OPERATION_DELETE]),
+    );
+    let resource = |resource_type, resource_name, name: &str, value: &str| ConfigChanges {
+        resource_type,
+        resource_name,
+        configs: vec![ConfigChange {
+            name: name.into(),
+            operation,
+            value: Some(value.into()),
+        }],
+    };
+    let resources = vec![
+        resource(
+            RESOURCE_BROKER,
+            String::new(),
+            keys.rate,
+            scene.draw.pick(&RATES),
+        ),
+        resource(RESOURCE_TOPIC, topic, keys.replicas, "*"),
+    ];
+    Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
+        resources,
+        validate_only: false,
+    })
+}
+
+impl Script for Mover {
+    fn ask(&mut self, _: &Routes, scene: &mut Scene) -> Option<Call> {
+        let (monitor, image) = (scene.monitor, scene.monitor.newest());
+        if scene.history.phase != Phase::Chaos {
+            return None;
+        }
+        if scene.draw.chance(1, 2) {
+            self.id = scene.any_of(monitor.partitions().map(|it| it.0))?;
+        }
+        let (name, state) = (
+            image.topic_of(self.id)?.name().to_string(),
+            image.partition(self.id)?,
+        );
+        let request = match scene.draw.below(8) {
+            0 => throttle(name, scene),
+            1 | 2 => {
+                let topics = scene.draw.chance(1, 2).then(|| {
+                    vec![TopicElections {
+                        name,
+                        partitions: vec![self.id.index as i32],
+                    }]
+                });
+                Request::ElectLeaders(ElectLeadersRequest {
+                    election_type: ELECTION_PREFERRED,
+                    topics,
+                    timeout_ms: TIMEOUT_MS,
+                })
+            }
+            _ => self.reassign(name, state, scene),
+        };
+        Some((scene.any_node(), request))
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        match response {
+            Response::AlterPartitionReassignments(told) => {
+                self.reassigned(told.topics[0].partitions[0].error, scene)?
+            }
+            Response::ElectLeaders(told) => {
+                scene.allows("ElectLeaders", told.error, &[&[ErrorCode::RequestTimedOut]])?;
+                for it in told.topics.iter().flat_map(|it| &it.partitions) {
+                    match it.error {
+                        ErrorCode::None => scene.findings.count("preferred-elected"),
+                        ErrorCode::ElectionNotNeeded | ErrorCode::PreferredLeaderNotAvailable => {}
+                        error => scene.allows("ElectLeaders", error, &[NOT_NOW])?,
+                    }
+                }
+            }
+            Response::IncrementalAlterConfigs(told) => told
+                .results
+                .iter()
+                .try_for_each(|it| scene.allows("a throttle", it.error, &[NOT_NOW]))?,
+            other => return Err(unasked(&other)),
+        }
+        Ok(true)
+    }
+}
