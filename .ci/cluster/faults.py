@@ -12,7 +12,7 @@ import tempfile
 import time
 
 from broker import Broker, bound, free_port, wait_until
-from history import broken, reject_doctored
+from history import judge
 from traffic import IMPATIENT, PARTITIONS, RATE, TOPIC, Traffic
 
 NODES = (1, 2, 3)
@@ -22,14 +22,14 @@ FAULTS = ("kill -9", "SIGSTOP", "SIGTERM", "wipe")
 class Voter(Broker):
     """Its start does not wait: none is ready without the others."""
 
-    def __init__(self, binary, root, node, ports):
+    def __init__(self, binary, root, node, ports, options=()):
         self.binary, self.node, self.folder = binary, node, os.path.join(root, str(node))
         self.addr, peer = (f"127.0.0.1:{port}" for port in ports[node])
         voters = ",".join(f"{it}@127.0.0.1:{ports[it][1]}" for it in NODES)
         self.options = ["--node-id", str(node), "--data", self.path("data"), "--listen", self.addr,
                         "--peer-listen", peer, "--voters", voters, "--cluster-id", root, "--format-if-empty",
                         "--cluster-key-file", os.path.join(root, "key"), "--shards", str(node),
-                        "--config", "group.initial.rebalance.delay.ms=0"]
+                        "--config", "group.initial.rebalance.delay.ms=0", *options]
         os.makedirs(self.folder)
         self.start()
 
@@ -96,7 +96,7 @@ def suffer(fault, victim, brokers, traffic):
     return away, traffic.stall(PARTITIONS, began)
 
 
-def found(binary, root):
+def found(binary, root, options=()):
     with open(os.path.join(root, "key"), "w") as key:
         key.write(os.urandom(16).hex())
     free = set()
@@ -104,18 +104,22 @@ def found(binary, root):
         free.add(free_port())
     ports = {node: (free.pop(), free.pop()) for node in NODES}
     began = time.monotonic()
-    brokers = [Voter(binary, root, node, ports) for node in NODES]
+    brokers = [Voter(binary, root, node, ports, options) for node in NODES]
     wait_until("a cluster", lambda: all([it.is_ready() for it in brokers]))
     print(f"   three fresh brokers are ready in {time.monotonic() - began:.2f} s")
-    # An election may make the answer a maybe.
-    create = ("create", TOPIC, "--partitions", str(len(PARTITIONS)), "--replication-factor", "3")
-    wait_until("the topic", lambda: "TOPIC_ALREADY_EXISTS" in brokers[0].topic(*create).stderr)
     return brokers
+
+
+def create(broker, topic, partitions):
+    # An election may make the answer a maybe.
+    words = ("create", topic, "--partitions", str(partitions), "--replication-factor", "3")
+    wait_until("the topic", lambda: "TOPIC_ALREADY_EXISTS" in broker.topic(*words).stderr)
 
 
 def story(binary, root, seconds):
     end = time.monotonic() + seconds
     brokers = found(binary, root)
+    create(brokers[0], TOPIC, len(PARTITIONS))
     traffic, stalls = Traffic(",".join(it.addr for it in brokers)), {}
     try:
         traffic.goes_on("at first")
@@ -125,19 +129,16 @@ def story(binary, root, seconds):
             stalls.setdefault(fault, []).append(suffer(fault, victim, brokers, traffic))
             if len(stalls) == len(FAULTS) and time.monotonic() > end:
                 break
-        histories = traffic.finish()
+        history = traffic.finish()
     finally:
         traffic.runs = False
     for it in brokers:
         it.stop(signal.SIGTERM)
-    for index, history in enumerate(histories):
-        assert len(history.acked) == history.sent, f"{TOPIC}/{index}: {len(history.acked)} of {history.sent} acknowledged"
-        assert not broken(history), f"{TOPIC}/{index}: {broken(history)}"
-    print(f"   {sum(it.sent for it in histories)} records, {RATE} a second and partition; clients with {IMPATIENT}")
+    print(f"   {judge(history, root)}")
+    print(f"   {traffic.sent * len(PARTITIONS)} records, {RATE} a second and partition; clients with {IMPATIENT}")
     for fault, pairs in stalls.items():
         away, back = (f"median {statistics.median(it):.2f} s, worst {max(it):.2f} s" for it in zip(*pairs))
         print(f"   {fault:7} | {len(pairs)} times | stall: {away} | at its return: {back} | held")
-    print(f"   {reject_doctored(histories[0])} doctored histories are rejected")
 
 
 def main():

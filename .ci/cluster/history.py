@@ -1,59 +1,39 @@
-"""What clients saw of one partition, and its judge. A record is (offset, number); numbers are sent from 0 on."""
-import copy
-from dataclasses import dataclass, field
+"""What clients saw, in the order of time, for the simulator's black box (`seedlog-sim judge`, sim/CLUSTERS.md)."""
+import json
+import os
+import subprocess
+
+SIM = os.path.abspath(os.environ.get("SEEDLOG_SIM", "target/release/seedlog-sim"))
 
 
-@dataclass
-class History:
-    sent: int = 0
-    acked: list = field(default_factory=list)
-    # What the group read: a list for each time that a member was given the partition.
-    turns: list = field(default_factory=list)
-    # What a reader finds in the end.
-    log: list = field(default_factory=list)
+def verdict(events, path):
+    with open(path, "w") as file:
+        file.writelines(json.dumps(it) + "\n" for it in events)
+    done = subprocess.run([SIM, "judge", path], stdout=subprocess.PIPE, text=True)
+    assert done.returncode == (0 if done.stdout.startswith("holds") else 1), done
+    return done.stdout.strip()
 
 
-def broken(history):
-    """The names of the promises that it breaks."""
-    log, numbers = set(history.log), [number for _, number in history.log]
-    read = {record for turn in history.turns for record in turn}
-    kept = {
-        "lost": set(history.acked) <= log,
-        "duplicate": len(set(numbers)) == len(numbers),
-        "order": numbers == sorted(numbers),
-        "invented": all(0 <= number < history.sent for number in numbers),
-        "gap": [offset for offset, _ in history.log] == list(range(len(numbers))),
-        "dirty read": read <= log,
-        "unread": log <= read,
-        "jump": all(b[0] == a[0] + 1 for turn in history.turns for a, b in zip(turn, turn[1:])),
-    }
-    return [name for name, holds in kept.items() if not holds]
+def doctored(events):
+    """Copies of a partition's good history, each with the rule that it breaks."""
+    last = [it for it in events if it["op"] == "read"][-1]
+    beyond = {**last, "from": last["offset"] + 1, "offset": last["offset"] + 1}
+    yield "lost", [it for it in events if it is not last]
+    yield "lost", [it for it in events if (it.get("by"), it.get("offset")) != ("group", 1)]
+    yield "lost", [*events, {**last, "from": 0}]
+    yield "duplicated", [*events, beyond]
+    yield "never-sent", [*events, {**beyond, "value": last["value"] + 1}]
+    yield "changed", [*events, {**last, "value": 0}]
+    yield "reordered", [*events, {**last, "from": last["offset"] + 1}]
+    yield "reordered", [{**it, "offset": it["offset"] ^ 1} if it["op"] == "ack" else it
+                        for it in events if it["op"] != "read"]
 
 
-def swap(history):
-    history.log[:2] = [(0, 1), (1, 0)]
-
-
-def skip(history):
-    history.turns = [[record for record in turn if record[0] > 0] for turn in history.turns]
-
-
-DOCTORS = {
-    "lost": lambda it: it.log.pop(),
-    "duplicate": lambda it: it.log.append((len(it.log), it.log[-1][1])),
-    "order": swap,
-    "invented": lambda it: it.log.append((len(it.log), it.sent)),
-    "gap": lambda it: it.log.pop(1),
-    "dirty read": lambda it: it.turns.append([(0, 1)]),
-    "unread": skip,
-    "jump": lambda it: it.turns.append([it.log[1], it.log[0]]),
-}
-
-
-def reject_doctored(history):
-    """Break each promise in a copy of a good history. Returns how many there are."""
-    for name, doctor in DOCTORS.items():
-        doctored = copy.deepcopy(history)
-        doctor(doctored)
-        assert name in broken(doctored), f"the judge does not see: {name}"
-    return len(DOCTORS)
+def judge(events, folder):
+    """The history must hold, and no doctored copy of it. Returns what was counted."""
+    held = verdict(events, os.path.join(folder, "history.ndjson"))
+    assert held.startswith("holds"), held
+    for count, (rule, copy) in enumerate(doctored([it for it in events if it["partition"] == 0]), 1):
+        found = verdict(copy, os.path.join(folder, "doctored.ndjson"))
+        assert found.startswith(f"fails {rule}:"), f"the judge does not see {rule}: {found}"
+    return f"the history {held}; {count} doctored ones are rejected"

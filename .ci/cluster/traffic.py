@@ -6,7 +6,6 @@ from concurrent.futures import ThreadPoolExecutor
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 from broker import wait_until
-from history import History
 
 TOPIC = "faults"
 PARTITIONS = range(6)
@@ -20,10 +19,16 @@ def settings(bootstrap):
     return {"bootstrap.servers": bootstrap, "logger": logging.getLogger("clients"), **IMPATIENT}
 
 
+def placed(message):
+    return {"partition": message.partition(), "offset": message.offset(), "value": int(message.value())}
+
+
 class Traffic:
     def __init__(self, bootstrap):
         self.settings = settings(bootstrap)
-        self.histories = [History() for _ in PARTITIONS]
+        self.events = []
+        self.sent = 0  # to each partition
+        self.read = [set() for _ in PARTITIONS]  # values, by the group
         self.times = [[] for _ in PARTITIONS]  # when each record was sent, and acknowledged
         self.failures = []
         self.sends = self.runs = True
@@ -47,10 +52,11 @@ class Traffic:
             now = time.monotonic()
             if now >= due:
                 due += 1 / RATE
-                for index, history in enumerate(self.histories):
-                    producer.produce(TOPIC, b"%0100d" % history.sent, partition=index,
+                for index in PARTITIONS:
+                    self.events.append({"op": "send", "partition": index, "value": self.sent, "producer": 0})
+                    producer.produce(TOPIC, b"%0100d" % self.sent, partition=index,
                                      on_delivery=lambda error, message, at=now: self.delivered(error, message, at))
-                    history.sent += 1
+                self.sent += 1
             producer.poll(0)
             time.sleep(max(0, due - time.monotonic()))
         while self.runs and producer.flush(0.1):
@@ -59,21 +65,25 @@ class Traffic:
     def delivered(self, error, message, sent_at):
         if error:
             return self.failures.append(error)
-        self.histories[message.partition()].acked.append((message.offset(), int(message.value())))
+        self.events.append({"op": "ack", **placed(message)})
         self.times[message.partition()].append((sent_at, time.monotonic()))
 
     def consumer(self, more):
         return Consumer({**self.settings, "group.id": "readers", "auto.offset.reset": "earliest",
                          "fetch.wait.max.ms": 100, **more})
 
+    def polled(self, by, positions, message):
+        position = positions.get(message.partition(), message.offset())
+        self.events.append({"op": "read", "by": by, "from": position, **placed(message)})
+        positions[message.partition()] = message.offset() + 1
+
     def take_part(self):
         consumer = self.consumer({"session.timeout.ms": 6000, "heartbeat.interval.ms": 500, "auto.commit.interval.ms": 200})
-        turns = {}
+        positions = {}
 
         def given(_, partitions):
             for it in partitions:
-                turns[it.partition] = []
-                self.histories[it.partition].turns.append(turns[it.partition])
+                positions.pop(it.partition, None)
 
         consumer.subscribe([TOPIC], on_assign=given)
         while self.runs:
@@ -81,7 +91,8 @@ class Traffic:
             if message is not None and message.error():
                 logging.warning("a member: %s", message.error())
             elif message is not None:
-                turns[message.partition()].append((message.offset(), int(message.value())))
+                self.polled("group", positions, message)
+                self.read[message.partition()].add(int(message.value()))
         consumer.close()
 
     def goes_on(self, what):
@@ -91,32 +102,34 @@ class Traffic:
 
     def is_read(self, what):
         """Wait until the group has come as far as is acknowledged now."""
-        for history, (last, _) in [(it, it.acked[-1]) for it in self.histories]:
-            self.wait_until(f"the group {what}", lambda: any(turn and turn[-1][0] >= last for turn in history.turns))
+        for read, acked in zip(self.read, [len(it) for it in self.times]):
+            self.wait_until(f"the group {what}", lambda: acked - 1 in read)
 
     def stall(self, partitions, since):
         """The longest that a record of these has waited."""
         return max(acked - sent for index in partitions for sent, acked in self.times[index] if acked >= since)
 
     def finish(self):
-        """End the clients, and read the logs. Returns the histories."""
+        """End the clients, and read the logs. Returns the history."""
         self.sends = False
         self.wait_until("the last acknowledgement", self.jobs[0].done)
+        assert all(len(it) == self.sent for it in self.times), f"not all {self.sent} are acknowledged"
         self.is_read("at the end")
         self.runs = False
         self.wait_until("the members' end", lambda: all(job.done() for job in self.jobs))
         reader = self.consumer({"enable.auto.commit": False, "enable.partition.eof": True})
         reader.assign([TopicPartition(TOPIC, index, 0) for index in PARTITIONS])
-        unread = set(PARTITIONS)
+        unread, positions = set(PARTITIONS), dict.fromkeys(PARTITIONS, 0)
 
         def read():
             for message in reader.consume(10_000, 0.1):
                 if not message.error():
-                    self.histories[message.partition()].log.append((message.offset(), int(message.value())))
+                    self.polled("reader", positions, message)
                 elif message.error().code() == KafkaError._PARTITION_EOF:
                     unread.discard(message.partition())
             return not unread
 
         self.wait_until("the logs' ends", read)
         reader.close()
-        return self.histories
+        return self.events + [{"op": "end", "partition": index, "by": by}
+                              for index in PARTITIONS for by in ("group", "reader")]

@@ -34,10 +34,10 @@ def stories(kills):
     return found
 
 
-def play(binary, name, story):
+def play(binary, name, story, kind=Scene):
     """Whether the story held. One that did not leaves its folder behind, with what everyone printed."""
     began = time.monotonic()
-    scene = Scene(binary, name, tempfile.mkdtemp(prefix=f"seedlog-groups-{name}-"))
+    scene = kind(binary, name, tempfile.mkdtemp(prefix=f"seedlog-groups-{name}-"))
     try:
         counted = story(scene)
         scene.broker.stop(signal.SIGTERM)
