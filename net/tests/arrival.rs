@@ -158,7 +158,13 @@ fn few_hellos_wait_behind_other_calls() {
     assert!(server.has_frame());
     // They are heard once the call is answered.
     let topics = Vec::new();
-    server.reply(call, Response::Produce(ProduceResponse { topics }));
+    server.reply(
+        call,
+        Response::Produce(ProduceResponse {
+            endpoints: Vec::new(),
+            topics,
+        }),
+    );
     while server.waiting().is_some() {
         server.decode().expect("a request");
     }

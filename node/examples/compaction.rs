@@ -110,6 +110,7 @@ impl Partition {
     /// One fetch, which moves `next` on. Returns the offsets of its records.
     fn read(self, wire: &mut Wire, next: &mut i64, max_bytes: i32) -> Vec<i64> {
         let wanted = PartitionFetch {
+            follower: None,
             index: self.index,
             current_leader_epoch: -1,
             fetch_offset: *next,

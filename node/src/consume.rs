@@ -222,6 +222,7 @@ fn skip_to(
 /// Ask for what follows these offsets.
 fn fetch(client: &mut Client, topic: &str, next: &BTreeMap<i32, i64>) -> Result<Brought, Failure> {
     let partitions = next.iter().map(|(index, offset)| PartitionFetch {
+        follower: None,
         index: *index,
         current_leader_epoch: -1,
         fetch_offset: *offset,

@@ -323,6 +323,7 @@ fn produce(topic: &str, index: i32, acks: i16, records: Bytes) -> Request {
 /// From offset 0 of these partitions.
 fn fetch(topic: &str, partitions: &[i32], max_bytes: i32, max_wait_ms: i32) -> FetchRequest {
     let partition = |index: &i32| PartitionFetch {
+        follower: None,
         index: *index,
         current_leader_epoch: -1,
         fetch_offset: 0,
@@ -330,6 +331,7 @@ fn fetch(topic: &str, partitions: &[i32], max_bytes: i32, max_wait_ms: i32) -> F
         max_bytes: 1 << 20,
     };
     FetchRequest {
+        rack_id: String::new(),
         forgotten: Vec::new(),
         max_wait_ms,
         min_bytes: 1,

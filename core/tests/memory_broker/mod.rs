@@ -630,6 +630,7 @@ impl Broker {
     fn fetch(&mut self, at: &str, from: Option<String>) -> Vec<String> {
         let (topic, index) = place(at);
         let partition = PartitionFetch {
+            follower: None,
             index,
             current_leader_epoch: -1,
             fetch_offset: from.map_or(0, |from| from.parse().expect("number")),
@@ -637,6 +638,7 @@ impl Broker {
             max_bytes: 1 << 20,
         };
         let request = FetchRequest {
+            rack_id: String::new(),
             max_wait_ms: 0,
             min_bytes: 1,
             max_bytes: 1 << 20,

@@ -213,6 +213,7 @@ fn an_ipv6_address_is_told_as_it_is() {
         let call = server.next_call().expect("a call");
         let response = MetadataResponse {
             brokers: vec![seedlog_core::api::Endpoint {
+                rack: None,
                 node: NodeId(0),
                 host: named.map(|(host, _)| host.clone()),
                 port: named.map_or(0, |(_, port): &(_, u16)| i32::from(*port)),

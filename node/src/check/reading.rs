@@ -101,6 +101,7 @@ impl Partition {
 
     fn read_from(&self, broker: &mut Offline, offset: i64) -> Result<Read, String> {
         let wanted = PartitionFetch {
+            follower: None,
             index: self.index,
             current_leader_epoch: -1,
             fetch_offset: offset,

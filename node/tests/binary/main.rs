@@ -454,6 +454,7 @@ fn a_client_that_closes_on_its_answers_keeps_no_descriptor() {
 
 fn fetch(topic: &str, max_wait_ms: i32) -> Request {
     let partition = PartitionFetch {
+        follower: None,
         index: 0,
         current_leader_epoch: -1,
         fetch_offset: 0,

@@ -425,6 +425,7 @@ mod tests {
             ..PartitionProduced::default()
         };
         Response::Produce(ProduceResponse {
+            endpoints: Vec::new(),
             topics: vec![TopicProduced::new(TopicRef::default(), vec![told])],
         })
     }

@@ -303,6 +303,7 @@ fn fetch(
     request.by_id = by_id;
     request.max_bytes = 40 << 10;
     let row = |one: &Reading| PartitionFetch {
+        follower: None,
         index: one.part.1,
         current_leader_epoch: one.epoch.named,
         fetch_offset: one.offset,
@@ -358,6 +359,7 @@ fn either(number: i64) -> i8 {
 /// A fetch of one partition.
 pub fn fetch_request(part: Part, offset: i64, max_wait_ms: i32) -> FetchRequest {
     let partition = PartitionFetch {
+        follower: None,
         index: part.1,
         current_leader_epoch: -1,
         fetch_offset: offset,
@@ -365,6 +367,7 @@ pub fn fetch_request(part: Part, offset: i64, max_wait_ms: i32) -> FetchRequest 
         max_bytes: 16 << 10,
     };
     FetchRequest {
+        rack_id: String::new(),
         max_wait_ms,
         min_bytes: 1,
         max_bytes: 16 << 10,

@@ -226,7 +226,8 @@ impl View<'_> {
             | Note::Restored
             | Note::Stalled(_)
             | Note::HandedOver
-            | Note::CannotReplicate { .. } => {}
+            | Note::CannotReplicate { .. }
+            | Note::DataLoss { .. } => {}
             Note::CannotWrite { dir } => self.cannot_write(dir),
             Note::Retained { .. } => {
                 self.mark("retained");
