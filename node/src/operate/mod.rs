@@ -145,15 +145,19 @@ pub fn run(options: &Operate) -> Result<(), Failure> {
         Command::Upgrade { to } => level(*to, 1),
         Command::Downgrade { to } => level(*to, 2),
     };
-    let (error, why) = match client.call(&request)? {
+    change(client, &request, &what)?;
+    say(&format!("{what} {done}"))
+}
+
+fn change(client: &mut Client, request: &Request, what: &str) -> Result<(), Failure> {
+    let (error, why) = match client.call(request)? {
         Response::AddRaftVoter(it) => (it.error, it.error_message),
         Response::RemoveRaftVoter(it) => (it.error, it.error_message),
         Response::UnregisterBroker(it) => (it.error, it.error_message),
         Response::UpdateFeatures(it) => (it.error, it.error_message),
         other => return unexpected(&other),
     };
-    ok(error, &what, why.as_deref())?;
-    say(&format!("{what} {done}"))
+    ok(error, what, why.as_deref())
 }
 
 fn member(client: &mut Client, id: i32) -> Result<QuorumReplica, Failure> {

@@ -6,7 +6,7 @@ use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::{DATA_LOSS, FEATURE};
 
-use super::asking::{self, Key, Named, Partitions};
+use super::asking::{self, Key, Named, Partitions, Target};
 use crate::blocking::Failure;
 use crate::commands::{ids, say};
 use crate::routing::Client;
@@ -63,7 +63,17 @@ pub fn status(client: &mut Client) -> Result<(), Failure> {
         ))?;
         targets = asking::targets(client)?;
     }
-    let min_isrs = asking::config(client, &all, "min.insync.replicas")?;
+    tell_troubles(client, &all, &targets)?;
+    tell_losses(client, &all)?;
+    quorum.map(drop)
+}
+
+fn tell_troubles(
+    client: &mut Client,
+    all: &Partitions,
+    targets: &BTreeMap<Key, Target>,
+) -> Result<(), Failure> {
+    let min_isrs = asking::config(client, all, "min.insync.replicas")?;
     let trouble = |key: &Key, it: &DescribedPartition| {
         let min_isr = min_isrs
             .get(&key.topic)
@@ -99,8 +109,7 @@ pub fn status(client: &mut Client) -> Result<(), Failure> {
             target.unwrap_or_default()
         ))?;
     }
-    tell_losses(client, &all)?;
-    quorum.map(drop)
+    Ok(())
 }
 
 fn tell_losses(client: &mut Client, all: &Partitions) -> Result<(), Failure> {
