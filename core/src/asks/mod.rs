@@ -290,6 +290,7 @@ impl Asks {
         while let Some(((at, part), outcome)) = self.waits.release(id, now) {
             let part = match outcome {
                 Outcome::Definite => part,
+                Outcome::Maybe if turn.has_bug(704) => part,
                 Outcome::Maybe => PartitionRequest::Produce(bytes::Bytes::new()).failed(
                     id.index as i32,
                     maybe,

@@ -37,7 +37,7 @@ impl Asks {
         let wrong_epoch = Self::epoch_error(replica, query.current_leader_epoch);
         let timestamp = match (wrong_epoch, query.timestamp) {
             (Some(code), _) => Err(failed(code)),
-            (None, -3 | -1..) if replica.may_be_behind() => {
+            (None, -3 | -1..) if replica.may_be_behind() && !turn.has_bug(711) => {
                 Err(failed(ErrorCode::OffsetNotAvailable))
             }
             (None, -1) if turn.has_bug(158) => Err(at(replica.log().end(), replica.leader_epoch())),

@@ -157,8 +157,15 @@ pub fn register(
 
 /// Fenced brokers leave ISRs, and partitions that have no leader get one where they can.
 pub fn reconcile(turn: &Turn, image: &Image, most: usize) -> Vec<Record> {
+    let last = image
+        .members()
+        .values()
+        .filter(|_| turn.has_bug(714))
+        .max_by_key(|it| it.fenced_at);
     changed(image, most, |state, min_isr| {
-        shrink(state, min_isr, |it| image.unfenced(it).is_none());
+        shrink(state, min_isr, |it| {
+            image.unfenced(it).is_none() && last.is_none_or(|last| last.node == it)
+        });
         elect(turn, image, state);
     })
 }
@@ -178,7 +185,7 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
     let (mut state, min_isr) = (before.clone(), image.topic_of(id)?.min_isr(before));
     let is_current = image
         .unfenced(node)
-        .is_some_and(|it| it.incarnation == incarnation);
+        .is_some_and(|it| it.incarnation == incarnation || turn.has_bug(712));
     if incarnation == 0 {
         shrink(&mut state, min_isr, |it| it == node);
         elect(turn, image, &mut state);
@@ -249,7 +256,14 @@ fn elect(turn: &Turn, image: &Image, state: &mut PartitionState) {
         true => (state.elr.contains(it) || turn.has_bug(611)) && image.unfenced(*it).is_some(),
         false => state.isr.contains(it),
     };
-    let leader = state.replicas.iter().copied().find(may_lead);
+    // Where leaders give way by themselves, the eligible replicas take turns.
+    let gives_way = state.isr.is_empty() && image.unfenced(state.leader).is_some();
+    let order = if gives_way {
+        &state.elr
+    } else {
+        &state.replicas
+    };
+    let leader = order.iter().copied().find(may_lead);
     state.leader = leader.unwrap_or(NodeId::NONE);
     if state.isr.is_empty() {
         state.isr.extend(leader);

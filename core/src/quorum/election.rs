@@ -208,6 +208,9 @@ impl Election {
     }
 
     fn prospective(&mut self, turn: &Turn) -> Role {
+        if turn.has_bug(702) && matches!(self.role, Role::Leader { .. }) {
+            self.vote.voted_for = NodeId::NONE;
+        }
         let rank = self
             .vote
             .voters
@@ -246,6 +249,11 @@ impl Election {
                 .filter(|it| counts(it) && agrees(it))
                 .count();
         2 * count + usize::from(turn.has_bug(600)) * 2 > voters.len()
+    }
+
+    /// The pre-vote.
+    fn would_win(&self, turn: &Turn) -> bool {
+        self.most(turn, FRESH_MS, |it| it.status.would_vote) || turn.has_bug(707)
     }
 
     /// Its log is at least as far as this one's (Raft, 5.4.1).
@@ -308,6 +316,14 @@ impl Election {
         if let Some(candidate) = candidate.map(|it| it.address.node).filter(|_| is_free) {
             self.vote.voted_for = candidate;
         }
+        let grants =
+            |it: &Peer| it.heard_at == Some(turn.now.mono) && self.may_lead(turn, &it.status, log);
+        if turn.has_bug(709)
+            && matches!(self.role, Role::Prospective { .. })
+            && self.peers.values().any(grants)
+        {
+            self.role = self.prospective(turn);
+        }
         self.role = self.next_role(turn, durable);
     }
 
@@ -340,9 +356,7 @@ impl Election {
             }
             Role::Follower { .. } => self.prospective(turn),
             Role::Prospective { from }
-                if from <= now
-                    && self.counts_itself()
-                    && self.most(turn, FRESH_MS, |it| it.status.would_vote) =>
+                if from <= now && self.counts_itself() && self.would_win(turn) =>
             {
                 (self.vote.epoch, self.vote.voted_for) = (self.vote.epoch.saturating_add(1), me);
                 Role::Candidate {
@@ -350,16 +364,15 @@ impl Election {
                 }
             }
             // The stagger counts from when most would vote: else the last of them lets all stand at once.
-            Role::Prospective { .. } if !self.most(turn, FRESH_MS, |it| it.status.would_vote) => {
-                Role::Prospective {
-                    from: Instant(u64::MAX),
-                }
-            }
+            Role::Prospective { .. } if !self.would_win(turn) => Role::Prospective {
+                from: Instant(u64::MAX),
+            },
             Role::Prospective {
                 from: Instant(u64::MAX),
             } => self.prospective(turn),
             Role::Leader { since }
                 if !within(Some(since), SESSION_MS, turn)
+                    && !turn.has_bug(708)
                     && !self.most(turn, SESSION_MS, |it| {
                         within(it.followed_at, SESSION_MS, turn)
                     }) =>

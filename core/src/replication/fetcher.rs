@@ -122,16 +122,17 @@ impl Fetcher {
 
     pub fn hear(&mut self, turn: &Turn, from: Address, pulled: Pulled) {
         let session = self.sessions.get_mut(&from);
-        let Some(session) =
-            session.filter(|it| it.number == pulled.session && it.expected <= pulled.sequence)
-        else {
+        let Some(session) = session.filter(|it| {
+            it.number == pulled.session && (it.expected <= pulled.sequence || turn.has_bug(703))
+        }) else {
             return;
         };
         if session.expected < pulled.sequence && (!turn.has_bug(615) || pulled.sequence == u64::MAX)
         {
             return session.begin_anew(turn, &mut self.numbers);
         }
-        (session.expected, session.heard_at) = (pulled.sequence + 1, turn.now.mono);
+        (session.expected, session.heard_at) =
+            (session.expected.max(pulled.sequence + 1), turn.now.mono);
         session.has_asked &= pulled.continuations.is_empty();
         let is_alone = pulled.continuations.len() == 1;
         session.answers.extend(

@@ -28,6 +28,8 @@ struct Watch {
     proposal: Option<IsrChange>,
     /// The leader's log at this sweep, while somebody lacks that.
     awaited: Option<(u64, Progress)>,
+    /// The sweep since which it cannot commit, while others could: see [`is_in_the_way`].
+    in_the_way_since: Option<u64>,
     /// DeleteRecords: who has asked, and the log start.
     deletes: Vec<((u64, u32), i64)>,
 }
@@ -176,9 +178,28 @@ impl InSync {
         joins.map(|it| it.0).filter(|_| !turn.has_bug(621))
     }
 
-    /// Keep it, if it waits for something.
-    fn keep(&mut self, turn: &Turn, id: PartitionId, watch: Watch) {
-        if watch.proposal.is_some() || watch.awaited.is_some() || !watch.deletes.is_empty() {
+    /// Keep it, if it waits for something. A leader that has been in the way for long leaves the ISR.
+    fn keep(&mut self, turn: &Turn, id: PartitionId, mut watch: Watch) {
+        let state = turn
+            .image
+            .partition(id)
+            .filter(|it| is_in_the_way(turn, id, it));
+        let since = watch.in_the_way_since.unwrap_or(self.sweeps);
+        watch.in_the_way_since = state.map(|_| since);
+        if watch.proposal.is_none() && self.sweeps > since + LAG_SWEEPS {
+            watch.proposal = state.map(|it| IsrChange {
+                id,
+                partition_epoch: it.partition_epoch,
+                node: it.leader,
+                ..IsrChange::default()
+            });
+            self.to_send.extend(watch.proposal);
+        }
+        if state.is_some()
+            || watch.proposal.is_some()
+            || watch.awaited.is_some()
+            || !watch.deletes.is_empty()
+        {
             self.watched.insert(id, watch);
             self.sweep_at
                 .get_or_insert(turn.now.mono.plus_millis(SWEEP_MS));
@@ -206,6 +227,20 @@ impl InSync {
     pub fn unfinished(&self) -> usize {
         self.watched.len()
     }
+}
+
+/// Too few are in sync, though enough others reach the controller and one of them may lead. If that lasts, it may be
+/// this leader that nobody reaches.
+fn is_in_the_way(turn: &Turn, id: PartitionId, state: &PartitionState) -> bool {
+    let lives = |node: &&NodeId| **node != state.leader && turn.image.unfenced(**node).is_some();
+    let is_between =
+        |least| state.isr.len() < least && least <= state.replicas.iter().filter(lives).count();
+    state.elr.iter().any(|it| lives(&it))
+        && turn
+            .image
+            .topic_of(id)
+            .is_some_and(|it| is_between(it.min_isr(state)))
+        && !turn.has_bug(710)
 }
 
 /// A replica outside the ISR that holds all that may have been committed, and its process.

@@ -30,6 +30,7 @@ pub fn judge(log: &Log, position: LogPosition, has_matched: bool) -> Continuatio
     } = position;
     let (epoch, epoch_end) = match has_matched || last_epoch < 0 || log.knobs().has(612) {
         true => (last_epoch, log.end()),
+        false if log.knobs().has(705) => (last_epoch, 0),
         false => log.epoch_end(last_epoch, leader_epoch),
     };
     // An epoch that ends where the log starts may have ended earlier.

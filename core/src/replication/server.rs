@@ -217,9 +217,14 @@ impl Server {
         node: NodeId,
         id: PartitionId,
     ) -> Option<Progress> {
+        let former = self
+            .sessions
+            .keys()
+            .take_while(|_| turn.has_bug(712))
+            .find(|it| it.node == node);
         let row = self
             .sessions
-            .get(&registered(turn, node, id)?)?
+            .get(&former.copied().or(registered(turn, node, id))?)?
             .rows
             .get(&id)?;
         row.log(storage.replica(id)).and(row.verified())
@@ -241,7 +246,10 @@ impl Server {
                 row.is_queued = true;
                 session.ready.push_back(id);
             }
-            let Some(progress) = row.verified().or(turn.has_bug(619).then_some(row.progress))
+            let Some(progress) = row
+                .verified()
+                .or(turn.has_bug(619).then_some(row.progress))
+                .or(turn.has_bug(706).then(Progress::default))
             else {
                 continue;
             };

@@ -60,6 +60,13 @@ impl Continuing {
             ..
         } = self.answer;
         let id = position.id;
+        if turn.has_bug(703)
+            && storage.replica(id).is_some_and(|it| {
+                (it.log().committed_end()..it.log().end()).contains(&position.end)
+            })
+        {
+            self.truncate(turn, storage, position.end)?;
+        }
         let log = storage
             .replica(id)
             .map(|it| it.log())

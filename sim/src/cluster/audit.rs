@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use seedlog_core::log::Log;
+use seedlog_core::log::{Log, SET_ASIDE};
 use seedlog_net::records::{self, Record};
 
 use super::findings::{require, Verdict};
@@ -28,7 +28,16 @@ impl World<'_> {
     /// No file and no connection is left that nobody needs.
     pub fn leaks_nothing(&self) -> Verdict {
         for node in &self.nodes {
-            let file = unknown_file(&node.shards, &node.disk, |_| false, |_| false);
+            // What a power cut has filled with garbage cannot be told from a foreign segment, and is set aside.
+            let is_torn = |path: &str| {
+                path.contains(SET_ASIDE)
+                    && node
+                        .disk
+                        .garbage
+                        .iter()
+                        .any(|it| it.rsplit_once('.').is_some_and(|it| path.starts_with(it.0)))
+            };
+            let file = unknown_file(&node.shards, &node.disk, is_torn, |_| false);
             require!(file.is_none(), "leak", "{:?}: {file:?}", node.id);
             require!(
                 node.shards.iter().all(|it| it.connections() == 0),

@@ -26,6 +26,13 @@ impl World<'_> {
     }
 
     pub fn act(&mut self, index: usize) {
+        // Fewer founders would make topics of fewer replicas than the plan counts on.
+        if self.plan.brokers - self.plan.observers < 3
+            && self.clients[index].calls == 0
+            && !self.nodes.iter().all(|it| it.has_served)
+        {
+            return self.after(50_000, Event::Act(index));
+        }
         let (client, mut scene) = self.scene(index);
         let Some((node, request)) = client.ask(&mut scene) else {
             return self.after(50_000, Event::Act(index));
@@ -55,7 +62,7 @@ impl World<'_> {
         let (index, node) = (conn.0 % CLIENTS_MAX, &self.nodes[node]);
         let client = &mut self.clients[index as usize];
         if call == CallId(0) {
-            if !node.serves() {
+            if !(node.serves() || node.is_handing_over) {
                 return self.after(100, Event::Answer(conn, None));
             }
             let shards = if client.keeps_order() {

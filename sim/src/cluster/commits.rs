@@ -64,6 +64,8 @@ pub struct Commits {
     pub batches: BTreeMap<i64, (BatchHeader, Bytes)>,
     /// Node and life by epoch.
     pub leaders: BTreeMap<i32, (usize, u64)>,
+    /// When the last of them began.
+    pub elected_us: u64,
     pub held: BTreeMap<usize, Held>,
     /// What wiped folders held: a leader may rightly count progress that was told before.
     pub wiped: Vec<(usize, Held)>,
@@ -110,9 +112,14 @@ impl Commits {
         Ok(())
     }
 
-    /// This node's high watermark is the highest: so many replicas must have all below it on their disks, beside
-    /// those in the mask `unadmitted`.
-    pub fn advance(&mut self, node: usize, copies: usize, unadmitted: u8) -> Verdict {
+    /// This node's high watermark is the highest: so many replicas of the mask `among` must have all below it on their
+    /// disks, beside those in the mask `unadmitted`.
+    pub fn advance(
+        &mut self,
+        node: usize,
+        (copies, among): (usize, u8),
+        unadmitted: u8,
+    ) -> Verdict {
         let held = &self.held[&node];
         self.end = held.marks.watermark;
         self.last_epoch = held.epoch_before(self.end);
@@ -123,15 +130,7 @@ impl Commits {
             .or(newest)
             .unwrap_or(0)
             .max(self.binds_from);
-        let all = self
-            .held
-            .iter()
-            .filter(|(node, _)| unadmitted & 1 << **node == 0)
-            .chain(self.wiped.iter().map(|(node, held)| (node, held)));
-        let holders = all.filter(|(_, held)| self.is_in(held, held.marks.durable));
-        let found = holders
-            .fold(0u8, |nodes, (node, _)| nodes | 1 << node)
-            .count_ones() as usize;
+        let found = (self.holders(unadmitted) & among).count_ones() as usize;
         require!(
             found >= copies,
             "too-few-copies",
@@ -139,6 +138,17 @@ impl Commits {
             self.end
         );
         Ok(())
+    }
+
+    /// Those that have had all that is committed on their disks.
+    pub fn holders(&self, unadmitted: u8) -> u8 {
+        let all = self
+            .held
+            .iter()
+            .filter(|(node, _)| unadmitted & 1 << **node == 0)
+            .chain(self.wiped.iter().map(|(node, held)| (node, held)));
+        let holders = all.filter(|(_, held)| self.is_in(held, held.marks.durable));
+        holders.fold(0, |nodes, (node, _)| nodes | 1 << node)
     }
 
     /// All that is committed is in this log below `end`. Logs that agree on an offset's epoch agree up to it (Raft's

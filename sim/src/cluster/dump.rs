@@ -19,6 +19,10 @@ impl World<'_> {
             lines.push(format!(
                 "{id:?} life {life} on {folder:?}, vote {vote:?}, {registered:?}"
             ));
+            lines.push(format!(
+                "  {:?}",
+                self.monitor.voters.held.get(&(id.0 as usize))
+            ));
             for shard in &node.shards {
                 let (name, stage) = (
                     shard.config().shard_name(),

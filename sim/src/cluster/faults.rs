@@ -5,6 +5,7 @@ use seedlog_core::metadata::METADATA;
 
 use super::history::PLAIN;
 use super::links::Trouble;
+use super::node::Node;
 use super::plan::{Fault, Kind, Target};
 use super::world::{Event, World};
 use crate::choices::Choices;
@@ -85,7 +86,12 @@ impl World<'_> {
             .monitor
             .partitions()
             .all(|(_, state)| state.isr.iter().chain(&state.elr).any(|it| *it != id));
-        has_other_copies && self.nodes.iter().all(|it| it.id == id || it.has_served)
+        has_other_copies
+            && self
+                .monitor
+                .voters
+                .all(|it| self.nodes.len() >= 3 && it >> (self.nodes.len() - 3) == 7)
+            && self.nodes.iter().all(|it| it.id == id || it.has_served)
     }
 
     pub fn strike(&mut self, kind: Kind, index: usize, until_us: u64, mut draw: Choices) {
@@ -106,7 +112,10 @@ impl World<'_> {
             }
             Kind::Oracle => self.after(0, Event::Fork(draw.below(u64::MAX))),
             Kind::ClockJump => node.set_clock(draw.pick(&SKEWS_S), self.options.bug),
-            Kind::Stop => self.ask_to_stop(index, until_us),
+            Kind::Stop | Kind::HandOver => {
+                self.ask_to_stop(index, until_us, kind == Kind::HandOver)
+            }
+            Kind::Restore => self.restore(index, until_us),
             Kind::Reshard => {
                 let other = (node.wanted_shards + draw.below(2) as u16) % 3 + 1;
                 node.mistaken_shards = node.has_served.then_some(other);
@@ -117,6 +126,7 @@ impl World<'_> {
                 let node = &mut self.nodes[index];
                 (node.disk, node.has_served) = (SimDisk::default(), false);
                 node.wipes += 1;
+                (node.backup, node.is_restored) = (None, false);
                 node.mistaken_shards = None;
                 self.monitor.wiped(index, node.directory());
             }
@@ -144,6 +154,43 @@ impl World<'_> {
             Kind::FalseHint => self.hint(index, 80),
             _ => self.trouble_links(kind, index as u64, until_us, draw),
         }
+    }
+
+    /// A copy is put back only where all others have applied a later start: else nobody could tell.
+    fn restore(&mut self, index: usize, until_us: u64) {
+        let starts_of = |node: &Node, at: &Node| {
+            Some(
+                at.shards
+                    .last()?
+                    .image()?
+                    .brokers()
+                    .get(&node.id)?
+                    .incarnation,
+            )
+        };
+        let can_restore = |node: &Node| {
+            node.backup.as_ref().is_some_and(|(_, starts)| {
+                self.nodes
+                    .iter()
+                    .all(|it| it.id == node.id || starts_of(node, it) > Some(*starts))
+                    && self.can_spare(node.id.0 as usize)
+            })
+        };
+        if let Some(index) = self.nodes.iter().position(can_restore) {
+            self.findings
+                .tell("fault", format_args!("n{index} is restored"));
+            self.kill(index, until_us);
+            let node = &mut self.nodes[index];
+            (node.is_restored, node.has_served, node.mistaken_shards) = (true, false, None);
+            return self.monitor.wiped(index, node.directory());
+        }
+        let starts = starts_of(&self.nodes[index], &self.nodes[index]);
+        self.kill(index, until_us.min(self.now_us + 100_000));
+        let node = &mut self.nodes[index];
+        node.backup = node
+            .backup
+            .take()
+            .or(starts.map(|it| (node.disk.clone(), it)));
     }
 
     fn cut_power(&mut self, index: usize, until_us: u64, draw: &mut Choices) {

@@ -96,6 +96,8 @@ pub struct History {
     pub done: BTreeSet<PartitionId>,
     /// The minority that stays broken in this phase: a bit mask.
     pub frozen: u8,
+    /// Those for which UnregisterBroker was sent.
+    pub unregistered: BTreeSet<NodeId>,
     /// The assignment of each generation of the classic group.
     pub generations: BTreeMap<i32, Bytes>,
     /// Brokers whose disk has failed them.

@@ -18,6 +18,12 @@ impl World<'_> {
         if node.is_up() || node.down_until > self.now_us {
             return Ok(());
         }
+        // Each start raises the count by which a copy is told from its original.
+        if let Some((copy, _)) = node.backup.as_ref().filter(|_| node.is_restored) {
+            node.disk = copy.clone();
+            node.disk.heal();
+            self.monitor.wiped(index, node.directory());
+        }
         let (first, now) = (
             node.config(self.plan, self.options.bug),
             node.now(self.now_us),
@@ -75,7 +81,7 @@ impl World<'_> {
         node.shards.clear();
         node.threads.clear();
         node.busy_until.clear();
-        node.stopping_since = None;
+        (node.stopping_since, node.is_handing_over) = (None, false);
         node.life += 1;
         self.break_connections(index);
         self.hint(index, self.plan.hints_percent);
@@ -95,14 +101,24 @@ impl World<'_> {
         }
     }
 
-    pub fn ask_to_stop(&mut self, index: usize, until_us: u64) {
+    pub fn ask_to_stop(&mut self, index: usize, until_us: u64, hands_over: bool) {
         self.keep_down(index, until_us);
         let node = &mut self.nodes[index];
         if node.is_up() && node.stopping_since.is_none() {
+            node.is_handing_over = node.serves();
             node.stopping_since = Some(self.now_us);
-            for shard in 0..node.shards.len() {
-                self.deliver(self.nodes[index].place(shard), Input::Shutdown);
+            let quorum = node.place(node.shards.len() - 1);
+            match hands_over {
+                true => self.deliver(quorum, Input::HandOver),
+                false => self.shut_down(index),
             }
+        }
+    }
+
+    pub fn shut_down(&mut self, index: usize) {
+        self.nodes[index].is_handing_over = false;
+        for shard in 0..self.nodes[index].shards.len() {
+            self.deliver(self.nodes[index].place(shard), Input::Shutdown);
         }
     }
 
@@ -110,7 +126,7 @@ impl World<'_> {
     pub fn roll(&mut self) {
         if self.nodes.iter().all(|it| it.serves()) {
             if let Some(next) = self.rolling.pop() {
-                self.ask_to_stop(next, self.now_us);
+                self.ask_to_stop(next, self.now_us, true);
             }
         }
     }
@@ -134,6 +150,11 @@ impl World<'_> {
             Halt::Fatal(_) if node.shards[0].config().shards != node.wanted_shards => {
                 (true, "shards-refused", 10_000)
             }
+            Halt::Fatal(reason) if reason.ends_with("was unregistered") => (
+                self.history.unregistered.contains(&node.id),
+                "halted-unregistered",
+                200_000,
+            ),
             Halt::Fatal(reason) => {
                 let file = reason.split(": ").next().unwrap_or_default();
                 (

@@ -3,7 +3,7 @@
 //! - `plan.rs`, `shape.rs`, `shrink.rs`: a run as data, how a seed draws one, and how it is made small
 //! - `world.rs`, `node.rs`, `links.rs`: what there is; `turns.rs`, `lives.rs`, `calls.rs`: how it works
 //! - `faults.rs`, `ordeals.rs`: what goes wrong; `phases.rs`: what must come right again, and by when
-//! - `monitor.rs`, `commits.rs`, `audit.rs`: the white box; `clients/`, `history.rs`, `ndjson.rs`: the black box
+//! - `monitor.rs`, `commits.rs`, `voters.rs`, `audit.rs`: the white box; `clients/`, `history.rs`, `ndjson.rs`: the black box
 //! - `findings.rs`, `floors.rs`, `dump.rs`: what a run tells; `planted.rs`: the bugs that it must find
 
 mod audit;
@@ -27,6 +27,7 @@ pub mod planted;
 mod shape;
 mod shrink;
 mod turns;
+mod voters;
 mod world;
 
 pub use findings::Findings;

@@ -12,6 +12,7 @@ use super::commits::{Commits, Held, Marks};
 use super::findings::{require, Findings, Verdict};
 use super::node::{replicas_of, Place};
 use super::plan::Cue;
+use super::voters::Voters;
 
 static NO_IMAGE: Image = Image::NONE;
 
@@ -23,6 +24,7 @@ pub struct Monitor {
     pub cues: Vec<Cue>,
     /// When the newest image came.
     pub changed_us: u64,
+    pub voters: Voters,
     pub images: BTreeMap<i64, Image>,
     /// The offset of each shard's image, by node, life and shard.
     applied: BTreeMap<(usize, u64, usize), i64>,
@@ -108,6 +110,8 @@ impl Monitor {
 
     pub fn wiped(&mut self, node: usize, directory: Uuid) {
         self.directories[node] = directory;
+        self.votes.remove(&directory);
+        self.incarnations.remove(&NodeId(node as i32));
         self.unadmitted |= 1 << node;
         for commits in self.commits.values_mut() {
             commits.wiped.extend(commits.held.remove_entry(&node));
@@ -167,6 +171,7 @@ impl Monitor {
 
     fn hear_vote(&mut self, node: NodeId, status: &Status) -> Verdict {
         let now = (status.epoch, status.voted_for);
+        self.voters.ballots.insert((now.0, now.1 .0, node.0));
         let before = self
             .votes
             .insert(self.directories[node.0 as usize], now)
@@ -201,17 +206,30 @@ impl Monitor {
         if before < image.offset() {
             verdict = self.look_at_image(image, findings);
         }
+        let old = self.voters.of(place.node);
+        if let Some(set) = shard.voters() {
+            let is_change =
+                self.voters
+                    .look(place.node, set, self.commits.entry(METADATA).or_default());
+            self.cues
+                .extend((is_change == Ok(true)).then_some(Cue::ChangesVoters));
+            verdict = verdict.and(is_change.map(drop));
+        }
+        let new = self.voters.of(place.node);
         for replica in replicas_of(shard).filter(|_| shard.has_recovered()) {
             let (id, marks) = (replica.log().id(), Marks::of(replica, place.life));
             let held = self.commits.entry(id).or_default().held.get(&place.node);
             if held.is_some_and(|it| it.marks == marks) {
                 continue;
             }
-            // A commit of this turn may have come under any image of this turn.
+            // A commit of this turn may have come under any image, or either set of voters, of this turn.
             let images = self.images.range(before..=image.offset());
             let copies = match id {
-                METADATA => self.directories.len() / 2 + 1,
-                _ => images.map(|(_, it)| min_isr(it, id)).min().unwrap_or(0),
+                METADATA => ((old & new).count_ones() as usize / 2 + 1, old | new),
+                _ => (
+                    images.map(|(_, it)| min_isr(it, id)).min().unwrap_or(0),
+                    u8::MAX,
+                ),
             };
             let found = self.look_at_replica(place, replica, copies, findings);
             let found =
@@ -239,7 +257,10 @@ impl Monitor {
             self.changed_us = findings.now_us;
             self.tell_changes(image, findings);
             for (node, broker) in image.brokers() {
-                if broker.directory == self.directories[node.0 as usize] {
+                let process = image.members().get(node).map(|it| &it.incarnation);
+                if broker.directory == self.directories[node.0 as usize]
+                    && process == self.incarnations.get(node)
+                {
                     self.unadmitted &= !(1 << node.0);
                 }
             }
@@ -282,7 +303,7 @@ impl Monitor {
         &mut self,
         place: Place,
         replica: &Replica,
-        copies: usize,
+        copies: (usize, u8),
         findings: &mut Findings,
     ) -> Verdict {
         let (id, node, marks) = (
@@ -320,6 +341,10 @@ impl Monitor {
         if let Some(epoch) = marks.leads.filter(|_| !is_same_role) {
             self.cues.push(leads);
             findings.count(elected);
+            commits.elected_us = findings.now_us;
+            if id == METADATA {
+                verdict = verdict.and(self.voters.have_elected(node, epoch));
+            }
             verdict = commits.elect(epoch, (node, place.life)).and(verdict);
         }
         if marks.watermark > commits.end {
@@ -350,12 +375,7 @@ impl Monitor {
             .into_iter()
             .flat_map(|it| it.isr.iter().chain(&it.elr));
         // Until a wiped broker has registered, the metadata speaks of the folder that it had.
-        let is_meant = |node: &&NodeId| {
-            image
-                .brokers()
-                .get(node)
-                .is_none_or(|it| it.directory == self.directories[node.0 as usize])
-        };
+        let is_meant = |node: &&NodeId| self.unadmitted & 1 << node.0 == 0;
         let joins = self.joining.get(&id).filter(|it| self.may_be_granted(it));
         let eligible = members
             .chain(joins.map(|it| &it.node))

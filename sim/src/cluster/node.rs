@@ -49,6 +49,9 @@ pub struct Node {
     pub clock: Clock,
     pub disk: SimDisk,
     pub wipes: u8,
+    /// An older copy of its folder, with the count of starts in it; and whether it was put back and has not served since.
+    pub backup: Option<(SimDisk, i32)>,
+    pub is_restored: bool,
     /// A process has served clients from this folder.
     pub has_served: bool,
     pub wanted_shards: u16,
@@ -60,6 +63,8 @@ pub struct Node {
     pub threads: Vec<Thread>,
     /// When the process was asked to stop.
     pub stopping_since: Option<u64>,
+    /// It still takes clients.
+    pub is_handing_over: bool,
     /// When the last operation on each file ends.
     pub busy_until: BTreeMap<u64, u64>,
     pub down_until: u64,
@@ -133,10 +138,17 @@ impl Node {
         let journals = self.disk.list("journal");
         Config {
             node: self.id,
-            voters: (0..plan.brokers as i32).map(NodeId).collect(),
+            // An empty folder that names itself alone founds another cluster.
+            voters: (if self.wipes > 0 {
+                0
+            } else {
+                plan.observers as i32
+            }..plan.brokers as i32)
+                .map(NodeId)
+                .collect(),
             peer_address: String::new(),
             rack: None,
-            is_broker: true,
+            is_broker: (self.id.0 as u64) < plan.holders(),
             cluster_id: Uuid([1; 16]),
             directory_id: self.directory(),
             shard: ShardId(0),

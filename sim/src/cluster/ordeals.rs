@@ -5,6 +5,7 @@ use seedlog_core::metadata::METADATA;
 use super::findings::{readable, Verdict};
 use super::links::Trouble;
 use super::plan::{Kind, Plan};
+use super::voters::are_most;
 use super::world::{Event, World};
 use crate::choices::Choices;
 
@@ -55,6 +56,29 @@ impl World<'_> {
                 self.strike(kind, node, NEVER_US, draw);
             }
         }
+    }
+
+    /// It is still a minority of the voters. Where a controller among it has a majority over its one link, those are
+    /// the core, and the others the minority.
+    pub fn is_minority_frozen(&mut self) -> bool {
+        let controller = self.monitor.last_leader(METADATA).unwrap_or(0);
+        let bridges = self
+            .links
+            .troubles
+            .iter()
+            .filter(|it| it.kind == Kind::Cut && it.until_us == NEVER_US);
+        let own = bridges.clone().find(|it| {
+            it.near == 1 << controller && are_most(!it.far, self.monitor.voters.of(controller))
+        });
+        if let Some(frozen) = own
+            .map(|it| it.far)
+            .or(bridges.map(|it| it.near).reduce(|all, it| all | it))
+        {
+            self.history.frozen = frozen;
+        }
+        self.monitor
+            .voters
+            .all(|it| are_most(!self.history.frozen, it))
     }
 
     /// Whatever still lasts ends now.

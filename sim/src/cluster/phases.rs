@@ -44,6 +44,9 @@ impl World<'_> {
         self.events = 0;
         self.after(LOOK_EVERY_US, Event::Look);
         self.stops_end()?;
+        if self.history.phase == Phase::Minority && !self.is_minority_frozen() {
+            return self.begin(Phase::Healed);
+        }
         let (phase, spent_us) = (
             self.history.phase,
             self.now_us - self.history.phase_since_us,
@@ -217,6 +220,13 @@ impl World<'_> {
         for node in &self.nodes {
             require!(node.serves(), "not-ready", "{:?}", node.id);
         }
+        let sets = &self.monitor.voters;
+        require!(
+            sets.all(|it| it == sets.newest()),
+            "not-level",
+            "{:?}",
+            sets.held
+        );
         let voters: Vec<NodeId> = self.nodes.iter().map(|it| it.id).collect();
         self.are_level(METADATA, &voters)?;
         for (id, state) in self.monitor.partitions() {

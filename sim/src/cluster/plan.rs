@@ -41,6 +41,8 @@ named! {
         /// All brokers lose power at once.
         Blackout = "blackout",
         Stop = "stop",
+        /// A controlled shutdown.
+        HandOver = "hand-over",
         /// All brokers stop and start from this one on, each when all serve.
         RollingRestart = "rolling-restart",
         /// A copy of the world has a blackout, and must come right; this one goes on.
@@ -51,6 +53,8 @@ named! {
         Reshard = "reshard",
         /// It comes back with an empty folder, if the cluster can afford that.
         Wipe = "wipe",
+        /// It crashes, and its folder is copied; or put back from such a copy, if the cluster can afford and tell that.
+        Restore = "restore",
         Pause = "pause",
         /// One of its shards alone takes no turn.
         PauseShard = "pause-shard",
@@ -97,6 +101,7 @@ named! {
         AltersIsr = "next-alter-isr",
         Forwards = "next-forwarder",
         Starts = "next-start",
+        ChangesVoters = "next-voter-change",
     }
 }
 
@@ -161,8 +166,14 @@ macro_rules! header {
 header! {
     /// The key of all draws.
     seed = 0, 0..=u64::MAX;
-    /// Brokers, all of them voters.
+    /// Nodes.
     brokers = 3, 1..=7;
+    /// The first so many are not among the founders.
+    observers = 0, 0..=6;
+    /// The last so many hold no replicas.
+    controllers = 0, 0..=4;
+    /// An operator changes the voters, and unregisters brokers.
+    operator = 0, 0..=1;
     /// Shards of a broker at most.
     shards = 1, 1..=3;
     /// The largest size of a journal.
@@ -227,6 +238,18 @@ impl Plan {
         self.faults.len()
     }
 
+    /// How many nodes hold replicas: the first ones.
+    pub(super) fn holders(&self) -> u64 {
+        self.brokers - self.controllers
+    }
+
+    /// Folders are lost in it. The last three nodes then stay voters: fewer could not spare one.
+    pub(super) fn loses_folders(&self) -> bool {
+        self.faults
+            .iter()
+            .any(|it| matches!(it.kind, Kind::Wipe | Kind::Restore))
+    }
+
     fn take_line(&mut self, line: &str) -> Option<()> {
         let words: Vec<&str> = line.split('#').next()?.split_whitespace().collect();
         match words[..] {
@@ -254,6 +277,9 @@ impl FromStr for Plan {
             let wrong = || format!("line {} is no setting and no fault: {line}", index + 1);
             plan.take_line(line).ok_or_else(wrong)?;
         }
-        Ok(plan)
+        match plan.observers.max(plan.controllers) < plan.brokers {
+            true => Ok(plan),
+            false => Err("no founder, or no broker".into()),
+        }
     }
 }

@@ -19,7 +19,10 @@ impl Plan {
             ballast_bytes: draw.pick(&[0, 0, 0, 1_500]),
             chaos_ms: draw.between(6, 24) * 1_000,
             dead: draw.pick(&[0, 0, brokers / 2]),
-            frozen: draw.below(5),
+            frozen: draw.below(8),
+            observers: draw.pick(&[0, 0, 1]) * draw.below(brokers),
+            controllers: draw.below(2) * draw.below(brokers.max(3) - 2),
+            operator: draw.pick(&[0, 0, 1]),
             pipeliners: draw.pick(&[0, 1, 2]),
             members: draw.pick(&[0, 0, 3]),
             classic_members: draw.pick(&[0, 0, 0, 2]),
@@ -35,9 +38,9 @@ impl Plan {
         let mut kinds = vec![draw.pick(&[Kind::Crash, Kind::PowerLoss, Kind::Isolate])];
         kinds.extend((0..draw.between(1, 9)).map(|_| draw.pick(Kind::ALL)));
         // Where one copy may be the only one, no folder can be spared.
-        kinds.retain(|kind| *kind != Kind::Wipe);
+        kinds.retain(|kind| !matches!(kind, Kind::Wipe | Kind::Restore));
         if plan.least_copies > 1 && draw.chance(1, 2) {
-            kinds.push(Kind::Wipe);
+            kinds.extend(draw.pick(&[&[Kind::Wipe][..], &[Kind::Restore; 2]]));
         }
         let mut at_ms = draw.pick(&[0, 1_000, 2_000, 2_000]);
         let motif = draw.pick(&[
@@ -50,6 +53,7 @@ impl Plan {
             Some(long_tail),
             Some(round_trip),
             Some(late_proposal),
+            Some(zombie),
         ]);
         while at_ms < plan.chaos_ms {
             if let Some(motif) = motif.filter(|_| at_ms > 0 && draw.chance(3, 4)) {
@@ -170,6 +174,16 @@ fn late_proposal(draw: &mut Choices, brokers: usize) -> Vec<Step> {
             Target::Next(Cue::Commits),
             draw.between(20, 1_500),
         ),
+    ]
+}
+
+/// A leader is replaced, and does not hear of it for longer than its lease.
+fn zombie(draw: &mut Choices, _: usize) -> Vec<Step> {
+    let cut = draw.pick(&[Kind::HoldMetadata, Kind::Isolate, Kind::Deafen]);
+    vec![
+        (0, cut, Target::Leader, 6_000),
+        (0, Kind::FalseHint, Target::Same, 0),
+        (5_000, Kind::Pause, Target::Same, 200),
     ]
 }
 

@@ -198,6 +198,16 @@ impl World<'_> {
         let datagram = Datagram::read(&mut Reader::new(bytes, 0, Form::Flexible));
         let datagram = datagram.map_err(|bad| ("datagram", bad.0.to_string()))?;
         let node = &self.nodes[datagram.to.node.0 as usize];
+        // A restored folder that hears only nodes which lag cannot tell what it is: that is beyond the contract.
+        if let (true, Some((_, starts)), PeerMessage::Status(status)) =
+            (node.is_restored, &node.backup, &datagram.message)
+        {
+            if status.receiver.starts <= *starts && status.receiver.directory == node.directory()
+                || status.receiver.incarnation == 0
+            {
+                return Ok(());
+            }
+        }
         let quorum = node.shards.first().map(|it| it.config().quorum());
         if let Some(shard) = quorum.and_then(|it| datagram.receiver(it)) {
             let stale = self.monitor.is_past(datagram.to) || self.monitor.is_past(datagram.from);
@@ -216,7 +226,10 @@ impl World<'_> {
         let node = &mut self.nodes[place.node];
         let has_failed = !node.threads[place.shard].failed.is_empty();
         match note {
-            Note::Ready => node.has_served |= node.serves(),
+            Note::Ready if node.serves() => (node.has_served, node.is_restored) = (true, false),
+            Note::Restored if node.is_restored => self.findings.count("restored"),
+            Note::Stalled(Some(_)) => self.findings.count("stalled"),
+            Note::HandedOver => self.shut_down(place.node),
             Note::Compacted => self.findings.count("compacted"),
             Note::Carried => self.findings.count("carried"),
             Note::DuplicateSequence => self.findings.count("duplicate-sequence"),
@@ -229,6 +242,7 @@ impl World<'_> {
             | Note::CannotReplicate { .. }
             | Note::FaultyRange { .. }
             | Note::LossyRestart
+            | Note::Restored
             | Note::Quarantined { .. } => {
                 return self.inside(Err(("alarm", format!("{place:?}: {note:?}"))))
             }

@@ -66,10 +66,10 @@ impl Admin {
             configs.push(NewConfig::new("max.compaction.lag.ms", "1000"));
         }
         let copies = match name == PLAIN || scene.draw.chance(1, 2) {
-            true => scene.draw.pick(&[-1, scene.plan.brokers.min(3) as i16]),
+            true => scene.draw.pick(&[-1, scene.plan.holders().min(3) as i16]),
             false => scene.draw.between(
-                scene.plan.least_copies.min(scene.plan.brokers),
-                scene.plan.brokers.min(5),
+                scene.plan.least_copies.min(scene.plan.holders()),
+                scene.plan.holders().min(5),
             ) as i16,
         };
         let topic = NewTopic {
@@ -224,6 +224,13 @@ impl Script for Admin {
             }
             other => return Err(unasked(other)),
         };
+        // Not all brokers are registered yet, or still.
+        if error == ErrorCode::InvalidReplicationFactor
+            && (scene.plan.observers > 0 || !scene.history.unregistered.is_empty())
+        {
+            self.maybe.remove(&self.calls);
+            return Ok(false);
+        }
         scene.allows(counter, error, &[&[refusal, ErrorCode::RequestTimedOut]])?;
         if error == ErrorCode::None || error == refusal {
             self.maybe.remove(&self.calls);

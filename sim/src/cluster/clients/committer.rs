@@ -76,7 +76,7 @@ impl Script for Committer {
         };
         self.asked = node;
         if !self.is_read || self.read_in != phase || scene.draw.chance(1, 4) {
-            self.must_be_current = scene.is_last_leader(scene.home_of(&group_id), node);
+            self.must_be_current = scene.must_be_current(scene.home_of(&group_id), node);
             let topics = Some(vec![TopicIndexes {
                 topic,
                 partitions: vec![0],

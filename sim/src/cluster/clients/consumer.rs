@@ -109,7 +109,7 @@ impl Script for Consumer {
             .filter(|_| is_chaos || self.phase == Phase::Reading)?;
         let (id, index) = (route.id, route.id.index as i32);
         self.route = route.clone();
-        (self.least_start, self.least_end) = match scene.is_last_leader(id, route.leader) {
+        (self.least_start, self.least_end) = match scene.must_be_current(id, route.leader) {
             true => (
                 scene.history.log(id).start_acked,
                 scene.history.log(id).end(),

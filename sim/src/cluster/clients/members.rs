@@ -114,7 +114,7 @@ impl Script for Members {
             return Some(scene.find_coordinator(GROUP));
         };
         (self.asked, self.asked_us) = (node, scene.findings.now_us);
-        self.is_current = scene.is_last_leader(scene.home_of(GROUP), node);
+        self.is_current = scene.must_be_current(scene.home_of(GROUP), node);
         self.turn = scene.draw.below(self.all.len() as u64) as usize;
         let member = &mut self.all[self.turn];
         member.abstains = phase == Phase::Chaos && member.abstains != scene.draw.chance(1, 4);

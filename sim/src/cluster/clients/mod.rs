@@ -5,6 +5,7 @@ mod classic;
 mod committer;
 mod consumer;
 mod members;
+mod operator;
 mod pipeliner;
 mod producer;
 mod scene;
@@ -55,6 +56,9 @@ impl Client {
         }
         for _ in 0..plan.classic_members {
             scripts.push((Box::new(classic::Member::default()), 2));
+        }
+        if plan.operator > 0 {
+            scripts.push((Box::new(operator::Operator::default()), 1));
         }
         if plan.members > 0 {
             scripts.push((Box::new(members::Members::new(plan.members)), 1));

@@ -15,6 +15,9 @@ use crate::cluster::monitor::Monitor;
 use crate::cluster::node::OFFSETS_PARTITIONS;
 use crate::cluster::plan::Plan;
 
+/// Two sessions on the slowest clock: a former controller grants leases while its own lasts.
+const LEASE_US: u64 = 3_070_000;
+
 /// What a broker says that does not lead a partition, or does not know it yet or any more.
 pub const ELSEWHERE: &[ErrorCode] = &[
     ErrorCode::NotLeaderOrFollower,
@@ -113,8 +116,8 @@ pub struct Scene<'a> {
 impl Scene<'_> {
     pub fn any_node(&mut self) -> NodeId {
         let frozen = self.history.frozen;
-        let sound = (0..self.plan.brokers as i32).filter(|it| frozen & 1 << it == 0);
-        NodeId(self.any_of(sound).expect("most are sound"))
+        let sound = (0..self.plan.holders() as i32).filter(|it| frozen & 1 << it == 0);
+        NodeId(self.any_of(sound).unwrap_or(0))
     }
 
     pub fn find_coordinator(&mut self, group: &str) -> Call {
@@ -154,7 +157,17 @@ impl Scene<'_> {
         self.any_of(due.into_iter())
     }
 
-    /// No other broker has led in a later epoch. There is no read lease, so only then must an answer be up to date.
+    /// What this broker answers must be up to date: it is the last leader, or the lease of any other is over.
+    pub fn must_be_current(&self, id: PartitionId, node: NodeId) -> bool {
+        let is_long_ago = self
+            .monitor
+            .commits
+            .get(&id)
+            .is_some_and(|it| it.elected_us + LEASE_US < self.findings.now_us);
+        is_long_ago || self.is_last_leader(id, node)
+    }
+
+    /// No other broker has led in a later epoch.
     pub fn is_last_leader(&self, id: PartitionId, node: NodeId) -> bool {
         self.monitor.last_leader(id) == Some(node.0 as usize)
     }
