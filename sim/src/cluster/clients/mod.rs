@@ -6,6 +6,7 @@ mod committer;
 mod consumer;
 mod members;
 mod mover;
+mod operator;
 mod pipeliner;
 mod producer;
 mod scene;
@@ -56,6 +57,9 @@ impl Client {
         }
         for _ in 0..plan.classic_members {
             scripts.push((Box::new(classic::Member::default()), 2));
+        }
+        if plan.operator > 0 {
+            scripts.push((Box::new(operator::Operator::default()), 1));
         }
         if plan.members > 0 {
             scripts.push((Box::new(members::Members::new(plan.members)), 1));
