@@ -14,6 +14,8 @@ pub fn level(note: &Note) -> Level {
         | Note::Compacted
         | Note::Retained { .. }
         | Note::Resharding
+        | Note::Scrubbed { .. }
+        | Note::Repaired { .. }
         | Note::Controller { .. }
         | Note::TornTail { .. }
         | Note::DiskFullOver => Level::INFO,
@@ -26,6 +28,7 @@ pub fn level(note: &Note) -> Level {
         | Note::ProducersForgotten => Level::WARN,
         Note::CannotWrite { .. }
         | Note::CannotLoad { .. }
+        | Note::CannotRepair { .. }
         | Note::CannotReplicate { .. }
         | Note::FaultyRange { .. }
         | Note::DiskFull => Level::ERROR,
@@ -41,6 +44,7 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         | Note::SegmentRolled
         | Note::Carried
         | Note::Compacted
+        | Note::Scrubbed { .. }
         | Note::Retained { .. } => return None,
         Note::LossyRestart => format!(
             "{me}: not stopped cleanly, and a topic had opted out of syncing \
@@ -89,6 +93,11 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         Note::FaultyRange { file } => {
             format!("{file}: a part cannot be read or is damaged; reads of it are answered KAFKA_STORAGE_ERROR")
         }
+        Note::Repaired { file } => format!("{file}: it is repaired from other brokers, into a new file"),
+        Note::CannotRepair { dir, why } => format!(
+            "{dir}: it is damaged, and is not repaired yet: {why}. It is tried again. Start its other brokers, and \
+             wipe none of them: see \"Damage\" in docs/cluster.md"
+        ),
         Note::DiskFull => format!("{me}: the disk is full: writes are refused"),
         Note::DiskFullOver => format!("{me}: there is space again: writes are accepted"),
     };

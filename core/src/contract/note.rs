@@ -71,6 +71,23 @@ pub enum Note {
         /// File.
         file: String,
     },
+    /// The scrubber has verified batches.
+    Scrubbed {
+        /// Their bytes.
+        bytes: u64,
+    },
+    /// A faulty segment was replaced, with the help of peers.
+    Repaired {
+        /// Its former file.
+        file: String,
+    },
+    /// A repair has failed, and changed nothing; it is tried again, and told once.
+    CannotRepair {
+        /// The partition's folder.
+        dir: String,
+        /// Why, for people.
+        why: String,
+    },
     /// There are so many segments that none are begun any more until some are removed: they grow beyond
     /// `segment.bytes` and `segment.ms`, so that the list of them stays within `max.segments`.
     SegmentsGrow,

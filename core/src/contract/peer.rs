@@ -103,6 +103,8 @@ schema! {
         node: NodeId;
         /// Its process that has caught up; 0 if it is to leave.
         incarnation: u64;
+        /// Who of the ISR is to lead afterwards; -1 if the controller chooses.
+        successor: NodeId = NodeId(-1), tag(0);
     }
 
     /// From a follower's shard to a leader's: what has changed since the last one of this session.
@@ -141,6 +143,10 @@ schema! {
         start: i64;
         /// Its durable end.
         end: i64;
+        /// It has a faulty range or a full disk: another replica had better lead.
+        is_unfit: bool, tag(0);
+        /// It has compacted up to here.
+        cleaned_to: i64, tag(1);
     }
 
     /// From a leader's shard to a follower's.
@@ -180,6 +186,29 @@ schema! {
         start: i64;
         /// Its high watermark.
         offset: i64;
+        /// All replicas have compacted up to here.
+        cleaned_by_all: i64, tag(0);
+    }
+
+    /// A replica cannot read its own batches, and asks another for them.
+    #[derive(Copy)]
+    pub struct CopyWanted {
+        /// The partition.
+        id: PartitionId { topic: Uuid; index: u32; }
+        /// From here on.
+        offset: i64;
+    }
+
+    /// What that one has.
+    pub struct Copied {
+        /// What this answers.
+        asked: CopyWanted;
+        /// Its log start.
+        start: i64;
+        /// Its high watermark.
+        high_watermark: i64;
+        /// Its next batches, none left out, in pieces of any size. Empty if it lacks the first or cannot read it.
+        batches: Vec<Bytes>;
     }
 }
 
@@ -219,6 +248,8 @@ messages! {
     AlterIsr(AlterIsr) = 5;
     Pull(Pull) = 6;
     Pulled(Pulled) = 7;
+    CopyWanted(CopyWanted) = 10;
+    Copied(Copied) = 11;
 }
 
 /// One message between two shards. They may be of one broker: the driver then hands it over itself.

@@ -30,6 +30,7 @@ impl<L: Ledger> Following<L> {
     /// [`Following::step`] has something to do.
     pub fn is_behind(&self, replica: &Replica) -> bool {
         self.read.is_none()
+            && !replica.log().is_in_doubt_from(self.loading.fold().end())
             && self.loading.fold().end().max(replica.log().start()) < replica.log().stable_end()
     }
 

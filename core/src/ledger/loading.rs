@@ -221,7 +221,9 @@ impl<L: Ledger> Loading<L> {
             }
             _ => {}
         }
-        self.failures += 1;
+        replica.log_mut().suspect(read.range(usize::MAX));
+        // The fold of what is committed waits for the repair, however long that takes.
+        self.failures += u8::from(!self.keeps_news);
         match result {
             _ if self.failures < TRIES => Ok(()),
             Ok(_) => Err(format!(

@@ -8,10 +8,13 @@
 //! Ages count from when records were appended. Kafka goes by their timestamps (`LogCleanerManager.java`), with which a
 //! producer's clock can have records compacted before `min.compaction.lag.ms`, or never.
 
+use bytes::{Bytes, BytesMut};
+
 use super::frame::seal;
-use super::rows::{Owner, Row};
+use super::rows::{Owner, Row, ROW_LEN};
 use super::{Log, Segment, SegmentName};
-use crate::batch::BatchHeader;
+use crate::batch::{header_alone, BatchHeader};
+use crate::disk::{DiskRequest, Path};
 
 /// What compaction asks for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,6 +53,7 @@ impl Log {
         let deadline_ms = |segments: &[Segment]| {
             let horizons = segments
                 .iter()
+                .filter(|it| it.end <= self.cleaned_by_all())
                 .map(|it| it.horizon_ms)
                 .filter(|it| *it >= 0 && !self.knobs.has(531))
                 .map(|it| it.saturating_add(self.horizon_delay_ms));
@@ -125,12 +129,58 @@ impl Log {
         self.producers.last_is(head) && !self.knobs.has(52)
     }
 
+    /// Add batches to a segment that is to replace others. Returns what is to be written; `None` if one is no batch.
+    pub(crate) fn add_rewritten(
+        &self,
+        segment: &mut Segment,
+        batches: Vec<Bytes>,
+        rows_per_page: u64,
+    ) -> Option<Vec<DiskRequest>> {
+        let (name, at, row) = (segment.name(), segment.size, segment.row_count);
+        let mut rows = BytesMut::new();
+        for batch in &batches {
+            self.add_compacted(
+                segment,
+                &header_alone(batch).ok()?,
+                &mut rows,
+                rows_per_page,
+            );
+        }
+        let write = |file, offset, pieces| DiskRequest::Write {
+            file,
+            offset,
+            pieces,
+            sync: false,
+        };
+        Some(match batches.is_empty() {
+            true => Vec::new(),
+            false => vec![
+                write(self.segment_path(name), at, batches),
+                write(
+                    self.rows_path(name),
+                    row * ROW_LEN as u64,
+                    vec![rows.freeze()],
+                ),
+            ],
+        })
+    }
+
+    /// What makes such a segment durable, once its writes are done.
+    pub(crate) fn sync_rewritten(&self, name: SegmentName) -> DiskRequest {
+        let files = [self.segment_path(name), self.rows_path(name)].into_iter();
+        let files = files
+            .filter(|it| !(self.knobs.has(535) && it.ends_with(".log")))
+            .collect();
+        let dirs = Vec::from_iter((!self.knobs.has(536)).then(|| Path::from(self.dir())));
+        DiskRequest::SyncMany { files, dirs }
+    }
+
     /// Add a batch to a compacted segment, and its row to these bytes.
     pub(crate) fn add_compacted(
         &self,
         segment: &mut Segment,
         head: &BatchHeader,
-        rows: &mut bytes::BytesMut,
+        rows: &mut BytesMut,
         rows_per_page: u64,
     ) {
         let row = Row {
@@ -198,6 +248,27 @@ impl Log {
     /// How often compaction has replaced segments since the broker started.
     pub fn swaps(&self) -> u64 {
         self.swaps
+    }
+
+    /// Every replica has compacted up to here, and only tombstones below go. Else a replica that repairs its log from
+    /// another, or catches up with it, could be left with a value and without the tombstone that has deleted it.
+    pub fn cleaned_by_all(&self) -> i64 {
+        self.cleaned_by_all
+            .filter(|_| !self.knobs.has(692))
+            .unwrap_or(i64::MAX)
+    }
+
+    /// They have up to this offset at least; `None` if there is no other.
+    pub(crate) fn note_cleaned_by_all(&mut self, offset: Option<i64>) {
+        self.cleaned_by_all = offset.and(offset.max(self.cleaned_by_all));
+    }
+
+    /// [`Log::cleaned_to`] as other replicas are told: nothing while a crash or a repair could take it back.
+    pub(crate) fn surely_cleaned_to(&self) -> i64 {
+        match self.has_unproved_swap() || !self.faulty.is_empty() {
+            true => 0,
+            false => self.cleaned_to,
+        }
     }
 
     /// Below this offset no record has the key of a later one that is below it too.

@@ -13,11 +13,13 @@
 //! - `journaled.rs`, `manifest.rs` what it tells the journal and the checkpoint log; `replay.rs` the way back
 //! - `truncate.rs` what is cut off its end; `retain.rs` what goes at its start; `compaction.rs` what goes by key
 //! - `segment.rs`, `write_behind.rs`, `job.rs` segments; `strays.rs`, `look.rs` files that nobody lists
+//! - `walk.rs` segments are verified; `damage.rs` what is suspected, and repaired
 //! - `journal.rs`, `frame.rs`, `checkpoint.rs`, `rows.rs` the formats; `recovery.rs`, `pieces.rs` a journal's whole blocks
 
 mod append;
 pub mod checkpoint;
 mod compaction;
+mod damage;
 mod epochs;
 pub mod frame;
 mod job;
@@ -38,6 +40,7 @@ mod state;
 mod strays;
 
 mod truncate;
+mod walk;
 mod write_behind;
 mod youngest;
 
@@ -55,6 +58,7 @@ pub use retain::{Ages, Retention};
 pub use segment::{IndexEntry, OffsetRange, Page, Segment, SegmentName};
 pub use strays::{Looked, SET_ASIDE};
 pub use truncate::Committed;
+pub use walk::{Found, Walk};
 
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
@@ -145,6 +149,8 @@ pub struct Log {
     roll_at: i64,
     /// What could not be read when it was last tried, in order.
     faulty: Vec<OffsetRange>,
+    /// See [`Log::suspect`].
+    suspected: Option<OffsetRange>,
     /// A write-behind in progress.
     job: Option<Job>,
     /// The last segment as it was when that began.
@@ -175,6 +181,8 @@ pub struct Log {
     horizon_delay_ms: i64,
     /// See [`Log::cleaned_to`].
     cleaned_to: i64,
+    /// See [`Log::cleaned_by_all`]; `None` if there is no other replica.
+    cleaned_by_all: Option<i64>,
     /// Below this offset batches may count as held without being durable: their topic has opted out of syncing.
     opted_out_below: i64,
     /// Dropped segments whose files may still be there: manifests name them until the

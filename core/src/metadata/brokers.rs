@@ -120,6 +120,7 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
         node,
         incarnation,
         partition_epoch,
+        successor,
     } = change;
     let before = image.partition(id).filter(|it| {
         (it.leader, it.partition_epoch) == (leader, partition_epoch) || turn.has_bug(609)
@@ -138,6 +139,9 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
         if state.replicas.first() == Some(&node) {
             state.leader = node;
         }
+    }
+    if state.isr.contains(&successor) {
+        state.leader = successor;
     }
     if state.isr.len() >= min_isr && !turn.has_bug(610) {
         state.elr.clear();

@@ -108,12 +108,15 @@ impl Replica {
         if !leadership.only && leadership.epoch != self.leader_epoch() {
             self.log.lead_shared();
         }
+        self.log
+            .note_cleaned_by_all((!leadership.only).then_some(0));
         self.role = std::mem::take(&mut self.role).lead(leadership, self.log.end());
         self.commit()
     }
 
     /// Another broker leads in `epoch`.
     pub(crate) fn follow(&mut self, epoch: i32) {
+        self.log.note_cleaned_by_all(Some(0));
         self.role = std::mem::take(&mut self.role).follow(epoch);
     }
 

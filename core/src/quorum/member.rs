@@ -114,6 +114,8 @@ impl Member {
             | PeerMessage::Request(_)
             | PeerMessage::Response(_)
             | PeerMessage::AlterIsr(_)
+            | PeerMessage::CopyWanted(_)
+            | PeerMessage::Copied(_)
             | PeerMessage::Pull(_)
             | PeerMessage::Pulled(_) => {}
         }

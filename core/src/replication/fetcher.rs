@@ -155,6 +155,10 @@ impl Fetcher {
                     .filter(|it| (it.leader, it.epoch) == (*leader, epoch))
                 {
                     row.start = told.start;
+                    learned.extend(
+                        (told.cleaned_by_all > 0)
+                            .then_some((told.id, Learned::CleanedByAll(told.cleaned_by_all))),
+                    );
                     learned.push((
                         told.id,
                         Learned::Heard(leader.node, Watermark { epoch, offset }),
@@ -283,6 +287,8 @@ impl Fetcher {
                     id,
                     start: log.start(),
                     end: if counts { durable } else { 0 },
+                    is_unfit: storage.is_unfit(id),
+                    cleaned_to: log.surely_cleaned_to(),
                 };
                 let asks = to_ask.contains(&id);
                 pull.positions

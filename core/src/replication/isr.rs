@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::fitness;
 use super::server::Server;
 use crate::contract::peer::*;
 use crate::contract::PartitionResult;
@@ -123,7 +124,13 @@ impl InSync {
         };
         let (log, me) = (replica.log(), turn.config.node);
         let start = log.start();
-        let own = |end| Progress { id, start, end };
+        let own = |end| Progress {
+            id,
+            start,
+            end,
+            is_unfit: storage.is_unfit(id),
+            cleaned_to: 0,
+        };
         let progress = |node| match node == me {
             true => Some(own(log.counted_end())),
             false => server.progress(turn, storage, node, id),
@@ -137,8 +144,7 @@ impl InSync {
             })
         };
         watch.deletes.retain(|&(ask, start)| {
-            let waits =
-                replica.is_under_min_isr() || lacks(Progress { id, start, end: 0 }).is_some();
+            let waits = replica.is_under_min_isr() || lacks(Progress { start, ..own(0) }).is_some();
             self.answers
                 .extend((!waits).then(|| (ask, deleted(id, Ok(start)))));
             waits
@@ -169,7 +175,9 @@ impl InSync {
                 partition_epoch: state.partition_epoch,
                 node,
                 incarnation,
+                successor: NodeId::NONE,
             });
+            watch.proposal = fitness::amend(turn, id, watch.proposal, progress);
             self.to_send.extend(watch.proposal);
         }
         self.keep(turn, id, watch);
@@ -224,6 +232,8 @@ fn caught_up(
     let mut outside = state.replicas.iter().filter(|it| !state.isr.contains(it));
     outside.find_map(|node| {
         progress(*node).filter(|it| it.end >= needed && it.start >= replica.log().start())?;
+        progress(*node)
+            .filter(|it| !it.is_unfit || fitness::needs_unfit(turn, it.id, state.isr.len()))?;
         Some((*node, turn.image.unfenced(*node)?.incarnation))
     })
 }

@@ -9,17 +9,21 @@
 //!
 //! - `fetcher.rs` a follower's sessions; `storage/continuing.rs` takes the answers into its logs
 //! - `server.rs` a leader's sessions, `position.rs` how a follower's log stands to its own; `isr.rs` who is in sync
+//! - `copies.rs` batches for repairs; `fitness.rs` who had better not lead
 
+mod copies;
 mod fetcher;
+mod fitness;
 mod isr;
 mod position;
 mod server;
 
+use copies::{Borrower, Lender};
 use fetcher::Fetcher;
 use isr::InSync;
 use server::Server;
 
-use crate::contract::peer::{Address, Datagram, PeerMessage};
+use crate::contract::peer::{Address, Copied, Datagram, PeerMessage};
 use crate::contract::PartitionResult;
 use crate::disk::DiskResult;
 use crate::ids::{OpId, PartitionId};
@@ -47,6 +51,8 @@ pub(crate) struct Replication {
     fetcher: Fetcher,
     server: Server,
     in_sync: InSync,
+    borrower: Borrower,
+    lender: Lender,
     is_stopped: bool,
 }
 
@@ -102,6 +108,8 @@ impl Replication {
             PeerMessage::Pull(_) | PeerMessage::Pulled(_) if !is_for_us => {}
             PeerMessage::Pull(pull) => self.server.hear(turn, (datagram.from, datagram.to), pull),
             PeerMessage::Pulled(pulled) => self.fetcher.hear(turn, datagram.from, pulled),
+            PeerMessage::CopyWanted(it) => self.lender.hear(turn, datagram.from, it),
+            PeerMessage::Copied(it) => self.borrower.hear(turn, datagram.from.node, it),
             _ => return Some(datagram),
         }
         None
@@ -109,7 +117,7 @@ impl Replication {
 
     /// The partition that this operation reads.
     pub fn reads(&self, op: OpId) -> Option<PartitionId> {
-        self.server.reads(op)
+        self.server.reads(op).or_else(|| self.lender.reads(op))
     }
 
     /// That has ended.
@@ -120,7 +128,24 @@ impl Replication {
         op: OpId,
         result: DiskResult,
     ) {
-        self.server.read_done(turn, replica, op, result);
+        match self.lender.reads(op) {
+            Some(_) => self.lender.read_done(replica, op, result),
+            None => self.server.read_done(turn, replica, op, result),
+        }
+    }
+
+    /// What peers have answered to a repair.
+    pub fn take_copies(&mut self) -> Vec<Copied> {
+        self.borrower.take_answers()
+    }
+
+    /// Ask for what a repair waits for. False if all peers were asked in vain.
+    pub fn ask_for_copy(&mut self, turn: &mut Turn, storage: &Storage) -> bool {
+        let controller = self.standing.and_then(|it| Some(it.leader?.node));
+        self.me(turn).is_none_or(|me| {
+            self.borrower
+                .ask(turn, me, storage.wanted_copy(), controller)
+        })
     }
 
     /// The log start that DeleteRecords has asked for is durable here; `None` if the partition is gone. Returns the
@@ -189,6 +214,7 @@ impl Replication {
         self.fetcher
             .send(turn, storage, me, self.standing.is_none_or(|it| it.counts));
         self.server.send(turn, storage, me);
+        self.lender.send(turn, storage, me);
         self.in_sync.send(turn, me)
     }
 
@@ -199,10 +225,14 @@ impl Replication {
 
     /// When a turn is needed even without input.
     pub fn next_deadline(&self) -> Option<Instant> {
-        [self.fetcher.next_deadline(), self.in_sync.next_deadline()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            self.fetcher.next_deadline(),
+            self.in_sync.next_deadline(),
+            self.borrower.next_deadline(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// What is being worked on.

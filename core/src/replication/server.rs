@@ -225,9 +225,29 @@ impl Server {
         row.log(storage.replica(id)).and(row.verified())
     }
 
+    /// How far all replicas of a partition that is led here have compacted, if that is further than its log knows.
+    fn cleaned_by_all(&self, turn: &Turn, storage: &Storage, id: PartitionId) -> Option<i64> {
+        let log = storage
+            .replica(id)
+            .map(Replica::log)
+            .filter(|it| it.config().compacts)?;
+        let others = turn
+            .image
+            .partition(id)?
+            .replicas
+            .iter()
+            .filter(|it| **it != turn.config.node);
+        let each = others.map(|node| {
+            self.progress(turn, storage, *node, id)
+                .map_or(0, |it| it.cleaned_to)
+        });
+        Some(each.fold(log.surely_cleaned_to(), i64::min)).filter(|it| *it > log.cleaned_by_all())
+    }
+
     /// This replica has changed, or what is known of its followers.
     pub fn look(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<Learned> {
-        let mut learned = Vec::new();
+        let cleaned = self.cleaned_by_all(turn, storage, id);
+        let mut learned = Vec::from_iter(cleaned.map(Learned::CleanedByAll));
         for (follower, session) in &mut self.sessions {
             let Some(row) = session.rows.get_mut(&id) else {
                 continue;
@@ -253,6 +273,9 @@ impl Server {
                 id,
                 leader_epoch: epoch,
                 start: log.start(),
+                cleaned_by_all: cleaned
+                    .unwrap_or(log.cleaned_by_all())
+                    .min(log.cleaned_to()),
                 offset,
             };
             session.watermarks.extend(
@@ -374,6 +397,9 @@ impl Server {
             }
             _ => false,
         };
+        if !row.is_open && answer.batches.is_empty() {
+            log.suspect(read.range(usize::MAX));
+        }
         if row.is_open {
             // At once: rows that were read may not be kept beyond this turn.
             if let Some((answer, read)) = session.serve(turn, replica.as_deref(), id, true) {

@@ -44,6 +44,12 @@ impl Shard {
             let stop = answer.go_on(turn, &mut self.storage).err();
             self.replication.answer_taken(turn, answer, stop);
         }
+        for copy in self.replication.take_copies() {
+            self.storage.take_copy(turn, &copy);
+        }
+        if !self.replication.ask_for_copy(turn, &self.storage) {
+            self.storage.lack_copy(turn);
+        }
         while !changed.is_empty() || self.storage.has_changed() {
             for id in changed {
                 for learned in self.replication.look(turn, &self.storage, id) {

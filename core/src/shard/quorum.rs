@@ -91,6 +91,7 @@ impl Shard {
         match event {
             // The start finds it so at the end of this turn.
             Event::Loaded | Event::Parked(_) => {}
+            Event::Failed(_) if self.storage.may_be_repaired(METADATA) => {}
             Event::Failed(reason) => self.storage.halt(turn, reason),
             Event::Committed(offset, records) => {
                 if let (Some(image), None) = (self.controller.hard(METADATA), &self.member) {

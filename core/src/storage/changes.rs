@@ -178,8 +178,22 @@ impl Storage {
         });
     }
 
-    /// A read has found these offsets `faulty`, or whole. Without room in the journal it is left to the next read.
+    /// A client's read has found these offsets `faulty`, or whole. In a cluster only the scrubber's word counts: a mark
+    /// moves leaders, and the page cache may hold what the disk has lost.
     pub fn note_range(&mut self, id: PartitionId, range: OffsetRange, faulty: bool) {
+        match self.unreplicated.has_peers() {
+            false => self.mark_range(id, range, faulty),
+            true if faulty => self
+                .replicas
+                .log_mut(&id)
+                .into_iter()
+                .for_each(|it| it.suspect(range)),
+            true => {}
+        }
+    }
+
+    /// The journal is to say so. Without room in the journal it is left to the next read.
+    pub(super) fn mark_range(&mut self, id: PartitionId, range: OffsetRange, faulty: bool) {
         if self.has_room_for(0, false) {
             self.stage_fact(id, Change::Noted, |log| log.note_range(range, faulty));
         }

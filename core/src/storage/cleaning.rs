@@ -10,7 +10,7 @@ use super::{DiskTask, Storage};
 use crate::contract::Note;
 use crate::disk::{DiskDone, DiskResult};
 use crate::ids::{PartitionId, WorkId};
-use crate::log::ColdRead;
+use crate::log::{ColdRead, SegmentName};
 use crate::partition::Replica;
 use crate::turn::Turn;
 use crate::work::{Weight, WorkJob, WorkResult};
@@ -35,6 +35,7 @@ impl Storage {
                     .log_mut(&id)
                     .into_iter()
                     .for_each(|log| log.release_replaced(&names));
+                self.unreplicated.touch(id);
                 self.let_go(id);
             }
         }
@@ -47,6 +48,8 @@ impl Storage {
             .filter(|_| self.cleaner.running.is_none())
         {
             let served = self.replicas.get(&id).filter(|it| !it.is_quarantined());
+            // A repair may bring back values, whose tombstones must not go meanwhile.
+            let served = served.filter(|it| turn.config.is_alone() || it.log().faulty().is_empty());
             let Some(log) = served.map(Replica::log) else {
                 self.cleaner.pop();
                 continue;
@@ -203,6 +206,7 @@ impl Storage {
                 };
                 match good {
                     None => {
+                        log.suspect(read.range(1));
                         let (file, offset) = (read.file(), read.range(1).from);
                         let why = format!("{file} is damaged at offset {offset}");
                         return self.end_pass(turn, Some(why));
@@ -215,7 +219,8 @@ impl Storage {
                 }
             }
             (Cleans::Read(read), _) => {
-                return self.end_pass(turn, Some(format!("{} cannot be read", read.file())))
+                log.suspect(read.range(usize::MAX));
+                return self.end_pass(turn, Some(format!("{} cannot be read", read.file())));
             }
             (_, Err(error)) if !turn.has_bug(540) => {
                 return self.end_pass(
@@ -230,14 +235,26 @@ impl Storage {
                 };
                 log.segment_took(turn.now.mono.millis_since(running.segment_begun));
                 (running.waits, running.segment_begun) = (false, turn.now.mono);
-                self.cleaner
-                    .replaced
-                    .push_back((self.checkpoints.next_place(), id, old));
-                self.stage_manifest(id);
+                self.swapped(id, old);
                 turn.out.notes.push(Note::Compacted);
             }
         }
         self.go_on_cleaning(turn);
+    }
+
+    /// These segments were replaced: a manifest says so, and their files go once a start would find that.
+    pub(super) fn swapped(&mut self, id: PartitionId, old: Vec<SegmentName>) {
+        self.cleaner
+            .replaced
+            .push_back((self.checkpoints.next_place(), id, old));
+        self.stage_manifest(id);
+    }
+
+    /// End the pass, if it is over this log.
+    pub(super) fn end_pass_of(&mut self, turn: &mut Turn, id: PartitionId) {
+        if self.cleaner.running.as_ref().is_some_and(|it| it.id == id) {
+            self.end_pass(turn, None);
+        }
     }
 
     /// Panics if a pass is at a segment that may still grow.

@@ -30,6 +30,8 @@ struct Index {
     needed: ByBlock,
     unlisted: ByBlock,
     unwritten: ByBlock,
+    suspected: BTreeSet<((), PartitionId)>,
+    faulty: BTreeSet<((), PartitionId)>,
     writing: usize,
     closed_segments: usize,
     tail_batches: usize,
@@ -100,6 +102,16 @@ impl Index {
         self.producers.shift(id, places.map(|it| it.producers));
         self.refusals.shift(id, places.map(|it| it.refusals));
         add(&mut self.loaded, places.map(|it| it.loaded.0));
+        shift(
+            &mut self.suspected,
+            id,
+            places.map(|it| it.is_suspected.then_some(())),
+        );
+        shift(
+            &mut self.faulty,
+            id,
+            places.map(|it| it.is_faulty.then_some(())),
+        );
         shift(&mut self.needed, id, places.map(|it| it.needed));
         shift(&mut self.unlisted, id, places.map(|it| it.unlisted));
         shift(&mut self.unwritten, id, places.map(|it| it.unwritten));
@@ -133,6 +145,8 @@ struct Place {
     needed: Option<u64>,
     unlisted: Option<u64>,
     unwritten: Option<u64>,
+    is_suspected: bool,
+    is_faulty: bool,
     writing: bool,
     closed_segments: usize,
     tail_batches: usize,
@@ -150,6 +164,8 @@ impl Place {
             needed: log.oldest_seq(),
             unlisted: log.unlisted_seq(),
             unwritten: log.tail_seq().filter(|_| log.is_idle()),
+            is_suspected: log.suspected().is_some(),
+            is_faulty: !log.faulty().is_empty(),
             writing: matches!(log.job(), Some(Job::Looking(_) | Job::Writing { .. })),
             closed_segments: log.segments().len().saturating_sub(1),
             tail_batches: log.tail().len(),
@@ -252,6 +268,16 @@ impl Hosted {
     /// Partitions with a tail that nothing is done about, by its first block.
     pub(super) fn unwritten(&mut self) -> &ByBlock {
         &self.index().unwritten
+    }
+
+    /// A partition of which a reader suspects something.
+    pub(super) fn first_suspected(&mut self) -> Option<PartitionId> {
+        self.index().suspected.first().map(|it| it.1)
+    }
+
+    /// The first partition from this one on that has a faulty range.
+    pub(super) fn faulty_from(&mut self, id: PartitionId) -> Option<PartitionId> {
+        self.index().faulty.range(((), id)..).next().map(|it| it.1)
     }
 
     /// Some write-behind has writes on their way, or looks through its folder first.

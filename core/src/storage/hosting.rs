@@ -219,6 +219,7 @@ impl Storage {
     }
 
     fn drop_replica(&mut self, turn: &Turn, id: PartitionId) {
+        self.scrubber.forget(id);
         let Some(replica) = self.replicas.remove(&id) else {
             return;
         };

@@ -11,7 +11,7 @@
 //! - `replicated.rs`, `unreplicated.rs`, `continuing.rs` what replication needs beside that
 //! - `producing.rs` a batch goes into its log; `flushing.rs` topics that opt out of syncing
 //! - `retention.rs`, `steady.rs` what may go, and when; `unlinked.rs`, `unlinking.rs` its files
-//! - `cleaner.rs`, `cleaning.rs`, `pass.rs` compaction
+//! - `cleaner.rs`, `cleaning.rs`, `pass.rs` compaction; `scrubber.rs`, `scrubbing.rs`, `repair.rs` damage, in a cluster
 //! - `dropped.rs`, `removal.rs` partitions that are gone, and their folders
 //! - `moves.rs`, `rehoming.rs` another number of shards
 
@@ -36,8 +36,11 @@ mod producing;
 mod recovery;
 mod rehoming;
 mod removal;
+mod repair;
 mod replicated;
 mod retention;
+mod scrubber;
+mod scrubbing;
 mod steady;
 mod tasks;
 mod unlinked;
@@ -47,6 +50,7 @@ mod unreplicated;
 pub(crate) use continuing::{Continuing, Stop};
 pub use producing::{Appended, Appending};
 pub use rehoming::shards_to_run;
+pub(crate) use repair::piece_bytes;
 pub(crate) use replicated::Learned;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -58,6 +62,7 @@ use dropped::Dropping;
 use hosted::Hosted;
 use journal::{Change, Journal};
 use moves::{Leaving, Rehoming};
+use scrubber::Scrubber;
 use steady::SteadyClock;
 use tasks::DiskTask;
 use unlinked::Unlinking;
@@ -174,6 +179,7 @@ pub struct Storage {
     retained_ms: i64,
     to_retain: Vec<PartitionId>,
     cleaner: Cleaner,
+    scrubber: Scrubber,
     unlinking: Unlinking,
     dropping: Dropping,
     leftovers: Vec<Path>,
@@ -222,6 +228,7 @@ impl Storage {
             retained_ms: i64::MIN,
             to_retain: Vec::new(),
             cleaner: Cleaner::default(),
+            scrubber: Scrubber::new(config, now.mono),
             unlinking: Unlinking::default(),
             dropping: Dropping::default(),
             leftovers: Vec::new(),
@@ -303,6 +310,7 @@ impl Storage {
             DiskTask::Remove(id) => self.removal_step(turn, id, result),
             DiskTask::SyncRemoved(ids) => self.removed_synced(turn, ids, result),
             DiskTask::Unlink(id) => self.unlink_step(turn, id, result),
+            DiskTask::Scrub(_) => self.scrub_step(turn, result),
             DiskTask::Clean(_, number, what) => self.clean_step(turn, number, what, result),
         }
     }
@@ -344,6 +352,7 @@ impl Storage {
         if self.checkpoints.is_proved() && std::mem::take(&mut self.owes_opened) {
             self.tell_opened(turn, false);
         }
+        self.scrub(turn);
         self.retain_when_due(turn);
         self.clean(turn);
         self.move_on(turn);
@@ -383,7 +392,8 @@ impl Storage {
             .deadline()
             .filter(|_| removes && has_metadata);
         let all = [retention, attest, flush, growth, jobs, folders, files];
-        all.into_iter().flatten().min()
+        let scrubber = [self.scrubber.due, self.scrubber.full_until];
+        all.into_iter().chain(scrubber).flatten().min()
     }
 
     /// Nothing is on its way to the disk, and the journal says that all of it is there.
@@ -474,6 +484,7 @@ impl Storage {
             dropping,
             leftovers,
             stage: _,
+            scrubber: _,
             replicas: _,
             unreplicated: _,
             retention_at: _,

@@ -5,12 +5,11 @@
 //! are swapped in that order, so a tombstone never goes before what it replaces. A pass has one read or job under way,
 //! and its writes beside that; it says what it needs next, and is told the outcome.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 
 use crate::batch::header_alone;
 use crate::config::Config;
-use crate::disk::{DiskRequest, Path};
-use crate::log::rows::ROW_LEN;
+use crate::disk::DiskRequest;
 use crate::log::{ColdRead, Log, ReadPlan, Segment, SegmentName};
 use crate::work::keys::{KeyMap, Run, ENTRY_BYTES};
 use crate::work::{Filter, WorkRequest, WorkResult};
@@ -144,13 +143,7 @@ impl Pass {
                 None => return Next::Done,
             },
             Phase::Rewrite(Some(output)) if self.next >= output.end => {
-                let name = output.segment.name();
-                let files = [log.segment_path(name), log.rows_path(name)].into_iter();
-                let files = files
-                    .filter(|it| !(config.knobs.has(535) && it.ends_with(".log")))
-                    .collect();
-                let dirs = Vec::from_iter((!config.knobs.has(536)).then(|| Path::from(log.dir())));
-                return Next::Sync(DiskRequest::SyncMany { files, dirs });
+                return Next::Sync(log.sync_rewritten(output.segment.name()));
             }
             Phase::Rewrite(Some(_)) => return self.read(log, config),
         }
@@ -199,6 +192,7 @@ impl Pass {
             map: self.map.clone(),
             now_ms: earliest_ms.saturating_sub(log.horizon_delay_ms()),
             horizon_ms: latest_ms.saturating_add(log.config().tombstone_ms).max(0),
+            cleaned_by_all: log.cleaned_by_all(),
             levels: log.config().compression,
             drops_tombstones_at_once: config.knobs.has(537),
         }))
@@ -236,39 +230,9 @@ impl Pass {
                 },
                 Phase::Rewrite(Some(Output { segment, .. })),
             ) => {
-                let (name, at, row, mut rows) = (
-                    segment.name(),
-                    segment.size,
-                    segment.row_count,
-                    BytesMut::new(),
-                );
-                for batch in &batches {
-                    log.add_compacted(
-                        segment,
-                        &header_alone(batch).ok()?,
-                        &mut rows,
-                        config.limits.rows_per_page,
-                    );
-                }
                 let horizons = horizon_ms.into_iter().chain([segment.horizon_ms]);
                 segment.horizon_ms = horizons.filter(|it| *it >= 0).min().unwrap_or(-1);
-                let write = |file, offset, pieces| DiskRequest::Write {
-                    file,
-                    offset,
-                    pieces,
-                    sync: false,
-                };
-                return Some(match batches.is_empty() {
-                    true => Vec::new(),
-                    false => vec![
-                        write(log.segment_path(name), at, batches),
-                        write(
-                            log.rows_path(name),
-                            row * ROW_LEN as u64,
-                            vec![rows.freeze()],
-                        ),
-                    ],
-                });
+                return log.add_rewritten(segment, batches, config.limits.rows_per_page);
             }
             _ => return None,
         }

@@ -19,6 +19,8 @@ pub(crate) enum Learned {
     LogStart(i64),
     /// This one is proposed for its ISR.
     Proposed(NodeId),
+    /// All replicas have compacted up to there.
+    CleanedByAll(i64),
 }
 
 impl Storage {
@@ -43,6 +45,11 @@ impl Storage {
         match learned {
             Learned::Heard(from, told) => self.heard(id, from, told),
             Learned::LogStart(offset) => self.stage_log_start(id, offset, None),
+            Learned::CleanedByAll(offset) => self
+                .replicas
+                .log_mut(&id)
+                .into_iter()
+                .for_each(|it| it.note_cleaned_by_all(Some(offset))),
             Learned::Proposed(node) => self.change_replica(id, |replica| {
                 replica.count_in(node);
                 false

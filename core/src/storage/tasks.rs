@@ -39,6 +39,8 @@ pub enum DiskTask {
     Unlink(PartitionId),
     /// Of the compaction of this number.
     Clean(PartitionId, u64, Cleans),
+    /// Of the scrubber, or its repair.
+    Scrub(PartitionId),
 }
 
 /// What an operation of a compaction is for.

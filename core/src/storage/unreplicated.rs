@@ -23,6 +23,10 @@ impl Unreplicated {
         }
     }
 
+    pub fn has_peers(&self) -> bool {
+        self.has_peers
+    }
+
     /// This replica has changed.
     pub fn touch(&mut self, id: PartitionId) {
         if self.has_peers {

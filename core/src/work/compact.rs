@@ -100,7 +100,9 @@ impl Filter {
     ) -> Result<(Vec<Kept<'a>>, Option<i64>), Malformed> {
         // A producer can set the mark too.
         let horizon = horizon_of(head).filter(|_| head.next_offset() <= self.map.first);
-        let is_over = horizon.is_some_and(|it| it <= self.now_ms) || self.drops_tombstones_at_once;
+        let is_over = horizon
+            .is_some_and(|it| it <= self.now_ms && head.next_offset() <= self.cleaned_by_all)
+            || self.drops_tombstones_at_once;
         let (mut kept, mut some) = (Vec::new(), Vec::new());
         for done in (0..head.record_count).step_by(KEYS_AT_ONCE as usize) {
             some.clear();
@@ -222,6 +224,7 @@ mod tests {
             batches: batches.into_iter().map(|it| (it, false)).collect(),
             map,
             now_ms: NOW_MS,
+            cleaned_by_all: i64::MAX,
             horizon_ms: NOW_MS + 1,
             levels,
             drops_tombstones_at_once: false,

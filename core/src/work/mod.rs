@@ -146,6 +146,8 @@ pub struct Filter {
     pub map: KeyMap,
     /// Tombstones go whose horizon is no later than this wall time, ms.
     pub now_ms: i64,
+    /// And only those below this offset.
+    pub cleaned_by_all: i64,
     /// The horizon of those that have none yet.
     pub horizon_ms: i64,
     /// The levels of codecs; each batch keeps its own codec.

@@ -220,7 +220,11 @@ impl View<'_> {
             Note::CannotCompact { .. } => self.mark("cannot-compact"),
             Note::CannotLoad { .. } => self.mark("cannot-load"),
             Note::Carried => self.mark("carried"),
-            Note::Controller { .. } | Note::CannotReplicate { .. } => {}
+            Note::Controller { .. }
+            | Note::CannotReplicate { .. }
+            | Note::Scrubbed { .. }
+            | Note::Repaired { .. }
+            | Note::CannotRepair { .. } => {}
             Note::CannotWrite { dir } => self.cannot_write(dir),
             Note::Retained { .. } => {
                 self.mark("retained");

@@ -1,0 +1,226 @@
+//! Copies for repairs (`storage/repair.rs`): any replica asks any other, whoever leads and also while nobody does.
+//!
+//! An answer names what it answers, so there is no session: one that is lost is asked for again, of the next peer. A
+//! peer that cannot read a batch sends nothing, and never what follows it: that would pass for a gap of compaction.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use crate::contract::peer::*;
+use crate::disk::DiskResult;
+use crate::ids::{NodeId, OpId, PartitionId};
+use crate::log::{ColdRead, Found, ReadPlan, Walk};
+use crate::metadata::{shard_of, METADATA};
+use crate::partition::Replica;
+use crate::storage::{piece_bytes, Storage};
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// The next peer is asked after so long a silence, ms, and each so often.
+const ANSWER_MS: u64 = 400;
+const TRIES: usize = 4;
+
+/// The side that repairs.
+#[derive(Clone, Debug, Default)]
+pub struct Borrower {
+    wanted: Option<CopyWanted>,
+    /// Who is yet to be asked, and when the first of them.
+    peers: VecDeque<Address>,
+    ask_at: Instant,
+    /// Who was asked last.
+    awaited: Option<NodeId>,
+    /// Who has sent batches last is asked first.
+    helpful: Option<NodeId>,
+    answers: Vec<Copied>,
+}
+
+/// The shards of other brokers that may have this log. A broker that cannot read its metadata knows only a few.
+fn peers(turn: &Turn, id: PartitionId, controller: Option<NodeId>) -> Vec<Address> {
+    let members = turn.image.members();
+    let nodes: BTreeSet<NodeId> = match id {
+        // An older build takes a message that it does not know for a broken connection.
+        _ if turn.has_metadata() && turn.image.level() < 2 => BTreeSet::new(),
+        METADATA => members
+            .keys()
+            .chain(&turn.config.voters)
+            .copied()
+            .chain(controller)
+            .collect(),
+        _ => turn
+            .image
+            .partition(id)
+            .iter()
+            .flat_map(|it| &it.replicas)
+            .copied()
+            .collect(),
+    };
+    let address = |node| {
+        let shard = if id == METADATA {
+            QUORUM_SHARD
+        } else {
+            shard_of(id, members.get(&node)?.shards)
+        };
+        (node != turn.config.node).then_some(Address {
+            node,
+            incarnation: 0,
+            shard,
+        })
+    };
+    nodes.into_iter().filter_map(address).collect()
+}
+
+impl Borrower {
+    pub fn hear(&mut self, turn: &Turn, from: NodeId, copy: Copied) {
+        if self.wanted == Some(copy.asked) {
+            self.peers.retain(|it| it.node != from);
+            self.helpful = (!copy.batches.is_empty()).then_some(from);
+            self.answers.push(copy);
+            if self.awaited == Some(from) {
+                self.ask_at = turn.now.mono;
+            }
+        }
+    }
+
+    /// The answers that have come.
+    pub fn take_answers(&mut self) -> Vec<Copied> {
+        std::mem::take(&mut self.answers)
+    }
+
+    /// Ask the next peer for what is `wanted`, if it is time. False if nobody is left to ask.
+    pub fn ask(
+        &mut self,
+        turn: &mut Turn,
+        me: Address,
+        wanted: Option<CopyWanted>,
+        controller: Option<NodeId>,
+    ) -> bool {
+        let is_new = std::mem::replace(&mut self.wanted, wanted) != wanted;
+        let Some(wanted) = wanted.filter(|_| is_new || self.ask_at <= turn.now.mono) else {
+            return true;
+        };
+        if is_new {
+            let mut peers = peers(turn, wanted.id, controller);
+            peers.sort_by_key(|it| {
+                (
+                    turn.image.unfenced(it.node).is_none(),
+                    Some(it.node) != self.helpful,
+                )
+            });
+            peers.truncate(if turn.has_bug(690) { 1 } else { usize::MAX });
+            self.peers = peers.repeat(TRIES).into();
+        }
+        let Some(peer) = self.peers.pop_front() else {
+            self.wanted = None;
+            return false;
+        };
+        (self.awaited, self.ask_at) = (Some(peer.node), turn.now.mono.plus_millis(ANSWER_MS));
+        turn.send(me, peer, PeerMessage::CopyWanted(wanted));
+        true
+    }
+
+    pub fn next_deadline(&self) -> Option<Instant> {
+        self.wanted.and(Some(self.ask_at))
+    }
+}
+
+/// An answer that is being made.
+#[derive(Clone, Debug)]
+struct Loan {
+    to: Address,
+    asked: CopyWanted,
+    walk: Walk,
+    read: Option<(OpId, ColdRead)>,
+    found: Found,
+}
+
+impl Loan {
+    /// The answer, unless the disk is asked first.
+    fn answer(&mut self, turn: &mut Turn, replica: Option<&Replica>) -> Option<Copied> {
+        let mut copy = Copied {
+            asked: self.asked,
+            ..Copied::default()
+        };
+        let Some(replica) = replica.filter(|it| !it.is_quarantined()) else {
+            return Some(copy);
+        };
+        let log = replica.log();
+        (copy.start, copy.high_watermark) = (log.start(), replica.high_watermark());
+        // Below a start that is only staged stands the batch that leads a follower over a gap.
+        let lacks = self.asked.offset < log.start().max(log.pending_start());
+        match std::mem::replace(&mut self.found, Found::Nothing) {
+            _ if lacks || (turn.has_bug(691) && !log.faulty().is_empty()) => {}
+            Found::Faulty(_) => {}
+            Found::Whole(_, batches) => copy.batches = batches,
+            Found::Nothing => {
+                if let Some(read) = self.walk.next_read(log) {
+                    self.read = Some((turn.disk(read.request()), read));
+                    return None;
+                }
+                let tail = log.below(log.end()).read(
+                    self.walk.offset(),
+                    piece_bytes(turn.config) as usize,
+                    true,
+                );
+                if let Ok(ReadPlan::Records(batches)) = tail {
+                    copy.batches = batches;
+                }
+            }
+        }
+        Some(copy)
+    }
+}
+
+/// The side that is asked: one answer at a time for each shard of a peer.
+#[derive(Clone, Debug, Default)]
+pub struct Lender(BTreeMap<(NodeId, u16), Loan>);
+
+impl Lender {
+    pub fn hear(&mut self, turn: &Turn, to: Address, asked: CopyWanted) {
+        let walk = Walk::new(asked.offset, piece_bytes(turn.config));
+        self.0.entry((to.node, to.shard)).or_insert(Loan {
+            to,
+            asked,
+            walk,
+            read: None,
+            found: Found::Nothing,
+        });
+    }
+
+    /// Read on, and send the answers that are made.
+    pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address) {
+        self.0.retain(|_, loan| {
+            let copy = loan
+                .read
+                .is_none()
+                .then(|| loan.answer(turn, storage.replica(loan.asked.id)))
+                .flatten();
+            copy.map(|it| turn.send(me, loan.to, PeerMessage::Copied(it)))
+                .is_none()
+        });
+    }
+
+    pub fn reads(&self, op: OpId) -> Option<PartitionId> {
+        let loan = self
+            .0
+            .values()
+            .find(|it| it.read.as_ref().is_some_and(|(own, _)| *own == op));
+        loan.map(|it| it.asked.id)
+    }
+
+    pub fn read_done(&mut self, replica: Option<&mut Replica>, op: OpId, result: DiskResult) {
+        let done = self
+            .0
+            .values_mut()
+            .find_map(|it| Some((it.read.take_if(|(own, _)| *own == op)?.1, it)));
+        let (Some((read, loan)), Some(log)) = (done, replica.map(Replica::log_mut)) else {
+            return;
+        };
+        loan.found = loan.walk.read_done(log, &read, result);
+        if let Found::Faulty(range) = loan.found {
+            log.suspect(range);
+            if log.knobs().has(45) {
+                loan.walk.skip_to(range.to);
+                loan.found = Found::Nothing;
+            }
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Replicas with a faulty range or a full disk do not lead, unless no other can (CTRL, FAST'18).
+//!
+//! Such a leader names a successor, and such a follower leaves the ISR, from which leaders are chosen, until it is fit
+//! again. It stays where the ISR would be too small without it: what it takes is durable, and what it cannot read is
+//! never passed off as absent.
+
+use crate::contract::peer::{IsrChange, Progress};
+use crate::ids::{NodeId, PartitionId};
+use crate::turn::Turn;
+
+/// An ISR of this size could not commit, or not outlive its leader. At level 1 nothing is repaired, so none is left out.
+pub fn needs_unfit(turn: &Turn, id: PartitionId, in_sync: usize) -> bool {
+    let known = turn.image.topic_of(id).zip(turn.image.partition(id));
+    turn.image.level() < 2
+        || known.is_none_or(|(topic, state)| in_sync < topic.min_isr(state).max(2))
+}
+
+/// What a leader proposes, given what it `would` if all were fit.
+pub fn amend(
+    turn: &Turn,
+    id: PartitionId,
+    would: Option<IsrChange>,
+    progress: impl Fn(NodeId) -> Option<Progress>,
+) -> Option<IsrChange> {
+    let (state, me) = (turn.image.partition(id)?, turn.config.node);
+    let is_unfit = |node| progress(node).map(|it| it.is_unfit);
+    let first = |unfit| {
+        state
+            .isr
+            .iter()
+            .copied()
+            .find(|it| is_unfit(*it) == Some(unfit))
+    };
+    let nothing = IsrChange {
+        id,
+        partition_epoch: state.partition_epoch,
+        node: NodeId::NONE,
+        ..IsrChange::default()
+    };
+    match would {
+        _ if turn.image.level() < 2 => would,
+        // Else the preferred replica would lead as it joins.
+        Some(it) if it.incarnation != 0 && is_unfit(it.node) == Some(true) => Some(IsrChange {
+            successor: me,
+            ..it
+        }),
+        Some(_) => would,
+        None if is_unfit(me) == Some(true) => first(false).map(|successor| IsrChange {
+            successor,
+            ..nothing
+        }),
+        None => first(true)
+            .filter(|_| !needs_unfit(turn, id, state.isr.len() - 1))
+            .map(|node| IsrChange { node, ..nothing }),
+    }
+}
