@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 
 use seedlog_core::api::table::{APIS, CORE_APIS};
 use seedlog_core::batch::{build_batch, BatchSpec};
+use seedlog_core::contract::peer::*;
+use seedlog_net::peer;
 
 #[path = "../tests/oracle/generated.rs"]
 mod generated;
@@ -18,6 +20,56 @@ mod generated;
 fn write(folder: &Path, name: &str, input: &[u8]) {
     fs::create_dir_all(folder).expect("a folder");
     fs::write(folder.join(name), input).expect("a file");
+}
+
+/// The body of a hello, and of datagrams with one item in each list.
+fn peer_frames(folder: &Path) {
+    fn one<T: Default>() -> Vec<T> {
+        vec![T::default()]
+    }
+    let batches = vec![bytes::Bytes::from_static(b"batches")];
+    let continuations = vec![Continuation {
+        batches: batches.clone(),
+        ..Continuation::default()
+    }];
+    let progress = vec![Progress {
+        is_unfit: true,
+        cleaned_to: 1,
+        ..Progress::default()
+    }];
+    let messages = [
+        PeerMessage::Status(Default::default()),
+        PeerMessage::Leaving(Default::default()),
+        PeerMessage::Request(Default::default()),
+        PeerMessage::AlterIsr(AlterIsr { changes: one() }),
+        PeerMessage::Pull(Pull {
+            positions: one(),
+            progress,
+            ..Pull::default()
+        }),
+        PeerMessage::Pulled(Pulled {
+            continuations,
+            watermarks: one(),
+            ..Pulled::default()
+        }),
+        PeerMessage::CopyWanted(Default::default()),
+        PeerMessage::Copied(Copied {
+            batches,
+            ..Copied::default()
+        }),
+    ];
+    for (number, message) in messages.into_iter().enumerate() {
+        let (from, to) = Default::default();
+        let frame = peer::encode(&Datagram { from, to, message }).concat();
+        write(
+            folder,
+            &format!("datagram-{number}"),
+            &frame[peer::HEAD_LEN..],
+        );
+    }
+    let hello = peer::Hello::default().encode();
+    write(folder, "hello", &hello[peer::HEAD_LEN..]);
+    write(folder, "frame", &hello);
 }
 
 fn main() {
@@ -47,6 +99,7 @@ fn main() {
             );
         }
     }
+    peer_frames(&folder.join("peer_frames"));
     let batch = build_batch(BatchSpec::plain(70), &[(Some(b"k"), b"v"), (None, b"w")]);
     write(
         &folder.join("responses"),

@@ -60,7 +60,7 @@ pub fn decode(frame: Bytes) -> Result<Datagram, Malformed> {
     unframed(frame, Datagram::read)
 }
 
-fn framed(write: impl FnOnce(&mut Writer)) -> Vec<Bytes> {
+pub(crate) fn framed(write: impl FnOnce(&mut Writer)) -> Vec<Bytes> {
     let mut writer = Writer::new(VERSION, Form::Flexible);
     write(&mut writer);
     let mut pieces = writer.finish();

@@ -37,7 +37,7 @@ impl Log {
     }
 
     /// A start might still list a segment that was replaced.
-    pub(crate) fn has_unproved_swap(&self) -> bool {
+    pub fn has_unproved_swap(&self) -> bool {
         !self.replaced.is_empty()
     }
 

@@ -484,7 +484,7 @@ impl Storage {
             dropping,
             leftovers,
             stage: _,
-            scrubber: _,
+            scrubber,
             replicas: _,
             unreplicated: _,
             retention_at: _,
@@ -510,7 +510,11 @@ impl Storage {
             forgot_producers: _,
         } = self;
         [
-            ("disk operations", ops.len() + written.len()),
+            // The scrubber reads also at rest.
+            (
+                "disk operations",
+                ops.len() - usize::from(scrubber.waits) + written.len(),
+            ),
             (
                 "frames for the journal",
                 journal.unfinished() + to_create.len(),

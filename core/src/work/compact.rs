@@ -210,6 +210,10 @@ mod tests {
 
     /// What stays of these batches by their own keys; their tombstones are due a horizon.
     fn filtered(batches: Vec<Bytes>, levels: Compression) -> Option<WorkResult> {
+        filter(batches, levels).run()
+    }
+
+    fn filter(batches: Vec<Bytes>, levels: Compression) -> Filter {
         let mut map = KeyMap {
             secret: [7; 16],
             first: 0,
@@ -220,7 +224,7 @@ mod tests {
             panic!("no keys");
         };
         (map.leaves, map.end) = (vec![entries], end);
-        let filter = Filter {
+        Filter {
             batches: batches.into_iter().map(|it| (it, false)).collect(),
             map,
             now_ms: NOW_MS,
@@ -228,8 +232,23 @@ mod tests {
             horizon_ms: NOW_MS + 1,
             levels,
             drops_tombstones_at_once: false,
-        };
-        filter.run()
+        }
+    }
+
+    #[test]
+    fn a_tombstone_outlasts_its_horizon_until_all_replicas_have_compacted_past_it() {
+        let (marked, _) = passed(build_nullable(
+            BatchSpec::plain(NOW_MS),
+            &[(Some(b"k"), None)],
+        ));
+        for (cleaned_by_all, left) in [(0, 1), (1, 0)] {
+            let mut later = filter(vec![marked.clone()], Compression::DEFAULT);
+            (later.map.first, later.map.leaves) = (1, Vec::new());
+            (later.now_ms, later.cleaned_by_all) = (NOW_MS + 9, cleaned_by_all);
+            assert!(
+                matches!(later.run(), Some(WorkResult::Filtered { batches, .. }) if batches.len() == left)
+            );
+        }
     }
 
     #[test]

@@ -7,9 +7,11 @@
 //! The first byte of an input chooses the version.
 
 mod messages;
+mod peers;
 mod streams;
 
 pub use messages::{request, request_of, response};
+pub use peers::peer_frames;
 pub use streams::{client_connection, fetched, server_connection};
 
 use seedlog_core::api::table::{Api, APIS, CORE_APIS};
@@ -42,6 +44,12 @@ pub const TARGETS: &[Target] = &[
         run: client_connection,
         memory: 64 << 10,
         memory_per_byte: 2048,
+    },
+    Target {
+        name: "peer_frames",
+        run: peer_frames,
+        memory: 64 << 10,
+        memory_per_byte: 256,
     },
 ];
 

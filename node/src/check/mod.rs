@@ -2,15 +2,18 @@
 //!
 //! The broker's own core starts on it (`offline.rs`) over a disk that keeps changes in memory (`overlay.rs`), so
 //! that what recovery cuts or refuses is what a start would. Then every partition is read from its first record to
-//! its last (`reading.rs`), which compares checksums, seals and the rows that say where batches stand.
+//! its last (`reading.rs`), which compares checksums, seals and the rows that say where batches stand. A cluster's
+//! folder is read by `replicas.rs` instead.
 
 mod offline;
 mod overlay;
 mod reading;
+mod replicas;
 
 use std::path::Path;
 
 use seedlog_core::api::{MetadataRequest, Request, Response, TopicRef};
+use seedlog_core::config::Config;
 
 use crate::blocking::Failure;
 use crate::broker;
@@ -26,27 +29,40 @@ const JOURNAL_BYTES: (u64, u64) = (128 << 10, 64 << 30);
 /// `check`
 pub fn check(data: &Path) -> Result<(), Failure> {
     let (folder, bad_stamp) = Folder::look(data).map_err(Failure::failed)?;
-    if folder.stamp.owner().is_some() {
-        // Its core would wait for peers before it served anything.
-        return Err(Failure::failed(format!(
-            "{}: the folder of a cluster's broker cannot be checked yet; `seedlog inspect` reads its files",
-            data.display()
-        )));
-    }
+    let owner = folder.stamp.owner().map(|(_, node)| node);
     let shards = folder.shards_to_run(1).map_err(Failure::failed)?;
-    let config = |shard: seedlog_core::ids::ShardId, running| {
-        broker::config(&folder, shard.0, (shards, running), JOURNAL_BYTES)
+    let config = |shard: seedlog_core::ids::ShardId, running| Config {
+        voters: Vec::from_iter(owner),
+        ..broker::config(&folder, shard.0, (shards, running), JOURNAL_BYTES)
     };
     let refused = |reason: String| Failure::failed(format!("a start is refused: {reason}"));
     let mut broker = Offline::start(Overlay::new(&folder.path), shards, config).map_err(refused)?;
-    let partitions = partitions(&mut broker).map_err(refused)?;
-    let (mut sum, mut damaged) = (Contents::default(), 0);
-    for partition in &partitions {
-        let found = partition.read(&mut broker).map_err(refused)?;
-        tell_of(partition, &found)?;
+    let (mut sum, mut count, mut damaged) = (Contents::default(), 0, 0);
+    let mut tell = |name: &str, found: Contents| {
+        count += 1;
         sum.records += found.records;
         sum.bytes += found.bytes;
         damaged += usize::from(!found.faults.is_empty());
+        tell_of(name, &found)
+    };
+    if owner.is_some() {
+        for replica in broker
+            .shards
+            .iter()
+            .flat_map(|it| it.replicas().chain(it.metadata_replica()))
+        {
+            tell(
+                replica.log().dir(),
+                replicas::read(replica.log(), &mut broker.disk),
+            )?;
+        }
+    } else {
+        for it in partitions(&mut broker).map_err(refused)? {
+            tell(
+                &format!("{}/{}", it.topic.name, it.index),
+                it.read(&mut broker).map_err(refused)?,
+            )?;
+        }
     }
     if let Some(copy) = bad_stamp {
         say(&format!("{copy}: a start writes it anew"))?;
@@ -61,7 +77,7 @@ pub fn check(data: &Path) -> Result<(), Failure> {
     {
         say(line)?;
     }
-    let (count, records, bytes) = (partitions.len(), sum.records, sum.bytes);
+    let (records, bytes) = (sum.records, sum.bytes);
     say(&format!(
         "partitions={count} damaged={damaged} records={records} bytes={bytes}"
     ))?;
@@ -99,14 +115,11 @@ fn partitions(broker: &mut Offline) -> Result<Vec<Partition>, String> {
     }
 }
 
-fn tell_of(partition: &Partition, found: &Contents) -> Result<(), Failure> {
-    let (name, index) = (&partition.topic.name, partition.index);
+fn tell_of(name: &str, found: &Contents) -> Result<(), Failure> {
     let ((start, end), bytes) = (found.range, found.bytes);
-    say(&format!(
-        "{name}/{index}\tstart={start} end={end}\t{bytes} bytes"
-    ))?;
+    say(&format!("{name}\tstart={start} end={end}\t{bytes} bytes"))?;
     for (from, to, why) in &found.faults {
-        say(&format!("{name}/{index}\tDAMAGED {from} to {to}: {why}"))?;
+        say(&format!("{name}\tDAMAGED {from} to {to}: {why}"))?;
     }
     Ok(())
 }

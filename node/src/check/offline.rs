@@ -10,7 +10,7 @@ use seedlog_core::api::{Request, Response};
 use seedlog_core::config::Config;
 use seedlog_core::contract::{Effects, Halt, Input, Note};
 use seedlog_core::ids::{CallId, ConnId, ShardId};
-use seedlog_core::shard::{shards_to_run, Shard};
+use seedlog_core::shard::{shards_to_run, Shard, OTHER_VOTERS};
 use seedlog_core::time::{Instant, Now};
 use seedlog_core::work;
 
@@ -29,7 +29,8 @@ pub struct Offline {
     pub disk: Overlay,
     /// What an operator would be told.
     pub told: BTreeSet<String>,
-    shards: Vec<Shard>,
+    /// Its shards.
+    pub shards: Vec<Shard>,
     inputs: VecDeque<(ShardId, Input)>,
     now: Now,
     ready: usize,
@@ -39,7 +40,8 @@ pub struct Offline {
 }
 
 impl Offline {
-    /// Start the broker and wait until it serves. `config` is that of a shard, with so many that run and as many
+    /// Start the broker and wait until it serves; one of a cluster, until it has recovered.
+    /// `config` is that of a shard, with so many that run and as many
     /// that are wanted.
     ///
     /// # Errors
@@ -66,6 +68,13 @@ impl Offline {
             let names = journals.iter().map(|(name, _)| name.as_str());
             let running = shards_to_run(wanted, names);
             this.boot((0..=running).map(|shard| config(ShardId(shard), running)));
+            if !config(ShardId(0), running).is_alone() {
+                // The voters are not known here. A start compares them only once it has found nothing lost.
+                return match this.run_until(|it| it.inputs.is_empty() && it.over.is_empty()) {
+                    Err(reason) if !reason.ends_with(OTHER_VOTERS) => Err(reason),
+                    Ok(()) | Err(_) => Ok(this),
+                };
+            }
             let up = |it: &Offline| it.ready >= usize::from(wanted);
             this.run_until(|it| up(it) || it.over.len() == it.shards.len())?;
             if up(&this) {

@@ -11,7 +11,7 @@ use seedlog_core::error_code::ErrorCode;
 use super::offline::Offline;
 
 /// Bytes of one read.
-const READ_BYTES: i32 = 8 << 20;
+pub const READ_BYTES: i32 = 8 << 20;
 
 /// What a partition holds.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -209,6 +209,29 @@ impl SimDisk {
         }
     }
 
+    /// These bytes of a file, as far as it goes, if they can be read.
+    pub fn peek(&self, name: &str, bytes: std::ops::Range<usize>) -> Option<Bytes> {
+        self.store
+            .files
+            .get(name)?
+            .read(bytes.start as u64, bytes.len() as u64, false)
+            .ok()
+    }
+
+    /// Synced bytes of a file become these, and can be read. What is not synced stays so.
+    pub fn patch(&mut self, name: &str, at: usize, bytes: &[u8]) {
+        let file = self.store.made(name);
+        file.device.write(at, bytes);
+        file.cache.write(at, bytes);
+        file.bad.remove(&(at / SECTOR));
+        file.named = true;
+    }
+
+    /// The sector with this byte cannot be read from now on.
+    pub fn spoil(&mut self, name: &str, at: usize) {
+        self.store.made(name).bad.insert(at / SECTOR);
+    }
+
     /// A file is gone.
     pub fn lose(&mut self, name: &str) {
         self.store.files.remove(name);

@@ -15,6 +15,7 @@ use seedlog_core::log::SegmentName;
 
 use crate::plan::FaultKind;
 pub use damage::Decayed;
+pub use file::SECTOR;
 use store::Store;
 
 /// Bytes of the name of a file or a folder, at most (`NAME_MAX` of Linux).

@@ -1,0 +1,24 @@
+//! Frames between brokers. What a shard makes of the values in them is tried in `sim/src/cluster/hostile.rs`.
+
+use bytes::Bytes;
+
+use crate::peer::{decode, encode, frame_len, framed, Hello, HEAD_LEN, HELLO_BYTES_MAX};
+
+/// The input as a frame, and as the body of one whose length and checksum are right: a hello or a datagram.
+pub fn peer_frames(input: &[u8]) {
+    if let Some(Ok(len)) = input
+        .first_chunk()
+        .map(|head| frame_len(head, HELLO_BYTES_MAX))
+    {
+        assert!((HEAD_LEN..=HELLO_BYTES_MAX).contains(&len));
+    }
+    for frame in [input.to_vec(), framed(|writer| writer.raw(input)).concat()].map(Bytes::from) {
+        if let Ok(hello) = Hello::decode(frame.clone()) {
+            let _ = hello.mismatch(&hello);
+            assert_eq!(Hello::decode(hello.encode()), Ok(hello));
+        }
+        if let Ok(datagram) = decode(frame) {
+            assert_eq!(decode(encode(&datagram).concat().into()), Ok(datagram));
+        }
+    }
+}
