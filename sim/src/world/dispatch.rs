@@ -221,10 +221,15 @@ impl View<'_> {
             Note::CannotLoad { .. } => self.mark("cannot-load"),
             Note::Carried => self.mark("carried"),
             Note::Controller { .. }
-            | Note::CannotReplicate { .. }
             | Note::Scrubbed { .. }
             | Note::Repaired { .. }
-            | Note::CannotRepair { .. } => {}
+            | Note::CannotRepair { .. }
+            | Note::PeerAddress { .. }
+            | Note::Voters(_)
+            | Note::Restored
+            | Note::Stalled(_)
+            | Note::HandedOver
+            | Note::CannotReplicate { .. } => {}
             Note::CannotWrite { dir } => self.cannot_write(dir),
             Note::Retained { .. } => {
                 self.mark("retained");
