@@ -2,6 +2,7 @@
 
 use seedlog_core::config::Config;
 use seedlog_core::contract::Note;
+use seedlog_core::shard::LOCAL_STORE;
 use tracing::Level;
 
 /// How much an operator should mind.
@@ -16,6 +17,7 @@ pub fn level(note: &Note) -> Level {
         | Note::Resharding
         | Note::Scrubbed { .. }
         | Note::Repaired { .. }
+        | Note::FaultyLogs(_)
         | Note::Controller { .. }
         | Note::PeerAddress { .. }
         | Note::Voters(_)
@@ -41,6 +43,21 @@ pub fn level(note: &Note) -> Level {
     }
 }
 
+/// Why a shard cannot go on, and what the operator of a cluster is to do where no peer can repair that.
+pub fn refusal(config: &Config, reason: String) -> String {
+    let is_of_file = ["journal", LOCAL_STORE]
+        .iter()
+        .any(|it| reason.starts_with(it));
+    match is_of_file && !config.is_alone() && !reason.contains("this folder") {
+        false => reason,
+        true => format!(
+            "{reason}\nOther brokers cannot repair this file. If the disk works and the next start fails too: see that \
+             every partition has a leader and that no other broker is damaged, move this folder aside, and start with an \
+             empty one and --format-if-empty. Keep the old folder until the broker is in sync again"
+        ),
+    }
+}
+
 /// A line, or nothing where all goes its usual way.
 pub fn text(config: &Config, note: &Note) -> Option<String> {
     let me = config.shard_name();
@@ -53,6 +70,7 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         | Note::Scrubbed { .. }
         | Note::PeerAddress { .. }
         | Note::HandedOver
+        | Note::FaultyLogs(_)
         | Note::Retained { .. } => return None,
         Note::Voters(nodes) => format!("the voters are {:?}", Vec::from_iter(nodes.iter().map(|it| it.0))),
         Note::Restored => "this folder is an older copy: the broker is a new replica, and votes again once the others have admitted it".into(),

@@ -451,7 +451,10 @@ impl Loop {
                 log(notes::level(&note), &format!("{}{text}", self.lanes.label));
             }
         }
-        out.halt.take()
+        out.halt.take().map(|halt| match halt {
+            Halt::Fatal(reason) => Halt::Fatal(notes::refusal(&self.config, reason)),
+            other => other,
+        })
     }
 
     /// Answers go to their sockets, and connections that are given up are closed.

@@ -10,5 +10,6 @@ mod stopping;
 
 pub(crate) use local_store::Facts;
 pub use local_store::LOCAL_STORE;
+pub use startup::OTHER_VOTERS;
 pub(crate) use startup::{Startup, Step};
 pub(crate) use stopping::Stopping;

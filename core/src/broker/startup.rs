@@ -12,6 +12,9 @@ use crate::log::Log;
 use crate::metadata::{partitions_max, Image, Record, RegisterBrokerRecord};
 use crate::turn::Turn;
 
+/// How the refusal of a start ends whose config names the wrong founders.
+pub const OTHER_VOTERS: &str = "is of a cluster with other voters";
+
 /// What a start needs next.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
@@ -291,7 +294,7 @@ fn what_cannot_change(config: &Config, facts: Facts) -> Option<String> {
         }
         1.. if config.is_alone() => "is of a cluster".into(),
         // Once a leader has said who votes, the config only says whom to ask.
-        voters @ 1.. if voters != voters_checksum(config) && facts.voter_set.epoch == 0 => "is of a cluster with other voters".into(),
+        voters @ 1.. if voters != voters_checksum(config) && facts.voter_set.epoch == 0 => OTHER_VOTERS.into(),
         // Only what is committed can leave a journal.
         _ if facts.home != config.shards => format!(
             "is of a cluster, and keeps its number of shards: start with --shards {}",

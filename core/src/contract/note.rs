@@ -76,6 +76,8 @@ pub enum Note {
         /// Their bytes.
         bytes: u64,
     },
+    /// So many logs of a cluster's shard have a faulty range now.
+    FaultyLogs(u64),
     /// A faulty segment was replaced, with the help of peers.
     Repaired {
         /// Its former file.

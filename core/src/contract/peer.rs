@@ -58,6 +58,8 @@ schema! {
         receiver: Registered, tag(4);
         /// Where its leader listens for peers, for a receiver that hears none.
         leader_address: String, tag(5);
+        /// See [`Progress::is_unfit`], of its metadata log.
+        is_unfit: bool, tag(9);
     }
 
     /// Who elects and commits. Of two sets the one with the higher epoch, and then version, is the newer.

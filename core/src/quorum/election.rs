@@ -94,6 +94,8 @@ pub struct Election {
     /// When it last looked, and since when it has without a pause.
     looked_at: Instant,
     awake_since: Instant,
+    /// See [`Election::set_unfit`].
+    unfit_since: Option<Instant>,
     draws: Stream,
 }
 
@@ -108,6 +110,7 @@ impl Election {
             peers: BTreeMap::new(),
             looked_at: now,
             awake_since: now,
+            unfit_since: None,
             draws,
         };
         election.role = election.prospective(turn);
@@ -158,6 +161,27 @@ impl Election {
     pub fn are_voters_committed(&self, turn: &Turn, durable: &Vote) -> bool {
         *durable == self.vote
             && self.most(turn, SESSION_MS, |it| it.status.voters == self.vote.voters)
+    }
+
+    /// Its log has a faulty range, or its disk is full. It votes as before, as what it cannot read it still holds; but it
+    /// stands after the others, and gives way to them.
+    pub fn set_unfit(&mut self, turn: &Turn, is_unfit: bool) {
+        self.unfit_since = self
+            .unfit_since
+            .or(Some(turn.now.mono))
+            .filter(|_| is_unfit && !turn.has_bug(693));
+    }
+
+    /// For a leader: another had better lead. Most repairs are over sooner than an election would be.
+    fn has_fit_successor(&self, turn: &Turn, leads_since: Instant) -> bool {
+        let can_lead = |it: &Peer| {
+            it.status.is_voter
+                && !it.status.is_unfit
+                && self.vote.voters.nodes.contains(&it.address.node)
+        };
+        self.unfit_since
+            .is_some_and(|at| !within(Some(at.max(leads_since)), SESSION_MS, turn))
+            && self.heard(turn, FRESH_MS).any(can_lead)
     }
 
     fn counts_itself(&self) -> bool {
@@ -213,6 +237,10 @@ impl Election {
             .voters
             .nodes
             .partition_point(|it| *it < self.me.node) as u64;
+        let rank = rank
+            + self
+                .unfit_since
+                .map_or(0, |_| self.vote.voters.nodes.len() as u64);
         let wait = rank * STAGGER_MS + self.draws.number() % (STAGGER_MS / 2);
         Role::Prospective {
             from: turn.now.mono.plus_millis(wait),
@@ -372,6 +400,7 @@ impl Election {
             {
                 self.prospective(turn)
             }
+            Role::Leader { since } if self.has_fit_successor(turn, since) => self.prospective(turn),
             same => same,
         }
     }
@@ -395,6 +424,7 @@ impl Election {
             leader: self.leader().map_or(NodeId::NONE, |it| it.node),
             voted_for: self.vote.voted_for,
             is_voter: self.vote.is_voter,
+            is_unfit: self.unfit_since.is_some(),
             would_vote: may_lead && matches!(self.role, Role::Prospective { .. }),
             ..Status::default()
         }

@@ -249,6 +249,11 @@ impl Member {
         }
     }
 
+    /// See [`Election::set_unfit`].
+    pub fn set_unfit(&mut self, turn: &Turn, is_unfit: bool) {
+        self.election.set_unfit(turn, is_unfit);
+    }
+
     /// See [`crate::contract::Input::PeerLost`].
     pub fn lose(&mut self, node: NodeId) {
         self.election.lose(self.election.address_of(node), 0);

@@ -69,6 +69,7 @@ impl Shard {
             return;
         };
         let turn = turn!(self, now, out);
+        member.set_unfit(turn, self.storage.is_unfit(METADATA));
         let (facts, standing) = member.advance(turn, replica, self.startup.durable());
         facts
             .into_iter()

@@ -275,6 +275,11 @@ impl Hosted {
         self.index().suspected.first().map(|it| it.1)
     }
 
+    /// Partitions that have a faulty range.
+    pub(super) fn faulty(&mut self) -> u64 {
+        self.index().faulty.len() as u64
+    }
+
     /// The first partition from this one on that has a faulty range.
     pub(super) fn faulty_from(&mut self, id: PartitionId) -> Option<PartitionId> {
         self.index().faulty.range(((), id)..).next().map(|it| it.1)

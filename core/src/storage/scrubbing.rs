@@ -51,6 +51,10 @@ impl Storage {
             return;
         }
         self.watch_space(turn);
+        let faulty = self.replicas.faulty();
+        if std::mem::replace(&mut self.scrubber.faulty_logs, faulty) != faulty {
+            turn.out.notes.push(Note::FaultyLogs(faulty));
+        }
         self.scrubber.due = None;
         while !self.scrubber.waits && !self.stopping {
             if self.scrubber.task.is_none() {

@@ -1,6 +1,7 @@
 //! Frames between brokers. What a shard makes of the values in them is tried in `sim/src/cluster/hostile.rs`.
 
 use bytes::Bytes;
+use seedlog_core::codec::Wire;
 
 use crate::peer::{decode, encode, frame_len, framed, Hello, HEAD_LEN, HELLO_BYTES_MAX};
 
@@ -12,7 +13,12 @@ pub fn peer_frames(input: &[u8]) {
     {
         assert!((HEAD_LEN..=HELLO_BYTES_MAX).contains(&len));
     }
-    for frame in [input.to_vec(), framed(|writer| writer.raw(input)).concat()].map(Bytes::from) {
+    for frame in [
+        input.to_vec(),
+        framed(|writer| input.iter().for_each(|it| it.write(writer))).concat(),
+    ]
+    .map(Bytes::from)
+    {
         if let Ok(hello) = Hello::decode(frame.clone()) {
             let _ = hello.mismatch(&hello);
             assert_eq!(Hello::decode(hello.encode()), Ok(hello));

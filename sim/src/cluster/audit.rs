@@ -6,6 +6,7 @@ use bytes::Bytes;
 use seedlog_core::log::Log;
 use seedlog_net::records::{self, Record};
 
+use super::atlas::log_of;
 use super::findings::{require, Verdict};
 use super::history::records_of;
 use super::world::World;
@@ -28,7 +29,12 @@ impl World<'_> {
     /// No file and no connection is left that nobody needs.
     pub fn leaks_nothing(&self) -> Verdict {
         for node in &self.nodes {
-            let file = unknown_file(&node.shards, &node.disk, |_| false, |_| false);
+            let file = unknown_file(
+                &node.shards,
+                &node.disk,
+                |it| self.damage.may_be_aside(node.id.0 as usize, it),
+                |_| false,
+            );
             require!(file.is_none(), "leak", "{:?}: {file:?}", node.id);
             require!(
                 node.shards.iter().all(|it| it.connections() == 0),
@@ -87,9 +93,24 @@ impl World<'_> {
             .iter()
             .map(|it| (it.key.as_deref(), it.offset))
             .collect();
+        let others = self
+            .nodes
+            .iter()
+            .filter(|it| !std::ptr::eq(&it.disk, disk))
+            .filter_map(|it| log_of(it, log.id()));
+        let cleaned_to = others
+            .map(|it| it.cleaned_by_all().min(it.cleaned_to()))
+            .fold(log.cleaned_to(), i64::max);
         for record in &committed {
             let is_replaced = log.config().compacts && last[&record.key.as_deref()] > record.offset;
             let is_there = stored.next_if_eq(record).is_some();
+            // Else the tombstones that any replica lets go might be all that says that a value here is deleted.
+            let is_due = is_replaced && last[&record.key.as_deref()] < cleaned_to;
+            require!(
+                !(is_there && is_due),
+                "not-compacted",
+                "{record:?} is replaced below {cleaned_to}"
+            );
             require!(
                 is_there || is_replaced,
                 "audit",

@@ -85,7 +85,9 @@ impl World<'_> {
             .monitor
             .partitions()
             .all(|(_, state)| state.isr.iter().chain(&state.elr).any(|it| *it != id));
-        has_other_copies && self.nodes.iter().all(|it| it.id == id || it.has_served)
+        has_other_copies
+            && self.is_within_budget(Some(index))
+            && self.nodes.iter().all(|it| it.id == id || it.has_served)
     }
 
     pub fn strike(&mut self, kind: Kind, index: usize, until_us: u64, mut draw: Choices) {
@@ -118,6 +120,7 @@ impl World<'_> {
                 (node.disk, node.has_served) = (SimDisk::default(), false);
                 node.wipes += 1;
                 node.mistaken_shards = None;
+                self.damage.wounds.retain(|it| it.node != index);
                 self.monitor.wiped(index, node.directory());
             }
             Kind::Pause | Kind::PauseShard => {
@@ -140,6 +143,9 @@ impl World<'_> {
                     FaultKind::SyncError,
                 ];
                 node.disk.arm(draw.pick(&kinds), RING);
+            }
+            Kind::FileError | Kind::Rot | Kind::StuckRot | Kind::StuckFull | Kind::Ruin => {
+                self.damage_disk(kind, index, draw)
             }
             Kind::FalseHint => self.hint(index, 80),
             _ => self.trouble_links(kind, index as u64, until_us, draw),

@@ -3,13 +3,16 @@
 //! - `plan.rs`, `shape.rs`, `shrink.rs`: a run as data, how a seed draws one, and how it is made small
 //! - `world.rs`, `node.rs`, `links.rs`: what there is; `turns.rs`, `lives.rs`, `calls.rs`: how it works
 //! - `faults.rs`, `ordeals.rs`: what goes wrong; `phases.rs`: what must come right again, and by when
+//! - `atlas.rs`, `damage.rs`: damaged disks, and their repair; `hostile.rs`: peers that lie
 //! - `monitor.rs`, `commits.rs`, `audit.rs`: the white box; `clients/`, `history.rs`, `ndjson.rs`: the black box
 //! - `findings.rs`, `floors.rs`, `dump.rs`: what a run tells; `planted.rs`: the bugs that it must find
 
+mod atlas;
 mod audit;
 mod calls;
 mod clients;
 mod commits;
+mod damage;
 mod dump;
 mod faults;
 mod findings;
@@ -36,5 +39,7 @@ pub use plan::Plan;
 pub use shrink::shrink;
 pub use world::{run, run_inside_madsim, Options};
 
+#[cfg(test)]
+mod hostile;
 #[cfg(test)]
 mod tests;

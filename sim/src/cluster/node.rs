@@ -149,6 +149,7 @@ impl Node {
                 offsets_partitions: OFFSETS_PARTITIONS.into(),
                 offsets_segment_bytes: 2_048,
                 initial_rebalance_delay_ms: 0,
+                scrub_interval_ms: if plan.has_rot() { 1_000 } else { 60_000 },
                 ..Settings::DEFAULT
             },
             data_dir: "/data".into(),

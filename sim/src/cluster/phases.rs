@@ -44,6 +44,9 @@ impl World<'_> {
         self.events = 0;
         self.after(LOOK_EVERY_US, Event::Look);
         self.stops_end()?;
+        if self.is_besieged()? {
+            return Ok(());
+        }
         let (phase, spent_us) = (
             self.history.phase,
             self.now_us - self.history.phase_since_us,
@@ -64,7 +67,11 @@ impl World<'_> {
                 return Ok(());
             }
             // A broker that has not been admitted on its folder has no vote: it is one of the dead already.
-            Phase::Chaos if self.plan.dead > 0 && self.nodes.iter().all(|it| it.has_served) => {
+            Phase::Chaos
+                if self.plan.dead > 0
+                    && self.is_whole().is_ok()
+                    && self.nodes.iter().all(|it| it.has_served) =>
+            {
                 (Ok(()), Phase::Minority)
             }
             Phase::Chaos => (Ok(()), Phase::Healed),
@@ -217,6 +224,7 @@ impl World<'_> {
         for node in &self.nodes {
             require!(node.serves(), "not-ready", "{:?}", node.id);
         }
+        self.is_whole()?;
         let voters: Vec<NodeId> = self.nodes.iter().map(|it| it.id).collect();
         self.are_level(METADATA, &voters)?;
         for (id, state) in self.monitor.partitions() {

@@ -58,6 +58,14 @@ named! {
         StalledDisk = "stalled-disk",
         FullDisk = "full-disk",
         JournalError = "journal-error",
+        /// A read, write or sync of a segment fails once.
+        FileError = "file-error",
+        /// Segments are damaged, its own and others', as far as the atlas allows.
+        Rot = "rot",
+        /// The three sieges of `damage.rs`.
+        StuckRot = "stuck-rot",
+        StuckFull = "stuck-full",
+        Ruin = "ruin",
         /// The others are told that it is gone.
         FalseHint = "false-hint",
         Isolate = "isolate",
@@ -225,6 +233,13 @@ impl Plan {
     /// How many faults it has.
     pub fn fault_lines(&self) -> usize {
         self.faults.len()
+    }
+
+    /// It damages what only a scrubber may find.
+    pub(super) fn has_rot(&self) -> bool {
+        self.faults
+            .iter()
+            .any(|it| matches!(it.kind, Kind::Rot | Kind::StuckRot | Kind::Ruin))
     }
 
     fn take_line(&mut self, line: &str) -> Option<()> {

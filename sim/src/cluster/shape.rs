@@ -39,6 +39,13 @@ impl Plan {
         if plan.least_copies > 1 && draw.chance(1, 2) {
             kinds.push(Kind::Wipe);
         }
+        if draw.chance(1, 5) {
+            kinds.extend([
+                Kind::Rot,
+                Kind::Rot,
+                draw.pick(&[Kind::FileError, Kind::StuckRot, Kind::Ruin]),
+            ]);
+        }
         let mut at_ms = draw.pick(&[0, 1_000, 2_000, 2_000]);
         let motif = draw.pick(&[
             None,

@@ -148,7 +148,13 @@ impl World<'_> {
     pub fn disk_op(&mut self, place: Place, DiskOp { op, request }: DiskOp) {
         let node = &mut self.nodes[place.node];
         node.disk.room.take_if(|_| node.full_until <= self.now_us);
-        let result = node.disk.run(&request);
+        let fails = self.besiege(place.node, &request);
+        let node = &mut self.nodes[place.node];
+        let result = if fails {
+            Err(DiskError::Io)
+        } else {
+            node.disk.run(&request)
+        };
         let (id, error) = (node.id, result.as_ref().err());
         self.findings.tell(
             "disk",
@@ -213,6 +219,9 @@ impl World<'_> {
             "note",
             format_args!("n{}.{} {note:?}", place.node, place.shard),
         );
+        if self.note_damage(place, note)? {
+            return Ok(());
+        }
         let node = &mut self.nodes[place.node];
         let has_failed = !node.threads[place.shard].failed.is_empty();
         match note {
@@ -222,12 +231,14 @@ impl World<'_> {
             Note::DuplicateSequence => self.findings.count("duplicate-sequence"),
             Note::TornTail { .. } => self.findings.count("torn-tail"),
             Note::CannotWrite { .. } | Note::CannotCompact { .. } if has_failed => {}
-            // No fault of a plan damages what is stored, or takes it back.
+            // Nothing has damaged what is stored there, or taken it back.
             Note::CannotWrite { .. }
             | Note::CannotCompact { .. }
             | Note::CannotLoad { .. }
             | Note::CannotReplicate { .. }
             | Note::FaultyRange { .. }
+            | Note::Repaired { .. }
+            | Note::CannotRepair { .. }
             | Note::LossyRestart
             | Note::Quarantined { .. } => {
                 return self.inside(Err(("alarm", format!("{place:?}: {note:?}"))))

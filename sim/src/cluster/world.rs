@@ -10,6 +10,7 @@ use seedlog_core::disk::DiskOp;
 use seedlog_core::ids::{CallId, ConnId};
 
 use super::clients::Client;
+use super::damage::Damage;
 use super::findings::{readable, Findings, Verdict};
 use super::history::History;
 use super::links::Links;
@@ -72,6 +73,7 @@ pub struct World<'a> {
     pub datagrams: u64,
     /// Events since the last look.
     pub events: u64,
+    pub damage: Damage,
     pub monitor: Monitor,
     pub history: History,
     pub findings: Findings,
@@ -133,6 +135,7 @@ impl World<'_> {
             rolling: Vec::new(),
             datagrams: 0,
             events: 0,
+            damage: Damage::default(),
             history: History::default(),
             findings: Findings {
                 trace: options.trace.then(String::new),

@@ -222,6 +222,7 @@ impl View<'_> {
             Note::Carried => self.mark("carried"),
             Note::Controller { .. }
             | Note::Scrubbed { .. }
+            | Note::FaultyLogs(_)
             | Note::Repaired { .. }
             | Note::CannotRepair { .. }
             | Note::PeerAddress { .. }

@@ -1,0 +1,316 @@
+//! Faults that damage segments, as far as the atlas (`atlas.rs`) allows, and what brokers must do about them.
+//!
+//! Rot is repaired within milliseconds once it is found. What a broker owes while it cannot repair shows only in a
+//! siege: a fault that lasts, and the chaos with it, until that is done. Beyond the budget it owes a loud refusal, under
+//! all rules of safety; then one copy comes back, and as nothing may have been given up, all must be whole again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_core::contract::Note;
+use seedlog_core::disk::DiskRequest;
+use seedlog_core::ids::PartitionId;
+use seedlog_core::log::SET_ASIDE;
+use seedlog_core::metadata::METADATA;
+
+use super::atlas::{log_of, Harm, Wound};
+use super::findings::{require, Verdict, Violation};
+use super::node::{replicas_of, Place};
+use super::plan::Kind;
+use super::world::World;
+use crate::choices::Choices;
+use crate::disk::is_compacted;
+use crate::plan::FaultKind;
+
+const SIEGE_WITHIN_US: u64 = 30_000_000;
+/// What a read of the scrubber counts as at least, less a tenth for clocks that drift.
+const READ_BYTES_MIN: u64 = 29_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Siege {
+    /// All copies of a batch are damaged, until each of their brokers has said so.
+    Ruin(PartitionId, i64),
+    /// This node cannot write what would repair this log, until another leads that.
+    Stuck(usize, PartitionId),
+    /// Its disk is full, until others lead.
+    Full(usize),
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Damage {
+    pub wounds: Vec<Wound>,
+    pub siege: Option<Siege>,
+    /// By node: folders that have had a wound, and those of which it has said that it cannot repair them.
+    pub dirs: BTreeSet<(usize, String)>,
+    refused: BTreeSet<(usize, String)>,
+    /// Nodes of which a read may have brought wrong bytes, or none.
+    flaky: BTreeSet<usize>,
+    /// By node, life and shard: it says that its disk is full; when its scrubber's last two reads ended.
+    full: BTreeSet<(usize, u64, usize)>,
+    scrubbed_us: BTreeMap<(usize, u64, usize), [u64; 2]>,
+}
+
+impl Damage {
+    /// The node has reason to complain of the file or folder that this text begins with.
+    pub fn explains(&self, node: usize, text: &str) -> bool {
+        self.flaky.contains(&node)
+            || self
+                .dirs
+                .iter()
+                .any(|it| it.0 == node && text.starts_with(&it.1))
+    }
+
+    /// Beside damage a start keeps what a crash has left: it may be the better copy.
+    pub fn may_be_aside(&self, node: usize, path: &str) -> bool {
+        path.contains(SET_ASIDE) && self.explains(node, path)
+    }
+}
+
+impl World<'_> {
+    pub fn damage_disk(&mut self, kind: Kind, node: usize, mut draw: Choices) {
+        use FaultKind::{
+            CompactedError, MisdirectedRead, ReadError, ShortRead, ShortWrite, SyncError,
+            WriteError,
+        };
+        use Harm::*;
+        self.review_wounds();
+        let is_free = self.damage.siege.is_none();
+        let logs = self.nodes[node]
+            .replicas()
+            .filter(|it| kind != Kind::StuckRot || it.leader_epoch() >= 0);
+        let logs = logs
+            .map(|it| it.log())
+            .filter(|it| it.start() < it.tail_start());
+        let logs =
+            Vec::from_iter(logs.map(|it| (it.id(), it.start() as u64, it.tail_start() as u64 - 1)));
+        let mut wound = |world: &mut World, node: usize, (id, first, last), is_passing| {
+            let harm = draw.pick(&[
+                FlipPlace,
+                FlipBatch,
+                FlipBatch,
+                FlipRow,
+                BadSector,
+                LoseSegment,
+                LoseRows,
+            ]);
+            let offset = draw.between(first, last) as i64;
+            let mut wound = Wound::at(
+                &world.nodes[node],
+                (id, offset),
+                if kind == Kind::Ruin { FlipBatch } else { harm },
+                &mut draw,
+            );
+            wound.iter_mut().for_each(|it| it.is_passing = is_passing);
+            wound.is_some_and(|it| world.inflict(it))
+        };
+        let mut draw = self.draws.of("damage", node as u64);
+        match (kind, (!logs.is_empty()).then(|| draw.pick(&logs))) {
+            (Kind::FileError, _) => {
+                let kind = draw.pick(&[
+                    ReadError,
+                    ShortRead,
+                    MisdirectedRead,
+                    WriteError,
+                    ShortWrite,
+                    SyncError,
+                    CompactedError,
+                    CompactedError,
+                ]);
+                let value = if kind == CompactedError {
+                    draw.below(4)
+                } else {
+                    draw.between(2, 3)
+                };
+                self.nodes[node].disk.arm(kind, value);
+                self.damage.flaky.insert(node);
+                self.history.bad_disks.insert(self.nodes[node].id);
+            }
+            (Kind::StuckFull, _) if is_free => self.damage.siege = Some(Siege::Full(node)),
+            (Kind::StuckRot, Some(log)) if is_free => {
+                self.damage.siege =
+                    wound(self, node, log, false).then_some(Siege::Stuck(node, log.0));
+            }
+            (Kind::Ruin, Some((id, first, last))) if is_free => {
+                let offset = draw.between(first, last);
+                if wound(self, node, (id, offset, offset), true) {
+                    self.damage.siege = Some(Siege::Ruin(id, offset as i64));
+                    (0..self.nodes.len())
+                        .for_each(|other| _ = wound(self, other, (id, offset, offset), false));
+                }
+            }
+            (Kind::Rot, Some(_)) => {
+                for _ in 0..draw.between(1, 4) {
+                    let log = draw.pick(&logs);
+                    for next in 0..draw.pick(&[1, 3, 6, 12]) {
+                        wound(self, (node + next) % self.nodes.len(), log, false);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// A siege gets in the way of an operation. True if that fails at once.
+    pub fn besiege(&mut self, node: usize, request: &DiskRequest) -> bool {
+        match (self.damage.siege, request) {
+            (Some(Siege::Full(of)), _) if of == node => {
+                let node = &mut self.nodes[node];
+                (node.disk.room, node.full_until) = (Some(0), node.full_until.max(self.now_us));
+                false
+            }
+            (Some(Siege::Stuck(of, id)), DiskRequest::Write { file, .. }) if of == node => {
+                is_compacted(file)
+                    && log_of(&self.nodes[node], id).is_some_and(|it| file.starts_with(it.dir()))
+            }
+            _ => false,
+        }
+    }
+
+    /// It leads, and a replica without a wound could.
+    fn is_in_the_way(&self, node: usize, id: PartitionId) -> bool {
+        let others = match self.monitor.newest().partition(id) {
+            Some(state) => state.isr.clone(),
+            None => self.holders(id),
+        };
+        let is_whole = |other| {
+            !self
+                .damage
+                .wounds
+                .iter()
+                .any(|it| (it.node, it.id) == (other, id))
+        };
+        self.nodes[node]
+            .replicas()
+            .any(|it| it.log().id() == id && it.leads_others())
+            && others
+                .iter()
+                .map(|it| it.0 as usize)
+                .any(|it| it != node && is_whole(it))
+    }
+
+    fn has_answered(&self, siege: Siege) -> Verdict {
+        let mut wounds = self.damage.wounds.iter();
+        match siege {
+            Siege::Ruin(id, offset) => {
+                let is_told = |wound: &Wound| {
+                    self.damage
+                        .refused
+                        .iter()
+                        .any(|it| it.0 == wound.node && wound.file.starts_with(&it.1))
+                };
+                let silent =
+                    wounds.find(|it| it.id == id && it.offsets.contains(&offset) && !is_told(it));
+                require!(silent.is_none(), "silent-damage", "{silent:?}");
+            }
+            Siege::Stuck(node, id) => {
+                let wound = wounds
+                    .find(|it| (it.node, it.id) == (node, id) && self.is_in_the_way(node, id));
+                require!(wound.is_none(), "unfit-leads", "{wound:?}");
+            }
+            Siege::Full(node) => {
+                let (life, shards) = (
+                    self.nodes[node].life,
+                    self.nodes[node].shards.iter().enumerate(),
+                );
+                let full =
+                    shards.filter(|(shard, _)| self.damage.full.contains(&(node, life, *shard)));
+                let mut ids = full
+                    .flat_map(|it| replicas_of(it.1))
+                    .map(|it| it.log().id());
+                let led = ids.find(|id| self.is_in_the_way(node, *id));
+                require!(
+                    led.is_none(),
+                    "unfit-leads",
+                    "n{node} is full, and leads {led:?}"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// True if the chaos goes on for a siege alone.
+    pub fn is_besieged(&mut self) -> Result<bool, Violation> {
+        self.review_wounds();
+        if self.damage.siege.is_none() || self.now_us < self.plan.chaos_ms * 1_000 {
+            return Ok(false);
+        }
+        match self.damage.siege.map(|it| self.has_answered(it)) {
+            Some(Err(_)) if self.now_us < self.plan.chaos_ms * 1_000 + SIEGE_WITHIN_US => {
+                return Ok(true)
+            }
+            verdict => verdict.unwrap_or(Ok(()))?,
+        }
+        if self.damage.wounds.iter().any(|it| it.is_passing) {
+            self.findings.count("refused-beyond-budget");
+        }
+        self.damage.siege = None;
+        Ok(false)
+    }
+
+    /// No replica is damaged, or takes itself to be.
+    pub fn is_whole(&self) -> Verdict {
+        require!(
+            self.damage.wounds.is_empty(),
+            "not-repaired",
+            "{:?}",
+            self.damage.wounds
+        );
+        for node in &self.nodes {
+            let marked = node
+                .replicas()
+                .map(|it| it.log())
+                .find(|it| it.is_in_doubt_from(0));
+            require!(
+                marked.is_none(),
+                "not-repaired",
+                "{:?}: {:?}",
+                node.id,
+                marked.map(|it| (it.dir(), it.faulty()))
+            );
+        }
+        Ok(())
+    }
+
+    /// True if damage accounts for this note.
+    pub fn note_damage(&mut self, place: Place, note: &Note) -> Result<bool, Violation> {
+        let key = (place.node, place.life, place.shard);
+        match note {
+            Note::DiskFull => drop(self.damage.full.insert(key)),
+            Note::DiskFullOver => drop(self.damage.full.remove(&key)),
+            Note::CannotRepair { dir, .. } => {
+                self.damage.refused.insert((place.node, dir.clone()));
+            }
+            Note::Repaired { file } => {
+                let is_metadata = log_of(&self.nodes[place.node], METADATA)
+                    .is_some_and(|it| file.starts_with(it.dir()));
+                self.findings
+                    .count(match file.contains("__consumer_offsets") {
+                        _ if is_metadata => "repaired-metadata",
+                        true => "repaired-offsets",
+                        false => "repaired",
+                    });
+            }
+            Note::Scrubbed { .. } => {
+                let config = self.nodes[place.node].shards[0].config();
+                let least_us = READ_BYTES_MIN * 1_000_000 * u64::from(config.shards + 1)
+                    / config.settings.scrub_bytes;
+                let last = self.damage.scrubbed_us.entry(key).or_default();
+                require!(
+                    last[0] + least_us <= self.now_us,
+                    "scrub-rate",
+                    "{place:?}: reads ended at {last:?}"
+                );
+                *last = [last[1], self.now_us];
+            }
+            _ => {}
+        }
+        Ok(match note {
+            Note::FaultyRange { file: text }
+            | Note::Repaired { file: text }
+            | Note::CannotRepair { dir: text, .. }
+            | Note::CannotCompact { dir: text, .. }
+            | Note::CannotLoad { why: text }
+            | Note::CannotReplicate { why: text } => self.damage.explains(place.node, text),
+            _ => false,
+        })
+    }
+}
