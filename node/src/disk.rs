@@ -289,6 +289,10 @@ impl Worker {
             }
         }
         let path = self.root.join(name);
+        if past_cache {
+            // A handle that is kept would read on in a file that is gone.
+            std::fs::metadata(&path)?;
+        }
         let mut only_read;
         let handle = match self.handle(name, false) {
             // After an error a file system may be mounted anew, and takes nothing any more.

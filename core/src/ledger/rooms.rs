@@ -5,7 +5,7 @@
 //! | | this broker leads in an epoch | loading |
 //! | loading | the log is folded up to its end | leading |
 //! | loading | a record cannot be read | failed |
-//! | failed | some seconds have passed | loading |
+//! | failed | some seconds have passed, or its log is repaired | loading |
 //! | any | the epoch ends | unloading |
 //!
 //! Unloading takes no time: hard and soft state are dropped, every request that has no answer yet ends as a "maybe",
@@ -166,6 +166,12 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         let now = replica.map_or(Watermark::NONE, Replica::watermark);
         match self.rooms.get_mut(&id) {
             Some(room) if room.epoch == now.epoch => {
+                let is_whole = || {
+                    replica.is_some_and(|it| !it.log().is_in_doubt_from(0)) && !turn.has_bug(694)
+                };
+                if matches!(room.state, State::Failed(_)) && !turn.config.is_alone() && is_whole() {
+                    room.state = State::Loading(Loading::anew(), None);
+                }
                 if let State::Leading(room) = &mut room.state {
                     if self.held.is_none() {
                         room.read_clock(turn, self.held_until);

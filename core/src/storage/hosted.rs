@@ -276,8 +276,8 @@ impl Hosted {
     }
 
     /// Partitions that have a faulty range.
-    pub(super) fn faulty(&mut self) -> u64 {
-        self.index().faulty.len() as u64
+    pub(super) fn faulty(&mut self) -> Vec<PartitionId> {
+        self.index().faulty.iter().map(|it| it.1).collect()
     }
 
     /// The first partition from this one on that has a faulty range.

@@ -52,8 +52,8 @@ pub struct Scrubber {
     pub due: Option<Instant>,
     /// The disk counts as full until then: one that is nearly full says so only now and then.
     pub full_until: Option<Instant>,
-    /// As the operator was last told.
-    pub faulty_logs: u64,
+    /// Logs with a faulty range, as others were last told.
+    pub faulty: Vec<PartitionId>,
     suspicions_at: Instant,
     /// Where the sweep and the round go on, and when.
     sweep: (PartitionId, i64),

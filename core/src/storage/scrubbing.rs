@@ -45,16 +45,30 @@ impl Storage {
         }
     }
 
+    /// Ledgers and peers hear of a log that is whole again, be it that its start has passed the damage.
+    fn watch_marks(&mut self, turn: &mut Turn) {
+        let faulty = self.replicas.faulty();
+        let before = std::mem::take(&mut self.scrubber.faulty);
+        turn.out.notes.extend(
+            (before.len() != faulty.len()).then_some(Note::FaultyLogs(faulty.len() as u64)),
+        );
+        for id in before
+            .into_iter()
+            .filter(|it| faulty.binary_search(it).is_err())
+        {
+            self.scrubber.told.remove(&id);
+            self.change_replica(id, |_| false);
+        }
+        self.scrubber.faulty = faulty;
+    }
+
     /// Go on, until the disk, a peer or the time is waited for.
     pub(super) fn scrub(&mut self, turn: &mut Turn) {
         if turn.config.is_alone() || !(turn.has_metadata() || turn.config.is_quorum()) {
             return;
         }
         self.watch_space(turn);
-        let faulty = self.replicas.faulty();
-        if std::mem::replace(&mut self.scrubber.faulty_logs, faulty) != faulty {
-            turn.out.notes.push(Note::FaultyLogs(faulty));
-        }
+        self.watch_marks(turn);
         self.scrubber.due = None;
         while !self.scrubber.waits && !self.stopping {
             if self.scrubber.task.is_none() {
@@ -86,7 +100,9 @@ impl Storage {
             .next_read(log)
             .filter(|_| check.walk.offset() < check.to);
         let Some(mut request) = check.read.as_ref().map(|it| it.request()) else {
-            return self.scrubber.checked(log, check, false);
+            self.scrubber.checked(log, check, false);
+            // A ledger may wait for the end of a suspicion.
+            return self.change_replica(id, |_| false);
         };
         if let DiskRequest::Read { past_cache, .. } = &mut request {
             *past_cache = true;

@@ -15,7 +15,7 @@ fn address(port: usize) -> String {
 }
 
 /// One of three brokers whose peers' ports follow `ports`.
-fn member(data: &Path, ports: usize, id: usize, more: &str) -> Command {
+pub fn member(data: &Path, ports: usize, id: usize, more: &str) -> Command {
     let voters = [1, 2, 3]
         .map(|id| format!("{id}@{}", address(ports + id)))
         .join(",");
@@ -31,7 +31,7 @@ fn member(data: &Path, ports: usize, id: usize, more: &str) -> Command {
 }
 
 /// What follows these words in the next line of its log that has them.
-fn logged(process: &mut Child, words: &str) -> String {
+pub fn logged(process: &mut Child, words: &str) -> String {
     // No byte of a later line is taken.
     let log = BufReader::with_capacity(1, process.stderr.as_mut().expect("piped"));
     let mut lines = log.lines().map_while(Result::ok);
@@ -40,7 +40,7 @@ fn logged(process: &mut Child, words: &str) -> String {
         .expect(words)
 }
 
-fn scraped(broker: &mut Broker) -> String {
+pub fn scraped(broker: &mut Broker) -> String {
     let at = logged(&mut broker.process, "metrics are at http://").replace("/metrics", "");
     let (mut stream, mut text) = (TcpStream::connect(at).expect("connected"), String::new());
     stream

@@ -9,6 +9,7 @@ mod inspect;
 mod memory;
 mod metrics;
 mod process;
+mod repair;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};

@@ -216,6 +216,9 @@ impl World<'_> {
             return false;
         }
         self.findings.count("wound");
+        self.damage
+            .files
+            .insert((wound.node, wound.file.to_string()));
         self.findings.tell("fault", format_args!("{wound:?}"));
         let node = &mut self.nodes[wound.node];
         self.history.bad_disks.insert(node.id);

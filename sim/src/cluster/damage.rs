@@ -42,6 +42,8 @@ pub struct Damage {
     /// By node: folders that have had a wound, and those of which it has said that it cannot repair them.
     pub dirs: BTreeSet<(usize, String)>,
     refused: BTreeSet<(usize, String)>,
+    /// Files that have had a wound.
+    pub files: BTreeSet<(usize, String)>,
     /// Nodes of which a read may have brought wrong bytes, or none.
     flaky: BTreeSet<usize>,
     /// By node, life and shard: it says that its disk is full; when its scrubber's last two reads ended.
@@ -304,8 +306,12 @@ impl World<'_> {
             _ => {}
         }
         Ok(match note {
-            Note::FaultyRange { file: text }
-            | Note::Repaired { file: text }
+            // No other file: a second repair would hide a first one that has gone wrong.
+            Note::FaultyRange { file } => {
+                self.damage.flaky.contains(&place.node)
+                    || self.damage.files.contains(&(place.node, file.clone()))
+            }
+            Note::Repaired { file: text }
             | Note::CannotRepair { dir: text, .. }
             | Note::CannotCompact { dir: text, .. }
             | Note::CannotLoad { why: text }

@@ -32,6 +32,22 @@ const PLANTED: &[Row] = &[
     (621, 2, "isr-lacks"),     // a proposed replica does not count
     (622, 1, "isr-lacks"),     // the high watermark is enough to join (KAFKA-7128)
     (623, 0, "too-few-copies"), // commits under min ISR
+    (45, 0, "audit"),          // a peer that cannot read a batch sends what follows it (CTRL)
+    (680, 0, "not-repaired"),  // the scrubber ignores seals
+    (681, 0, "panic"),         // a segment grows while it is repaired
+    (682, 0, "not-compacted"), // what a peer has sent counts as compacted
+    (683, 0, "audit"),         // a repair ignores failed writes
+    (684, 0, "audit"),         // a repaired segment is swapped in unsynced
+    (685, 0, "scrub-rate"),    // the scrubber has no bound
+    (686, 0, "unfit-leads"),   // a faulty replica leads on (NATS #7549)
+    (687, 0, "unfit-leads"),   // so does one whose disk is full
+    (688, 0, "silent-damage"), // nobody is told of what cannot be repaired
+    (689, 0, "lost"),          // what cannot be repaired is deleted
+    (690, 0, "not-repaired"),  // only one peer is asked
+    (691, 0, "not-repaired"),  // a faulty replica lends nothing
+    (692, 0, "not-compacted"), // tombstones do not wait for other replicas
+    (693, 0, "unfit-leads"),   // an unfit controller leads on
+    (694, 0, "not-ready"),     // a ledger is not loaded after its repair
 ];
 
 /// Without the white box, which else speaks first.
