@@ -51,7 +51,7 @@ pub fn refusal(config: &Config, reason: String) -> String {
     match is_of_file && !config.is_alone() && !reason.contains("this folder") {
         false => reason,
         true => format!(
-            "{reason}\nOther brokers cannot repair this file. If the disk works and the next start fails too: see that \
+            "{reason}. Other brokers cannot repair this file. If the disk works and the next start fails too: see that \
              every partition has a leader and that no other broker is damaged, move this folder aside, and start with an \
              empty one and --format-if-empty. Keep the old folder until the broker is in sync again"
         ),

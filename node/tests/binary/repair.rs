@@ -35,7 +35,7 @@ fn flip(file: &Path, at: usize) {
 }
 
 fn check(data: &Path) -> Output {
-    output_of(Command::new(SEEDLOG).args(["check", "--data"]).arg(data))
+    output_of(Command::new(SEEDLOG).arg("check").arg(data))
 }
 
 #[test]

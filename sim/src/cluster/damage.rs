@@ -82,6 +82,9 @@ impl World<'_> {
         let logs = logs
             .map(|it| it.log())
             .filter(|it| it.start() < it.tail_start());
+        // The metadata log has segments only now and then.
+        let logs =
+            logs.flat_map(|it| std::iter::repeat_n(it, if it.id() == METADATA { 6 } else { 1 }));
         let logs =
             Vec::from_iter(logs.map(|it| (it.id(), it.start() as u64, it.tail_start() as u64 - 1)));
         let mut wound = |world: &mut World, node: usize, (id, first, last), is_passing| {
