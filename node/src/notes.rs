@@ -1,7 +1,7 @@
 //! What an operator is told of what a shard notes.
 
 use seedlog_core::config::Config;
-use seedlog_core::contract::Note;
+use seedlog_core::contract::{Aside, Note};
 use seedlog_core::shard::LOCAL_STORE;
 use tracing::Level;
 
@@ -58,6 +58,19 @@ pub fn refusal(config: &Config, reason: String) -> String {
     }
 }
 
+fn set_aside(dir: &str, aside: &Aside) -> String {
+    format!(
+        "{dir}: {} files ({} bytes) of segments that the journal neither lists nor holds, as \
+         if it were older than they are: kept as NAME.unlisted{}",
+        aside.files,
+        aside.bytes,
+        match aside.now.is_empty() {
+            true => String::new(),
+            false => format!(", of this start {}", aside.now.join(" ")),
+        }
+    )
+}
+
 /// A line, or nothing where all goes its usual way.
 pub fn text(config: &Config, note: &Note) -> Option<String> {
     let me = config.shard_name();
@@ -95,16 +108,7 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
             "{dir}: no committed metadata knows this partition, and none says that its topic \
              was deleted: it is kept as it is, and not served"
         ),
-        Note::SetAside { dir, aside } => format!(
-            "{dir}: {} files ({} bytes) of segments that the journal neither lists nor holds, as \
-             if it were older than they are: kept as NAME.unlisted{}",
-            aside.files,
-            aside.bytes,
-            match aside.now.is_empty() {
-                true => String::new(),
-                false => format!(", of this start {}", aside.now.join(" ")),
-            }
-        ),
+        Note::SetAside { dir, aside } => set_aside(dir, aside),
         Note::SegmentsGrow => format!(
             "{me}: there are more segments than max.segments: they grow beyond \
              segment.bytes and segment.ms"

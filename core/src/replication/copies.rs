@@ -31,10 +31,11 @@ pub struct Borrower {
     /// Who has sent batches last is asked first.
     helpful: Option<NodeId>,
     answers: Vec<Copied>,
+    heard: BTreeSet<NodeId>,
 }
 
-/// The shards of other brokers that may have this log. A broker that cannot read its metadata knows only a few.
-fn peers(turn: &Turn, id: PartitionId, controller: Option<NodeId>) -> Vec<Address> {
+/// The shards of other brokers that may have this log. A broker that cannot read its metadata knows only whom it has `heard`.
+fn peers(turn: &Turn, id: PartitionId, heard: &BTreeSet<NodeId>) -> Vec<Address> {
     let members = turn.image.members();
     let nodes: BTreeSet<NodeId> = match id {
         // An older build takes a message that it does not know for a broken connection.
@@ -43,7 +44,7 @@ fn peers(turn: &Turn, id: PartitionId, controller: Option<NodeId>) -> Vec<Addres
             .keys()
             .chain(&turn.config.voters)
             .copied()
-            .chain(controller)
+            .chain(heard.iter().copied())
             .collect(),
         _ => turn
             .image
@@ -69,6 +70,11 @@ fn peers(turn: &Turn, id: PartitionId, controller: Option<NodeId>) -> Vec<Addres
 }
 
 impl Borrower {
+    /// This node takes part in the metadata quorum.
+    pub fn meet(&mut self, node: NodeId) {
+        self.heard.insert(node);
+    }
+
     pub fn hear(&mut self, turn: &Turn, from: NodeId, copy: Copied) {
         if self.wanted == Some(copy.asked) {
             self.peers.retain(|it| it.node != from);
@@ -86,19 +92,13 @@ impl Borrower {
     }
 
     /// Ask the next peer for what is `wanted`, if it is time. False if nobody is left to ask.
-    pub fn ask(
-        &mut self,
-        turn: &mut Turn,
-        me: Address,
-        wanted: Option<CopyWanted>,
-        controller: Option<NodeId>,
-    ) -> bool {
+    pub fn ask(&mut self, turn: &mut Turn, me: Address, wanted: Option<CopyWanted>) -> bool {
         let is_new = std::mem::replace(&mut self.wanted, wanted) != wanted;
         let Some(wanted) = wanted.filter(|_| is_new || self.ask_at <= turn.now.mono) else {
             return true;
         };
         if is_new {
-            let mut peers = peers(turn, wanted.id, controller);
+            let mut peers = peers(turn, wanted.id, &self.heard);
             peers.sort_by_key(|it| {
                 (
                     turn.image.unfenced(it.node).is_none(),

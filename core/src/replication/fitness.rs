@@ -15,11 +15,11 @@ pub fn needs_unfit(turn: &Turn, id: PartitionId, in_sync: usize) -> bool {
         || known.is_none_or(|(topic, state)| in_sync < topic.min_isr(state).max(2))
 }
 
-/// What a leader proposes, given what it `would` if all were fit.
-pub fn amend(
+/// What a leader proposes, given the replica and process that it `would` name if all were fit.
+pub fn propose(
     turn: &Turn,
     id: PartitionId,
-    would: Option<IsrChange>,
+    would: Option<(NodeId, u64)>,
     progress: impl Fn(NodeId) -> Option<Progress>,
 ) -> Option<IsrChange> {
     let (state, me) = (turn.image.partition(id)?, turn.config.node);
@@ -37,6 +37,11 @@ pub fn amend(
         node: NodeId::NONE,
         ..IsrChange::default()
     };
+    let would = would.map(|(node, incarnation)| IsrChange {
+        node,
+        incarnation,
+        ..nothing
+    });
     match would {
         _ if turn.image.level() < 2 => would,
         // Else the preferred replica would lead as it joins.

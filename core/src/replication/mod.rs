@@ -107,7 +107,10 @@ impl Replication {
             PeerMessage::Pulled(pulled) => self.fetcher.hear(turn, datagram.from, pulled),
             PeerMessage::CopyWanted(it) => self.lender.hear(turn, datagram.from, it),
             PeerMessage::Copied(it) => self.borrower.hear(turn, datagram.from.node, it),
-            _ => return Some(datagram),
+            _ => {
+                self.borrower.meet(datagram.from.node);
+                return Some(datagram);
+            }
         }
         None
     }
@@ -138,11 +141,8 @@ impl Replication {
 
     /// Ask for what a repair waits for. False if all peers were asked in vain.
     pub fn ask_for_copy(&mut self, turn: &mut Turn, storage: &Storage) -> bool {
-        let controller = self.standing.and_then(|it| Some(it.leader?.node));
-        self.me(turn).is_none_or(|me| {
-            self.borrower
-                .ask(turn, me, storage.wanted_copy(), controller)
-        })
+        self.me(turn)
+            .is_none_or(|me| self.borrower.ask(turn, me, storage.wanted_copy()))
     }
 
     /// The log start that DeleteRecords has asked for is durable here; `None` if the partition is gone. Returns the

@@ -217,9 +217,14 @@ impl Server {
         node: NodeId,
         id: PartitionId,
     ) -> Option<Progress> {
+        let former = self
+            .sessions
+            .keys()
+            .take_while(|_| turn.has_bug(712))
+            .find(|it| it.node == node);
         let row = self
             .sessions
-            .get(&registered(turn, node, id)?)?
+            .get(&former.copied().or(registered(turn, node, id))?)?
             .rows
             .get(&id)?;
         row.log(storage.replica(id)).and(row.verified())
@@ -261,7 +266,10 @@ impl Server {
                 row.is_queued = true;
                 session.ready.push_back(id);
             }
-            let Some(progress) = row.verified().or(turn.has_bug(619).then_some(row.progress))
+            let Some(progress) = row
+                .verified()
+                .or(turn.has_bug(619).then_some(row.progress))
+                .or(turn.has_bug(706).then(Progress::default))
             else {
                 continue;
             };
@@ -397,9 +405,6 @@ impl Server {
             }
             _ => false,
         };
-        if !row.is_open && answer.batches.is_empty() {
-            log.suspect(read.range(usize::MAX));
-        }
         if row.is_open {
             // At once: rows that were read may not be kept beyond this turn.
             if let Some((answer, read)) = session.serve(turn, replica.as_deref(), id, true) {
@@ -416,9 +421,10 @@ impl Server {
             }
             return;
         }
-        match answer.batches.is_empty() {
-            true => (row.failures, answer.restart_at) = (row.failures.saturating_add(1), -1),
-            false => row.failures = 0,
+        let failures = std::mem::take(&mut row.failures);
+        if answer.batches.is_empty() {
+            (row.failures, answer.restart_at) = (failures.saturating_add(1), -1);
+            log.suspect(read.range(usize::MAX));
         }
         if row.failures == FAILURES_TOLD {
             turn.out.notes.push(Note::CannotReplicate {

@@ -31,10 +31,10 @@ pub enum Cause {
 /// Offsets that are being verified.
 #[derive(Clone, Debug)]
 pub struct Check {
-    pub cause: Cause,
-    pub walk: Walk,
-    pub to: i64,
-    pub read: Option<ColdRead>,
+    pub(super) cause: Cause,
+    pub(super) walk: Walk,
+    pub(super) to: i64,
+    pub(super) read: Option<ColdRead>,
 }
 
 #[derive(Clone, Debug)]
@@ -45,15 +45,15 @@ pub enum Task {
 
 #[derive(Clone, Debug, Default)]
 pub struct Scrubber {
-    pub task: Option<(PartitionId, Task)>,
+    pub(super) task: Option<(PartitionId, Task)>,
     /// An operation is at the disk, maybe of a task that is over.
-    pub waits: bool,
+    pub(super) waits: bool,
     /// When a turn is needed.
-    pub due: Option<Instant>,
+    pub(super) due: Option<Instant>,
     /// The disk counts as full until then: one that is nearly full says so only now and then.
-    pub full_until: Option<Instant>,
+    pub(super) full_until: Option<Instant>,
     /// Logs with a faulty range, as others were last told.
-    pub faulty: Vec<PartitionId>,
+    pub(super) faulty: Vec<PartitionId>,
     suspicions_at: Instant,
     /// Where the sweep and the round go on, and when.
     sweep: (PartitionId, i64),
@@ -64,7 +64,7 @@ pub struct Scrubber {
     /// Where the segments of the round's log ended when it came there: it may grow faster than it is read.
     round_to: i64,
     /// Logs of which the operator knows that they cannot be repaired.
-    pub told: BTreeSet<PartitionId>,
+    pub(super) told: BTreeSet<PartitionId>,
 }
 
 fn check(config: &Config, cause: Cause, OffsetRange { from, to }: OffsetRange) -> Check {

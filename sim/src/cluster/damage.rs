@@ -68,12 +68,49 @@ impl Damage {
 }
 
 impl World<'_> {
-    pub fn damage_disk(&mut self, kind: Kind, node: usize, mut draw: Choices) {
-        use FaultKind::{
-            CompactedError, MisdirectedRead, ReadError, ShortRead, ShortWrite, SyncError,
+    fn arm_file_error(&mut self, node: usize, mut draw: Choices) {
+        use FaultKind::*;
+        let of_reads = draw.pick(&[ReadError, ShortRead, MisdirectedRead]);
+        let kind = draw.pick(&[
+            of_reads,
+            of_reads,
             WriteError,
-        };
+            ShortWrite,
+            SyncError,
+            CompactedError,
+        ]);
+        // Lower values would aim the others at journals.
+        let value = draw.between(if kind == CompactedError { 0 } else { 2 }, 3);
+        self.nodes[node].disk.arm(kind, value);
+        self.damage
+            .flaky
+            .extend([of_reads, CompactedError].contains(&kind).then_some(node));
+        self.history.bad_disks.insert(self.nodes[node].id);
+    }
+
+    /// Damage a node's log somewhere between these offsets. False if that cannot be, or is beyond the budget.
+    fn wound(
+        &mut self,
+        node: usize,
+        (id, first, last): (PartitionId, u64, u64),
+        is_passing: bool,
+    ) -> bool {
         use Harm::*;
+        let mut draw = self.draws.of("wound", node as u64);
+        let lost = draw.pick(&[LoseSegment, LoseRows]);
+        let harm = draw.pick(&[FlipPlace, FlipBatch, FlipRow, BadSector, lost]);
+        let at = (id, draw.between(first, last) as i64);
+        let mut wound = Wound::at(
+            &self.nodes[node],
+            at,
+            if is_passing { FlipBatch } else { harm },
+            &mut draw,
+        );
+        wound.iter_mut().for_each(|it| it.is_passing = is_passing);
+        wound.is_some_and(|it| self.inflict(it))
+    }
+
+    pub fn damage_disk(&mut self, kind: Kind, node: usize, mut draw: Choices) {
         self.review_wounds();
         let is_free = self.damage.siege.is_none();
         let logs = self.nodes[node]
@@ -87,66 +124,27 @@ impl World<'_> {
             logs.flat_map(|it| std::iter::repeat_n(it, if it.id() == METADATA { 6 } else { 1 }));
         let logs =
             Vec::from_iter(logs.map(|it| (it.id(), it.start() as u64, it.tail_start() as u64 - 1)));
-        let mut wound = |world: &mut World, node: usize, (id, first, last), is_passing| {
-            let harm = draw.pick(&[
-                FlipPlace,
-                FlipBatch,
-                FlipBatch,
-                FlipRow,
-                BadSector,
-                LoseSegment,
-                LoseRows,
-            ]);
-            let offset = draw.between(first, last) as i64;
-            let mut wound = Wound::at(
-                &world.nodes[node],
-                (id, offset),
-                if kind == Kind::Ruin { FlipBatch } else { harm },
-                &mut draw,
-            );
-            wound.iter_mut().for_each(|it| it.is_passing = is_passing);
-            wound.is_some_and(|it| world.inflict(it))
-        };
-        let mut draw = self.draws.of("damage", node as u64);
         match (kind, (!logs.is_empty()).then(|| draw.pick(&logs))) {
-            (Kind::FileError, _) => {
-                let kind = draw.pick(&[
-                    ReadError,
-                    ShortRead,
-                    MisdirectedRead,
-                    WriteError,
-                    ShortWrite,
-                    SyncError,
-                    CompactedError,
-                    CompactedError,
-                ]);
-                let value = if kind == CompactedError {
-                    draw.below(4)
-                } else {
-                    draw.between(2, 3)
-                };
-                self.nodes[node].disk.arm(kind, value);
-                self.damage.flaky.insert(node);
-                self.history.bad_disks.insert(self.nodes[node].id);
-            }
+            (Kind::FileError, _) => self.arm_file_error(node, draw),
             (Kind::StuckFull, _) if is_free => self.damage.siege = Some(Siege::Full(node)),
             (Kind::StuckRot, Some(log)) if is_free => {
-                self.damage.siege =
-                    wound(self, node, log, false).then_some(Siege::Stuck(node, log.0));
+                self.damage.siege = self
+                    .wound(node, log, false)
+                    .then_some(Siege::Stuck(node, log.0));
             }
             (Kind::Ruin, Some((id, first, last))) if is_free => {
                 let offset = draw.between(first, last);
-                if wound(self, node, (id, offset, offset), true) {
+                if self.wound(node, (id, offset, offset), true) {
                     self.damage.siege = Some(Siege::Ruin(id, offset as i64));
                     (0..self.nodes.len())
-                        .for_each(|other| _ = wound(self, other, (id, offset, offset), false));
+                        .for_each(|other| _ = self.wound(other, (id, offset, offset), false));
                 }
             }
             (Kind::Rot, Some(_)) => {
                 for _ in 0..draw.between(1, 4) {
                     let log = draw.pick(&logs);
                     for next in 0..draw.pick(&[1, 3, 6, 12]) {
-                        wound(self, (node + next) % self.nodes.len(), log, false);
+                        self.wound((node + next) % self.nodes.len(), log, false);
                     }
                 }
             }
@@ -174,7 +172,11 @@ impl World<'_> {
     fn is_in_the_way(&self, node: usize, id: PartitionId) -> bool {
         let others = match self.monitor.newest().partition(id) {
             Some(state) => state.isr.clone(),
-            None => self.holders(id),
+            None => self
+                .holders(id)
+                .into_iter()
+                .filter(|it| self.monitor.voters.newest() & 1 << it.0 != 0)
+                .collect(),
         };
         let is_whole = |other| {
             !self

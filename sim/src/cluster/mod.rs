@@ -4,7 +4,7 @@
 //! - `world.rs`, `node.rs`, `links.rs`: what there is; `turns.rs`, `lives.rs`, `calls.rs`: how it works
 //! - `faults.rs`, `ordeals.rs`: what goes wrong; `phases.rs`: what must come right again, and by when
 //! - `atlas.rs`, `damage.rs`: damaged disks, and their repair; `hostile.rs`: peers that lie
-//! - `monitor.rs`, `commits.rs`, `audit.rs`: the white box; `clients/`, `history.rs`, `ndjson.rs`: the black box
+//! - `monitor.rs`, `commits.rs`, `voters.rs`, `audit.rs`: the white box; `clients/`, `history.rs`, `ndjson.rs`: the black box
 //! - `findings.rs`, `floors.rs`, `dump.rs`: what a run tells; `planted.rs`: the bugs that it must find
 
 mod atlas;
@@ -30,6 +30,7 @@ pub mod planted;
 mod shape;
 mod shrink;
 mod turns;
+mod voters;
 mod world;
 
 pub use findings::Findings;

@@ -47,6 +47,9 @@ impl World<'_> {
         if self.is_besieged()? {
             return Ok(());
         }
+        if self.history.phase == Phase::Minority && !self.is_minority_frozen() {
+            return self.begin(Phase::Healed);
+        }
         let (phase, spent_us) = (
             self.history.phase,
             self.now_us - self.history.phase_since_us,
@@ -225,6 +228,13 @@ impl World<'_> {
             require!(node.serves(), "not-ready", "{:?}", node.id);
         }
         self.is_whole()?;
+        let sets = &self.monitor.voters;
+        require!(
+            sets.all(|it| it == sets.newest()),
+            "not-level",
+            "{:?}",
+            sets.held
+        );
         let voters: Vec<NodeId> = self.nodes.iter().map(|it| it.id).collect();
         self.are_level(METADATA, &voters)?;
         for (id, state) in self.monitor.partitions() {
