@@ -170,6 +170,8 @@ impl Member {
             | PeerMessage::Request(_)
             | PeerMessage::Response(_)
             | PeerMessage::AlterIsr(_)
+            | PeerMessage::CopyWanted(_)
+            | PeerMessage::Copied(_)
             | PeerMessage::Pull(_)
             | PeerMessage::Pulled(_) => {}
         }
@@ -245,6 +247,11 @@ impl Member {
             self.stage = Stage::HandedOver;
             turn.out.notes.push(Note::HandedOver);
         }
+    }
+
+    /// See [`Election::set_unfit`].
+    pub fn set_unfit(&mut self, turn: &Turn, is_unfit: bool) {
+        self.election.set_unfit(turn, is_unfit);
     }
 
     /// See [`crate::contract::Input::PeerLost`].

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::fitness;
 use super::server::Server;
 use crate::contract::peer::*;
 use crate::contract::PartitionResult;
@@ -125,7 +126,13 @@ impl InSync {
         };
         let (log, me) = (replica.log(), turn.config.node);
         let start = log.start();
-        let own = |end| Progress { id, start, end };
+        let own = |end| Progress {
+            id,
+            start,
+            end,
+            is_unfit: storage.is_unfit(id),
+            cleaned_to: 0,
+        };
         let progress = |node| match node == me {
             true => Some(own(log.counted_end())),
             false => server.progress(turn, storage, node, id),
@@ -139,8 +146,7 @@ impl InSync {
             })
         };
         watch.deletes.retain(|&(ask, start)| {
-            let waits =
-                replica.is_under_min_isr() || lacks(Progress { id, start, end: 0 }).is_some();
+            let waits = replica.is_under_min_isr() || lacks(Progress { start, ..own(0) }).is_some();
             self.answers
                 .extend((!waits).then(|| (ask, deleted(id, Ok(start)))));
             waits
@@ -166,12 +172,7 @@ impl InSync {
                 .is_some_and(|it| state.isr.len() >= it.min_isr(state));
             let leaves = late.or((has_enough && !state.elr.is_empty()).then_some(NodeId::NONE));
             let change = joins.or(leaves.map(|node| (node, 0)));
-            watch.proposal = change.map(|(node, incarnation)| IsrChange {
-                id,
-                partition_epoch: state.partition_epoch,
-                node,
-                incarnation,
-            });
+            watch.proposal = fitness::propose(turn, id, change, progress);
             self.to_send.extend(watch.proposal);
         }
         self.keep(turn, id, watch);
@@ -259,6 +260,8 @@ fn caught_up(
     let mut outside = state.replicas.iter().filter(|it| !state.isr.contains(it));
     outside.find_map(|node| {
         progress(*node).filter(|it| it.end >= needed && it.start >= replica.log().start())?;
+        progress(*node)
+            .filter(|it| !it.is_unfit || fitness::needs_unfit(turn, it.id, state.isr.len()))?;
         Some((*node, turn.image.unfenced(*node)?.incarnation))
     })
 }

@@ -31,7 +31,7 @@ pub fn member(data: &Path, ports: usize, id: usize, more: &str) -> Command {
 }
 
 /// What follows these words in the next line of its log that has them.
-fn logged(process: &mut Child, words: &str) -> String {
+pub fn logged(process: &mut Child, words: &str) -> String {
     // No byte of a later line is taken.
     let log = BufReader::with_capacity(1, process.stderr.as_mut().expect("piped"));
     let mut lines = log.lines().map_while(Result::ok);

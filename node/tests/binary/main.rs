@@ -10,6 +10,7 @@ mod memory;
 mod metrics;
 mod operate;
 mod process;
+mod repair;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};

@@ -87,6 +87,7 @@ impl World<'_> {
             .partitions()
             .all(|(_, state)| state.isr.iter().chain(&state.elr).any(|it| *it != id));
         has_other_copies
+            && self.is_within_budget(Some(index))
             && self
                 .monitor
                 .voters
@@ -115,6 +116,8 @@ impl World<'_> {
             Kind::Stop | Kind::HandOver => {
                 self.ask_to_stop(index, until_us, kind == Kind::HandOver)
             }
+            // The atlas does not know the wounds of a backup.
+            Kind::Restore if self.plan.has_rot() => {}
             Kind::Restore => self.restore(index, until_us),
             Kind::Reshard => {
                 let other = (node.wanted_shards + draw.below(2) as u16) % 3 + 1;
@@ -128,6 +131,7 @@ impl World<'_> {
                 node.wipes += 1;
                 (node.backup, node.is_restored) = (None, false);
                 node.mistaken_shards = None;
+                self.damage.wounds.retain(|it| it.node != index);
                 self.monitor.wiped(index, node.directory());
             }
             Kind::Pause | Kind::PauseShard => {
@@ -150,6 +154,9 @@ impl World<'_> {
                     FaultKind::SyncError,
                 ];
                 node.disk.arm(draw.pick(&kinds), RING);
+            }
+            Kind::FileError | Kind::Rot | Kind::StuckRot | Kind::StuckFull | Kind::Ruin => {
+                self.damage_disk(kind, index, draw)
             }
             Kind::FalseHint => self.hint(index, 80),
             _ => self.trouble_links(kind, index as u64, until_us, draw),

@@ -44,6 +44,7 @@ impl Plan {
         if plan.least_copies > 1 && draw.chance(1, 2) {
             kinds.extend(draw.pick(&[&[Kind::Wipe][..], &[Kind::Restore; 2]]));
         }
+        kinds.extend(rot(&mut draw));
         let mut at_ms = draw.pick(&[0, 1_000, 2_000, 2_000]);
         let motif = draw.pick(&[
             None,
@@ -98,6 +99,12 @@ impl Plan {
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
         plan
     }
+}
+
+/// In some seeds disks rot more than anything else happens.
+fn rot(draw: &mut Choices) -> Vec<Kind> {
+    let beside = draw.pick(&[Kind::FileError, Kind::StuckRot, Kind::Ruin]);
+    [Kind::Rot, Kind::Rot, beside].repeat(draw.chance(1, 5).into())
 }
 
 /// A fault of a motif: ms after the one before, what, whom, and for how many ms.
