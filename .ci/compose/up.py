@@ -1,0 +1,107 @@
+"""Does what an engine does with compose.yaml: each service gets a network namespace on a bridge, a read-only root with its
+volumes, the image's user and published ports. This machine's /usr stands for the base image, and the release build for the
+first stage: pulling and building images is not tried."""
+import json
+import os
+import shlex
+import signal
+import subprocess
+import sys
+
+import yaml
+
+from broker import wait_until
+
+BINARY, ROOT = map(os.path.abspath, sys.argv[1:])
+SERVICES = yaml.safe_load(open("compose.yaml"))["services"]
+IMAGE = dict(it.split(" ", 1) for it in open("Dockerfile").read().split("\nFROM ")[-1].splitlines()[1:] if it[:1].isupper())
+ADDRESS = {name: f"10.9.0.{at}" for at, name in enumerate(SERVICES, 2)}
+BROKERS = [name for name, it in SERVICES.items() if "ports" in it]
+
+
+def sh(script):
+    subprocess.run(["bash", "-ec", script], check=True, cwd=ROOT)
+
+
+def create(name):
+    service, installed = SERVICES[name], IMAGE["COPY"].split()[-1]
+    sh(f"""ip netns add {name}; ip link add name {name} type veth peer name eth0 netns {name}
+        ip link set dev {name} master bridge0 up; ip -n {name} address add {ADDRESS[name]}/24 dev eth0
+        ip -n {name} link set dev eth0 up; ip -n {name} link set dev lo up
+        mkdir -p volumes {name}; mount --bind {name} {name}; cd {name}; mkdir etc
+        for it in usr bin lib lib64 dev proc; do [ ! -e /$it ] || {{ mkdir $it; mount -o bind,ro /$it $it; }}; done
+        printf '%s %s\\n' {' '.join(f'{at} {it}' for it, at in ADDRESS.items())} > etc/hosts
+        mount -t tmpfs none .{os.path.dirname(installed)}; install {BINARY} .{installed}; chroot . {IMAGE['RUN']}""")
+    for volume, path, *mode in (it.split(":") for it in service["volumes"]):
+        sh(f"[ -d volumes/{volume} ] || cp -a {name}{path} volumes/{volume}; mount -o {','.join(['bind', *mode])} volumes/{volume} {name}{path}")
+    if service.get("read_only"):
+        sh(f"mount -o remount,bind,ro {name}")
+    for host, outer, inner in (it.split(":") for it in service.get("ports", [])):
+        subprocess.Popen(["socat", f"TCP-LISTEN:{outer},bind={host},fork", f"TCP:{ADDRESS[name]}:{inner}"], stderr=subprocess.DEVNULL)
+
+
+def inside(name, command):
+    with open(f"{ROOT}/{name}.log", "a") as log:
+        return subprocess.Popen(["nsenter", f"--net=/run/netns/{name}", "chroot", f"--userspec={IMAGE['USER']}", f"{ROOT}/{name}", *command],
+                                env={"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/bin"}, stdout=log, stderr=log)
+
+
+def start(name):
+    return inside(name, shlex.split(f"{SERVICES[name]['entrypoint']} {SERVICES[name].get('command', '')}"))
+
+
+def is_healthy(name):
+    return inside(name, json.loads(IMAGE["HEALTHCHECK"].split(" CMD ")[1])).wait() == 0
+
+
+def client(name, words, text=None):
+    at = SERVICES[name]["ports"][0].rsplit(":", 1)[0]
+    return subprocess.run([BINARY, *words.split(), "-b", at], input=text, capture_output=True, text=True)
+
+
+def in_sync(name, count):
+    def look():
+        told = [it for it in client(name, "topic describe t").stdout.split() if it.startswith("isr=")]
+        return [it.count(",") + 1 for it in told] == [count] * 3
+    wait_until(f"ISRs of {count}", look)
+
+
+def serves(name, sent, what):
+    new = [f"{n}" for n in range(len(sent), len(sent) + 30)]
+    done = client(name, "produce t --key-separator :", "".join(f"{it}:{it}\n" for it in new))
+    sent += new
+    read = client(name, "consume t --until-end")
+    assert sorted(read.stdout.split()) == sorted(sent), (what, done, read)
+    print(f"   {what} | {len(sent)} records | held", flush=True)
+
+
+def main():
+    sh("mount -t tmpfs none /run; ip link set dev lo up; ip link add name bridge0 up type bridge; ip address add 10.9.0.1/24 dev bridge0")
+    for name in SERVICES:
+        create(name)
+    sent = []
+    for life in "up", "up again, on the same volumes":
+        assert start("key").wait() == 0
+        running = [start(BROKERS[0])]
+        wait_until("its log", lambda: "waits for broker" in open(f"{ROOT}/{BROKERS[0]}.log").read())
+        assert not is_healthy(BROKERS[0]), "healthy without a quorum"
+        running += map(start, BROKERS[1:])
+        wait_until("health", lambda: all(map(is_healthy, BROKERS)))
+        wait_until("the topic", lambda: "ALREADY_EXISTS" in client(BROKERS[0], "topic create t --partitions 3").stderr)
+        in_sync(BROKERS[0], 3)
+        serves(BROKERS[0], sent, life)
+        sh(f"ip link set dev {BROKERS[0]} nomaster")
+        in_sync(BROKERS[1], 2)
+        serves(BROKERS[1], sent, "a broker's packets are lost")
+        sh(f"ip link set dev {BROKERS[0]} master bridge0")
+        in_sync(BROKERS[1], 3)
+        for it in running:
+            it.send_signal(signal.SIGTERM)
+        assert [it.wait(30) for it in running] == [0] * 3
+
+
+try:
+    main()
+except BaseException:
+    sh("tail -n 20 *.log")
+    raise
