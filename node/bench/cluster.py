@@ -4,13 +4,15 @@
   cluster.py stalls RUNS WHO...       an idempotent producer's longest wait on the partitions of a broker that fails
   cluster.py partitions RUNS WHO...   10,000 partitions of RF 3: seconds to settle, idle cost, memory
 
-WHO is a binary, or a folder with Kafka's jars; ratios are to the first. Needs confluent-kafka, gcc and librdkafka-dev.
+WHO is a binary, or a folder with Kafka's jars; ratios are to the first. Needs confluent-kafka, crc32c, gcc and librdkafka-dev.
 """
 import itertools
 import os
 import re
 import signal
+import socket
 import statistics
+import struct
 import subprocess
 import sys
 import tempfile
@@ -19,6 +21,7 @@ import time
 
 from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
+from crc32c import crc32c
 
 HERE, NODES = os.path.dirname(os.path.abspath(__file__)), (1, 2, 3)
 CLIENT, PEER = ({node: f"127.0.0.1:{port + node}" for node in NODES} for port in (18090, 18190))
@@ -149,17 +152,33 @@ def stalls(cluster, run):
     yield "SIGSTOP, timeouts of 1 s, s", stall(cluster, NODES[(run + 2) % 3], signal.SIGSTOP, IMPATIENT)
 
 
+def all_acknowledge(cluster):
+    """A record for each partition, in one Produce (version 3) to each leader: librdkafka would send 10,000."""
+    rest = struct.pack(">hiqqqhii", 0, 0, *[time.time_ns() // 10**6] * 2, -1, -1, -1, 1) + b"\x0e\0\0\0\x01\x02x\0"
+    batch = struct.pack(">iqiibI", 21 + len(rest), 0, 9 + len(rest), -1, 2, crc32c(rest)) + rest
+    topics, errors = cluster.metadata().topics, []
+    for node in cluster.running:
+        led = {name: [it.id for it in topic.partitions.values() if it.leader == node] for name, topic in topics.items()}
+        body = struct.pack(">hhihhhii", 0, 3, 0, 0, -1, -1, 30_000, len(led)) + b"".join(
+            struct.pack(f">h{len(name)}si", len(name), name.encode(), len(ids)) + b"".join(struct.pack(">i", it) + batch for it in ids)
+            for name, ids in led.items())
+        with socket.create_connection(CLIENT[node].split(":")) as connection:
+            connection.sendall(struct.pack(">i", len(body)) + body)
+            read = connection.makefile("rb").read
+            for _ in range(struct.unpack(">8xi", read(12))[0]):
+                read(int.from_bytes(read(2)))
+                errors += struct.iter_unpack(">4xh16x", read(22 * int.from_bytes(read(4))))
+    return errors == [(0,)] * 10_000
+
+
 def partitions(cluster, run):
     def settles(*steps):
         """Until every partition has acknowledged a record after them."""
-        began, errors = time.monotonic(), []
+        began = time.monotonic()
         for step in steps:
             step()
         until(lambda: cluster.is_settled(10_000), 0.2)
-        producer = Producer({"bootstrap.servers": ALL, "log_level": 0})
-        for name, index in itertools.product(names, range(100)):
-            producer.produce(name, b"x", partition=index, on_delivery=lambda error, _: errors.append(error))
-        assert producer.flush(120) == 0 and errors == [None] * 10_000
+        until(lambda: all_acknowledge(cluster))
         peaks.extend(cluster.megabytes("VmHWM"))
         return time.monotonic() - began
 
