@@ -1,7 +1,8 @@
 //! What an operator is told of what a shard notes.
 
 use seedlog_core::config::Config;
-use seedlog_core::contract::Note;
+use seedlog_core::contract::{Aside, Note};
+use seedlog_core::shard::LOCAL_STORE;
 use tracing::Level;
 
 /// How much an operator should mind.
@@ -14,6 +15,9 @@ pub fn level(note: &Note) -> Level {
         | Note::Compacted
         | Note::Retained { .. }
         | Note::Resharding
+        | Note::Scrubbed { .. }
+        | Note::Repaired { .. }
+        | Note::FaultyLogs(_)
         | Note::Controller { .. }
         | Note::PeerAddress { .. }
         | Note::Voters(_)
@@ -32,10 +36,39 @@ pub fn level(note: &Note) -> Level {
         | Note::ProducersForgotten => Level::WARN,
         Note::CannotWrite { .. }
         | Note::CannotLoad { .. }
+        | Note::CannotRepair { .. }
         | Note::CannotReplicate { .. }
         | Note::FaultyRange { .. }
         | Note::DiskFull => Level::ERROR,
     }
+}
+
+/// Why a shard cannot go on, and what the operator of a cluster is to do where no peer can repair that.
+pub fn refusal(config: &Config, reason: String) -> String {
+    let is_of_file = ["journal", LOCAL_STORE]
+        .iter()
+        .any(|it| reason.starts_with(it));
+    match is_of_file && !config.is_alone() && !reason.contains("this folder") {
+        false => reason,
+        true => format!(
+            "{reason}. Other brokers cannot repair this file. If the disk works and the next start fails too: see that \
+             every partition has a leader and that no other broker is damaged, move this folder aside, and start with an \
+             empty one and --format-if-empty. Keep the old folder until the broker is in sync again"
+        ),
+    }
+}
+
+fn set_aside(dir: &str, aside: &Aside) -> String {
+    format!(
+        "{dir}: {} files ({} bytes) of segments that the journal neither lists nor holds, as \
+         if it were older than they are: kept as NAME.unlisted{}",
+        aside.files,
+        aside.bytes,
+        match aside.now.is_empty() {
+            true => String::new(),
+            false => format!(", of this start {}", aside.now.join(" ")),
+        }
+    )
 }
 
 /// A line, or nothing where all goes its usual way.
@@ -47,8 +80,10 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         | Note::SegmentRolled
         | Note::Carried
         | Note::Compacted
+        | Note::Scrubbed { .. }
         | Note::PeerAddress { .. }
         | Note::HandedOver
+        | Note::FaultyLogs(_)
         | Note::Retained { .. } => return None,
         Note::Voters(nodes) => format!("the voters are {:?}", Vec::from_iter(nodes.iter().map(|it| it.0))),
         Note::Restored => "this folder is an older copy: the broker is a new replica, and votes again once the others have admitted it".into(),
@@ -73,16 +108,7 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
             "{dir}: no committed metadata knows this partition, and none says that its topic \
              was deleted: it is kept as it is, and not served"
         ),
-        Note::SetAside { dir, aside } => format!(
-            "{dir}: {} files ({} bytes) of segments that the journal neither lists nor holds, as \
-             if it were older than they are: kept as NAME.unlisted{}",
-            aside.files,
-            aside.bytes,
-            match aside.now.is_empty() {
-                true => String::new(),
-                false => format!(", of this start {}", aside.now.join(" ")),
-            }
-        ),
+        Note::SetAside { dir, aside } => set_aside(dir, aside),
         Note::SegmentsGrow => format!(
             "{me}: there are more segments than max.segments: they grow beyond \
              segment.bytes and segment.ms"
@@ -101,6 +127,11 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         Note::FaultyRange { file } => {
             format!("{file}: a part cannot be read or is damaged; reads of it are answered KAFKA_STORAGE_ERROR")
         }
+        Note::Repaired { file } => format!("{file}: it is repaired from other brokers, into a new file"),
+        Note::CannotRepair { dir, why } => format!(
+            "{dir}: it is damaged, and is not repaired yet: {why}. It is tried again. Start its other brokers, and \
+             wipe none of them: see \"Damage\" in docs/cluster.md"
+        ),
         Note::DiskFull => format!("{me}: the disk is full: writes are refused"),
         Note::DiskFullOver => format!("{me}: there is space again: writes are accepted"),
     };

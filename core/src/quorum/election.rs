@@ -94,6 +94,8 @@ pub struct Election {
     /// When it last looked, and since when it has without a pause.
     looked_at: Instant,
     awake_since: Instant,
+    /// See [`Election::set_unfit`].
+    unfit_since: Option<Instant>,
     draws: Stream,
 }
 
@@ -108,6 +110,7 @@ impl Election {
             peers: BTreeMap::new(),
             looked_at: now,
             awake_since: now,
+            unfit_since: None,
             draws,
         };
         election.role = election.prospective(turn);
@@ -160,6 +163,27 @@ impl Election {
             && self.most(turn, SESSION_MS, |it| it.status.voters == self.vote.voters)
     }
 
+    /// Its log has a faulty range, or its disk is full. It votes as before, as what it cannot read it still holds; but it
+    /// stands after the others, and gives way to them.
+    pub fn set_unfit(&mut self, turn: &Turn, is_unfit: bool) {
+        self.unfit_since = self
+            .unfit_since
+            .or(Some(turn.now.mono))
+            .filter(|_| is_unfit && !turn.has_bug(693));
+    }
+
+    /// For a leader: another had better lead. Most repairs are over sooner than an election would be.
+    fn has_fit_successor(&self, turn: &Turn, leads_since: Instant) -> bool {
+        let can_lead = |it: &Peer| {
+            it.status.is_voter
+                && !it.status.is_unfit
+                && self.vote.voters.nodes.contains(&it.address.node)
+        };
+        self.unfit_since
+            .is_some_and(|at| !within(Some(at.max(leads_since)), SESSION_MS, turn))
+            && self.heard(turn, FRESH_MS).any(can_lead)
+    }
+
     fn counts_itself(&self) -> bool {
         self.vote.is_voter && self.vote.voters.nodes.contains(&self.me.node)
     }
@@ -208,11 +232,18 @@ impl Election {
     }
 
     fn prospective(&mut self, turn: &Turn) -> Role {
+        if turn.has_bug(702) && matches!(self.role, Role::Leader { .. }) {
+            self.vote.voted_for = NodeId::NONE;
+        }
         let rank = self
             .vote
             .voters
             .nodes
             .partition_point(|it| *it < self.me.node) as u64;
+        let rank = rank
+            + self
+                .unfit_since
+                .map_or(0, |_| self.vote.voters.nodes.len() as u64);
         let wait = rank * STAGGER_MS + self.draws.number() % (STAGGER_MS / 2);
         Role::Prospective {
             from: turn.now.mono.plus_millis(wait),
@@ -246,6 +277,11 @@ impl Election {
                 .filter(|it| counts(it) && agrees(it))
                 .count();
         2 * count + usize::from(turn.has_bug(600)) * 2 > voters.len()
+    }
+
+    /// The pre-vote.
+    fn would_win(&self, turn: &Turn) -> bool {
+        self.most(turn, FRESH_MS, |it| it.status.would_vote) || turn.has_bug(707)
     }
 
     /// Its log is at least as far as this one's (Raft, 5.4.1).
@@ -308,6 +344,14 @@ impl Election {
         if let Some(candidate) = candidate.map(|it| it.address.node).filter(|_| is_free) {
             self.vote.voted_for = candidate;
         }
+        let grants =
+            |it: &Peer| it.heard_at == Some(turn.now.mono) && self.may_lead(turn, &it.status, log);
+        if turn.has_bug(709)
+            && matches!(self.role, Role::Prospective { .. })
+            && self.peers.values().any(grants)
+        {
+            self.role = self.prospective(turn);
+        }
         self.role = self.next_role(turn, durable);
     }
 
@@ -340,9 +384,7 @@ impl Election {
             }
             Role::Follower { .. } => self.prospective(turn),
             Role::Prospective { from }
-                if from <= now
-                    && self.counts_itself()
-                    && self.most(turn, FRESH_MS, |it| it.status.would_vote) =>
+                if from <= now && self.counts_itself() && self.would_win(turn) =>
             {
                 (self.vote.epoch, self.vote.voted_for) = (self.vote.epoch.saturating_add(1), me);
                 Role::Candidate {
@@ -350,16 +392,15 @@ impl Election {
                 }
             }
             // The stagger counts from when most would vote: else the last of them lets all stand at once.
-            Role::Prospective { .. } if !self.most(turn, FRESH_MS, |it| it.status.would_vote) => {
-                Role::Prospective {
-                    from: Instant(u64::MAX),
-                }
-            }
+            Role::Prospective { .. } if !self.would_win(turn) => Role::Prospective {
+                from: Instant(u64::MAX),
+            },
             Role::Prospective {
                 from: Instant(u64::MAX),
             } => self.prospective(turn),
             Role::Leader { since }
                 if !within(Some(since), SESSION_MS, turn)
+                    && !turn.has_bug(708)
                     && !self.most(turn, SESSION_MS, |it| {
                         within(it.followed_at, SESSION_MS, turn)
                     }) =>
@@ -372,6 +413,7 @@ impl Election {
             {
                 self.prospective(turn)
             }
+            Role::Leader { since } if self.has_fit_successor(turn, since) => self.prospective(turn),
             same => same,
         }
     }
@@ -395,6 +437,7 @@ impl Election {
             leader: self.leader().map_or(NodeId::NONE, |it| it.node),
             voted_for: self.vote.voted_for,
             is_voter: self.vote.is_voter,
+            is_unfit: self.unfit_since.is_some(),
             would_vote: may_lead && matches!(self.role, Role::Prospective { .. }),
             ..Status::default()
         }

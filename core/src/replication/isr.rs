@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::fitness;
 use super::server::Server;
 use crate::contract::peer::*;
 use crate::contract::PartitionResult;
@@ -28,6 +29,8 @@ struct Watch {
     proposal: Option<IsrChange>,
     /// The leader's log at this sweep, while somebody lacks that.
     awaited: Option<(u64, Progress)>,
+    /// The sweep since which it cannot commit, while others could: see [`is_in_the_way`].
+    in_the_way_since: Option<u64>,
     /// DeleteRecords: who has asked, and the log start.
     deletes: Vec<((u64, u32), i64)>,
 }
@@ -123,7 +126,13 @@ impl InSync {
         };
         let (log, me) = (replica.log(), turn.config.node);
         let start = log.start();
-        let own = |end| Progress { id, start, end };
+        let own = |end| Progress {
+            id,
+            start,
+            end,
+            is_unfit: storage.is_unfit(id),
+            cleaned_to: 0,
+        };
         let progress = |node| match node == me {
             true => Some(own(log.counted_end())),
             false => server.progress(turn, storage, node, id),
@@ -137,8 +146,7 @@ impl InSync {
             })
         };
         watch.deletes.retain(|&(ask, start)| {
-            let waits =
-                replica.is_under_min_isr() || lacks(Progress { id, start, end: 0 }).is_some();
+            let waits = replica.is_under_min_isr() || lacks(Progress { start, ..own(0) }).is_some();
             self.answers
                 .extend((!waits).then(|| (ask, deleted(id, Ok(start)))));
             waits
@@ -164,21 +172,35 @@ impl InSync {
                 .is_some_and(|it| state.isr.len() >= it.min_isr(state));
             let leaves = late.or((has_enough && !state.elr.is_empty()).then_some(NodeId::NONE));
             let change = joins.or(leaves.map(|node| (node, 0)));
-            watch.proposal = change.map(|(node, incarnation)| IsrChange {
-                id,
-                partition_epoch: state.partition_epoch,
-                node,
-                incarnation,
-            });
+            watch.proposal = fitness::propose(turn, id, change, progress);
             self.to_send.extend(watch.proposal);
         }
         self.keep(turn, id, watch);
         joins.map(|it| it.0).filter(|_| !turn.has_bug(621))
     }
 
-    /// Keep it, if it waits for something.
-    fn keep(&mut self, turn: &Turn, id: PartitionId, watch: Watch) {
-        if watch.proposal.is_some() || watch.awaited.is_some() || !watch.deletes.is_empty() {
+    /// Keep it, if it waits for something. A leader that has been in the way for long leaves the ISR.
+    fn keep(&mut self, turn: &Turn, id: PartitionId, mut watch: Watch) {
+        let state = turn
+            .image
+            .partition(id)
+            .filter(|it| is_in_the_way(turn, id, it));
+        let since = watch.in_the_way_since.unwrap_or(self.sweeps);
+        watch.in_the_way_since = state.map(|_| since);
+        if watch.proposal.is_none() && self.sweeps > since + LAG_SWEEPS {
+            watch.proposal = state.map(|it| IsrChange {
+                id,
+                partition_epoch: it.partition_epoch,
+                node: it.leader,
+                ..IsrChange::default()
+            });
+            self.to_send.extend(watch.proposal);
+        }
+        if state.is_some()
+            || watch.proposal.is_some()
+            || watch.awaited.is_some()
+            || !watch.deletes.is_empty()
+        {
             self.watched.insert(id, watch);
             self.sweep_at
                 .get_or_insert(turn.now.mono.plus_millis(SWEEP_MS));
@@ -208,6 +230,20 @@ impl InSync {
     }
 }
 
+/// Too few are in sync, though enough others reach the controller and one of them may lead. If that lasts, it may be
+/// this leader that nobody reaches.
+fn is_in_the_way(turn: &Turn, id: PartitionId, state: &PartitionState) -> bool {
+    let lives = |node: &&NodeId| **node != state.leader && turn.image.unfenced(**node).is_some();
+    let is_between =
+        |least| state.isr.len() < least && least <= state.replicas.iter().filter(lives).count();
+    state.elr.iter().any(|it| lives(&it))
+        && turn
+            .image
+            .topic_of(id)
+            .is_some_and(|it| is_between(it.min_isr(state)))
+        && !turn.has_bug(710)
+}
+
 /// A replica outside the ISR that holds all that may have been committed, and its process.
 fn caught_up(
     turn: &Turn,
@@ -224,6 +260,8 @@ fn caught_up(
     let mut outside = state.replicas.iter().filter(|it| !state.isr.contains(it));
     outside.find_map(|node| {
         progress(*node).filter(|it| it.end >= needed && it.start >= replica.log().start())?;
+        progress(*node)
+            .filter(|it| !it.is_unfit || fitness::needs_unfit(turn, it.id, state.isr.len()))?;
         Some((*node, turn.image.unfenced(*node)?.incarnation))
     })
 }

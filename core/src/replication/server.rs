@@ -217,17 +217,42 @@ impl Server {
         node: NodeId,
         id: PartitionId,
     ) -> Option<Progress> {
+        let former = self
+            .sessions
+            .keys()
+            .take_while(|_| turn.has_bug(712))
+            .find(|it| it.node == node);
         let row = self
             .sessions
-            .get(&registered(turn, node, id)?)?
+            .get(&former.copied().or(registered(turn, node, id))?)?
             .rows
             .get(&id)?;
         row.log(storage.replica(id)).and(row.verified())
     }
 
+    /// How far all replicas of a partition that is led here have compacted, if that is further than its log knows.
+    fn cleaned_by_all(&self, turn: &Turn, storage: &Storage, id: PartitionId) -> Option<i64> {
+        let log = storage
+            .replica(id)
+            .map(Replica::log)
+            .filter(|it| it.config().compacts)?;
+        let others = turn
+            .image
+            .partition(id)?
+            .replicas
+            .iter()
+            .filter(|it| **it != turn.config.node);
+        let each = others.map(|node| {
+            self.progress(turn, storage, *node, id)
+                .map_or(0, |it| it.cleaned_to)
+        });
+        Some(each.fold(log.surely_cleaned_to(), i64::min)).filter(|it| *it > log.cleaned_by_all())
+    }
+
     /// This replica has changed, or what is known of its followers.
     pub fn look(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<Learned> {
-        let mut learned = Vec::new();
+        let cleaned = self.cleaned_by_all(turn, storage, id);
+        let mut learned = Vec::from_iter(cleaned.map(Learned::CleanedByAll));
         for (follower, session) in &mut self.sessions {
             let Some(row) = session.rows.get_mut(&id) else {
                 continue;
@@ -241,7 +266,10 @@ impl Server {
                 row.is_queued = true;
                 session.ready.push_back(id);
             }
-            let Some(progress) = row.verified().or(turn.has_bug(619).then_some(row.progress))
+            let Some(progress) = row
+                .verified()
+                .or(turn.has_bug(619).then_some(row.progress))
+                .or(turn.has_bug(706).then(Progress::default))
             else {
                 continue;
             };
@@ -253,6 +281,9 @@ impl Server {
                 id,
                 leader_epoch: epoch,
                 start: log.start(),
+                cleaned_by_all: cleaned
+                    .unwrap_or(log.cleaned_by_all())
+                    .min(log.cleaned_to()),
                 offset,
             };
             session.watermarks.extend(
@@ -390,9 +421,10 @@ impl Server {
             }
             return;
         }
-        match answer.batches.is_empty() {
-            true => (row.failures, answer.restart_at) = (row.failures.saturating_add(1), -1),
-            false => row.failures = 0,
+        let failures = std::mem::take(&mut row.failures);
+        if answer.batches.is_empty() {
+            (row.failures, answer.restart_at) = (failures.saturating_add(1), -1);
+            log.suspect(read.range(usize::MAX));
         }
         if row.failures == FAILURES_TOLD {
             turn.out.notes.push(Note::CannotReplicate {

@@ -44,6 +44,12 @@ impl Shard {
             let stop = answer.go_on(turn, &mut self.storage).err();
             self.replication.answer_taken(turn, answer, stop);
         }
+        for copy in self.replication.take_copies() {
+            self.storage.take_copy(turn, &copy);
+        }
+        if !self.replication.ask_for_copy(turn, &self.storage) {
+            self.storage.lack_copy(turn);
+        }
         while !changed.is_empty() || self.storage.has_changed() {
             for id in changed {
                 for learned in self.replication.look(turn, &self.storage, id) {
@@ -63,6 +69,7 @@ impl Shard {
             return;
         };
         let turn = turn!(self, now, out);
+        member.set_unfit(turn, self.storage.is_unfit(METADATA));
         let (facts, standing) = member.advance(turn, replica, self.startup.durable());
         facts
             .into_iter()

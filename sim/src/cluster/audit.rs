@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use seedlog_core::log::Log;
+use seedlog_core::log::{Log, SET_ASIDE};
 use seedlog_net::records::{self, Record};
 
+use super::atlas::log_of;
 use super::findings::{require, Verdict};
 use super::history::records_of;
 use super::world::World;
@@ -28,7 +29,21 @@ impl World<'_> {
     /// No file and no connection is left that nobody needs.
     pub fn leaks_nothing(&self) -> Verdict {
         for node in &self.nodes {
-            let file = unknown_file(&node.shards, &node.disk, |_| false, |_| false);
+            // What a power cut has filled with garbage cannot be told from a foreign segment, and is set aside.
+            let is_torn = |path: &str| {
+                path.contains(SET_ASIDE)
+                    && node
+                        .disk
+                        .garbage
+                        .iter()
+                        .any(|it| it.rsplit_once('.').is_some_and(|it| path.starts_with(it.0)))
+            };
+            let file = unknown_file(
+                &node.shards,
+                &node.disk,
+                |it| is_torn(it) || self.damage.may_be_aside(node.id.0 as usize, it),
+                |_| false,
+            );
             require!(file.is_none(), "leak", "{:?}: {file:?}", node.id);
             require!(
                 node.shards.iter().all(|it| it.connections() == 0),
@@ -87,9 +102,24 @@ impl World<'_> {
             .iter()
             .map(|it| (it.key.as_deref(), it.offset))
             .collect();
+        let others = self
+            .nodes
+            .iter()
+            .filter(|it| !std::ptr::eq(&it.disk, disk))
+            .filter_map(|it| log_of(it, log.id()));
+        let cleaned_to = others
+            .map(|it| it.cleaned_by_all().min(it.cleaned_to()))
+            .fold(log.cleaned_to(), i64::max);
         for record in &committed {
             let is_replaced = log.config().compacts && last[&record.key.as_deref()] > record.offset;
             let is_there = stored.next_if_eq(record).is_some();
+            // Else the tombstones that any replica lets go might be all that says that a value here is deleted.
+            let is_due = is_replaced && last[&record.key.as_deref()] < cleaned_to;
+            require!(
+                !(is_there && is_due),
+                "not-compacted",
+                "{record:?} is replaced below {cleaned_to}"
+            );
             require!(
                 is_there || is_replaced,
                 "audit",

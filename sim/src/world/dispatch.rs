@@ -221,6 +221,10 @@ impl View<'_> {
             Note::CannotLoad { .. } => self.mark("cannot-load"),
             Note::Carried => self.mark("carried"),
             Note::Controller { .. }
+            | Note::Scrubbed { .. }
+            | Note::FaultyLogs(_)
+            | Note::Repaired { .. }
+            | Note::CannotRepair { .. }
             | Note::PeerAddress { .. }
             | Note::Voters(_)
             | Note::Restored
