@@ -82,6 +82,8 @@ pub mod partition;
 pub mod pools;
 mod quorum;
 mod replication;
+#[cfg(test)]
+mod search;
 pub mod seed;
 pub mod shard;
 pub mod storage;

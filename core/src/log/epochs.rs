@@ -4,6 +4,12 @@ use super::Log;
 use crate::error_code::ErrorCode;
 
 impl Log {
+    /// How much of this log may be that of a leader whose `epoch` ends there (KIP-279).
+    pub(crate) fn shared_end(&self, epoch: i32, end: i64) -> i64 {
+        let later = self.epochs().iter().find(|it| it.0 > epoch);
+        later.map_or(end, |(_, start)| end.min(*start))
+    }
+
     /// Where the asked epoch ends, as `LeaderEpochFileCache.endOffsetFor` answers a client: the largest
     /// epoch not above it that is kept, and the offset where the next one begins. One below all that
     /// are kept ended where the first of these begins: a consumer that stands there has lost nothing,

@@ -42,7 +42,7 @@ pub const SESSION_MS: u64 = 1_500;
 const STAGGER_MS: u64 = 60;
 
 /// What must be durable before anybody hears of it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Vote {
     pub epoch: i32,
     pub voted_for: NodeId,
@@ -59,8 +59,8 @@ impl Vote {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Role {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Role {
     Prospective { from: Instant },
     Waiting { until: Instant },
     Candidate { until: Instant },
@@ -115,6 +115,11 @@ impl Election {
         };
         election.role = election.prospective(turn);
         election
+    }
+
+    #[cfg(test)]
+    pub fn role_mut(&mut self) -> &mut Role {
+        &mut self.role
     }
 
     pub fn vote(&self) -> &Vote {

@@ -12,6 +12,8 @@
 mod admin;
 mod controlling;
 mod election;
+#[cfg(test)]
+mod exploration;
 mod forwarding;
 mod lease;
 mod member;

@@ -18,7 +18,7 @@ const VOTERS_MAX: usize = 15;
 /// After so long the client is told that the outcome is not known, ms.
 const CHANGE_MS: u64 = 5_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Stage {
     Asked,
     /// The first condition holds.
@@ -30,7 +30,7 @@ enum Stage {
 }
 
 /// One that is under way.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub struct Change {
     nodes: Vec<NodeId>,
     stage: Stage,

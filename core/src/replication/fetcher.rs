@@ -14,6 +14,8 @@ use crate::turn::Turn;
 
 /// An idle session speaks so often, ms: only the next datagram shows that one was lost.
 pub const KEEPALIVE_MS: u64 = 200;
+/// And so often, once it has had nothing to say for as long: keepalives are most of what an idle cluster costs.
+const QUIET_MS: u64 = 1_000;
 /// A session in which nothing is heard for so long is over, ms.
 pub const SILENCE_MS: u64 = 5_000;
 /// What has failed is tried again after so long, ms.
@@ -40,6 +42,8 @@ struct Session {
     expected: u64,
     sent_at: Instant,
     heard_at: Instant,
+    /// When it last had something to say.
+    news_at: Instant,
     /// The leader may send batches.
     has_asked: bool,
     partitions: BTreeSet<PartitionId>,
@@ -63,6 +67,13 @@ impl Session {
             partitions,
             ..Session::default()
         }
+    }
+
+    fn keepalive_at(&self) -> Instant {
+        let is_quiet =
+            self.news_at.plus_millis(QUIET_MS) <= self.sent_at && self.sent_at <= self.heard_at;
+        self.sent_at
+            .plus_millis(if is_quiet { QUIET_MS } else { KEEPALIVE_MS })
     }
 
     fn begin_anew(&mut self, turn: &Turn, numbers: &mut u64) {
@@ -301,7 +312,10 @@ impl Fetcher {
             }
             let has_news =
                 pull.wants_batches || !pull.positions.is_empty() || !pull.progress.is_empty();
-            if has_news || session.sent_at.plus_millis(KEEPALIVE_MS) <= now {
+            if has_news {
+                session.news_at = now;
+            }
+            if has_news || session.keepalive_at() <= now {
                 session.has_asked |= pull.wants_batches;
                 (session.sent, session.sent_at) = (session.sent + 1, now);
                 turn.send(me, *leader, PeerMessage::Pull(pull));
@@ -313,7 +327,7 @@ impl Fetcher {
     pub fn next_deadline(&self) -> Option<Instant> {
         self.sessions
             .values()
-            .map(|it| it.sent_at.plus_millis(KEEPALIVE_MS))
+            .map(Session::keepalive_at)
             .chain(self.retries.next())
             .min()
     }

@@ -245,7 +245,7 @@ fn is_in_the_way(turn: &Turn, id: PartitionId, state: &PartitionState) -> bool {
 }
 
 /// A replica outside the ISR that holds all that may have been committed, and its process.
-fn caught_up(
+pub(super) fn caught_up(
     turn: &Turn,
     replica: &Replica,
     state: &PartitionState,

@@ -12,11 +12,15 @@
 //! - `copies.rs` batches for repairs; `fitness.rs` who had better not lead
 
 mod copies;
+#[cfg(test)]
+mod exploration;
 mod fetcher;
 mod fitness;
 mod isr;
 mod position;
 mod server;
+#[cfg(test)]
+pub mod small_logs;
 
 use copies::{Borrower, Lender};
 use fetcher::Fetcher;

@@ -79,11 +79,7 @@ impl Continuing {
                     "it has committed up to {kept}, and its leader's log ends at {diverging_end}"
                 )));
             }
-            let later = log
-                .epochs()
-                .iter()
-                .find(|(epoch, _)| *epoch > diverging_epoch);
-            let shared = later.map_or(diverging_end, |(_, start)| diverging_end.min(*start));
+            let shared = log.shared_end(diverging_epoch, diverging_end);
             return self.truncate(
                 turn,
                 storage,

@@ -152,3 +152,62 @@ fn a_broker_says_what_it_waits_for_and_its_folder_is_nobody_elses() {
     }
     fs::remove_dir_all(&data).expect("removed");
 }
+
+#[test]
+fn a_file_formats_and_starts_a_node_and_a_flag_goes_before_it() {
+    let data = folder("file");
+    fs::create_dir_all(&data).expect("made");
+    let (file, peer) = (data.join("seedlog.toml"), address(7951));
+    let with_file = |text: &str, first: &str| {
+        fs::write(&file, text).expect("written");
+        let mut command = Command::new(SEEDLOG);
+        command
+            .args(words(first))
+            .arg("--config")
+            .arg(&file)
+            .current_dir(&data);
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    };
+    let documented = output_of(Command::new(SEEDLOG).args(["config", "default"])).stdout;
+    let documented = String::from_utf8(documented).expect("text");
+    // Every default that it prints can be set; the forms of other values are in capitals.
+    let lines = documented.lines().filter(|it| {
+        !it.starts_with("# ")
+            && !it
+                .rsplit('"')
+                .nth(1)
+                .is_some_and(|it| it.starts_with(char::is_uppercase))
+    });
+    let defaults = String::from_iter(lines.map(|it| format!("{}\n", it.trim_start_matches('#'))));
+    let text = format!("node-id = 7\ncluster-id = 'a'\nlisten = 'nonsense'\npeer-listen = '{peer}'\nvoters = ['7@{peer}']\n{defaults}")
+        .replace("\"num.partitions\" = 1", "num.partitions = 4");
+    let start = "start --listen 127.0.0.1:0 --journal-initial-bytes 128KiB";
+    for (text, why) in [
+        (
+            text.replace("peer-listen", "pear_listen"),
+            "the nearest is 'peer-listen'",
+        ),
+        (
+            text.replace("\nnum.partitions", "\nnum.partition"),
+            "the nearest is num.partitions",
+        ),
+        (text.clone(), "seedlog format"),
+    ] {
+        let done = output_of(&mut with_file(&text, start));
+        assert!(
+            !done.status.success() && String::from_utf8_lossy(&done.stderr).contains(why),
+            "{done:?}"
+        );
+    }
+    assert!(output_of(&mut with_file(&text, "format")).status.success());
+    assert!(
+        refused(&output_of(&mut with_file(&text, "format --node-id 8")))
+            .contains("belongs to broker 7")
+    );
+    let mut one = started(&mut with_file(&text, start));
+    produce(&one, 0..10);
+    assert_eq!(client(&one, &words("topic ls")), "t\t4 partitions\n");
+    assert_eq!(stop(&mut one, "-TERM"), Some(0));
+    fs::remove_dir_all(&data).expect("removed");
+}

@@ -1,0 +1,458 @@
+//! Every history of a quorum of three nodes, up to so many epochs and changes of its voters.
+//!
+//! [`Election`], [`Change`], where logs diverge and the commit rule are the broker's own code. In a step a node hears how
+//! any of the others stand now, and what follows is durable. A leader appends one record when it is elected, and one for
+//! each change. Older datagrams, slow disks and wiped folders are left to the simulator.
+//!
+//! What takes more nodes or changes than can be searched is told as stories, in the same steps.
+
+use std::collections::BTreeSet;
+
+use super::election::{Election, Role, Vote};
+use super::voters::Change;
+use crate::config::Config;
+use crate::contract::peer::{Address, Status, VoterSet, QUORUM_SHARD};
+use crate::ids::NodeId;
+use crate::partition::{CommitRule, Leadership};
+use crate::replication::small_logs::SmallLogs;
+use crate::search::{explore, in_turn, Model};
+use crate::seed::{Key, Seed, Stream};
+use crate::time::Instant;
+use crate::turn::{Turn, NO_IMAGE};
+
+/// Roles whose time never runs out. One that waits may do all that a follower may.
+const WAITING: Role = Role::Waiting {
+    until: Instant(u64::MAX),
+};
+const CANDIDATE: Role = Role::Candidate {
+    until: Instant(u64::MAX),
+};
+const LEADER: Role = Role::Leader { since: Instant(0) };
+const PROSPECTIVE: Role = Role::Prospective { from: Instant(0) };
+
+#[derive(Clone, PartialEq, Hash)]
+struct Node {
+    vote: Vote,
+    role: Role,
+    log: Vec<i32>,
+    /// Of a leader.
+    high_watermark: i64,
+    change: Option<Change>,
+}
+
+impl Node {
+    fn last(&self) -> (i32, i64) {
+        (self.log.last().map_or(-1, |it| *it), self.log.len() as i64)
+    }
+}
+
+#[derive(Clone, Hash)]
+struct State {
+    nodes: Vec<Node>,
+    changes: u8,
+    /// Who has led each epoch, and what was committed in it.
+    leaders: BTreeSet<(i32, usize)>,
+    committed: BTreeSet<(i32, Vec<i32>)>,
+}
+
+/// A node, and what it does.
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// Those with a bit in the mask.
+    Hears(usize, u8),
+    /// The same after a timeout, or a restart.
+    Stands(usize, u8),
+    PullsFrom(usize, usize),
+    /// It is asked to add that voter, or to remove it.
+    Toggles(usize, usize),
+}
+
+struct Quorum {
+    epochs: i32,
+    changes: u8,
+    config: Config,
+    draws: Stream,
+    logs: SmallLogs,
+}
+
+fn address(at: usize) -> Address {
+    Address {
+        node: NodeId(at as i32),
+        incarnation: 1,
+        shard: QUORUM_SHARD,
+    }
+}
+
+impl Quorum {
+    fn election(&self, turn: &Turn, all: &[Node], at: usize, role: Role) -> Election {
+        let mut election =
+            Election::new(turn, address(at), all[at].vote.clone(), self.draws.clone());
+        *election.role_mut() = role;
+        election
+    }
+
+    /// What one node tells another, whose log it knows. Unless it leads or stands, it has waited long enough for a pre-vote.
+    fn status(&self, turn: &Turn, all: &[Node], from: usize, to: usize) -> Status {
+        let with_log = |it: &Node, status| Status {
+            last_epoch: it.last().0,
+            end: it.last().1,
+            voters: it.vote.voters.clone(),
+            ..status
+        };
+        let mut election = self.election(
+            turn,
+            all,
+            from,
+            if all[from].role == WAITING {
+                PROSPECTIVE
+            } else {
+                all[from].role
+            },
+        );
+        election.hear(
+            turn,
+            (address(to), address(from)),
+            with_log(&all[to], Status::default()),
+        );
+        with_log(
+            &all[from],
+            election.status(turn, address(to).node, all[from].last()),
+        )
+    }
+
+    fn heard(&self, turn: &Turn, all: &[Node], (at, mask): (usize, u8), role: Role) -> Node {
+        let (mut node, mut election) = (all[at].clone(), self.election(turn, all, at, role));
+        for from in (0..all.len()).filter(|it| mask >> it & 1 == 1) {
+            election.hear(
+                turn,
+                (address(from), address(at)),
+                self.status(turn, all, from, at),
+            );
+        }
+        node.change.take_if(|it| {
+            role != LEADER
+                || it
+                    .advance(turn, &mut election, &node.vote, node.high_watermark)
+                    .is_some()
+        });
+        election.advance(turn, node.last(), &node.vote);
+        node.vote = election.vote().clone();
+        node.role = match election.role_mut() {
+            Role::Leader { .. } => LEADER,
+            Role::Candidate { .. } => CANDIDATE,
+            _ => WAITING,
+        };
+        if node.role != LEADER {
+            (node.change, node.high_watermark) = (None, 0);
+        } else if role != LEADER
+            || node
+                .change
+                .as_mut()
+                .is_some_and(|it| it.needs_record(node.log.len() as i64))
+        {
+            node.log.push(node.vote.epoch);
+        }
+        node
+    }
+
+    fn commit(&mut self, state: &mut State, at: usize) {
+        let (own, me) = (&state.nodes[at], address(at).node);
+        let (epoch, voters) = (own.vote.epoch, &own.vote.voters.nodes);
+        let leadership = Leadership {
+            epoch,
+            rule: CommitRule::Majority,
+            others: voters.iter().copied().filter(|it| *it != me).collect(),
+            is_under_min_isr: !voters.contains(&me),
+            ..Leadership::default()
+        };
+        let followers = (0..)
+            .zip(&state.nodes)
+            .filter(|it| it.1.vote.epoch == epoch)
+            .map(|(at, it)| (NodeId(at), &it.log[..]));
+        let end = self
+            .logs
+            .leader(&own.log, leadership, own.high_watermark, followers)
+            .high_watermark();
+        state.leaders.insert((epoch, at));
+        state
+            .committed
+            .extend((1..=end as usize).map(|end| (epoch, own.log[..end].to_vec())));
+        state.nodes[at].high_watermark = end;
+    }
+}
+
+impl Model for Quorum {
+    type State = State;
+    type Step = Step;
+
+    fn steps(&self) -> Vec<Step> {
+        let of = |at: usize| {
+            let hears = (0..8)
+                .filter(move |mask| mask >> at & 1 == 0)
+                .flat_map(move |it| [Step::Hears(at, it), Step::Stands(at, it)]);
+            hears.chain((0..3).flat_map(move |it| [Step::PullsFrom(at, it), Step::Toggles(at, it)]))
+        };
+        (0..3).flat_map(of).collect()
+    }
+
+    fn take(&mut self, state: &State, step: Step) -> Option<State> {
+        let all = &state.nodes;
+        let (at, node) = match step {
+            // The nodes are alike, so one of them is the first to stand.
+            Step::Stands(1.., _) if all[0].vote.epoch == 0 => return None,
+            Step::Stands(at, mask) => (
+                at,
+                in_turn(&self.config, &NO_IMAGE, |turn| {
+                    self.heard(turn, all, (at, mask), PROSPECTIVE)
+                }),
+            ),
+            Step::Hears(at, mask) => (
+                at,
+                in_turn(&self.config, &NO_IMAGE, |turn| {
+                    self.heard(turn, all, (at, mask), all[at].role)
+                }),
+            ),
+            Step::PullsFrom(at, leader)
+                if (all[at].role, all[leader].role) == (WAITING, LEADER)
+                    && all[at].vote.epoch == all[leader].vote.epoch =>
+            {
+                (
+                    at,
+                    Node {
+                        log: self
+                            .logs
+                            .pulled(&all[at].log, &all[leader].log, all[at].vote.epoch),
+                        ..all[at].clone()
+                    },
+                )
+            }
+            // In place of one that is under way: that has timed out.
+            Step::Toggles(at, other) if all[at].role == LEADER && state.changes < self.changes => {
+                let is_wanted = |it: &NodeId| {
+                    all[at].vote.voters.nodes.contains(it) != (*it == address(other).node)
+                };
+                let nodes = Some(Vec::from_iter(
+                    (0..all.len() as i32).map(NodeId).filter(is_wanted),
+                ))
+                .filter(|it| !it.is_empty())?;
+                (
+                    at,
+                    Node {
+                        change: Some(in_turn(&self.config, &NO_IMAGE, |turn| {
+                            Change::new(turn, nodes)
+                        })),
+                        ..all[at].clone()
+                    },
+                )
+            }
+            Step::PullsFrom(..) | Step::Toggles(..) => return None,
+        };
+        let mut next =
+            (node != all[at] && node.vote.epoch <= self.epochs).then(|| state.clone())?;
+        next.nodes[at] = node;
+        next.changes += u8::from(matches!(step, Step::Toggles(..)));
+        for at in 0..all.len() {
+            if next.nodes[at].role == LEADER {
+                self.commit(&mut next, at);
+            }
+        }
+        Some(next)
+    }
+
+    fn broken(state: &State) -> Option<&'static str> {
+        if state
+            .leaders
+            .iter()
+            .zip(state.leaders.iter().skip(1))
+            .any(|(a, b)| a.0 == b.0)
+        {
+            return Some("an epoch has two leaders");
+        }
+        let lacks = |it: &Node| {
+            state
+                .committed
+                .iter()
+                .any(|(epoch, records)| *epoch <= it.vote.epoch && !it.log.starts_with(records))
+        };
+        state
+            .nodes
+            .iter()
+            .any(|it| it.role == LEADER && lacks(it))
+            .then_some("a leader lacks what was committed before its epoch")
+    }
+}
+
+/// So many `nodes`, of which the first are the `voters`.
+fn founded(nodes: usize, voters: i32, bug: u16) -> (Quorum, State) {
+    let mut config = Config::of_tests();
+    config.knobs.number = bug;
+    let voters = VoterSet {
+        nodes: (0..voters).map(NodeId).collect(),
+        ..VoterSet::default()
+    };
+    let vote = Vote {
+        epoch: 0,
+        voted_for: NodeId::NONE,
+        is_voter: true,
+        voters,
+    };
+    let node = Node {
+        vote,
+        role: WAITING,
+        log: Vec::new(),
+        high_watermark: 0,
+        change: None,
+    };
+    let first = State {
+        nodes: vec![node; nodes],
+        changes: 0,
+        leaders: BTreeSet::new(),
+        committed: BTreeSet::new(),
+    };
+    let (logs, mut draws) = (
+        SmallLogs::new(config.knobs),
+        Seed([0; 32]).stream(Key::Quorum),
+    );
+    // Its copies find their numbers made.
+    draws.number();
+    (
+        Quorum {
+            epochs: i32::MAX,
+            changes: u8::MAX,
+            config,
+            draws,
+            logs,
+        },
+        first,
+    )
+}
+
+fn explored(epochs: i32, changes: u8, bug: u16) -> Result<usize, String> {
+    let (quorum, first) = founded(3, 3, bug);
+    let found = explore(
+        Quorum {
+            epochs,
+            changes,
+            ..quorum
+        },
+        first,
+    );
+    println!("a quorum, {epochs} epochs, {changes} changes, bug {bug}: {found:?}");
+    found
+}
+
+#[test]
+fn no_state_of_three_epochs_breaks_a_rule() {
+    assert!(explored(3, 0, 0).expect("none") > 50_000);
+}
+
+#[test]
+fn no_state_of_two_epochs_with_a_change_breaks_a_rule() {
+    assert!(explored(2, 1, 0).expect("none") > 50_000);
+}
+
+#[test]
+fn planted_bugs_are_found() {
+    for bug in [600, 602, 612] {
+        explored(3, 0, bug).expect_err("a broken rule");
+    }
+}
+
+/// One history. A step that cannot be taken is left out.
+struct Story(Quorum, State);
+
+fn mask(nodes: &[usize]) -> u8 {
+    nodes.iter().map(|it| 1 << it).sum()
+}
+
+impl Story {
+    fn take(&mut self, steps: impl IntoIterator<Item = Step>) {
+        for step in steps {
+            if let Some(next) = self
+                .0
+                .take(&self.1, step)
+                .filter(|_| Quorum::broken(&self.1).is_none())
+            {
+                self.1 = next;
+            }
+        }
+    }
+
+    /// Some hear this node and are heard by it; some pull its log.
+    fn round(&mut self, at: usize, hear: &[usize], pull: &[usize]) {
+        self.take(hear.iter().map(|it| Step::Hears(*it, mask(&[at]))));
+        self.take(pull.iter().flat_map(|it| [Step::PullsFrom(*it, at); 4]));
+        self.take([Step::Hears(at, mask(hear))]);
+    }
+
+    fn elect(&mut self, at: usize, by: &[usize]) {
+        self.take([Step::Stands(at, mask(by))]);
+        self.round(at, by, &[]);
+    }
+
+    /// Until the leader has the new voters, and nobody else.
+    fn toggle(&mut self, at: usize, other: usize, hear: &[usize], pull: &[usize]) {
+        self.take([Step::Toggles(at, other)]);
+        self.round(at, hear, pull);
+        self.round(at, hear, pull);
+    }
+}
+
+/// It breaks a rule with this bug, and none without.
+fn needs(bug: u16, (nodes, voters): (usize, i32), tell: impl Fn(&mut Story)) {
+    for bug in [0, bug] {
+        let (quorum, first) = founded(nodes, voters, bug);
+        let mut story = Story(quorum, first);
+        tell(&mut story);
+        assert_eq!(Quorum::broken(&story.1).is_some(), bug != 0, "bug {bug}");
+    }
+}
+
+#[test]
+fn a_loser_does_not_win_by_the_voters_of_the_winner() {
+    needs(632, (4, 3), |it| {
+        it.take([Step::Stands(0, mask(&[1])), Step::Stands(2, mask(&[1]))]);
+        it.round(2, &[3], &[]);
+        it.round(0, &[1], &[]);
+        it.toggle(0, 3, &[1], &[1]);
+        it.toggle(0, 1, &[1, 3], &[1, 3]);
+        it.round(0, &[3], &[]);
+        // It takes the new voters, and counts by them once they are durable.
+        it.take([Step::Hears(2, mask(&[3])); 2]);
+    });
+}
+
+#[test]
+fn a_change_that_a_deposed_leader_began_does_not_come_back() {
+    needs(633, (4, 4), |it| {
+        it.elect(0, &[1, 2, 3]);
+        it.toggle(0, 3, &[1, 2, 3], &[1, 2, 3]);
+        it.elect(1, &[2, 3]);
+        it.toggle(1, 0, &[2, 3], &[2, 3]);
+        it.toggle(1, 2, &[3], &[3]);
+        it.round(2, &[0], &[]);
+        it.elect(2, &[0]);
+    });
+}
+
+#[test]
+fn a_change_waits_until_most_have_heard_of_the_last() {
+    needs(640, (3, 3), |it| {
+        it.elect(0, &[1, 2]);
+        it.toggle(0, 2, &[1], &[1]);
+        it.toggle(0, 1, &[], &[1]);
+        it.toggle(0, 1, &[], &[]);
+        it.elect(1, &[2]);
+    });
+}
+
+#[test]
+fn a_change_waits_until_most_hold_what_is_committed() {
+    needs(641, (3, 3), |it| {
+        it.elect(0, &[1, 2]);
+        it.toggle(0, 1, &[1], &[1]);
+        it.toggle(0, 0, &[2], &[]);
+        it.round(0, &[2], &[]);
+        it.elect(2, &[]);
+    });
+}

@@ -1,0 +1,99 @@
+//! For explorations a log is the epochs of its records, all durable. What becomes of one is asked of a real [`Replica`].
+
+use std::collections::BTreeMap;
+
+use super::position::{is_match, judge, position_of};
+use crate::batch::{build_batch, place, BatchSpec};
+use crate::config::Knobs;
+use crate::ids::{NodeId, Uuid};
+use crate::log::Log;
+use crate::metadata::{TopicConfig, METADATA};
+use crate::partition::{Leadership, Replica, Watermark};
+
+/// The real logs, made once.
+pub struct SmallLogs {
+    knobs: Knobs,
+    made: BTreeMap<Vec<i32>, Log>,
+}
+
+impl SmallLogs {
+    pub fn new(knobs: Knobs) -> SmallLogs {
+        SmallLogs {
+            knobs,
+            made: BTreeMap::new(),
+        }
+    }
+
+    fn real(&mut self, epochs: &[i32]) -> &Log {
+        self.made.entry(epochs.to_vec()).or_insert_with(|| {
+            let mut log = Log::empty(METADATA, Uuid::ZERO, String::new());
+            log.configure(TopicConfig::default(), self.knobs);
+            for (offset, epoch) in (0..).zip(epochs) {
+                let (_, head, records) = place(
+                    &build_batch(BatchSpec::plain(0), &[(None, &[])]),
+                    offset,
+                    *epoch,
+                    None,
+                );
+                assert!(log
+                    .append_replicated(offset, &[head, records].concat().into(), 0)
+                    .is_ok());
+            }
+            log.made_durable(log.position());
+            log
+        })
+    }
+
+    /// A follower's log after one answer of its leader, with one record at most.
+    pub fn pulled(&mut self, follower: &[i32], leader: &[i32], epoch: i32) -> Vec<i32> {
+        let position = position_of(self.real(follower), epoch);
+        let answer = judge(self.real(leader), position, false);
+        match is_match(&answer) {
+            true => follower
+                .iter()
+                .chain(
+                    leader
+                        .get(follower.len())
+                        .filter(|it| Some(*it) >= follower.last()),
+                )
+                .copied()
+                .collect(),
+            false => follower[..self
+                .real(follower)
+                .shared_end(answer.diverging_epoch, answer.diverging_end)
+                as usize]
+                .into(),
+        }
+    }
+
+    /// The end of a follower's log, if its leader finds that to be a part of its own.
+    pub fn verified(&mut self, follower: &[i32], leader: &[i32], epoch: i32) -> Option<i64> {
+        let position = position_of(self.real(follower), epoch);
+        is_match(&judge(self.real(leader), position, false)).then_some(position.end)
+    }
+
+    /// The leader of this log, which knew so much to be `committed` and has now heard these followers.
+    pub fn leader<'a>(
+        &mut self,
+        log: &[i32],
+        leadership: Leadership,
+        committed: i64,
+        followers: impl Iterator<Item = (NodeId, &'a [i32])>,
+    ) -> Replica {
+        let epoch = leadership.epoch;
+        let mut replica = Replica::new(
+            self.real(&log[..log.partition_point(|it| *it < epoch)])
+                .clone(),
+        );
+        replica.lead(leadership.clone());
+        *replica.log_mut() = self.real(log).clone();
+        replica.log_mut().note_committed(committed);
+        replica.lead(leadership);
+        for (node, follower) in followers {
+            if let Some(offset) = self.verified(follower, log, epoch) {
+                replica.heard(node, Watermark { epoch, offset });
+            }
+        }
+        replica
+    }
+}

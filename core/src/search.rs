@@ -1,0 +1,73 @@
+//! Breadth-first search through every state of a small model, for the tests called `exploration`.
+//!
+//! `cargo test -p seedlog-core --lib exploration -- --nocapture` prints bounds and counts. States are told apart by a
+//! hash of 64 bits, as in TLC.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::fmt::Debug;
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use crate::config::Config;
+use crate::contract::Effects;
+use crate::metadata::Image;
+use crate::time::{Instant, Now};
+use crate::turn::Turn;
+
+/// A protocol, within bounds.
+pub trait Model {
+    type State: Hash;
+    type Step: Copy + Debug;
+
+    /// Every step that any state may take.
+    fn steps(&self) -> Vec<Self::Step>;
+
+    /// Where it leads; `None` if it cannot be taken, or only beyond the bounds.
+    fn take(&mut self, state: &Self::State, step: Self::Step) -> Option<Self::State>;
+
+    /// The rule that this state breaks.
+    fn broken(state: &Self::State) -> Option<&'static str>;
+}
+
+/// How many states there are, or a broken rule and a shortest way there.
+pub fn explore<M: Model>(mut model: M, first: M::State) -> Result<usize, String> {
+    let (steps, mut seen) = (model.steps(), BTreeSet::new());
+    // For each state that was found: the one before it, and the step.
+    let mut ways: Vec<(Option<usize>, M::Step)> = Vec::new();
+    let mut open = VecDeque::from([(None, first)]);
+    while let Some((at, state)) = open.pop_front() {
+        if let Some(rule) = M::broken(&state) {
+            let mut way = Vec::from_iter(
+                std::iter::successors(at, |it: &usize| ways[*it].0).map(|it| ways[it].1),
+            );
+            way.reverse();
+            return Err(format!("{rule}, after {way:?}"));
+        }
+        for (step, next) in steps
+            .iter()
+            .filter_map(|it| Some((*it, model.take(&state, *it)?)))
+        {
+            let mut hasher = DefaultHasher::new();
+            next.hash(&mut hasher);
+            if seen.insert(hasher.finish()) {
+                open.push_back((Some(ways.len()), next));
+                ways.push((at, step));
+            }
+        }
+    }
+    Ok(seen.len())
+}
+
+/// A turn at the clock's beginning, of which nothing is kept.
+pub fn in_turn<T>(config: &Config, image: &Image, act: impl FnOnce(&Turn) -> T) -> T {
+    act(&Turn {
+        now: Now {
+            mono: Instant(0),
+            wall_ms: 0,
+        },
+        config,
+        image,
+        out: &mut Effects::default(),
+        mailbox: &mut VecDeque::new(),
+        next_op: &mut 0,
+    })
+}
