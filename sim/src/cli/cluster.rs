@@ -106,16 +106,15 @@ pub fn run(asked: &Asked) -> Result<ExitCode, String> {
         say(&plan.to_string());
         return Ok(ExitCode::SUCCESS);
     }
-    let found = asked.run(&plan, options);
     if asked.shrink {
-        let rule = found.rule().ok_or("it does not fail")?;
-        let small = cluster::shrink(plan, |it| cluster::run(it, options).rule() == Some(rule));
+        let small = cluster::shrink_failure(plan, options).ok_or("it does not fail")?;
         say(&format!(
             "# {}\n{small}",
             outcome(&cluster::run(&small, options))
         ));
         return Ok(ExitCode::SUCCESS);
     }
+    let found = asked.run(&plan, options);
     let kinds = asked.trace.as_deref().unwrap_or_default();
     for line in found.trace.iter().flat_map(|it| it.split_inclusive('\n')) {
         let kind = line.split(' ').nth(1).unwrap_or_default();
@@ -163,7 +162,8 @@ fn search(asked: &Asked, one: Options) -> ExitCode {
         let seeds = plan.seed + 1;
         let small = asked
             .shrink
-            .then(|| cluster::shrink(plan, |it| cluster::run(it, options).rule() == Some(rule)));
+            .then(|| cluster::shrink_failure(plan, options))
+            .flatten();
         let lines = small.map_or(String::new(), |it| format!(" {} |", it.fault_lines()));
         say(&format!("| {name} | yes | {rule} | {seeds} |{lines}\n"));
         true

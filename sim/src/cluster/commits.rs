@@ -85,6 +85,13 @@ impl Commits {
 
     /// What this replica takes for committed from `from` on is what all others do.
     pub fn compare(&mut self, replica: &Replica, from: i64, compacts: bool) -> Verdict {
+        let (log, last) = (replica.log(), replica.log().epochs().last());
+        require!(
+            last.is_none_or(|it| it.1 < log.end().max(log.start() + 1)),
+            "empty-epoch",
+            "{last:?} in a log that ends at {}",
+            log.end()
+        );
         // The log start may pass a batch in the very turn that commits it.
         let (tail, from) = (replica.log().tail(), from.min(self.end));
         let fresh = tail.range(tail.partition_point(|it| it.row.next <= from)..);

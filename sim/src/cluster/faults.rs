@@ -191,7 +191,9 @@ impl World<'_> {
             (node.is_restored, node.has_served, node.mistaken_shards) = (true, false, None);
             return self.monitor.wiped(index, node.directory());
         }
-        let starts = starts_of(&self.nodes[index], &self.nodes[index]);
+        // The copy of an only voter elects itself before it hears anybody.
+        let starts = starts_of(&self.nodes[index], &self.nodes[index])
+            .filter(|_| self.monitor.voters.of(index).count_ones() > 2);
         self.kill(index, until_us.min(self.now_us + 100_000));
         let node = &mut self.nodes[index];
         node.backup = node

@@ -11,14 +11,17 @@ const FLOORS: &[(&str, u64)] = &[
     ("cold-read", 9_000),
     ("compacted", 1_000),
     ("controller-elected", 60),
+    ("coordinator-moved", 5),
     ("duplicate-sequence", 250),
     ("elected-from-elr", 60),
     ("halted", 3),
     ("isr-grown", 500),
+    ("member-synced", 40),
     ("metadata-truncated", 8),
     ("minority-dead", 3),
     ("not-enough-replicas", 300),
     ("offset-fetched", 500),
+    ("pipelined", 800),
     ("producer-id", 200),
     ("read", 3_500),
     ("records-deleted", 300),
@@ -33,6 +36,8 @@ const FLOORS: &[(&str, u64)] = &[
     ("topic-deleted", 100),
     ("topic-grown", 18),
     ("truncated", 50),
+    ("voter-added", 50),
+    ("voter-removed", 50),
 ];
 
 /// What so many seeds have counted less often than they must.

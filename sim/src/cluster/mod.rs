@@ -37,10 +37,12 @@ pub use findings::Findings;
 pub use floors::too_few;
 pub use ndjson::judge_history;
 pub use plan::Plan;
-pub use shrink::shrink;
+pub use shrink::shrink_failure;
 pub use world::{run, run_inside_madsim, Options};
 
 #[cfg(test)]
 mod hostile;
+#[cfg(test)]
+mod rejections;
 #[cfg(test)]
 mod tests;

@@ -44,18 +44,7 @@ impl Plan {
         }
         kinds.extend(rot(&mut draw));
         let mut at_ms = draw.pick(&[0, 1_000, 2_000, 2_000]);
-        let motif = draw.pick(&[
-            None,
-            None,
-            None,
-            Some(duel as Motif),
-            Some(duel),
-            None,
-            Some(long_tail),
-            Some(round_trip),
-            Some(late_proposal),
-            Some(zombie),
-        ]);
+        let motif = motif(&mut draw, &plan, &kinds);
         while at_ms < plan.chaos_ms {
             if let Some(motif) = motif.filter(|_| at_ms > 0 && draw.chance(3, 4)) {
                 for (after_ms, kind, target, for_ms) in motif(&mut draw, brokers as usize) {
@@ -110,6 +99,48 @@ type Step = (u64, Kind, Target, u64);
 
 /// Faults that chance would seldom bring together, for so many brokers.
 type Motif = fn(&mut Choices, usize) -> Vec<Step>;
+
+fn motif(draw: &mut Choices, plan: &Plan, kinds: &[Kind]) -> Option<Motif> {
+    let any: [Motif; 7] = [
+        duel,
+        duel,
+        long_tail,
+        round_trip,
+        round_trip,
+        late_proposal,
+        zombie,
+    ];
+    match draw.below(5) {
+        0 | 1 => None,
+        2 | 3 if kinds.contains(&Kind::Restore) => Some(relapse),
+        2 if plan.operator > 0 => Some(reshuffle),
+        _ => Some(draw.pick(&any)),
+    }
+}
+
+/// An older folder is put back, and an election comes before it is admitted.
+fn relapse(draw: &mut Choices, brokers: usize) -> Vec<Step> {
+    let node = Target::Node(draw.below(brokers as u64) as usize);
+    vec![
+        (0, Kind::Restore, node, 50),
+        (1_000, Kind::Restore, node, 50),
+        (0, Kind::HoldMetadata, node, draw.below(900)),
+        (draw.below(300), Kind::Stop, Target::Controller, 500),
+    ]
+}
+
+/// Some miss changes of the voters, and controllers go in the middle of one (Ongaro, 2015).
+fn reshuffle(draw: &mut Choices, _: usize) -> Vec<Step> {
+    let (end, changer) = (
+        draw.pick(&[Kind::PowerLoss, Kind::Isolate, Kind::Blackout]),
+        Target::Next(Cue::ChangesVoters),
+    );
+    vec![
+        (0, Kind::Split, Target::Follower, 1_000),
+        (draw.below(900), end, changer, draw.below(1_500)),
+        (0, Kind::HoldSent, changer, draw.below(2_000)),
+    ]
+}
 
 /// Leaders change while little is replicated, so that each log gets a tail of its own (Raft's figure 8, KIP-279).
 fn duel(draw: &mut Choices, brokers: usize) -> Vec<Step> {

@@ -1,6 +1,23 @@
 //! A failing plan is made small by deleting lines.
 
 use super::plan::Plan;
+use super::world::{judge, run, Options, World};
+
+/// A small plan that breaks the same rule, if this one breaks any. No attempt runs much longer than the original.
+pub fn shrink_failure(mut plan: Plan, options: Options) -> Option<Plan> {
+    let found = run(&plan, options);
+    let steps = |world: &mut World| {
+        while !world.is_over() && world.now_us < found.now_us + 2_000_000 {
+            world.step()?;
+        }
+        Ok(())
+    };
+    let rule = Some(found.rule()?);
+    let fails = |it: &Plan| judge(World::new(it, options), steps).rule() == rule;
+    let whole = plan.clone();
+    plan.faults.retain(|it| it.at_ms * 1_000 <= found.now_us);
+    Some(shrink(if fails(&plan) { plan } else { whole }, fails))
+}
 
 /// A plan that still `fails`, from which no single fault can be taken.
 pub fn shrink(mut plan: Plan, fails: impl Fn(&Plan) -> bool) -> Plan {

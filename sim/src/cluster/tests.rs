@@ -224,7 +224,7 @@ fn a_plan_has_one_hash_traced_or_not() {
 }
 
 #[test]
-fn kept_plans_hold() {
+fn kept_plans_hold_and_fail_with_their_bugs() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/cluster");
     let files: Vec<_> = std::fs::read_dir(folder)
         .expect("it is there")
@@ -233,6 +233,26 @@ fn kept_plans_hold() {
     assert!(!files.is_empty());
     for file in files {
         let text = std::fs::read_to_string(file.path()).expect("it is text");
-        holds(&text.parse().expect("it is a plan"));
+        let plan: Plan = text.parse().expect("it is a plan");
+        holds(&plan);
+        if let Some(bug) = text
+            .lines()
+            .find_map(|it| it.strip_prefix("# Fails with --bug "))
+        {
+            let options = Options {
+                bug: bug.parse().expect("it is a number"),
+                ..Options::default()
+            };
+            // Any change of the core's timing deals the draws anew, and the story stays the same.
+            let mut tellings = (plan.seed..plan.seed + 40).map(|seed| Plan {
+                seed,
+                ..plan.clone()
+            });
+            let shown = tellings.find(|it| run(it, options).violation.is_some());
+            let shown = shown.unwrap_or_else(|| panic!("{file:?} does not show its bug"));
+            if shown != plan {
+                holds(&shown);
+            }
+        }
     }
 }

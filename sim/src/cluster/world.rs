@@ -103,7 +103,7 @@ pub fn run_inside_madsim(plan: &Plan, options: Options) -> Findings {
     thread.join().expect("a world catches its own panics")
 }
 
-fn judge<'a>(mut world: World<'a>, steps: impl FnOnce(&mut World<'a>) -> Verdict) -> Findings {
+pub fn judge<'a>(mut world: World<'a>, steps: impl FnOnce(&mut World<'a>) -> Verdict) -> Findings {
     let ran = catch_unwind(AssertUnwindSafe(|| steps(&mut world)));
     if let Err((rule, text)) = ran.unwrap_or_else(|panic| Err(("panic", panic_text(&*panic)))) {
         world.findings.violation = Some((rule, readable(&text)));

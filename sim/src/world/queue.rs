@@ -43,6 +43,13 @@ impl<T> Queue<T> {
         self.heap.peek().map(|Reverse((at_us, ..))| *at_us)
     }
 
+    /// The first, to be doctored.
+    #[cfg(test)]
+    pub fn first_mut(&mut self) -> Option<&mut T> {
+        let Reverse((.., slot)) = self.heap.peek()?;
+        self.slots[*slot].as_mut()
+    }
+
     /// Take the first.
     pub fn pop(&mut self) -> Option<(u64, T)> {
         let Reverse((at_us, _, slot)) = self.heap.pop()?;

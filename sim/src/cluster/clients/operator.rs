@@ -29,7 +29,13 @@ impl Script for Operator {
         if scene.history.phase != Phase::Chaos {
             return None;
         }
-        let node = NodeId(scene.draw.below(plan.brokers) as i32);
+        let away = image
+            .members()
+            .keys()
+            .copied()
+            .filter(|it| image.unfenced(*it).is_none());
+        let away = scene.any_of(away).filter(|_| scene.draw.chance(1, 3));
+        let node = away.unwrap_or(NodeId(scene.draw.below(plan.brokers) as i32));
         let adds = scene.monitor.voters.newest() & 1 << node.0 == 0;
         // The offsets keep the replicas that they get, and a registration is what tells a restored folder.
         let may_unregister = image.named(OFFSETS_TOPIC).is_some() && !plan.loses_folders();

@@ -1,0 +1,206 @@
+//! Rules that no planted bug reaches first, each seen rejecting a doctored world.
+
+use seedlog_core::api::{ConsumerGroupHeartbeatResponse, Response};
+use seedlog_core::contract::{CloseReason, Effects, Input};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::ConnId;
+
+use super::history::{Phase, PLAIN};
+use super::plan::Plan;
+use super::world::{Event, Options, World};
+
+/// The rule that a run without faults breaks if this is done to it before each step of that phase.
+fn rule(header: &str, phase: Phase, doctor: impl Fn(&mut World)) -> &'static str {
+    let plan: Plan = format!("chaos_ms 1500\npace_ms 50\n{header}")
+        .parse()
+        .expect("it is a plan");
+    let mut world = World::new(&plan, Options::default());
+    while !world.is_over() {
+        if world.history.phase == phase {
+            doctor(&mut world);
+        }
+        if let Err((rule, _)) = world.step() {
+            return rule;
+        }
+    }
+    "none"
+}
+
+/// The same, where this is done to an answer that is due next.
+fn rule_of_answers(header: &str, phase: Phase, doctor: impl Fn(&mut Response)) -> &'static str {
+    rule(header, phase, |world| {
+        if let Some(Event::Answer(_, Some((_, response)))) = world.queue.first_mut() {
+            doctor(response);
+        }
+    })
+}
+
+/// Most rules need no peers, and one broker is cheap.
+const ONE: &str = "brokers 1";
+
+#[test]
+fn wrong_answers_about_logs_are_rejected() {
+    assert_eq!(rule_of_answers(ONE, Phase::Chaos, |_| {}), "none");
+    let goes_back = |it: &mut Response| {
+        if let Response::ListOffsets(it) = it {
+            if it.topics[0].topic.name == PLAIN {
+                it.topics[0].partitions[0].offset = 0;
+            }
+        }
+    };
+    assert_eq!(
+        rule_of_answers("brokers 1\npace_ms 10", Phase::Chaos, goes_back),
+        "end-back"
+    );
+    let flips = |it: &mut Response| {
+        if let Response::Fetch(it) = it {
+            let pieces = &mut it.topics[0].partitions[0].records;
+            let mut bytes = pieces.concat();
+            bytes.last_mut().into_iter().for_each(|it| *it ^= 1);
+            *pieces = vec![bytes.into()];
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, flips), "garbled");
+    let refuses = |it: &mut Response| {
+        if let Response::Fetch(it) = it {
+            it.topics[0].partitions[0].error = ErrorCode::NotLeaderOrFollower;
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, refuses), "no-reads");
+}
+
+#[test]
+fn wrong_answers_about_groups_and_voters_are_rejected() {
+    let loads = |it: &mut Response| {
+        if let Response::OffsetFetch(it) = it {
+            it.groups[0].error = ErrorCode::CoordinatorLoadInProgress;
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, loads), "not-served");
+    let forgets = |it: &mut Response| {
+        if let Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse { error, .. }) = it {
+            *error = ErrorCode::UnknownMemberId;
+        }
+    };
+    assert_eq!(
+        rule_of_answers("brokers 1\nmembers 2", Phase::Writing, forgets),
+        "member-lost"
+    );
+    let pretends = |it: &mut Response| {
+        if let Response::RemoveRaftVoter(it) = it {
+            it.error = ErrorCode::None;
+        }
+    };
+    assert_eq!(
+        rule_of_answers("brokers 1\noperator 1", Phase::Chaos, pretends),
+        "change-lost"
+    );
+    for (generation, broken) in [(1, "two-owners"), (999, "zombie-commit")] {
+        let knows =
+            |it: &mut World| drop(it.history.generations.insert(generation, "other".into()));
+        assert_eq!(
+            rule("brokers 1\nclassic_members 1", Phase::Chaos, knows),
+            broken
+        );
+    }
+}
+
+#[test]
+fn a_cluster_that_does_not_rest_is_rejected() {
+    let at_rest = |doctor: &dyn Fn(&mut World)| rule(ONE, Phase::Resting, doctor);
+    assert_eq!(at_rest(&|it| it.monitor.changed_us = it.now_us), "no-rest");
+    assert_eq!(at_rest(&|it| it.datagrams += 10), "chatter");
+    assert_eq!(
+        at_rest(&|it| it.nodes[0].disk.put("topics/left/0.log", "x".into())),
+        "leak"
+    );
+    let connects = |it: &mut World| {
+        if it.now_us == it.history.phase_since_us {
+            it.deliver(
+                it.nodes[0].place(0),
+                Input::Connect {
+                    conn: ConnId(it.events << 32),
+                },
+            );
+        }
+    };
+    assert_eq!(at_rest(&connects), "leak");
+    let renames = |it: &mut World| {
+        it.monitor
+            .commits
+            .values_mut()
+            .flat_map(|it| it.batches.values_mut())
+            .for_each(|it| it.0.producer_id = 999)
+    };
+    assert_eq!(at_rest(&renames), "producers");
+}
+
+#[test]
+fn what_no_shard_may_send_is_rejected() {
+    let cuts_short = |world: &mut World| {
+        if let Some(Event::Datagram(bytes)) = world.queue.first_mut() {
+            bytes.truncate(5);
+        }
+    };
+    assert_eq!(rule("", Phase::Chaos, cuts_short), "datagram");
+    let plan = Plan::default();
+    let mut world = World::new(&plan, Options::default());
+    let out = Effects {
+        closes: vec![(ConnId(0), CloseReason::Idle)],
+        ..Effects::default()
+    };
+    assert!(matches!(
+        world.carry_out(world.nodes[0].place(0), out),
+        Err(("closed", _))
+    ));
+}
+
+#[test]
+fn only_a_power_cut_shows_what_was_never_synced() {
+    let rule = |faults: &str| {
+        let plan = format!("chaos_ms 2000\n{faults}")
+            .parse()
+            .expect("it is a plan");
+        // The local store is not synced.
+        super::world::run(
+            &plan,
+            Options {
+                bug: 411,
+                ..Options::default()
+            },
+        )
+        .rule()
+    };
+    assert_eq!(rule(""), None);
+    assert_ne!(
+        rule(
+            "at 1000 power-cut-oracle n0 for 0 value 1\nat 1500 power-cut-oracle n0 for 0 value 2"
+        ),
+        None
+    );
+}
+
+#[test]
+fn what_was_acknowledged_and_is_not_there_is_rejected() {
+    let forgets = |it: &mut Response| {
+        if let Response::OffsetFetch(it) = it {
+            it.groups[0]
+                .topics
+                .iter_mut()
+                .for_each(|it| it.partitions[0].offset = -1);
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Reading, forgets), "commit-lost");
+    let invents = |it: &mut Response| {
+        if let Response::CreateTopics(it) = it {
+            it.topics[0].id.0[0] ^= 1;
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Chaos, invents), "topic-change");
+    let errs = |it: &mut Response| {
+        if let Response::Produce(it) = it {
+            it.topics[0].partitions[0].error = ErrorCode::CorruptMessage;
+        }
+    };
+    assert_eq!(rule_of_answers(ONE, Phase::Writing, errs), "implausible");
+}
