@@ -61,11 +61,11 @@ impl Continuing {
         } = self.answer;
         let id = position.id;
         if turn.has_bug(703)
-            && storage.replica(id).is_some_and(|it| {
-                (it.log().committed_end()..it.log().end()).contains(&position.end)
-            })
+            && storage
+                .replica(id)
+                .is_some_and(|it| it.log().end() > position.end)
         {
-            self.truncate(turn, storage, position.end)?;
+            _ = self.truncate(turn, storage, position.end);
         }
         let log = storage
             .replica(id)
@@ -111,6 +111,11 @@ impl Continuing {
         } else if self.batches.is_empty() {
             return Err(Stop::Later);
         }
+        self.append(turn, storage)
+    }
+
+    fn append(&mut self, turn: &Turn, storage: &mut Storage) -> Result<(), Stop> {
+        let id = self.answer.position.id;
         while let Some((_, batch)) = self.batches.front() {
             if !storage.has_room_for(batch.len(), false) {
                 let fits = batch.len() as u64 <= 2 * turn.config.batch_bytes_max();
