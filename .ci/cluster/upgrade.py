@@ -43,7 +43,7 @@ def rolling(brokers, traffic):
         replace(broker, NEW, traffic, lambda: settled_leaders(brokers))
     wait_until("level 2", lambda: cluster(brokers[0], "upgrade").returncode == 0)
     replace(brokers[1], NEW, traffic, lambda: settled_leaders(brokers))
-    wait_until("level 1", lambda: cluster(brokers[0], "downgrade 1").returncode == 0)
+    wait_until("level 1", lambda: cluster(brokers[0], "downgrade --to 1").returncode == 0)
     for broker in brokers:
         replace(broker, OLD, traffic, lambda: settled_leaders(brokers))
 
