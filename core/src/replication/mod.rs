@@ -13,11 +13,15 @@
 //! - `copies.rs` batches for repairs; `fitness.rs` who had better not lead
 
 mod copies;
+#[cfg(test)]
+mod exploration;
 mod fetcher;
 mod fitness;
 mod isr;
 mod position;
 mod server;
+#[cfg(test)]
+pub mod small_logs;
 mod throttle;
 
 use copies::{Borrower, Lender};
