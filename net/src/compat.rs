@@ -181,3 +181,29 @@ fn special_time_is_unknown(timestamp: i64, version: i16) -> bool {
     };
     version < since
 }
+
+#[cfg(test)]
+mod tests {
+    use seedlog_core::api::{ListOffsetsResponse, PartitionOffset, PerTopic};
+
+    use super::*;
+
+    #[test]
+    fn an_old_client_is_told_of_a_new_leader_in_words_that_it_knows() {
+        let answer = |error| {
+            let topics = vec![PerTopic::new(
+                Default::default(),
+                vec![PartitionOffset::none(0, error)],
+            )];
+            Response::ListOffsets(ListOffsetsResponse { topics })
+        };
+        for (version, error) in [
+            (4, ErrorCode::LeaderNotAvailable),
+            (5, ErrorCode::OffsetNotAvailable),
+        ] {
+            let mut told = answer(ErrorCode::OffsetNotAvailable);
+            response_to_write(&mut told, version, &Address::default());
+            assert_eq!(told, answer(error));
+        }
+    }
+}

@@ -154,6 +154,10 @@ impl Changes<'_> {
             self.needs_level_2()?;
             state.set_replicas([former, &adding].concat());
             (state.target, state.adding) = (target.to_vec(), adding.len() as u16);
+            state.added_at = match adding.iter().all(|it| before.replicas.contains(it)) {
+                true => before.added_at,
+                false => self.image.offset(),
+            };
         }
         // Those that an earlier request has added may be among the few that hold what is committed.
         let loses_copies = (&state.isr, &state.elr) != (&before.isr, &before.elr);

@@ -134,6 +134,8 @@ schema! {
         target: Vec<NodeId>, since(2);
         /// So many of `replicas`, at their end, are added by that.
         adding: u16, since(2);
+        /// Metadata up to this offset knows nothing of the last of those; else 0.
+        added_at: i64, since(2);
         /// Its last unclean election.
         loss: Option<DataLoss>, since(2);
     }
@@ -206,7 +208,7 @@ impl PartitionState {
     pub(super) fn set_replicas(&mut self, replicas: Vec<NodeId>) {
         self.isr.retain(|it| replicas.contains(it));
         self.elr.retain(|it| replicas.contains(it));
-        (self.replicas, self.target, self.adding) = (replicas, Vec::new(), 0);
+        (self.replicas, self.target, self.adding, self.added_at) = (replicas, Vec::new(), 0, 0);
     }
 
     /// The most preferred replica of the ISR; -1 if that is empty.

@@ -95,7 +95,7 @@ impl Storage {
             return;
         };
         let me = turn.config.node;
-        if !turn.config.is_alone() && !self.make_way(turn, id, state) {
+        if !turn.config.is_alone() && !self.make_way(turn, id, state, topic.effective().compacts) {
             return;
         }
         let (mut config, only) = (*topic.effective(), state.replicas == [me]);
@@ -148,9 +148,20 @@ impl Storage {
 
     /// A log goes that this broker is no replica of any more, or that an unclean election has made void: what is committed
     /// cannot be cut off. True if the partition is to be hosted here, and nothing is left in its folder of an earlier log.
-    fn make_way(&mut self, turn: &mut Turn, id: PartitionId, state: &PartitionState) -> bool {
+    fn make_way(
+        &mut self,
+        turn: &mut Turn,
+        id: PartitionId,
+        state: &PartitionState,
+        compacts: bool,
+    ) -> bool {
         let me = turn.config.node;
         let is_wanted = state.replicas.contains(&me);
+        // It may have missed that it was no replica for a while, in which no tombstone has waited for it.
+        let is_new = state.added_replicas().contains(&me)
+            && !state.isr.contains(&me)
+            && !state.elr.contains(&me);
+        let is_stale = |log: &Log| compacts && is_new && log.seen() <= state.added_at;
         let is_void = |log: &Log| {
             state
                 .loss
@@ -159,7 +170,7 @@ impl Storage {
         if let Some(log) = self
             .replicas
             .log(&id)
-            .filter(|it| (!is_wanted && !turn.has_bug(663)) || is_void(it))
+            .filter(|it| (!is_wanted && !turn.has_bug(663)) || is_void(it) || is_stale(it))
         {
             turn.out.notes.extend(is_void(log).then(|| Note::DataLoss {
                 dir: log.dir().into(),

@@ -12,6 +12,7 @@ mod downgrades;
 mod expiry;
 mod joining;
 mod members;
+mod operating;
 mod sessions;
 #[path = "../memory_broker/turns.rs"]
 mod turns;

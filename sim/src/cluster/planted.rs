@@ -62,6 +62,13 @@ const PLANTED: &[Row] = &[
     (621, 2, "isr-lacks"), // a proposed replica does not count
     (622, 1, "isr-lacks"), // the high watermark is enough to join (KAFKA-7128)
     (623, 0, "too-few-copies"), // commits under min ISR
+    (660, 0, "moved-too-soon"), // a reassignment ends below min ISR
+    (661, 0, "moved-too-soon"), // a cancel takes copies that are needed
+    (662, 0, "leader-lacks"), // a preferred replica is elected from outside the ISR
+    (663, 0, "panic"), // a removed replica stays
+    (664, 0, ""), // its folder goes before the journal says so
+    (665, 0, "leak"), // it comes back while its folder is there
+    (666, 0, "no-writes"), // a throttle never lets go
     (45, 0, "audit"), // a peer that cannot read a batch sends what follows it (CTRL)
     (680, 0, "not-repaired"), // the scrubber ignores seals
     (681, 0, "panic"), // a segment grows while it is repaired
