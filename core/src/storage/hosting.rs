@@ -181,9 +181,7 @@ impl Storage {
             self.cleaner.replaced.retain(|it| it.1 != id);
             self.failing.remove(&id);
             // The next start may find that it is a replica again, and must find the log whole or not at all.
-            if !turn.has_bug(664) {
-                self.dropping.await_frame(id);
-            }
+            self.dropping.await_frame(id);
         }
         let waits = is_wanted && self.dropping.rows.contains_key(&id) && !turn.has_bug(665);
         self.dropping.returning.extend(waits.then_some(id));

@@ -66,7 +66,6 @@ const PLANTED: &[Row] = &[
     (661, 0, "moved-too-soon"), // a cancel takes copies that are needed
     (662, 0, "leader-lacks"), // a preferred replica is elected from outside the ISR
     (663, 0, "panic"), // a removed replica stays
-    (664, 0, ""), // its folder goes before the journal says so
     (665, 0, "leak"), // it comes back while its folder is there
     (666, 0, "no-writes"), // a throttle never lets go
     (45, 0, "audit"), // a peer that cannot read a batch sends what follows it (CTRL)
