@@ -251,7 +251,9 @@ impl Member {
 
     /// See [`Election::set_unfit`].
     pub fn set_unfit(&mut self, turn: &Turn, is_unfit: bool) {
-        self.election.set_unfit(turn, is_unfit);
+        // A controller whose disk stands still cannot read for a voter that lags, and may need that one to commit.
+        let is_stalled = self.lease.is_stalled() && !turn.has_bug(716);
+        self.election.set_unfit(turn, is_unfit || is_stalled);
     }
 
     /// See [`crate::contract::Input::PeerLost`].

@@ -39,6 +39,9 @@ impl Storage {
         else {
             return;
         };
+        if self.unreplicated.was_just_carried(id, turn.now.mono) && !turn.has_bug(715) {
+            return;
+        }
         // It is asked for in every turn: frames are made only where there may be room.
         if log.passed() > 0 || !journal.has_room_to_carry(log.tail_bytes()) {
             return;
@@ -46,6 +49,7 @@ impl Storage {
         let frames = log.carried_frames();
         if journal.has_room_to_carry(frames.iter().map(Bytes::len).sum::<usize>() as u64) {
             log.set_carrying(true);
+            self.unreplicated.carried(id, turn.now.mono);
             self.journal
                 .stage(id, frames, Change::Carried(log.position()));
             turn.out.notes.push(Note::Carried);

@@ -39,7 +39,7 @@ impl Storage {
         frames: impl IntoIterator<Item = Bytes>,
         change: Change,
     ) {
-        self.unreplicated.touch(id);
+        self.unreplicated.staged(id);
         self.stage_create(id);
         self.journal.stage(id, frames, change);
     }

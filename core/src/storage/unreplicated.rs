@@ -4,6 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::Config;
 use crate::ids::PartitionId;
+use crate::time::Instant;
+
+/// While nothing else enters the journal a tail is carried no more often, ms. Heartbeats bring the next turn.
+const CARRIED_EVERY_MS: u64 = 100;
 
 /// Nothing is noted by a broker that is alone.
 #[derive(Clone, Debug, Default)]
@@ -13,6 +17,8 @@ pub struct Unreplicated {
     /// Bytes that are not committed, of the partitions that are led here and can commit; and their sum.
     bytes: BTreeMap<PartitionId, u64>,
     all_bytes: u64,
+    /// When tails were carried forward, since anything new was staged.
+    carried: BTreeMap<PartitionId, Instant>,
 }
 
 impl Unreplicated {
@@ -40,6 +46,25 @@ impl Unreplicated {
             *self.bytes.entry(id).or_default() += bytes as u64;
             self.all_bytes += bytes as u64;
         }
+    }
+
+    /// Something new of this replica enters the journal.
+    pub fn staged(&mut self, id: PartitionId) {
+        if self.has_peers {
+            self.changed.insert(id);
+            self.carried.clear();
+        }
+    }
+
+    /// Tails that nobody commits can keep a ring short of room, and would chase each other through it.
+    pub fn was_just_carried(&self, id: PartitionId, now: Instant) -> bool {
+        self.carried
+            .get(&id)
+            .is_some_and(|at| now < at.plus_millis(CARRIED_EVERY_MS))
+    }
+
+    pub fn carried(&mut self, id: PartitionId, now: Instant) {
+        self.carried.extend(self.has_peers.then_some((id, now)));
     }
 
     pub fn has_changed(&self) -> bool {

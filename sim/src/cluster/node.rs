@@ -37,6 +37,8 @@ pub struct Thread {
     pub turns: u64,
     /// Turns in a row that did nothing, and asked for the next at once.
     pub spins: u32,
+    /// A second of the run, and the tails that it has carried forward in it.
+    pub carries: (u64, u32),
     pub has_halted: bool,
     /// What its disk has failed at.
     pub failed: Vec<DiskRequest>,

@@ -22,6 +22,8 @@ const CHECK_EVERY: u64 = 8;
 /// A shard is in a busy loop after so many idle turns in a row, each due within so many microseconds.
 const SPINS_MAX: u32 = 100;
 const SPIN_US: u64 = 1_000;
+/// And where it carries so many tails forward in a second: twenty times all that it has.
+const CARRIES_MAX: u32 = 400;
 
 impl World<'_> {
     pub fn deliver(&mut self, place: Place, input: Input) {
@@ -240,7 +242,26 @@ impl World<'_> {
             Note::Stalled(Some(_)) => self.findings.count("stalled"),
             Note::HandedOver => self.shut_down(place.node),
             Note::Compacted => self.findings.count("compacted"),
-            Note::Carried => self.findings.count("carried"),
+            Note::Carried => {
+                self.findings.count("carried");
+                let (carries, second) = (
+                    &mut node.threads[place.shard].carries,
+                    self.now_us / 1_000_000,
+                );
+                *carries = (
+                    second,
+                    if carries.0 == second {
+                        carries.1 + 1
+                    } else {
+                        1
+                    },
+                );
+                require!(
+                    carries.1 < CARRIES_MAX,
+                    "busy-loop",
+                    "{place:?} writes its tails again and again"
+                );
+            }
             Note::DuplicateSequence => self.findings.count("duplicate-sequence"),
             Note::TornTail { .. } => self.findings.count("torn-tail"),
             Note::CannotWrite { .. } | Note::CannotCompact { .. } if has_failed => {}
