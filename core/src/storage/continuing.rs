@@ -51,7 +51,7 @@ impl Continuing {
     }
 
     /// Go on with it.
-    pub fn go_on(&mut self, turn: &Turn, storage: &mut Storage) -> Result<(), Stop> {
+    pub fn go_on(&mut self, turn: &mut Turn, storage: &mut Storage) -> Result<(), Stop> {
         let Continuation {
             position,
             diverging_epoch,
@@ -80,17 +80,17 @@ impl Continuing {
                 )));
             }
             let shared = log.shared_end(diverging_epoch, diverging_end);
-            return self.truncate(
-                turn,
-                storage,
-                if turn.has_bug(614) {
-                    kept
-                } else {
-                    shared.max(kept)
-                },
-            );
+            let to = if turn.has_bug(614) { kept } else { shared };
+            return self.truncate(turn, storage, to.max(kept));
         }
         if restart_at >= 0 {
+            // What is cut off may have been written behind before a crash: only the tail shows those files to be copies.
+            if kept < log.end() && storage.must_look_first(id) {
+                if log.is_idle() {
+                    storage.look_for_strays(turn, id, false);
+                }
+                return Err(Stop::Later);
+            }
             // The leader's log may start within a batch.
             let start = self
                 .batches
