@@ -445,6 +445,9 @@ impl Loop {
             seen.look(self.config.node, self.shard.image(), &out.notes);
         }
         for note in out.notes.drain(..) {
+            if let Some(seen) = &self.lanes.health.cluster {
+                seen.note(self.config.shard, &note);
+            }
             if let (Note::PeerAddress { node, address }, Some(peers)) = (&note, &self.lanes.peers) {
                 peers.locate(*node, address);
             }

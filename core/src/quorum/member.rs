@@ -73,6 +73,8 @@ pub struct Member {
     /// What the driver was told of them.
     addresses: BTreeMap<NodeId, String>,
     stage: Stage,
+    /// While its log is unfit: a committed offset that it has not applied, and since when.
+    lacks: Option<(i64, Instant)>,
     /// What each node was last told of the election, and when all are told again.
     told: BTreeMap<NodeId, (Address, Status)>,
     tell_at: Instant,
@@ -125,6 +127,7 @@ impl Member {
             registered: BTreeMap::new(),
             addresses: BTreeMap::new(),
             stage: Stage::Serving,
+            lacks: None,
             told: BTreeMap::new(),
             tell_at: turn.now.mono,
             sequence: 0,
@@ -252,6 +255,22 @@ impl Member {
     /// See [`Election::set_unfit`].
     pub fn set_unfit(&mut self, turn: &Turn, is_unfit: bool) {
         self.election.set_unfit(turn, is_unfit);
+        let leader = self
+            .standing
+            .leader
+            .and_then(|it| self.election.status_of(it.node));
+        let marks = [self.lacks, leader.map(|it| (it.committed, turn.now.mono))];
+        self.lacks = marks
+            .into_iter()
+            .flatten()
+            .find(|it| is_unfit && self.applied < it.0);
+    }
+
+    /// It cannot store or read the metadata, so its leaders know no partition epoch by which they could give way.
+    fn is_left_behind(&self, turn: &Turn) -> bool {
+        self.lacks
+            .is_some_and(|(_, since)| since.plus_millis(SESSION_MS) <= turn.now.mono)
+            && !turn.has_bug(695)
     }
 
     /// See [`crate::contract::Input::PeerLost`].
@@ -297,7 +316,9 @@ impl Member {
                 .change_voters(turn, &mut self.election, &self.durable, self.committed);
             self.election.advance(turn, log, &self.durable);
             let grants = self.renew_lease(turn, replica);
-            let wants_fence = self.stage != Stage::Serving || self.lease.is_stalled();
+            let wants_fence = self.stage != Stage::Serving
+                || self.lease.is_stalled()
+                || self.is_left_behind(turn);
             let is_due = std::mem::replace(&mut self.registration.wants_fence, wants_fence)
                 != wants_fence
                 || self.tell_at <= turn.now.mono;

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use std::sync::{Mutex, PoisonError};
 
 use seedlog_core::contract::Note;
-use seedlog_core::ids::{NodeId, Uuid};
+use seedlog_core::ids::{NodeId, ShardId, Uuid};
 use seedlog_core::metadata::{Image, PartitionState, Topic};
 
 /// A gauge's name, its help, and what a partition of a topic adds to it on this broker.
@@ -94,6 +94,16 @@ const CHANGES: [Change; 4] = [
     ),
 ];
 
+/// Counters of what any shard notes: name and help.
+const OF_DAMAGE: [(&str, &str); 3] = [
+    ("broker_scrubbed_bytes", "That the scrubber has verified"),
+    ("broker_repaired_segments", "Written anew with peers' help"),
+    (
+        "broker_failed_repairs",
+        "Replicas found beyond repair for now",
+    ),
+];
+
 #[derive(Debug, Default)]
 struct State {
     offset: i64,
@@ -101,6 +111,8 @@ struct State {
     /// Help and value, by name.
     gauges: BTreeMap<&'static str, (&'static str, i64)>,
     counters: [i64; CHANGES.len()],
+    of_damage: [i64; OF_DAMAGE.len()],
+    faulty: BTreeMap<ShardId, i64>,
 }
 
 impl State {
@@ -190,6 +202,18 @@ impl Seen {
         }
     }
 
+    /// Any shard has noted this.
+    pub fn note(&self, shard: ShardId, note: &Note) {
+        let state = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match *note {
+            Note::Scrubbed { bytes } => state().of_damage[0] += bytes as i64,
+            Note::Repaired { .. } => state().of_damage[1] += 1,
+            Note::CannotRepair { .. } => state().of_damage[2] += 1,
+            Note::FaultyLogs(count) => _ = state().faulty.insert(shard, count as i64),
+            _ => {}
+        }
+    }
+
     /// Its part of `/metrics`, which says too whether the groups' part follows.
     pub fn text(&self, has_groups: bool) -> String {
         let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -200,15 +224,21 @@ impl Seen {
                 has_groups.into(),
             ),
         );
+        let faulty = (
+            "With a range that cannot be read",
+            state.faulty.values().sum(),
+        );
         let gauges = state
             .gauges
             .clone()
             .into_iter()
-            .chain([groups])
+            .chain([groups, ("broker_faulty_replicas", faulty)])
             .map(|(name, (help, value))| (name, help, ("gauge", ""), value));
         let counters = CHANGES
             .iter()
+            .map(|it| (it.0, it.1))
             .zip(state.counters)
+            .chain(OF_DAMAGE.into_iter().zip(state.of_damage))
             .map(|(it, value)| (it.0, it.1, ("counter", "_total"), value));
         gauges.chain(counters).fold(
             String::new(),

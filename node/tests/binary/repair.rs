@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use crate::cluster::{logged, member};
+use crate::cluster::{logged, member, scraped};
 use crate::process::*;
 
 const FLAGS: &str =
@@ -59,12 +59,17 @@ fn damaged_segments_are_repaired_from_peers_and_a_lost_journal_is_refused() {
     flip(&firsts[1], 70_000);
     fs::remove_file(&firsts[2]).expect("removed");
     for (at, broker) in brokers.iter_mut().enumerate() {
-        logged(&mut broker.process, "it is repaired from other brokers");
         until(
             || firsts[at].with_extension("seal").exists().to_string(),
             |is_there| is_there == "false",
         );
         assert!(fs::read(&segments(&folders[at])[0]).expect("read") == whole);
+        let metrics = scraped(broker);
+        assert!(
+            metrics.contains("repaired_segments_total 1\n") && metrics.contains("faulty_replicas"),
+            "{metrics}"
+        );
+        logged(&mut broker.process, "it is repaired from other brokers");
     }
     assert!(client(&brokers[1], &words("consume t --until-end")) == lines.concat());
     drop(brokers);

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use seedlog_core::log::{Log, SET_ASIDE};
 use seedlog_net::records::{self, Record};
 
-use super::atlas::log_of;
 use super::findings::{require, Verdict};
 use super::history::records_of;
 use super::world::World;
+use super::wounds::log_of;
 use crate::disk::SimDisk;
 use crate::world::files::unknown_file;
 

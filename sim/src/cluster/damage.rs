@@ -4,19 +4,16 @@
 //! siege: a fault that lasts, and the chaos with it, until that is done. Beyond the budget it owes a loud refusal, under
 //! all rules of safety; then one copy comes back, and as nothing may have been given up, all must be whole again.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use seedlog_core::contract::Note;
 use seedlog_core::disk::DiskRequest;
 use seedlog_core::ids::PartitionId;
-use seedlog_core::log::SET_ASIDE;
 use seedlog_core::metadata::METADATA;
 
-use super::atlas::{log_of, Harm, Wound};
 use super::findings::{require, Verdict, Violation};
 use super::node::{replicas_of, Place};
 use super::plan::Kind;
 use super::world::World;
+use super::wounds::{log_of, Harm, Siege, Wound};
 use crate::choices::Choices;
 use crate::disk::is_compacted;
 use crate::plan::FaultKind;
@@ -24,48 +21,6 @@ use crate::plan::FaultKind;
 const SIEGE_WITHIN_US: u64 = 30_000_000;
 /// What a read of the scrubber counts as at least, less a tenth for clocks that drift.
 const READ_BYTES_MIN: u64 = 29_000;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Siege {
-    /// All copies of a batch are damaged, until each of their brokers has said so.
-    Ruin(PartitionId, i64),
-    /// This node cannot write what would repair this log, until another leads that.
-    Stuck(usize, PartitionId),
-    /// Its disk is full, until others lead.
-    Full(usize),
-}
-
-#[derive(Clone, Debug, Default)]
-pub struct Damage {
-    pub wounds: Vec<Wound>,
-    pub siege: Option<Siege>,
-    /// By node: folders that have had a wound, and those of which it has said that it cannot repair them.
-    pub dirs: BTreeSet<(usize, String)>,
-    refused: BTreeSet<(usize, String)>,
-    /// Files that have had a wound.
-    pub files: BTreeSet<(usize, String)>,
-    /// Nodes of which a read may have brought wrong bytes, or none.
-    flaky: BTreeSet<usize>,
-    /// By node, life and shard: it says that its disk is full; when its scrubber's last two reads ended.
-    full: BTreeSet<(usize, u64, usize)>,
-    scrubbed_us: BTreeMap<(usize, u64, usize), [u64; 2]>,
-}
-
-impl Damage {
-    /// The node has reason to complain of the file or folder that this text begins with.
-    pub fn explains(&self, node: usize, text: &str) -> bool {
-        self.flaky.contains(&node)
-            || self
-                .dirs
-                .iter()
-                .any(|it| it.0 == node && text.starts_with(&it.1))
-    }
-
-    /// Beside damage a start keeps what a crash has left: it may be the better copy.
-    pub fn may_be_aside(&self, node: usize, path: &str) -> bool {
-        path.contains(SET_ASIDE) && self.explains(node, path)
-    }
-}
 
 impl World<'_> {
     fn arm_file_error(&mut self, node: usize, mut draw: Choices) {
@@ -171,6 +126,8 @@ impl World<'_> {
     /// It leads, and a replica without a wound could.
     fn is_in_the_way(&self, node: usize, id: PartitionId) -> bool {
         let others = match self.monitor.newest().partition(id) {
+            // One that cannot store the news of its successor leads nobody.
+            Some(state) if state.leader.0 as usize != node => return false,
             Some(state) => state.isr.clone(),
             None => self
                 .holders(id)

@@ -3,7 +3,7 @@
 //! - `plan.rs`, `shape.rs`, `shrink.rs`: a run as data, how a seed draws one, and how it is made small
 //! - `world.rs`, `node.rs`, `links.rs`: what there is; `turns.rs`, `lives.rs`, `calls.rs`: how it works
 //! - `faults.rs`, `ordeals.rs`: what goes wrong; `phases.rs`: what must come right again, and by when
-//! - `atlas.rs`, `damage.rs`: damaged disks, and their repair; `hostile.rs`: peers that lie
+//! - `wounds.rs`, `atlas.rs`, `damage.rs`: damaged disks, and their repair; `hostile.rs`: peers that lie
 //! - `monitor.rs`, `commits.rs`, `voters.rs`, `audit.rs`: the white box; `clients/`, `history.rs`, `ndjson.rs`: the black box
 //! - `findings.rs`, `floors.rs`, `dump.rs`: what a run tells; `planted.rs`: the bugs that it must find
 
@@ -32,6 +32,7 @@ mod shrink;
 mod turns;
 mod voters;
 mod world;
+mod wounds;
 
 pub use findings::Findings;
 pub use floors::too_few;

@@ -78,6 +78,7 @@ const PLANTED: &[Row] = &[
     (692, 0, "not-compacted"), // tombstones do not wait for other replicas
     (693, 0, "unfit-leads"), // an unfit controller leads on
     (694, 0, "not-ready"), // a ledger is not loaded after its repair
+    (695, 0, "unfit-leads"), // a broker that cannot store the metadata is not fenced
 ];
 
 /// Without the white box, which else speaks first.

@@ -10,13 +10,13 @@ use seedlog_core::disk::DiskOp;
 use seedlog_core::ids::{CallId, ConnId};
 
 use super::clients::Client;
-use super::damage::Damage;
 use super::findings::{readable, Findings, Verdict};
 use super::history::History;
 use super::links::Links;
 use super::monitor::Monitor;
 use super::node::{Node, Place};
 use super::plan::{Fault, Plan};
+use super::wounds::Damage;
 use crate::draws::Draws;
 use crate::trace::Rolling;
 use crate::world::panic_text;

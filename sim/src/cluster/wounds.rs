@@ -1,0 +1,196 @@
+//! What is damaged on the disks of a cluster, and what its brokers have said of that.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use bytes::Bytes;
+use seedlog_core::disk::Path;
+use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::log::rows::{decode_rows, Owner, Row, ROW_LEN};
+use seedlog_core::log::{Log, SET_ASIDE};
+
+use super::node::Node;
+use crate::choices::Choices;
+use crate::disk::SECTOR;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Harm {
+    /// A bit of a batch's offset or epoch, which its own checksum does not cover.
+    FlipPlace,
+    FlipBatch,
+    FlipRow,
+    BadSector,
+    LoseSegment,
+    LoseRows,
+}
+
+/// Damage to one file.
+#[derive(Clone)]
+pub struct Wound {
+    pub node: usize,
+    pub id: PartitionId,
+    pub file: Path,
+    pub harm: Harm,
+    /// What stood there, and where.
+    pub before: Bytes,
+    pub at: usize,
+    /// The offsets that cannot be read for sure, and those that may not.
+    pub offsets: Range<i64>,
+    pub reach: Range<i64>,
+    /// Who had the log then.
+    pub replicas: Vec<NodeId>,
+    /// It will be undone, so its copy counts as good.
+    pub is_passing: bool,
+}
+
+impl std::fmt::Debug for Wound {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "n{} {:?} {:?} {} {:?}",
+            self.node, self.harm, self.id, self.file, self.offsets
+        )
+    }
+}
+
+pub fn overlap<T: Ord>(one: &Range<T>, other: &Range<T>) -> bool {
+    one.start < other.end && other.start < one.end
+}
+
+/// A node's log, if it runs and has read its journals.
+pub fn log_of(node: &Node, id: PartitionId) -> Option<&Log> {
+    node.replicas()
+        .map(|it| it.log())
+        .find(|it| it.id() == id)
+        .filter(|_| has_recovered(node))
+}
+
+pub fn has_recovered(node: &Node) -> bool {
+    node.is_up() && node.shards.iter().all(|it| it.has_recovered())
+}
+
+impl Wound {
+    /// One that is not inflicted yet, at the batch of this offset if that is in a segment.
+    pub fn at(
+        node: &Node,
+        (id, offset): (PartitionId, i64),
+        harm: Harm,
+        draw: &mut Choices,
+    ) -> Option<Wound> {
+        let log = log_of(node, id).filter(|it| it.start() <= offset)?;
+        let segment = log.segment_at(offset)?;
+        let (data, side) = (
+            log.segment_path(segment.name()),
+            log.rows_path(segment.name()),
+        );
+        let rows = decode_rows(
+            Owner::of(log.cluster(), id),
+            &node.disk.bytes(&side)?,
+            false,
+        );
+        let rows: Vec<Row> = rows
+            .into_iter()
+            .take(segment.row_count as usize)
+            .collect::<Option<_>>()?;
+        let span = |it: &Row| it.position as usize..(it.position + u64::from(it.size)) as usize;
+        let index = rows.iter().position(|it| it.next > offset)?;
+        let (row, size) = (rows[index], segment.size as usize);
+        let (one, all) = (row.base..row.next, segment.base..segment.end);
+        let (any, byte) = (
+            span(&row).start + draw.below(row.size.into()) as usize,
+            |at| at..at + 1,
+        );
+        let (file, bytes, offsets) = match harm {
+            Harm::FlipPlace => (data, byte(span(&row).start + draw.pick(&[7, 15])), one),
+            Harm::FlipBatch => (data, byte(any), one),
+            Harm::FlipRow => (side, byte(index * ROW_LEN + any % ROW_LEN), one),
+            Harm::LoseSegment => (data, 0..size, all),
+            Harm::LoseRows => (side, 0..rows.len() * ROW_LEN, all),
+            Harm::BadSector => {
+                // A read that ends where the sector begins touches it.
+                let sector = (any / SECTOR * SECTOR).saturating_sub(1)..(any / SECTOR + 1) * SECTOR;
+                let hit = Vec::from_iter(rows.iter().filter(|it| overlap(&span(it), &sector)));
+                let is_listed = sector.end <= size || log.job().is_none();
+                (
+                    data,
+                    byte(any),
+                    hit.first().filter(|_| is_listed)?.base..hit.last()?.next,
+                )
+            }
+        };
+        let page = segment.pages_from(offset).next()?.range();
+        Some(Wound {
+            node: node.id.0 as usize,
+            id,
+            before: node
+                .disk
+                .peek(&file, bytes.clone())
+                .filter(|it| it.len() == bytes.len())?,
+            file,
+            harm,
+            at: bytes.start,
+            reach: if harm == Harm::FlipRow {
+                page.from..page.to
+            } else {
+                offsets.clone()
+            },
+            offsets,
+            replicas: Vec::new(),
+            is_passing: false,
+        })
+    }
+
+    /// Its file counts, and is not as it was. A start may have gone back to the journal's copy, and written that anew.
+    pub fn is_in(&self, log: &Log, node: &Node) -> bool {
+        let segment = log.segment_at(self.offsets.start);
+        let is_listed = segment.is_some_and(|it| {
+            [log.segment_path(it.name()), log.rows_path(it.name())].contains(&self.file)
+        });
+        let found = node
+            .disk
+            .peek(&self.file, self.at..self.at + self.before.len());
+        is_listed && found.is_none_or(|it| it.is_empty() || !self.before.starts_with(&it))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Siege {
+    /// All copies of a batch are damaged, until each of their brokers has said so.
+    Ruin(PartitionId, i64),
+    /// This node cannot write what would repair this log, until another leads that.
+    Stuck(usize, PartitionId),
+    /// Its disk is full, until others lead.
+    Full(usize),
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Damage {
+    pub wounds: Vec<Wound>,
+    pub siege: Option<Siege>,
+    /// By node: folders that have had a wound, and those of which it has said that it cannot repair them.
+    pub dirs: BTreeSet<(usize, String)>,
+    pub refused: BTreeSet<(usize, String)>,
+    /// Files that have had a wound.
+    pub files: BTreeSet<(usize, String)>,
+    /// Nodes of which a read may have brought wrong bytes, or none.
+    pub flaky: BTreeSet<usize>,
+    /// By node, life and shard: it says that its disk is full; when its scrubber's last two reads ended.
+    pub full: BTreeSet<(usize, u64, usize)>,
+    pub scrubbed_us: BTreeMap<(usize, u64, usize), [u64; 2]>,
+}
+
+impl Damage {
+    /// The node has reason to complain of the file or folder that this text begins with.
+    pub fn explains(&self, node: usize, text: &str) -> bool {
+        self.flaky.contains(&node)
+            || self
+                .dirs
+                .iter()
+                .any(|it| it.0 == node && text.starts_with(&it.1))
+    }
+
+    /// Beside damage a start keeps what a crash has left: it may be the better copy.
+    pub fn may_be_aside(&self, node: usize, path: &str) -> bool {
+        path.contains(SET_ASIDE) && self.explains(node, path)
+    }
+}
