@@ -66,6 +66,7 @@ const PLANTED: &[u16] = &[
     692, // tombstones do not wait for other replicas
     693, // an unfit controller leads on
     694, // a ledger is not loaded after its repair
+    695, // a broker that cannot store the metadata is not fenced
     700, // a sequence is taken on trust at once
     701, // timers go by the wall clock
     702, // a leader that steps down forgets its vote
