@@ -81,6 +81,14 @@ impl World<'_> {
             .all(|it| are_most(!self.history.frozen, it))
     }
 
+    pub fn is_minority_stalled(&self) -> bool {
+        self.history.frozen != 0
+            && matches!(
+                FROZEN[self.plan.frozen as usize],
+                Kind::StalledDisk | Kind::PauseShard
+            )
+    }
+
     /// Whatever still lasts ends now.
     pub fn thaw(&mut self) {
         self.history.frozen = 0;

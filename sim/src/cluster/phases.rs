@@ -12,6 +12,8 @@ use super::world::{Event, World};
 const LOOK_EVERY_US: u64 = 50_000;
 /// Five of the shortest election timeouts. From then on a phase has a controller whenever it is looked at.
 const CONTROLLER_WITHIN_US: u64 = 5_000_000;
+/// A controller that stands still is to resign only after so long (L3): the time for its successor counts from then.
+const STALLED_US: u64 = 7_000_000;
 /// A minority that is not dead has so long to unseat it.
 const FROZEN_FOR_US: u64 = 8_000_000;
 /// A cluster that has converged has no backlog that feeds itself: it takes a write for every partition so soon.
@@ -54,7 +56,12 @@ impl World<'_> {
             self.history.phase,
             self.now_us - self.history.phase_since_us,
         );
-        if phase != Phase::Chaos && spent_us > CONTROLLER_WITHIN_US {
+        let known_us = spent_us.saturating_sub(if self.is_minority_stalled() {
+            STALLED_US
+        } else {
+            0
+        });
+        if phase != Phase::Chaos && known_us > CONTROLLER_WITHIN_US {
             require!(
                 self.has_controller(),
                 "no-controller",
@@ -78,7 +85,7 @@ impl World<'_> {
                 (Ok(()), Phase::Minority)
             }
             Phase::Chaos => (Ok(()), Phase::Healed),
-            Phase::Minority if self.plan.frozen > 0 && spent_us < FROZEN_FOR_US => return Ok(()),
+            Phase::Minority if self.plan.frozen > 0 && known_us < FROZEN_FOR_US => return Ok(()),
             Phase::Minority => (self.takes_writes(), Phase::Healed),
             Phase::Healed => (self.has_converged(), Phase::Writing),
             Phase::Writing => (
