@@ -263,6 +263,7 @@ macro_rules! messages {
     ($($name:ident($message:ident) = $kind:literal;)*) => {
         /// What a datagram says.
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        #[allow(clippy::large_enum_variant, reason = "a datagram that waits is in a box, or is bytes")]
         pub enum PeerMessage {
             $(#[doc = concat!("Kind ", $kind, ".")] $name($message),)*
         }
