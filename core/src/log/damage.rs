@@ -89,9 +89,31 @@ impl Log {
 
     /// As [`Log::swap`]. The peer may have compacted less, so all keys from the segment on count again.
     pub(crate) fn swap_repaired(&mut self, new: Segment, old: &[SegmentName]) -> bool {
-        if !self.knobs.has(682) {
-            self.cleaned_to = self.cleaned_to.min(new.base);
-        }
+        self.cleaned_to = self.cleaned_to.min(new.base);
         self.swap(new, old, 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repaired_segment_does_not_count_as_compacted() {
+        let segments = [0, 10, 20].map(|base| Segment {
+            end: base + 10,
+            ..Segment::empty(base, 0)
+        });
+        let mut log = Log {
+            segments: segments.into(),
+            log_end: 30,
+            cleaned_to: 30,
+            ..Log::default()
+        };
+        let (new, old, end) = log.begin_repair(15).expect("a segment");
+        assert!(log.swap_repaired(Segment { end, ..new }, &old));
+        assert_eq!((log.cleaned_to(), log.surely_cleaned_to()), (10, 0));
+        log.release_replaced(&old);
+        assert_eq!(log.surely_cleaned_to(), 10);
     }
 }

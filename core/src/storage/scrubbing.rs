@@ -263,7 +263,7 @@ impl Storage {
         };
         // The peer has deleted it by retention or at a leader's word, and a leader would never hear of that otherwise.
         let is_deleted = offset.max(replica.log().pending_start()) < copy.start
-            && copy.start <= replica.high_watermark();
+            && (copy.start <= replica.high_watermark() || turn.has_bug(696));
         if !repair.copied(replica.log(), turn.config, copy)
             && is_deleted
             && self.admin_room(true).is_some()

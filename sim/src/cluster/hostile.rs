@@ -140,6 +140,16 @@ fn go_on(node: &Node, shard: usize, now_us: u64, input: Input) {
 
 #[test]
 fn no_field_of_a_peer_makes_a_shard_panic() {
+    lie(0);
+}
+
+#[test]
+#[should_panic(expected = "message: Copied")]
+fn a_log_start_that_is_taken_on_trust_is_found() {
+    lie(696);
+}
+
+fn lie(bug: u16) {
     let seed: u64 =
         std::env::var("SEEDLOG_HOSTILE_SEED").map_or(0, |it| it.parse().expect("a number"));
     let faults = "at 3000 crash leader for 2000 value 1\nat 7000 rot n0 for 0 value 2\nat 8000 rot n1 for 0 value 3";
@@ -148,7 +158,13 @@ fn no_field_of_a_peer_makes_a_shard_panic() {
             .parse()
             .expect("a plan");
     let (mut world, mut draw) = (
-        World::new(&plan, Options::default()),
+        World::new(
+            &plan,
+            Options {
+                bug,
+                ..Options::default()
+            },
+        ),
         Choices::new(seed, "hostile", 0),
     );
     let (mut tried, mut seen) = (BTreeMap::<_, u32>::new(), BTreeMap::new());

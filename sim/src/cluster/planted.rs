@@ -71,7 +71,6 @@ const PLANTED: &[Row] = &[
     (45, 0, "audit"), // a peer that cannot read a batch sends what follows it (CTRL)
     (680, 0, "not-repaired"), // the scrubber ignores seals
     (681, 0, "panic"), // a segment grows while it is repaired
-    (682, 0, "not-compacted"), // what a peer has sent counts as compacted
     (683, 0, "audit"), // a repair ignores failed writes
     (684, 0, "audit"), // a repaired segment is swapped in unsynced
     (685, 0, "scrub-rate"), // the scrubber has no bound
