@@ -68,22 +68,22 @@ const PLANTED: &[Row] = &[
     (663, 0, "panic"), // a removed replica stays
     (665, 0, "leak"), // it comes back while its folder is there
     (666, 0, "no-writes"), // a throttle never lets go
-    (45, 0, "audit"), // a peer that cannot read a batch sends what follows it (CTRL)
-    (680, 0, "not-repaired"), // the scrubber ignores seals
-    (681, 0, "panic"), // a segment grows while it is repaired
-    (683, 0, "audit"), // a repair ignores failed writes
-    (684, 0, "audit"), // a repaired segment is swapped in unsynced
+    (45, 5, "lost"), // a peer that cannot read a batch sends what follows it (CTRL)
+    (680, 0, "silent-damage"), // the scrubber ignores seals
+    (681, 54, "panic"), // a segment grows while it is repaired
+    (683, 48, "alarm"), // a repair ignores failed writes
+    (684, 8, "alarm"), // a repaired segment is swapped in unsynced
     (685, 0, "scrub-rate"), // the scrubber has no bound
-    (686, 0, "unfit-leads"), // a faulty replica leads on (NATS #7549)
-    (687, 0, "unfit-leads"), // so does one whose disk is full
+    (686, 54, "unfit-leads"), // a faulty replica leads on (NATS #7549)
+    (687, 6, "unfit-leads"), // so does one whose disk is full
     (688, 0, "silent-damage"), // nobody is told of what cannot be repaired
-    (689, 0, "lost"), // what cannot be repaired is deleted
-    (690, 0, "not-repaired"), // only one peer is asked
-    (691, 0, "not-repaired"), // a faulty replica lends nothing
+    (689, 0, "member-lost"), // what cannot be repaired is deleted
+    (690, 2, "not-repaired"), // only one peer is asked
+    (691, 10, "not-repaired"), // a faulty replica lends nothing
     (692, 0, "not-compacted"), // tombstones do not wait for other replicas
-    (693, 0, "unfit-leads"), // an unfit controller leads on
-    (694, 0, "not-ready"), // a ledger is not loaded after its repair
-    (695, 0, "unfit-leads"), // a broker that cannot store the metadata is not fenced
+    (693, 6, "unfit-leads"), // an unfit controller leads on
+    (694, 5, "no-writes"), // a ledger is not loaded after its repair
+    (695, 386, "unfit-leads"), // a broker that cannot store the metadata is not fenced
 ];
 
 /// Without the white box, which else speaks first.
