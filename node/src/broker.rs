@@ -208,6 +208,9 @@ async fn serve(
 ) -> Result<u8, String> {
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get().min(64) as u16);
     let wanted = match options.shards {
+        0 if options.cluster.is_some() => Some(folder.shards_to_run(0)?)
+            .filter(|it| *it > 0)
+            .unwrap_or(cores),
         0 => cores,
         shards => shards,
     };
@@ -424,7 +427,7 @@ impl Shards {
 fn awaited(peers: &Peers) -> String {
     let me = peers.me.node.0;
     match peers.unreached().join(", ").as_str() {
-        "" => format!("broker {me} reaches all voters; it recovers, or waits for a controller to register it"),
+        "" => format!("broker {me} reaches the nodes that it knows; it recovers, or waits to be registered. That takes most voters, empty folders not counted, and they must reach it: see their logs"),
         others => format!("broker {me} waits for {others}: a new cluster needs all voters, a founded one most of them"),
     }
 }

@@ -119,7 +119,7 @@ struct Serving {
     #[arg(long, default_value = "./seedlog-data")]
     data: PathBuf,
     /// Shards (0: one per core). Another number than at the last start moves partitions first; a cluster's
-    /// folder refuses it.
+    /// folder keeps its own.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=i64::from(folder::SHARDS_MAX)))]
     shards: u16,
     /// First size of each shard's journal, such as 32MiB.

@@ -121,6 +121,8 @@ pub enum Note {
         /// `HOST:PORT`.
         address: String,
     },
+    /// This node is of a cluster that was founded apart, under the same id. It is not listened to. Told once.
+    Foreign(crate::ids::NodeId),
     /// These are the voters of the metadata quorum now.
     Voters(Vec<crate::ids::NodeId>),
     /// The cluster knows a later start of this node than its folder does: it is a new replica, without a vote until it

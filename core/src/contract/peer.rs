@@ -68,8 +68,10 @@ schema! {
         epoch: i32;
         /// One up with each change.
         version: i32;
-        /// The folder that has founded the cluster, if it did so alone; else zero.
+        /// The folder of the first leader. Nodes that are wiped can found a second cluster under the same id.
         founder: Uuid;
+        /// Most voters have had that, so every later leader has it.
+        is_founded: bool;
         /// In rising order.
         nodes: Vec<NodeId>;
     }
@@ -256,6 +258,16 @@ schema! {
         high_watermark: i64;
         /// Its next batches, none left out, in pieces of any size. Empty if it lacks the first or cannot read it.
         batches: Vec<Bytes>;
+    }
+}
+
+impl VoterSet {
+    /// Who has `theirs` is of another cluster, and no node that lags. Nothing of it may be followed: its metadata would
+    /// have every topic deleted.
+    pub fn is_foreign(&self, theirs: &VoterSet) -> bool {
+        self.is_founded
+            && theirs.founder != self.founder
+            && (theirs.is_founded || theirs.epoch >= self.epoch.max(1))
     }
 }
 

@@ -16,6 +16,8 @@ use crate::turn::Turn;
 const ANSWER_MS: u64 = 10_000;
 /// Bytes of requests that wait at the controller, nearly.
 const WAITING_BYTES: usize = 16 << 20;
+/// A larger request is not passed on, and times out: the thread that decides it also answers heartbeats.
+const REQUEST_BYTES: usize = 4 << 20;
 
 fn body(api: &Api, version: i16, write: impl FnOnce(&mut Writer)) -> Forwarded {
     let mut writer = Writer::new(version, api.form(version));
@@ -64,7 +66,10 @@ impl Outgoing {
             (
                 call,
                 turn.now.mono.plus_millis(ANSWER_MS),
-                Stage::Unsent(message),
+                match message.body.len() {
+                    ..=REQUEST_BYTES => Stage::Unsent(message),
+                    _ => Stage::Answered(0, Response::Nothing),
+                },
             ),
         );
     }

@@ -31,6 +31,7 @@ fn vote_of(turn: &Turn, facts: &Facts) -> Vote {
         } else {
             Uuid::ZERO
         },
+        is_founded: config.voters == [config.node],
         nodes: config.voters.clone(),
         ..VoterSet::default()
     };
@@ -72,6 +73,8 @@ pub struct Member {
     registered: BTreeMap<NodeId, Registered>,
     /// What the driver was told of them.
     addresses: BTreeMap<NodeId, String>,
+    /// Nodes of which the operator knows that they are of another cluster.
+    foreigners: BTreeSet<NodeId>,
     stage: Stage,
     /// While its log is unfit: a committed offset that it has not applied, and since when.
     lacks: Option<(i64, Instant)>,
@@ -126,6 +129,7 @@ impl Member {
             registered_at: facts.registered_at,
             registered: BTreeMap::new(),
             addresses: BTreeMap::new(),
+            foreigners: BTreeSet::new(),
             stage: Stage::Serving,
             lacks: None,
             told: BTreeMap::new(),
@@ -188,8 +192,12 @@ impl Member {
         status: Status,
     ) -> Result<(), String> {
         let (me, vote, known) = (self.standing.me, self.election.vote(), status.receiver);
-        let has_founded = vote.voters.epoch > 0 || vote.voters.nodes == [me.node];
-        if has_founded && status.voters.epoch > 0 && status.voters.founder != vote.voters.founder {
+        if vote.voters.is_foreign(&status.voters) {
+            turn.out.notes.extend(
+                self.foreigners
+                    .insert(from.node)
+                    .then_some(Note::Foreign(from.node)),
+            );
             return match vote.voters.nodes == [me.node] && known.incarnation != 0 {
                 true => Err(format!("this folder has founded a cluster of its own, and node {} is of an older one with that id: start with an empty folder, and name its voters in --voters", from.node.0)),
                 false => Ok(()),
@@ -254,7 +262,9 @@ impl Member {
 
     /// See [`Election::set_unfit`].
     pub fn set_unfit(&mut self, turn: &Turn, is_unfit: bool) {
-        self.election.set_unfit(turn, is_unfit);
+        // A controller whose disk stands still cannot read for a voter that lags, and may need that one to commit.
+        let is_stalled = self.lease.is_stalled() && !turn.has_bug(716);
+        self.election.set_unfit(turn, is_unfit || is_stalled);
         let leader = self
             .standing
             .leader

@@ -63,7 +63,16 @@ pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> 
     if let Some(rate) = options.throttle {
         throttle(client, &chosen, Some(rate.as_u64()))?;
     }
-    begin(client, &moves)?;
+    if let Err(refusal) = begin(client, &moves) {
+        match options.throttle {
+            Some(_) if asking::targets(client)?.is_empty() => throttle(client, &chosen, None)?,
+            Some(_) => {
+                say("the throttle stays for those that move, until a reassign --throttle ends")?
+            }
+            None => {}
+        }
+        return Err(refusal);
+    }
     if !options.wait && options.throttle.is_none() {
         return say(&format!(
             "{} partitions are changed; `seedlog cluster status` lists those on their way",
@@ -86,6 +95,7 @@ pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> 
         Some((key, _)) => Err(Failure::failed(format!(
             "{key}: somebody has changed it meanwhile"
         ))),
+        None if moves.is_empty() => say("no partition had to be changed; all have arrived"),
         None => say("all have arrived"),
     }
 }

@@ -79,11 +79,9 @@ impl Peers {
         (peers, undialed)
     }
 
-    /// This node listens there, by its own word or the metadata's. What `--voters` says of it goes before both.
+    /// This node listens there, by its own word or the metadata's.
     /// Returns its links for control and for bulk.
     pub fn locate(&self, node: NodeId, address: &str) -> [Arc<Link>; 2] {
-        let named = self.me.voters.iter().find(|it| it.0 == node);
-        let address = named.map_or(address, |it| &it.1);
         let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
         [(node, false), (node, true)].map(|id| {
             let link = links.entry(id).or_insert_with(|| {
@@ -100,7 +98,10 @@ impl Peers {
                 let _ = self.to_dial.send((link.clone(), queued));
                 link
             });
-            link.address.send_replace(address.into());
+            // A build of level 1 names none.
+            if !address.is_empty() {
+                link.address.send_replace(address.into());
+            }
             link.clone()
         })
     }

@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use seedlog_net::peer::decode;
+use seedlog_net::peer::{decode, Hello};
 use tokio::io::BufReader;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
@@ -28,20 +28,26 @@ const TOLD_EVERY: Duration = Duration::from_secs(60);
 /// Accept for good. Links for bulk are read by that runtime.
 pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
     let (mut meetings, mut strangers) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
-    let (mut readers, mut current) = (JoinSet::new(), BTreeMap::new());
+    let (mut readers, mut current) = (JoinSet::new(), BTreeMap::<_, (AbortHandle, String)>::new());
     let (mut refusals, mut faults) = (Once::default(), Rarely::every(TOLD_EVERY));
     loop {
         tokio::select! {
             biased;
             Some(met) = meetings.join_next() => match met {
-                Ok((_, Ok((link, stream)))) => {
-                    let link: Arc<Link> = link;
-                    let id @ (_, is_bulk) = link.id;
+                Ok((host, Ok((hello, stream)))) => {
+                    let Hello { from, is_bulk, address, .. } = hello;
+                    let id = (from, is_bulk);
+                    // The connection of a process that is gone ends within seconds.
+                    if let Some((_, first)) = current.get(&id).filter(|(old, at)| !old.is_finished() && *at != address) {
+                        refusals.log(Level::ERROR, format!("a peer from {host} is refused: broker {} is at {first}, and a second one at {address}", from.0));
+                        continue;
+                    }
+                    let link = peers.locate(from, &address)[usize::from(is_bulk)].clone();
                     let runtime = if is_bulk { bulk.clone() } else { Handle::current() };
                     let reading = read(peers.clone(), link.clone(), stream);
                     let reader = readers.spawn_on(async move { (id.0, reading.await) }, &runtime);
                     // A peer dials anew only when it has given the old connection up.
-                    if let Some(old) = current.insert(id, reader) {
+                    if let Some((old, _)) = current.insert(id, (reader, address)) {
                         old.abort();
                     }
                     link.called.notify_one();
@@ -77,13 +83,9 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
 async fn meet(
     peers: Arc<Peers>,
     mut stream: TcpStream,
-) -> io::Result<(Arc<Link>, std::net::TcpStream)> {
+) -> io::Result<(Hello, std::net::TcpStream)> {
     let hello = timeout(MET_WITHIN, peers.me.answer(&mut stream)).await??;
-    let [control, bulk] = peers.locate(hello.from, &hello.address);
-    Ok((
-        if hello.is_bulk { bulk } else { control },
-        stream.into_std()?,
-    ))
+    Ok((hello, stream.into_std()?))
 }
 
 /// Until the connection breaks.

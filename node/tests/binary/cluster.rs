@@ -211,3 +211,30 @@ fn a_file_formats_and_starts_a_node_and_a_flag_goes_before_it() {
     assert_eq!(stop(&mut one, "-TERM"), Some(0));
     fs::remove_dir_all(&data).expect("removed");
 }
+
+#[test]
+fn founders_that_come_back_empty_are_not_followed() {
+    let data = folder("refounded");
+    let start = |name: &str, id: usize| {
+        spawned(&mut member(
+            &data.join(format!("{name}{id}")),
+            7960,
+            id,
+            "--cluster-id a --format-if-empty --shards 1",
+        ))
+    };
+    let [a, b, c, mut observer] = [1, 2, 3, 4].map(|id| start("first", id)).map(ready);
+    produce(&observer, 0..10);
+    // Its stop makes durable who has founded its cluster; the others are founded while it is away.
+    assert_eq!(stop(&mut observer, "-TERM"), Some(0));
+    drop((a, b, c));
+    let mut second = [1, 2, 3].map(|id| start("second", id)).map(ready);
+    produce(&second[0], 50..60);
+    assert_eq!(stop(&mut second[2], "-TERM"), Some(0));
+    let observer = start("first", 4);
+    logged(&mut second[0].process, "node 4 is of another cluster");
+    drop(second);
+    let _first = [1, 2, 3].map(|id| start("first", id)).map(ready);
+    assert_eq!(consumed(&ready(observer), ""), Vec::from_iter(0..10));
+    fs::remove_dir_all(&data).expect("removed");
+}

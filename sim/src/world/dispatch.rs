@@ -228,6 +228,7 @@ impl View<'_> {
             | Note::PeerAddress { .. }
             | Note::Voters(_)
             | Note::Restored
+            | Note::Foreign(_)
             | Note::Stalled(_)
             | Note::HandedOver
             | Note::CannotReplicate { .. }
