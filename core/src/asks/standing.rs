@@ -1,7 +1,8 @@
 //! How a replica stands, and what holds back its high watermark: DescribeQuorum of a topic's partition.
 //!
 //! Kafka answers that only for its metadata. Here the voters are those that a leader's commit waits for, with their
-//! durable ends; the one observer is the replica that was asked, with all that it has appended.
+//! durable ends; the one observer is the replica that was asked, with all that it has appended. While nobody leads, the
+//! epoch is that of its last batch.
 
 use super::Asks;
 use crate::api::{DescribedQuorum, QuorumReplica};
@@ -32,7 +33,11 @@ impl Asks {
             error_message: (replica.leader_epoch() >= 0)
                 .then(|| held_back_by(replica, state, topic.min_isr(state), &ends).join("\n")),
             leader: state.leader,
-            leader_epoch: state.leader_epoch,
+            leader_epoch: if state.leader == NodeId::NONE {
+                log.last_epoch()
+            } else {
+                state.leader_epoch
+            },
             high_watermark: replica.high_watermark(),
             voters: ends.iter().map(told).collect(),
             observers: vec![told(&(me, log.end()))],

@@ -156,6 +156,8 @@ pub struct Standing {
     pub high_watermark: i64,
     pub synced: i64,
     pub end: i64,
+    /// While nobody leads: that of its last batch.
+    pub epoch: i32,
     /// Of a leader: a line for each thing that its high watermark waits for.
     pub held_back_by: Option<String>,
 }
@@ -181,6 +183,7 @@ pub fn standing(client: &mut Client, node: NodeId, key: &Key) -> Result<Standing
     Ok(Standing {
         high_watermark: told.high_watermark,
         synced: own(&told.voters),
+        epoch: told.leader_epoch,
         end: own(&told.observers),
         held_back_by: told.error_message,
     })

@@ -246,7 +246,8 @@ pub fn elect(client: &mut Client, named: &[Named], unclean: bool) -> Result<(), 
     outcome
 }
 
-/// The controller knows no logs, and elects the first replica that is up: that is to be the one with the longest.
+/// The controller knows no logs, and elects the first replica that is up: that is to be the one with the latest
+/// epoch, and then the longest log (KIP-966). A former leader's tail may be longer, and was never acknowledged.
 fn prefer_longest(client: &mut Client, partitions: &Partitions) -> Result<(), Failure> {
     let (targets, mut moves) = (asking::targets(client)?, Moves::new());
     for (key, it) in partitions {
@@ -258,7 +259,7 @@ fn prefer_longest(client: &mut Client, partitions: &Partitions) -> Result<(), Fa
         {
             ends.push((
                 *node,
-                patiently(|| asking::standing(client, *node, key))?.end,
+                patiently(|| asking::standing(client, *node, key)).map(|it| (it.epoch, it.end))?,
             ));
         }
         if let Some((longest, _)) = ends
