@@ -218,6 +218,9 @@ impl Seat {
 
     /// The options of `start`, from those that any broker has.
     pub fn take(self, options: Options) -> Result<Options, String> {
+        if self.rack.as_ref().is_some_and(|it| it.len() > 255) {
+            return Err("--rack has 255 bytes at most".into());
+        }
         let stamped = stamp_of(&options.data)?.map(|it| it.cluster);
         let me = self.identity(self.cluster_id.or(stamped).unwrap_or_default())?;
         let advertised = self.advertise.unwrap_or(self.listen.clone());

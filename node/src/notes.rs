@@ -27,6 +27,7 @@ pub fn level(note: &Note) -> Level {
         | Note::DiskFullOver => Level::INFO,
         Note::LossyRestart
         | Note::Restored
+        | Note::Foreign(_)
         | Note::Stalled(Some(_))
         | Note::CannotRemove { .. }
         | Note::CannotCompact { .. }
@@ -87,6 +88,7 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         | Note::FaultyLogs(_)
         | Note::Retained { .. } => return None,
         Note::Voters(nodes) => format!("the voters are {:?}", Vec::from_iter(nodes.iter().map(|it| it.0))),
+        Note::Foreign(node) => format!("node {} is of another cluster with this id, and is ignored: were all founders started on empty folders?", node.0),
         Note::Restored => "this folder is an older copy: the broker is a new replica, and votes again once the others have admitted it".into(),
         Note::Stalled(Some(shard)) => format!("shard {}, or its disk, stands still: other brokers are to lead", shard.0),
         Note::Stalled(None) => "all shards go on again".into(),

@@ -68,8 +68,10 @@ schema! {
         epoch: i32;
         /// One up with each change.
         version: i32;
-        /// The folder that has founded the cluster, if it did so alone; else zero.
+        /// The folder of the first leader. Nodes that are wiped can found a second cluster under the same id.
         founder: Uuid;
+        /// Most voters have had that, so every later leader has it.
+        is_founded: bool;
         /// In rising order.
         nodes: Vec<NodeId>;
     }
@@ -259,10 +261,21 @@ schema! {
     }
 }
 
+impl VoterSet {
+    /// Who has `theirs` is of another cluster, and no node that lags. Nothing of it may be followed: its metadata would
+    /// have every topic deleted.
+    pub fn is_foreign(&self, theirs: &VoterSet) -> bool {
+        self.is_founded
+            && theirs.founder != self.founder
+            && (theirs.is_founded || theirs.epoch >= self.epoch.max(1))
+    }
+}
+
 macro_rules! messages {
     ($($name:ident($message:ident) = $kind:literal;)*) => {
         /// What a datagram says.
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        #[allow(clippy::large_enum_variant, reason = "a datagram that waits is in a box, or is bytes")]
         pub enum PeerMessage {
             $(#[doc = concat!("Kind ", $kind, ".")] $name($message),)*
         }

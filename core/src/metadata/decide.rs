@@ -308,7 +308,13 @@ fn check_counts(image: &Image, config: &Config, topic: &NewTopic) -> Result<u32,
     };
     let bad_factor = Err((
         ErrorCode::InvalidReplicationFactor,
-        format!("replication factor {factor} with {brokers}"),
+        match factor {
+            -1 => format!(
+                "the default replication factor {} with {brokers}",
+                image.default_replicas(config)
+            ),
+            _ => format!("replication factor {factor} with {brokers}"),
+        },
     ));
     if factor < -1 || factor == 0 {
         return bad_factor;

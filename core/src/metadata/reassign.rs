@@ -254,12 +254,18 @@ fn list(
         .topics
         .iter()
         .flatten()
-        .flat_map(|it| it.partitions.iter().map(|index| (&it.name[..], *index)));
+        .filter_map(|it| Some((image.named(&it.name)?, &it.partitions)))
+        .flat_map(|((id, topic), indexes)| {
+            indexes
+                .iter()
+                .filter(|it| topic.has(**it))
+                .map(move |it| (id, *it))
+        });
     let named = std::collections::BTreeSet::from_iter(named);
-    let topics = image.topics().values().filter_map(|topic| {
+    let topics = image.topics().iter().filter_map(|(id, topic)| {
         let moving = topic.states().filter(|(index, state)| {
             !state.target.is_empty()
-                && (request.topics.is_none() || named.contains(&(topic.name(), *index as i32)))
+                && (request.topics.is_none() || named.contains(&(*id, *index as i32)))
         });
         let partitions = Vec::from_iter(moving.map(|(index, state)| {
             let removing = Vec::from_iter(

@@ -315,26 +315,7 @@ impl Election {
                 until: self.timeout(turn),
             };
         }
-        let age = |it: &VoterSet| (it.epoch, it.version);
-        let newest = self
-            .peers
-            .values()
-            .map(|it| &it.status.voters)
-            .max_by_key(|it| age(it));
-        let is_deaf = turn.has_bug(631) && self.leader().is_none();
-        if let Some(newest) = newest.filter(|it| age(it) > age(&self.vote.voters) && !is_deaf) {
-            self.vote.voters = newest.clone();
-        }
-        // A build of level 1 names no founders, and meets only nodes that have its own.
-        let founders = &self.vote.voters.nodes;
-        let agrees = |it: &&Peer| {
-            founders.contains(&it.address.node)
-                && (it.status.voters.nodes == *founders || it.status.sent_at == 0)
-        };
-        let all_are_new = self.vote.epoch == 0
-            && founders.contains(&self.me.node)
-            && 1 + self.heard(turn, SESSION_MS).filter(agrees).count() == founders.len();
-        self.vote.is_voter |= all_are_new || turn.has_bug(603);
+        self.learn_voters(turn);
         let leader = self
             .heard(turn, ELECTION_MS)
             .find(|it| it.status.leader == it.address.node);
@@ -358,6 +339,41 @@ impl Election {
             self.role = self.prospective(turn);
         }
         self.role = self.next_role(turn, durable);
+        self.found(turn, durable);
+    }
+
+    /// Take the newest voters that are heard of, and be one of the founders once all of them are new.
+    fn learn_voters(&mut self, turn: &Turn) {
+        let age = |it: &VoterSet| (it.epoch, it.version, it.is_founded);
+        let newest = self
+            .peers
+            .values()
+            .map(|it| &it.status.voters)
+            .max_by_key(|it| age(it));
+        let is_deaf = turn.has_bug(631) && self.leader().is_none();
+        if let Some(newest) = newest.filter(|it| age(it) > age(&self.vote.voters) && !is_deaf) {
+            self.vote.voters = newest.clone();
+        }
+        // A build of level 1 names no founders, and meets only nodes that have its own.
+        let founders = &self.vote.voters.nodes;
+        let agrees = |it: &&Peer| {
+            founders.contains(&it.address.node)
+                && (it.status.voters.nodes == *founders || it.status.sent_at == 0)
+        };
+        let all_are_new = self.vote.epoch == 0
+            && founders.contains(&self.me.node)
+            && 1 + self.heard(turn, SESSION_MS).filter(agrees).count() == founders.len();
+        self.vote.is_voter |= all_are_new || turn.has_bug(603);
+    }
+
+    /// A leader names itself as the founder where nobody is, and says when that is committed.
+    fn found(&mut self, turn: &Turn, durable: &Vote) {
+        if !self.vote.voters.is_founded && matches!(self.role, Role::Leader { .. }) {
+            if self.vote.voters.founder.is_zero() {
+                self.vote.voters.founder = turn.config.directory_id;
+            }
+            self.vote.voters.is_founded = self.are_voters_committed(turn, durable);
+        }
     }
 
     /// Where no other leader is heard.

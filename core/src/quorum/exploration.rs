@@ -288,6 +288,7 @@ fn founded(nodes: usize, voters: i32, bug: u16) -> (Quorum, State) {
     config.knobs.number = bug;
     let voters = VoterSet {
         nodes: (0..voters).map(NodeId).collect(),
+        is_founded: true,
         ..VoterSet::default()
     };
     let vote = Vote {

@@ -63,7 +63,16 @@ pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> 
     if let Some(rate) = options.throttle {
         throttle(client, &chosen, Some(rate.as_u64()))?;
     }
-    begin(client, &moves)?;
+    if let Err(refusal) = begin(client, &moves) {
+        match options.throttle {
+            Some(_) if asking::targets(client)?.is_empty() => throttle(client, &chosen, None)?,
+            Some(_) => {
+                say("the throttle stays for those that move, until a reassign --throttle ends")?
+            }
+            None => {}
+        }
+        return Err(refusal);
+    }
     if !options.wait && options.throttle.is_none() {
         return say(&format!(
             "{} partitions are changed; `seedlog cluster status` lists those on their way",
@@ -86,6 +95,7 @@ pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> 
         Some((key, _)) => Err(Failure::failed(format!(
             "{key}: somebody has changed it meanwhile"
         ))),
+        None if moves.is_empty() => say("no partition had to be changed; all have arrived"),
         None => say("all have arrived"),
     }
 }
@@ -236,7 +246,8 @@ pub fn elect(client: &mut Client, named: &[Named], unclean: bool) -> Result<(), 
     outcome
 }
 
-/// The controller knows no logs, and elects the first replica that is up: that is to be the one with the longest.
+/// The controller knows no logs, and elects the first replica that is up: that is to be the one with the latest
+/// epoch, and then the longest log (KIP-966). A former leader's tail may be longer, and was never acknowledged.
 fn prefer_longest(client: &mut Client, partitions: &Partitions) -> Result<(), Failure> {
     let (targets, mut moves) = (asking::targets(client)?, Moves::new());
     for (key, it) in partitions {
@@ -248,7 +259,7 @@ fn prefer_longest(client: &mut Client, partitions: &Partitions) -> Result<(), Fa
         {
             ends.push((
                 *node,
-                patiently(|| asking::standing(client, *node, key))?.end,
+                patiently(|| asking::standing(client, *node, key)).map(|it| (it.epoch, it.end))?,
             ));
         }
         if let Some((longest, _)) = ends

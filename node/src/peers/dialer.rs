@@ -12,7 +12,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{timeout, Instant};
 use tracing::Level;
 
-use super::links::{Link, Peers, Queued};
+use super::links::{Link, LinkId, Peers, Queued};
 use super::meeting::{is_refusal, MET_WITHIN};
 use crate::operator::{log, Once};
 
@@ -61,9 +61,24 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceive
     }
 }
 
-/// The name is looked up each time: a broker may come back at another address.
+/// First where `--voters` has the peer, which may be a tunnel; then where it has said that it is.
 async fn dial(peers: &Peers, link: &Link) -> io::Result<TcpStream> {
-    let (id, name) = (link.id, link.address.borrow().clone());
+    let told = link.address.borrow().clone();
+    if let Some((_, named)) = peers
+        .me
+        .voters
+        .iter()
+        .find(|it| it.0 == link.id.0 && it.1 != told)
+    {
+        if let Ok(stream) = dial_at(peers, link.id, named).await {
+            return Ok(stream);
+        }
+    }
+    dial_at(peers, link.id, &told).await
+}
+
+/// The name is looked up each time: a broker may come back at another address.
+async fn dial_at(peers: &Peers, id: LinkId, name: &str) -> io::Result<TcpStream> {
     let mut connected = Err(io::Error::other("its name has no address"));
     for address in lookup_host(name).await? {
         connected = match (connected, connect(address).await) {

@@ -275,6 +275,7 @@ impl World<'_> {
             | Note::CannotRepair { .. }
             | Note::LossyRestart
             | Note::Restored
+            | Note::Foreign(_)
             | Note::Quarantined { .. } => {
                 return self.inside(Err(("alarm", format!("{place:?}: {note:?}"))))
             }
