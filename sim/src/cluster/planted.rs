@@ -53,7 +53,6 @@ const PLANTED: &[u16] = &[
     666, // a throttle never lets go
     680, // the scrubber ignores seals
     681, // a segment grows while it is repaired
-    682, // what a peer has sent counts as compacted
     683, // a repair ignores failed writes
     684, // a repaired segment is swapped in unsynced
     685, // the scrubber has no bound
