@@ -225,7 +225,7 @@ impl Log {
         ))
     }
 
-    /// It is led here in a new epoch, and has other replicas: what was refused before may have gone to one of them.
+    /// It is led here in a new epoch, and may have had other replicas: what was refused before may have gone to one of them.
     pub(crate) fn lead_shared(&mut self) {
         (self.is_shared, self.refused) = (true, Default::default());
     }

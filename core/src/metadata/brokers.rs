@@ -77,6 +77,7 @@ pub fn at_level(level: i16, member: MemberRecord) -> MemberRecord {
             rack: None,
             peer_address: String::new(),
             is_broker: true,
+            replaced_at: 0,
             ..member
         },
         _ => member,
@@ -94,6 +95,36 @@ pub fn fence(image: &Image, node: NodeId) -> Vec<Record> {
     Vec::from_iter(image.unfenced(node).map(fenced))
 }
 
+/// This process, registered and unfenced.
+fn member_of(
+    image: &Image,
+    (node, incarnation): (NodeId, u64),
+    wanted: &Registration,
+    is_replaced: bool,
+) -> MemberRecord {
+    let known = image.members().get(&node);
+    at_level(
+        image.level(),
+        MemberRecord {
+            node,
+            incarnation,
+            shards: wanted.shards,
+            host: wanted.host.clone(),
+            port: wanted.port,
+            fenced_at: -1,
+            replaced_at: if is_replaced {
+                image.offset()
+            } else {
+                known.map_or(0, |it| it.replaced_at)
+            },
+            rack: wanted.rack.clone(),
+            peer_address: wanted.peer_address.clone(),
+            // It may hold replicas until it is unregistered.
+            is_broker: wanted.is_broker || known.is_some_and(|it| it.is_broker),
+        },
+    )
+}
+
 /// This process of a broker follows the controller, and has applied the metadata up to that offset.
 pub fn register(
     turn: &Turn,
@@ -103,21 +134,12 @@ pub fn register(
     most: usize,
 ) -> Vec<Record> {
     let known = image.members().get(&node);
-    let member = at_level(
-        image.level(),
-        MemberRecord {
-            node,
-            incarnation,
-            shards: wanted.shards,
-            host: wanted.host.clone(),
-            port: wanted.port,
-            fenced_at: -1,
-            rack: wanted.rack.clone(),
-            peer_address: wanted.peer_address.clone(),
-            // It may hold replicas until it is unregistered.
-            is_broker: wanted.is_broker || known.is_some_and(|it| it.is_broker),
-        },
-    );
+    // Another folder, or an older copy of the same, holds nothing of what was counted on.
+    let before = image.brokers().get(&node).filter(|_| !turn.has_bug(608));
+    let is_replaced = known.is_some_and(|it| it.incarnation != incarnation)
+        && before
+            .is_some_and(|it| it.directory != wanted.directory || it.incarnation >= wanted.starts);
+    let member = member_of(image, (node, incarnation), wanted, is_replaced);
     if wanted.wants_fence || wanted.level < image.level() {
         return fence(image, node);
     }
@@ -138,10 +160,7 @@ pub fn register(
     if !records.is_empty() {
         return records;
     }
-    // Another folder, or an older copy of the same, holds nothing of what was counted on.
-    let before = image.brokers().get(&node).filter(|_| !turn.has_bug(608));
-    if before.is_some_and(|it| it.directory != wanted.directory || it.incarnation >= wanted.starts)
-    {
+    if is_replaced {
         let records = changed(image, most, |state, _| state.elr.retain(|it| *it != node));
         if !records.is_empty() {
             return records;

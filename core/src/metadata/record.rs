@@ -46,6 +46,8 @@ schema! {
         peer_address: String, since(2);
         /// It may hold replicas.
         is_broker: bool = true, since(2);
+        /// The offset at which it last came with another folder, or an older copy; else 0.
+        replaced_at: i64, since(2);
     }
 
     /// The cluster has another feature level (KIP-584). Without this record it has level 1.

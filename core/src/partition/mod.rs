@@ -105,9 +105,6 @@ impl Replica {
 
     /// This broker leads from now on. True if the high watermark moved.
     pub(crate) fn lead(&mut self, leadership: Leadership) -> bool {
-        if (!leadership.only || self.is_follower()) && leadership.epoch != self.leader_epoch() {
-            self.log.lead_shared();
-        }
         self.log
             .note_cleaned_by_all((!leadership.only).then_some(0));
         self.role = std::mem::take(&mut self.role).lead(leadership, self.log.end());

@@ -60,7 +60,14 @@ impl Storage {
     /// This broker leads. Nothing is written: a log learns of an epoch with its first batch, or by
     /// [`Storage::begin_epoch`].
     pub fn lead(&mut self, id: PartitionId, leadership: Leadership) {
-        self.change_replica(id, |replica| replica.lead(leadership));
+        let has_peers = self.unreplicated.has_peers();
+        self.change_replica(id, |replica| {
+            // Also the only replica may have been a follower, before a reassignment and a restart.
+            if has_peers && leadership.epoch != replica.leader_epoch() {
+                replica.log_mut().lead_shared();
+            }
+            replica.lead(leadership)
+        });
     }
 
     /// Another broker leads in this epoch. What waited for the high watermark ends.

@@ -3,14 +3,31 @@
 use super::journal::Change;
 use super::{Released, Storage};
 use crate::contract::Note;
-use crate::ids::PartitionId;
+use crate::ids::{NodeId, PartitionId};
 use crate::log::frame::{Fact, METADATA_DIR, TOPICS};
 use crate::log::Log;
 use crate::metadata::{
-    shard_of, Image, PartitionState, Record, RemoveTopicRecord, TopicConfig, METADATA,
+    shard_of, Image, PartitionState, Record, RemoveTopicRecord, Topic, TopicConfig, METADATA,
 };
 use crate::partition::{CommitRule, Leadership};
 use crate::turn::Turn;
+
+/// A compacted log that was last seen by this metadata offset is fetched anew, as tombstones may have gone that it never had: this
+/// broker was no replica for a while, or its folder is an older copy. That is kept while nobody leads.
+fn stale_to(image: &Image, topic: &Topic, state: &PartitionState, me: NodeId) -> Option<i64> {
+    let added = state
+        .added_replicas()
+        .contains(&me)
+        .then_some(state.added_at);
+    let replaced = image
+        .members()
+        .get(&me)
+        .map(|it| it.replaced_at)
+        .filter(|at| *at > 0);
+    added.max(replaced).filter(|_| {
+        topic.effective().compacts && !state.isr.contains(&me) && !state.elr.contains(&me)
+    })
+}
 
 impl Storage {
     /// Committed metadata up to `offset` makes this image: partitions come and go with it.
@@ -95,9 +112,12 @@ impl Storage {
             return;
         };
         let me = turn.config.node;
-        if !turn.config.is_alone() && !self.make_way(turn, id, state, topic.effective().compacts) {
+        let stale_to = stale_to(image, topic, state, me);
+        if !turn.config.is_alone() && !self.make_way(turn, id, state, stale_to) {
             return;
         }
+        let still_stale =
+            stale_to.filter(|at| self.replicas.log(&id).is_some_and(|it| it.seen() <= *at));
         let (mut config, only) = (*topic.effective(), state.replicas == [me]);
         // A replica stays in the ISR after a loss of power, so it must have lost nothing.
         if !only {
@@ -117,7 +137,7 @@ impl Storage {
         self.owed.extend(
             replica
                 .log_mut()
-                .seen_at(Some(image.offset()))
+                .seen_at(still_stale.or(Some(image.offset())))
                 .then_some(id),
         );
         let mut epoch = state.leader_epoch;
@@ -153,15 +173,13 @@ impl Storage {
         turn: &mut Turn,
         id: PartitionId,
         state: &PartitionState,
-        compacts: bool,
+        stale_to: Option<i64>,
     ) -> bool {
         let me = turn.config.node;
         let is_wanted = state.replicas.contains(&me);
-        // It may have missed that it was no replica for a while, in which no tombstone has waited for it.
-        let is_new = state.added_replicas().contains(&me)
-            && !state.isr.contains(&me)
-            && !state.elr.contains(&me);
-        let is_stale = |log: &Log| compacts && is_new && log.seen() <= state.added_at;
+        let is_stale = |log: &Log| {
+            state.leader != NodeId::NONE && stale_to.is_some_and(|offset| log.seen() <= offset)
+        };
         let is_void = |log: &Log| {
             state
                 .loss

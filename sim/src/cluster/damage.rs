@@ -12,6 +12,7 @@ use seedlog_core::metadata::METADATA;
 use super::findings::{require, Verdict, Violation};
 use super::node::{replicas_of, Place};
 use super::plan::Kind;
+use super::voters::are_most;
 use super::world::World;
 use super::wounds::{log_of, Harm, Siege, Wound};
 use crate::choices::Choices;
@@ -170,6 +171,12 @@ impl World<'_> {
                     .find(|it| (it.node, it.id) == (node, id) && self.is_in_the_way(node, id));
                 require!(wound.is_none(), "unfit-leads", "{wound:?}");
             }
+            // With the folders that are not admitted, that is more than a quorum outlives: nothing can be decided.
+            Siege::Full(node)
+                if !are_most(
+                    !(self.monitor.unadmitted | 1 << node),
+                    self.monitor.voters.newest(),
+                ) => {}
             Siege::Full(node) => {
                 let (life, shards) = (
                     self.nodes[node].life,

@@ -34,7 +34,7 @@ pub struct Monitor {
     pub votes: BTreeMap<Uuid, (i32, NodeId)>,
     incarnations: BTreeMap<NodeId, u64>,
     /// Nodes whose folder was wiped, until the new one's registration is committed: a bit mask.
-    unadmitted: u8,
+    pub unadmitted: u8,
     /// The last replica that was proposed for each ISR.
     joining: BTreeMap<PartitionId, IsrChange>,
 }
