@@ -182,7 +182,7 @@ fn needs_level_2(view: &View, next_voters: &[NodeId]) -> Option<&'static str> {
     let has_them = |node: &NodeId| {
         view.election
             .status_of(*node)
-            .is_none_or(|it| it.sent_at == 0 || it.voters == *voters)
+            .is_none_or(|it| it.sent_at == 0 || it.voters.nodes == voters.nodes)
     };
     if !members.keys().eq(&voters.nodes) || members.values().any(|it| !it.is_broker) {
         return Some("observers, and no nodes that are only controllers");

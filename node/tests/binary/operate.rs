@@ -31,6 +31,19 @@ fn says(broker: &Broker, line: &str, wanted: &str) -> String {
     )
 }
 
+/// Repeat a command that is refused until the controller has a fresh status of every node that it concerns.
+fn succeeds(broker: &Broker, line: &str) {
+    let look = || {
+        let done = output_of(
+            Command::new(SEEDLOG)
+                .args(words(line))
+                .args(["-b", &broker.address]),
+        );
+        format!("{} {done:?}", done.status.success())
+    };
+    until(look, |it| it.starts_with("true"));
+}
+
 /// One of three, in a rack of its own.
 fn racked(data: &Path, ports: usize, id: usize) -> Broker {
     let more =
@@ -57,8 +70,8 @@ fn a_lone_folder_grows_to_three_and_its_broker_leaves() {
         );
         started(Command::new(SEEDLOG).args(words(&line)).arg(data.join(id.to_string())).stderr(Stdio::piped()))
     });
-    run(&second, "cluster add-voter 1");
-    run(&second, "cluster add-voter 2");
+    succeeds(&second, "cluster add-voter 1");
+    succeeds(&second, "cluster add-voter 2");
     run(
         &third,
         "cluster reassign --all --replication-factor 3 --wait",
@@ -80,7 +93,7 @@ fn a_lone_folder_grows_to_three_and_its_broker_leaves() {
         &third,
         "cluster reassign --all --without 0 --replication-factor 2 --wait",
     );
-    run(&third, "cluster remove-voter 0");
+    succeeds(&third, "cluster remove-voter 0");
     run(&third, "cluster unregister 0");
     assert!(says(&second, "cluster status", "up=1,2 fenced=\n").contains("5 of 5"));
     assert_eq!(consumed(&third, ""), Vec::from_iter(0..200));
@@ -98,13 +111,13 @@ fn a_replica_moves_at_its_throttle_and_leaves_nothing_behind() {
         any,
         "topic create t --partitions 1 --config internal.segment.bytes=65536",
     );
-    run(any, "cluster downgrade --to 1");
+    succeeds(any, "cluster downgrade --to 1");
     says(any, "cluster status", "seedlog.version=1");
     assert!(
         client_refused(any, &words("cluster reassign t --replicas 1"))
             .contains("UNSUPPORTED_VERSION")
     );
-    run(any, "cluster upgrade");
+    succeeds(any, "cluster upgrade");
     run(any, "cluster reassign t --replicas 1 --wait");
     let lines = format!("{}\n", "x".repeat(9_999)).repeat(600);
     client_with(any, &words("produce t"), lines.as_bytes());

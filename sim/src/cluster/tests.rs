@@ -202,10 +202,10 @@ fn holds(plan: &Plan) -> Findings {
 fn seeds_hold_and_are_not_vacuous() {
     let mut counters = BTreeMap::new();
     assert!(!too_few(&counters, 40).is_empty());
-    for (name, count) in (0..40).flat_map(|seed| holds(&Plan::of_seed(seed)).counters) {
+    for (name, count) in (0..48).flat_map(|seed| holds(&Plan::of_seed(seed)).counters) {
         *counters.entry(name).or_default() += count;
     }
-    assert_eq!(too_few(&counters, 40), [""; 0]);
+    assert_eq!(too_few(&counters, 48), [""; 0]);
 }
 
 #[test]
