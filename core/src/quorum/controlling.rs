@@ -8,7 +8,7 @@ use super::forwarding::Incoming;
 use super::view::View;
 use super::voters::Change;
 use super::{admin, voters};
-use crate::api::Response;
+use crate::api::{Request, Response};
 use crate::asks::CallOf;
 use crate::contract::peer::{Address, AlterIsr, Forwarded, IsrChange};
 use crate::error_code::ErrorCode;
@@ -26,6 +26,14 @@ pub struct Controlling {
     is_reconciled: bool,
     /// With the number of its request, and the answer once it is made.
     change: Option<(Change, u64, Response)>,
+}
+
+/// It appends a record for each partition, as often as it is asked.
+fn rewrites_partitions(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::AlterPartitionReassignments(_) | Request::ElectLeaders(_)
+    )
 }
 
 impl Controlling {
@@ -103,6 +111,11 @@ impl Controlling {
                     ));
                     continue;
                 }
+                // What the journal still takes is needed for fences and deletions, or nobody could make room.
+                None if view.is_unfit && rewrites_partitions(&request) => refusal(
+                    ErrorCode::KafkaStorageError,
+                    "the controller's disk is full or damaged",
+                ),
                 None => {
                     match admin::decide(view, &request, self.change.as_ref().map(|it| it.0.nodes()))
                     {

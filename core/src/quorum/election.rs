@@ -30,7 +30,7 @@ use crate::seed::Stream;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// A status is told so often at least, ms.
+/// A status is told so often at least, but between followers of one leader, ms.
 pub const STATUS_MS: u64 = 100;
 /// One that is older says little about now, ms.
 const FRESH_MS: u64 = 3 * STATUS_MS;
@@ -68,6 +68,31 @@ pub enum Role {
     Leader { since: Instant },
 }
 
+/// The fields of a [`Status`] that an election decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stance {
+    epoch: i32,
+    pub leader: NodeId,
+    voted_for: NodeId,
+    is_voter: bool,
+    is_unfit: bool,
+    would_vote: bool,
+}
+
+impl From<Stance> for Status {
+    fn from(it: Stance) -> Status {
+        Status {
+            epoch: it.epoch,
+            leader: it.leader,
+            voted_for: it.voted_for,
+            is_voter: it.is_voter,
+            is_unfit: it.is_unfit,
+            would_vote: it.would_vote,
+            ..Status::default()
+        }
+    }
+}
+
 #[derive(Clone, Debug)]
 struct Peer {
     address: Address,
@@ -80,7 +105,8 @@ struct Peer {
     followed_at: Option<Instant>,
 }
 
-fn within(at: Option<Instant>, millis: u64, turn: &Turn) -> bool {
+/// That was less than so many ms ago.
+pub fn within(at: Option<Instant>, millis: u64, turn: &Turn) -> bool {
     at.is_some_and(|at| turn.now.mono < at.plus_millis(millis))
 }
 
@@ -448,20 +474,27 @@ impl Election {
     }
 
     /// Its part of what this voter is told.
-    pub fn status(&self, turn: &Turn, to: NodeId, log: (i32, i64)) -> Status {
-        let may_lead = self
-            .peers
-            .get(&to)
-            .is_some_and(|it| self.may_lead(turn, &it.status, log));
-        Status {
+    pub fn stance(&self, turn: &Turn, to: NodeId, log: (i32, i64)) -> Stance {
+        let may_lead = |it: &Peer| self.may_lead(turn, &it.status, log);
+        Stance {
             epoch: self.vote.epoch,
             leader: self.leader().map_or(NodeId::NONE, |it| it.node),
             voted_for: self.vote.voted_for,
             is_voter: self.vote.is_voter,
             is_unfit: self.unfit_since.is_some(),
-            would_vote: may_lead && matches!(self.role, Role::Prospective { .. }),
-            ..Status::default()
+            would_vote: matches!(self.role, Role::Prospective { .. })
+                && self.peers.get(&to).is_some_and(may_lead),
         }
+    }
+
+    /// Both follow a third node, and that one knows this process.
+    pub fn follows_beside(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|it| {
+            let Status { epoch, leader, .. } = it.status;
+            it.knows_us
+                && leader != node
+                && (self.role, self.vote.epoch) == (Role::Follower { leader }, epoch)
+        })
     }
 
     /// What each node has said last, and when; no time if it is gone.

@@ -116,7 +116,7 @@ impl Quorum {
         );
         with_log(
             &all[from],
-            election.status(turn, address(to).node, all[from].last()),
+            Status::from(election.stance(turn, address(to).node, all[from].last())),
         )
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::controlling::Controlling;
-use super::election::{Election, Vote, SESSION_MS, STATUS_MS};
+use super::election::{within, Election, Stance, Vote, SESSION_MS, STATUS_MS};
 use super::forwarding::Outgoing;
 use super::lease::Lease;
 use super::view::View;
@@ -22,6 +22,9 @@ use crate::turn::Turn;
 
 /// A controlled shutdown waits no longer for the controller, ms.
 const HAND_OVER_MS: u64 = 2_000;
+/// Followers of one leader repeat themselves to each other in one of so many rounds: often enough for its successor to know
+/// who lives. Such pairs grow with the square of the nodes, and the others do not.
+const QUIET_ROUNDS: u64 = 5;
 
 fn vote_of(turn: &Turn, facts: &Facts) -> Vote {
     let config = turn.config;
@@ -56,6 +59,15 @@ enum Stage {
     Left,
 }
 
+/// What of a status is news whenever it changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Told {
+    to: Address,
+    stance: Stance,
+    answers: bool,
+    voters_version: i32,
+}
+
 /// One node's part in the metadata quorum, as a voter or an observer.
 #[derive(Clone, Debug)]
 pub struct Member {
@@ -76,11 +88,14 @@ pub struct Member {
     /// Nodes of which the operator knows that they are of another cluster.
     foreigners: BTreeSet<NodeId>,
     stage: Stage,
-    /// While its log is unfit: a committed offset that it has not applied, and since when.
+    /// Its disk is full, or its log has a faulty range.
+    is_unfit: bool,
+    /// While it is: a committed offset that it has not applied, and since when.
     lacks: Option<(i64, Instant)>,
     /// What each node was last told of the election, and when all are told again.
-    told: BTreeMap<NodeId, (Address, Status)>,
+    told: BTreeMap<NodeId, Told>,
     tell_at: Instant,
+    rounds: u64,
     sequence: u64,
     lease: Lease,
     outgoing: Outgoing,
@@ -131,9 +146,11 @@ impl Member {
             addresses: BTreeMap::new(),
             foreigners: BTreeSet::new(),
             stage: Stage::Serving,
+            is_unfit: false,
             lacks: None,
             told: BTreeMap::new(),
             tell_at: turn.now.mono,
+            rounds: 0,
             sequence: 0,
             lease: Lease::default(),
             outgoing: Outgoing::default(),
@@ -164,6 +181,7 @@ impl Member {
         Datagram { from, to, message }: Datagram,
     ) -> Result<(), String> {
         match message {
+            PeerMessage::Status(_) if turn.has_bug(719) && self.controlling.unfinished() > 0 => {}
             PeerMessage::Status(status) if from.node != turn.config.node => {
                 return self.hear_status(turn, (from, to), status)
             }
@@ -262,6 +280,7 @@ impl Member {
 
     /// See [`Election::set_unfit`].
     pub fn set_unfit(&mut self, turn: &Turn, is_unfit: bool) {
+        self.is_unfit = is_unfit;
         // A controller whose disk stands still cannot read for a voter that lags, and may need that one to commit.
         let is_stalled = self.lease.is_stalled() && !turn.has_bug(716);
         self.election.set_unfit(turn, is_unfit || is_stalled);
@@ -291,7 +310,7 @@ impl Member {
     /// The broker stops: the others need not wait for its silence.
     pub fn leave(&mut self, turn: &mut Turn) {
         self.stage = Stage::Left;
-        for (to, _) in std::mem::take(&mut self.told).into_values() {
+        for Told { to, .. } in std::mem::take(&mut self.told).into_values() {
             turn.send(
                 self.standing.me,
                 to,
@@ -334,6 +353,7 @@ impl Member {
                 || self.tell_at <= turn.now.mono;
             if is_due {
                 self.tell_at = turn.now.mono.plus_millis(STATUS_MS);
+                self.rounds += 1;
             }
             may_act = self.election.vote().rests_on(&self.durable) || turn.has_bug(605);
             if may_act {
@@ -404,13 +424,11 @@ impl Member {
     }
 
     /// Voters, registered nodes, whoever speaks to this one, and those of its config while it looks for a leader.
-    fn audience(&self, turn: &Turn) -> BTreeSet<NodeId> {
-        let speaks =
-            |at: Option<Instant>| at.is_some_and(|at| turn.now.mono < at.plus_millis(SESSION_MS));
+    fn audience(&self, turn: &Turn) -> Vec<NodeId> {
         let heard = self
             .election
             .statuses()
-            .filter(|it| speaks(it.2))
+            .filter(|it| within(it.2, SESSION_MS, turn))
             .map(|it| it.0);
         let first = turn
             .config
@@ -424,32 +442,38 @@ impl Member {
             .iter()
             .chain(self.registered.keys())
             .chain(first);
-        known
-            .copied()
-            .chain(heard)
-            .filter(|it| *it != turn.config.node)
-            .collect()
+        let mut all = Vec::from_iter(known.copied().chain(heard));
+        all.retain(|it| *it != turn.config.node);
+        all.sort_unstable();
+        all.dedup();
+        all
     }
 
-    /// Tell each node what has changed for it, or `all`.
-    fn tell(&mut self, turn: &mut Turn, log: (i32, i64), all: bool, grants: bool) {
+    /// Tell each node what has changed for it, and in a round also what has not.
+    fn tell(&mut self, turn: &mut Turn, log: (i32, i64), is_round: bool, grants: bool) {
         for node in self.audience(turn) {
-            let (to, mut status) = (
+            let (to, stance) = (
                 self.election.address_of(node),
-                self.election.status(turn, node, log),
+                self.election.stance(turn, node, log),
             );
             let answers =
-                status.leader == node || (grants && self.election.follower(turn, node).is_some());
-            // These two are news only where they change.
-            (status.answers, status.voters.version) = (answers.into(), self.durable.voters.version);
-            let before = self.told.insert(node, (to, status.clone()));
-            if !all && before.is_some_and(|it| (it.0, &it.1) == (to, &status)) {
+                stance.leader == node || (grants && self.election.follower(turn, node).is_some());
+            let told = Told {
+                to,
+                stance,
+                answers,
+                voters_version: self.durable.voters.version,
+            };
+            let repeats = is_round
+                && (self.rounds.is_multiple_of(QUIET_ROUNDS)
+                    || !self.election.follows_beside(node));
+            if self.told.insert(node, told) == Some(told) && !repeats {
                 continue;
             }
             let theirs = self.election.status_of(node);
             let leader = self
                 .election
-                .status_of(status.leader)
+                .status_of(stance.leader)
                 .filter(|_| theirs.is_some_and(|it| it.leader == NodeId::NONE));
             self.sequence += 1;
             let status = Status {
@@ -466,7 +490,7 @@ impl Member {
                 leader_address: leader
                     .map(|it| it.registration.peer_address.clone())
                     .unwrap_or_default(),
-                ..status
+                ..stance.into()
             };
             turn.send(self.standing.me, to, PeerMessage::Status(status));
         }
@@ -582,6 +606,7 @@ impl Member {
                 self.applied,
             ),
             committed: self.committed,
+            is_unfit: self.is_unfit,
         };
         self.leads()
             .then(|| self.controlling.next_command(&view, space))?

@@ -21,6 +21,8 @@ pub struct View<'a> {
     pub own: Process<'a>,
     /// The high watermark of the metadata log.
     pub committed: i64,
+    /// The disk of that log is full or damaged.
+    pub is_unfit: bool,
 }
 
 impl View<'_> {
