@@ -139,6 +139,9 @@ fn reason(why: CloseReason) -> &'static str {
 pub async fn run(config: Config, seed: [u8; 32], lanes: Lanes) {
     let started = lanes.started;
     let me = config.shard;
+    if lanes.peers.is_some() {
+        tokio::spawn(crate::memory::purge_this_thread());
+    }
     let mut out = Effects::default();
     let shard = Shard::boot(config.clone(), seed, now(started), &mut out);
     let mut this = Loop {

@@ -13,7 +13,7 @@ mod meeting;
 mod tests;
 
 use std::sync::Arc;
-use std::{future, io, thread};
+use std::{io, thread};
 
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Handle};
@@ -53,7 +53,7 @@ pub fn start(
 fn runtime(name: &str) -> io::Result<Handle> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let handle = runtime.handle().clone();
-    let run = move || runtime.block_on(future::pending::<()>());
+    let run = move || runtime.block_on(crate::memory::purge_this_thread());
     thread::Builder::new().name(name.into()).spawn(run)?;
     Ok(handle)
 }
