@@ -60,6 +60,9 @@ pub struct Consume {
 /// A topic may get more partitions: they are looked for after so long.
 const LOOKED_EVERY: Duration = Duration::from_secs(30);
 
+/// In a cluster, what a leader cannot read is repaired, or another replica leads. That is waited for so long.
+const REPAIRED_WITHIN: Duration = Duration::from_secs(10);
+
 /// A member with nothing to read looks so often for what is due.
 const IDLE: Duration = Duration::from_millis(100);
 
@@ -255,15 +258,24 @@ fn fetch(client: &mut Client, topic: &str, next: &BTreeMap<i32, i64>) -> Result<
         let (gone, parts): (Vec<_>, Vec<_>) =
             parts.partition(|part| part.error == ErrorCode::OffsetOutOfRange);
         let gone = gone.into_iter().map(|part| part.index).collect();
-        let (mut fetched, mut unreadable) = (Vec::new(), Ok(()));
+        let (mut fetched, mut unreadable, mut repairing) = (Vec::<Fetched>::new(), Ok(()), None);
         for part in &parts {
             match decoded((topic, next[&part.index]), part) {
                 Ok(part) => fetched.push(part),
+                Err(mut failure)
+                    if failure.error == ErrorCode::KafkaStorageError && client.is_of_cluster() =>
+                {
+                    failure.passes = REPAIRED_WITHIN;
+                    repairing = Some(failure);
+                }
                 Err(failure) if failure.passes > Duration::ZERO => return Err(failure),
                 Err(failure) => unreadable = unreadable.and(Err(failure)),
             }
         }
-        Ok((fetched, gone, unreadable))
+        match repairing.filter(|_| fetched.iter().all(|it| it.2.is_empty())) {
+            Some(failure) => Err(failure),
+            None => Ok((fetched, gone, unreadable)),
+        }
     })
 }
 

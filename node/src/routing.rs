@@ -125,7 +125,12 @@ impl Client {
         }
     }
 
-    /// The same for what may be asked twice: see [`Line::call_anew`].
+    /// It knows of other brokers than the one that it was given.
+    pub fn is_of_cluster(&self) -> bool {
+        !self.brokers.is_empty()
+    }
+
+    /// [`Client::call`] for what may be asked twice: see [`Line::call_anew`].
     pub fn call_anew(&mut self, request: &Request) -> Result<Response, Failure> {
         self.route(request, Line::call_anew)
     }

@@ -107,6 +107,9 @@ schema! {
     }
 }
 
+/// Asked about a topic's partition, a replica whose disk is full or damaged begins its message with this, and a line of why.
+pub const UNFIT: &str = "unfit: ";
+
 impl DescribeQuorumRequest {
     /// The one that the controller answers.
     pub fn of_metadata() -> DescribeQuorumRequest {

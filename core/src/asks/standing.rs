@@ -2,10 +2,10 @@
 //!
 //! Kafka answers that only for its metadata. Here the voters are those that a leader's commit waits for, with their
 //! durable ends; the one observer is the replica that was asked, with all that it has appended. While nobody leads, the
-//! epoch is that of its last batch.
+//! epoch is that of its last batch. The message has a line for each reason, after one with [`UNFIT`] if there is any.
 
 use super::Asks;
-use crate::api::{DescribedQuorum, QuorumReplica};
+use crate::api::{DescribedQuorum, QuorumReplica, UNFIT};
 use crate::contract::{PartitionRequest, PartitionResult};
 use crate::ids::NodeId;
 use crate::metadata::PartitionState;
@@ -14,7 +14,7 @@ use crate::turn::Turn;
 
 impl Asks {
     /// For `seedlog cluster status --why`.
-    pub fn standing(&mut self, turn: &mut Turn, at: (u64, u32), replica: &Replica) {
+    pub fn standing(&mut self, turn: &mut Turn, at: (u64, u32), replica: &Replica, is_unfit: bool) {
         let (log, me) = (replica.log(), turn.config.node);
         let (Some(topic), Some(state)) = (
             turn.image.topic_of(log.id()),
@@ -28,10 +28,18 @@ impl Asks {
             log_end_offset,
             ..Default::default()
         };
+        let unfit = is_unfit.then(|| match log.faulty().first() {
+            Some(it) => format!("{UNFIT}cannot read offsets {} to {}", it.from, it.to - 1),
+            None => format!("{UNFIT}has a full disk"),
+        });
+        let reasons = (replica.leader_epoch() >= 0)
+            .then(|| held_back_by(replica, state, topic.min_isr(state), &ends).join("\n"));
         let part = DescribedQuorum {
             index: log.id().index as i32,
-            error_message: (replica.leader_epoch() >= 0)
-                .then(|| held_back_by(replica, state, topic.min_isr(state), &ends).join("\n")),
+            error_message: unfit
+                .into_iter()
+                .chain(reasons)
+                .reduce(|first, rest| first + "\n" + &rest),
             leader: state.leader,
             leader_epoch: if state.leader == NodeId::NONE {
                 log.last_epoch()

@@ -101,7 +101,10 @@ impl Shard {
             }
             PartitionRequest::Fetch(fetch) => self.asks.fetch(turn, at, fetch, replica),
             PartitionRequest::Offset(query) => self.asks.find_offset(turn, at, replica, query),
-            PartitionRequest::Standing => self.asks.standing(turn, at, replica),
+            PartitionRequest::Standing => {
+                self.asks
+                    .standing(turn, at, replica, self.storage.is_unfit(id))
+            }
             PartitionRequest::Size => self.asks.size(turn, at, replica.log()),
             PartitionRequest::Producers => self.asks.producers(turn, at, replica.log()),
             PartitionRequest::Epoch(current, asked) => {

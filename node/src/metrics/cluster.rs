@@ -2,9 +2,12 @@
 //! while no controller or leader answers.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::sync::{Mutex, PoisonError};
 
+use prometheus_client::encoding::text::encode_registry;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::registry::Registry;
 use seedlog_core::contract::Note;
 use seedlog_core::ids::{NodeId, ShardId, Uuid};
 use seedlog_core::metadata::{Image, PartitionState, Topic};
@@ -217,39 +220,29 @@ impl Seen {
     /// Its part of `/metrics`, which says too whether the groups' part follows.
     pub fn text(&self, has_groups: bool) -> String {
         let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let groups = (
+        let mut registry = Registry::with_prefix("seedlog");
+        let mut gauge =
+            |name, help, value: i64| registry.register(name, help, ConstGauge::new(value));
+        for (name, (help, value)) in &state.gauges {
+            gauge(*name, *help, *value);
+        }
+        gauge(
             "group_scraped",
-            (
-                "0 if the metrics of groups could not be had",
-                has_groups.into(),
-            ),
+            "0 if the metrics of groups could not be had",
+            has_groups.into(),
         );
-        let faulty = (
+        gauge(
+            "broker_faulty_replicas",
             "With a range that cannot be read",
             state.faulty.values().sum(),
         );
-        let gauges = state
-            .gauges
-            .clone()
-            .into_iter()
-            .chain([groups, ("broker_faulty_replicas", faulty)])
-            .map(|(name, (help, value))| (name, help, ("gauge", ""), value));
-        let counters = CHANGES
-            .iter()
-            .map(|it| (it.0, it.1))
-            .zip(state.counters)
-            .chain(OF_DAMAGE.into_iter().zip(state.of_damage))
-            .map(|(it, value)| (it.0, it.1, ("counter", "_total"), value));
-        gauges.chain(counters).fold(
-            String::new(),
-            |mut text, (name, help, (kind, suffix), value)| {
-                let name = format!("seedlog_{name}");
-                let _ = writeln!(
-                    text,
-                    "# HELP {name} {help}.\n# TYPE {name} {kind}\n{name}{suffix} {value}"
-                );
-                text
-            },
-        )
+        let changes = CHANGES.iter().map(|it| (it.0, it.1)).zip(state.counters);
+        for ((name, help), value) in changes.chain(OF_DAMAGE.into_iter().zip(state.of_damage)) {
+            registry.register(name, help, ConstCounter::new(value as u64));
+        }
+        let mut text = String::new();
+        // A string takes all that is written to it.
+        let _ = encode_registry(&mut text, &registry);
+        text
     }
 }

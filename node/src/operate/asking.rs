@@ -160,21 +160,70 @@ pub struct Standing {
     pub epoch: i32,
     /// Of a leader: a line for each thing that its high watermark waits for.
     pub held_back_by: Option<String>,
+    /// What is wrong with its disk: the rest of a sentence about its broker.
+    pub unfit: Option<String>,
+}
+
+/// The line of a replica's message about its disk, and the others.
+fn split_unfit(message: Option<String>) -> (Option<String>, Option<String>) {
+    let Some(text) = message.as_ref().and_then(|it| it.strip_prefix(UNFIT)) else {
+        return (None, message);
+    };
+    let mut parts = text.splitn(2, '\n').map(String::from);
+    (parts.next(), parts.next())
+}
+
+fn about<'a>(keys: impl Iterator<Item = &'a Key>) -> Request {
+    let topic = |key: &Key| {
+        QuorumTopic::new(
+            topic_ref(&key.topic),
+            vec![QuorumPartition { index: key.index }],
+        )
+    };
+    Request::DescribeQuorum(DescribeQuorumRequest {
+        topics: keys.map(topic).collect(),
+    })
+}
+
+/// Why replicas of these partitions are unfit, of the brokers that are up and answer.
+pub fn unfit(client: &mut Client, partitions: &Partitions) -> BTreeMap<Key, Vec<(NodeId, String)>> {
+    let (mut hosted, mut found) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
+    for (key, it) in partitions {
+        for node in it
+            .replicas
+            .iter()
+            .filter(|node| !it.offline_replicas.contains(node))
+        {
+            hosted.entry(*node).or_default().push(key);
+        }
+    }
+    for (node, keys) in hosted {
+        for some in keys.chunks(AT_ONCE) {
+            let Ok(Response::DescribeQuorum(told)) =
+                client.call_at(node, &about(some.iter().copied()))
+            else {
+                break;
+            };
+            for (&key, it) in some
+                .iter()
+                .zip(told.topics.into_iter().flat_map(|it| it.partitions))
+            {
+                if let (Some(why), _) = split_unfit(it.error_message) {
+                    found.entry(key.clone()).or_default().push((node, why));
+                }
+            }
+        }
+    }
+    found
 }
 
 /// That of this broker's replica, in its own words.
 pub fn standing(client: &mut Client, node: NodeId, key: &Key) -> Result<Standing, Failure> {
-    let topics = vec![QuorumTopic::new(
-        topic_ref(&key.topic),
-        vec![QuorumPartition { index: key.index }],
-    )];
     let told = only_quorum(
-        client.call_at(
-            node,
-            &Request::DescribeQuorum(DescribeQuorumRequest { topics }),
-        )?,
+        client.call_at(node, &about([key].into_iter()))?,
         "it has no log",
     )?;
+    let (unfit, held_back_by) = split_unfit(told.error_message);
     let own = |all: &[QuorumReplica]| {
         all.iter()
             .find(|it| it.node == node)
@@ -185,7 +234,8 @@ pub fn standing(client: &mut Client, node: NodeId, key: &Key) -> Result<Standing
         synced: own(&told.voters),
         epoch: told.leader_epoch,
         end: own(&told.observers),
-        held_back_by: told.error_message,
+        held_back_by,
+        unfit,
     })
 }
 

@@ -60,6 +60,7 @@ pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> 
     let all = asking::partitions(client)?;
     let chosen = asking::chosen(all.clone(), &options.partitions)?;
     let moves = plan(client, options, &all, &chosen)?;
+    keeps_fit_copies(client, &chosen, &moves)?;
     if let Some(rate) = options.throttle {
         throttle(client, &chosen, Some(rate.as_u64()))?;
     }
@@ -98,6 +99,25 @@ pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> 
         None if moves.is_empty() => say("no partition had to be changed; all have arrived"),
         None => say("all have arrived"),
     }
+}
+
+/// The controller knows who is in sync, and not who can read its copy. So no move is asked for that leaves only unfit ones.
+fn keeps_fit_copies(
+    client: &mut Client,
+    chosen: &Partitions,
+    moves: &Moves,
+) -> Result<(), Failure> {
+    for (key, unfit) in asking::unfit(client, chosen) {
+        let Some(Some(target)) = moves.get(&key) else {
+            continue;
+        };
+        let kept = Vec::from_iter(unfit.iter().filter(|it| target.contains(&it.0)));
+        if kept.len() == target.len() && target.len() < chosen[&key].replicas.len() {
+            let (NodeId(node), why) = kept[0];
+            return Err(Failure::failed(format!("{key} would be left without a sound replica: broker {node} {why}; nothing is changed")));
+        }
+    }
+    Ok(())
 }
 
 fn plan(

@@ -32,6 +32,10 @@ fn line(key: &Key, it: &DescribedPartition) -> String {
 /// `cluster status`
 pub fn status(client: &mut Client) -> Result<(), Failure> {
     let (cluster, all) = (asking::cluster(client)?, asking::partitions(client)?);
+    let (quorum, mut targets) = (asking::quorum(client), BTreeMap::new());
+    if quorum.is_err() {
+        say("There is no controller. What follows is what one broker last knew.")?;
+    }
     let level = client
         .level_of(FEATURE)
         .map(|it| format!("  {FEATURE}={it}"));
@@ -54,7 +58,6 @@ pub fn status(client: &mut Client) -> Result<(), Failure> {
         brokers(false),
         brokers(true)
     ))?;
-    let (quorum, mut targets) = (asking::quorum(client), BTreeMap::new());
     if let Ok(it) = &quorum {
         let voters = ids(&Vec::from_iter(it.voters.iter().map(|it| it.node)));
         say(&format!(
@@ -74,6 +77,7 @@ fn tell_troubles(
     targets: &BTreeMap<Key, Target>,
 ) -> Result<(), Failure> {
     let min_isrs = asking::config(client, all, "min.insync.replicas")?;
+    let unfit = asking::unfit(client, all);
     let trouble = |key: &Key, it: &DescribedPartition| {
         let min_isr = min_isrs
             .get(&key.topic)
@@ -87,6 +91,7 @@ fn tell_troubles(
             _ if it.leader == NodeId::NONE => Some("offline"),
             isr if isr < replicas.min(min_isr) => Some("under-min-isr"),
             isr if isr < replicas => Some("under-replicated"),
+            _ if unfit.contains_key(key) => Some("disk-trouble"),
             _ => targets.get(key).map(|_| "reassigning"),
         }
     };
@@ -108,6 +113,9 @@ fn tell_troubles(
             line(key, it),
             target.unwrap_or_default()
         ))?;
+        for (node, why) in unfit.get(key).into_iter().flatten() {
+            say(&format!("{:20}broker {} {why}", "", node.0))?;
+        }
     }
     Ok(())
 }
@@ -144,8 +152,12 @@ pub fn why(client: &mut Client, named: &Named) -> Result<(), Failure> {
                         .held_back_by
                         .filter(|_| *node == partition.leader)
                         .unwrap_or(reasons);
+                    let unfit = it
+                        .unfit
+                        .map(|why| format!(", and {why}"))
+                        .unwrap_or_default();
                     format!(
-                        "high-watermark={} synced={} end={}",
+                        "high-watermark={} synced={} end={}{unfit}",
                         it.high_watermark, it.synced, it.end
                     )
                 }

@@ -17,28 +17,25 @@ fn run(broker: &Broker, line: &str) -> String {
 }
 
 /// Wait until a command says this, whether it succeeds or not.
-fn says(broker: &Broker, line: &str, wanted: &str) -> String {
-    let look = || {
-        output_of(
-            Command::new(SEEDLOG)
-                .args(words(line))
-                .args(["-b", &broker.address]),
-        )
-    };
+pub fn says(broker: &Broker, line: &str, wanted: &str) -> String {
     until(
-        || String::from_utf8_lossy(&look().stdout).into(),
+        || String::from_utf8_lossy(&tried(broker, line).stdout).into(),
         |it| it.contains(wanted),
+    )
+}
+
+pub fn tried(broker: &Broker, line: &str) -> std::process::Output {
+    output_of(
+        Command::new(SEEDLOG)
+            .args(words(line))
+            .args(["-b", &broker.address]),
     )
 }
 
 /// Repeat a command that is refused until the controller has a fresh status of every node that it concerns.
 fn succeeds(broker: &Broker, line: &str) {
     let look = || {
-        let done = output_of(
-            Command::new(SEEDLOG)
-                .args(words(line))
-                .args(["-b", &broker.address]),
-        );
+        let done = tried(broker, line);
         format!("{} {done:?}", done.status.success())
     };
     until(look, |it| it.starts_with("true"));

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::cluster::{logged, member, scraped};
+use crate::operate::{says, tried};
 use crate::process::*;
 
 const FLAGS: &str =
@@ -36,6 +37,26 @@ fn flip(file: &Path, at: usize) {
 
 fn check(data: &Path) -> Output {
     output_of(Command::new(SEEDLOG).arg("check").arg(data))
+}
+
+/// All lose the same batch, and then one has it back.
+fn damage_beyond_repair_is_told(broker: &Broker, folders: &[PathBuf; 3]) {
+    let seconds = folders.each_ref().map(|it| segments(it).remove(1));
+    seconds.iter().for_each(|it| flip(it, 100));
+    for node in 1..=3 {
+        says(
+            broker,
+            "cluster status",
+            &format!("broker {node} cannot read offsets 3 to "),
+        );
+    }
+    let refusal = failed(&tried(broker, "cluster reassign t --replicas 2"));
+    assert!(
+        refusal.contains("without a sound replica: broker 2"),
+        "{refusal}"
+    );
+    flip(&seconds[2], 100);
+    says(broker, "cluster status", "1 of 1 are as they should be");
 }
 
 #[test]
@@ -72,6 +93,7 @@ fn damaged_segments_are_repaired_from_peers_and_a_lost_journal_is_refused() {
         logged(&mut broker.process, "it is repaired from other brokers");
     }
     assert!(client(&brokers[1], &words("consume t --until-end")) == lines.concat());
+    damage_beyond_repair_is_told(&brokers[0], &folders);
     drop(brokers);
 
     let checked = check(&folders[0]);
