@@ -16,7 +16,7 @@ use crate::turn::Turn;
 
 /// An idle session speaks so often, ms: only the next datagram shows that one was lost.
 pub const KEEPALIVE_MS: u64 = 200;
-/// And so often, once it has had nothing to say for as long: keepalives are most of what an idle cluster costs.
+/// And so often, once it has had nothing to say for as long: each keepalive wakes six threads.
 const QUIET_MS: u64 = 1_000;
 /// A session in which nothing is heard for so long is over, ms.
 pub const SILENCE_MS: u64 = 5_000;
@@ -135,9 +135,11 @@ impl Fetcher {
     }
 
     pub fn hear(&mut self, turn: &Turn, from: Address, pulled: Pulled) {
+        let takes_repeats = turn.has_bug(703)
+            || (turn.has_bug(717) && pulled.continuations.iter().any(|it| it.restart_at >= 0));
         let session = self.sessions.get_mut(&from);
         let Some(session) = session.filter(|it| {
-            it.number == pulled.session && (it.expected <= pulled.sequence || turn.has_bug(703))
+            it.number == pulled.session && (it.expected <= pulled.sequence || takes_repeats)
         }) else {
             return;
         };

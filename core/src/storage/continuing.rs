@@ -67,6 +67,13 @@ impl Continuing {
         {
             _ = self.truncate(turn, storage, position.end);
         }
+        if turn.has_bug(717)
+            && storage
+                .replica(id)
+                .is_some_and(|it| restart_at >= 0 && it.log().end() > position.end.max(restart_at))
+        {
+            self.truncate(turn, storage, restart_at)?;
+        }
         let log = storage
             .replica(id)
             .map(|it| it.log())

@@ -6,6 +6,7 @@ use super::plan::{Cue, Kind};
 
 /// What forty seeds must come to at least: a third of what they do, or less.
 const FLOORS: &[(&str, u64)] = &[
+    ("abuse-refused", 50),
     ("acknowledged", 6_000),
     ("below-log-start", 20),
     ("cold-read", 9_000),
@@ -14,6 +15,7 @@ const FLOORS: &[(&str, u64)] = &[
     ("coordinator-moved", 5),
     ("duplicate-sequence", 250),
     ("elected-from-elr", 60),
+    ("goodput-back", 1),
     ("halted", 3),
     ("isr-grown", 500),
     ("member-synced", 40),
@@ -36,6 +38,7 @@ const FLOORS: &[(&str, u64)] = &[
     ("sent-to-follower", 80),
     ("snapshot-sent", 25),
     ("stale-datagram", 600),
+    ("steady-look", 40),
     ("stopped-cleanly", 24),
     ("topic-altered", 450),
     ("topic-deleted", 100),

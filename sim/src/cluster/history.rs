@@ -105,6 +105,8 @@ pub struct History {
     pub logs: BTreeMap<PartitionId, Known>,
     /// Ends of acknowledged batches that the white box has not seen yet.
     pub fresh_acks: Vec<(PartitionId, i64)>,
+    /// For each write to [`PLAIN`] since the faults have ended: was it acknowledged?
+    pub goodput: Vec<bool>,
     sent: Vec<Sent>,
     producer_ids: BTreeSet<i64>,
 }

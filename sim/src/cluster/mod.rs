@@ -29,6 +29,8 @@ mod plan;
 pub mod planted;
 mod shape;
 mod shrink;
+#[cfg(test)]
+mod stories;
 mod turns;
 mod voters;
 mod world;

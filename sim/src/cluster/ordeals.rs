@@ -120,6 +120,7 @@ impl World<'_> {
         let plan = Plan {
             chaos_ms: self.now_us / 1_000,
             dead: 0,
+            sustained: 0,
             ..self.plan.clone()
         };
         let mut fork = World {

@@ -4,20 +4,22 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::metadata::{PartitionState, METADATA, OFFSETS_TOPIC};
 use seedlog_core::partition::Replica;
 
-use super::findings::{require, Verdict};
-use super::history::Phase;
+use super::findings::{require, Verdict, Violation};
+use super::history::{Phase, PLAIN};
 use super::monitor::min_isr;
 use super::world::{Event, World};
 
 const LOOK_EVERY_US: u64 = 50_000;
 /// Five of the shortest election timeouts. From then on a phase has a controller whenever it is looked at.
 const CONTROLLER_WITHIN_US: u64 = 5_000_000;
-/// A controller that stands still is to resign only after so long (L3): the time for its successor counts from then.
+/// A controller that stands still may resign up to so late (L3). Its successor has the same five timeouts.
 const STALLED_US: u64 = 7_000_000;
 /// A minority that is not dead has so long to unseat it.
 const FROZEN_FOR_US: u64 = 8_000_000;
 /// A cluster that has converged has no backlog that feeds itself: it takes a write for every partition so soon.
 const WRITES_WITHIN_US: u64 = 5_000_000;
+/// Goodput is that of the last so many writes.
+const GOODPUT_OF: usize = 10;
 /// Datagrams a second from one shard to another at rest: heartbeats are 15 at most.
 const CHATTER_MAX: u64 = 25;
 const PHASE_WITHIN_US: u64 = 30_000_000;
@@ -61,21 +63,16 @@ impl World<'_> {
         } else {
             0
         });
-        if phase != Phase::Chaos && known_us > CONTROLLER_WITHIN_US {
-            require!(
-                self.has_controller(),
-                "no-controller",
-                "{spent_us} us into {phase:?}"
-            );
-        }
+        self.is_controlled(spent_us, known_us)?;
         if phase == Phase::Writing && spent_us > WRITES_WITHIN_US {
             self.takes_writes()?;
         }
         let (reached, next) = match phase {
             Phase::Chaos if self.now_us < self.plan.chaos_ms * 1_000 => {
                 self.roll();
-                return Ok(());
+                return self.stays_steady();
             }
+            Phase::Chaos if self.plan.sustained > 0 && self.awaits_goodput()? => return Ok(()),
             // A broker that has not been admitted on its folder has no vote: it is one of the dead already.
             Phase::Chaos
                 if self.plan.dead > 0
@@ -110,6 +107,66 @@ impl World<'_> {
             }
             Err(_) => Ok(()),
         }
+    }
+
+    /// L1, so long into a phase, and so long after the cluster could know who is broken in it.
+    fn is_controlled(&mut self, spent_us: u64, known_us: u64) -> Verdict {
+        let phase = self.history.phase;
+        if phase == Phase::Chaos || self.has_controller() {
+            self.controlled_us = self.now_us;
+            return Ok(());
+        }
+        let without_us = spent_us.min(self.now_us - self.controlled_us);
+        require!(
+            known_us.max(without_us) <= CONTROLLER_WITHIN_US,
+            "no-controller",
+            "{spent_us} us into {phase:?}"
+        );
+        Ok(())
+    }
+
+    /// L4: work that piles up behind slow disks unseats nobody, which would make more work.
+    fn stays_steady(&mut self) -> Verdict {
+        if !self.plan.is_mild() {
+            return Ok(());
+        }
+        let image = self.monitor.newest();
+        let is_whole = self.has_controller()
+            && self
+                .nodes
+                .iter()
+                .all(|it| it.serves() && image.unfenced(it.id).is_some());
+        let epoch = image.controller().map(|it| it.epoch).filter(|_| is_whole);
+        if let Some(before) = std::mem::replace(&mut self.steady_epoch, epoch) {
+            self.findings.count("steady-look");
+            require!(
+                epoch == Some(before),
+                "unseated",
+                "all were well in epoch {before}: {:?}",
+                image.members()
+            );
+        }
+        Ok(())
+    }
+
+    /// L4: the faults are over and the load is not. True until replicas have caught up with it, and writes succeed.
+    fn awaits_goodput(&mut self) -> Result<bool, Violation> {
+        self.nodes.iter_mut().for_each(|node| node.disk.heal());
+        let plain = self.monitor.newest().named(PLAIN);
+        let is_in_sync = plain
+            .is_some_and(|(_, it)| it.states().all(|(_, it)| it.isr.len() == it.replicas.len()));
+        let last = self.history.goodput.iter().rev().take(GOODPUT_OF);
+        let good = last.filter(|it| **it).count();
+        if is_in_sync && good * 10 >= GOODPUT_OF * 9 {
+            self.findings.count("goodput-back");
+            return Ok(false);
+        }
+        require!(
+            self.now_us < self.plan.chaos_ms * 1_000 + PHASE_WITHIN_US,
+            "no-goodput",
+            "{good} of {GOODPUT_OF} writes succeed: {plain:?}"
+        );
+        Ok(true)
     }
 
     fn begin(&mut self, phase: Phase) -> Verdict {

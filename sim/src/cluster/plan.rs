@@ -212,6 +212,10 @@ header! {
     racks = 0, 0..=3;
     /// Members of a classic group.
     classic_members = 0, 0..=4;
+    /// A client asks for what cannot be, while the others must be served.
+    abuser = 0, 0..=1;
+    /// Clients keep their pace when the faults end, until nine writes of ten succeed.
+    sustained = 0, 0..=1;
 }
 
 impl fmt::Display for Fault {
@@ -255,6 +259,16 @@ impl Plan {
         self.faults
             .iter()
             .any(|it| matches!(it.kind, Kind::Rot | Kind::StuckRot | Kind::Ruin))
+    }
+
+    /// Nothing in it keeps a heartbeat from being heard, or asks for another controller.
+    pub(super) fn is_mild(&self) -> bool {
+        use Kind::{ClockJump, Duplicate, Oracle, SlowDisk};
+        self.operator == 0
+            && self
+                .faults
+                .iter()
+                .all(|it| matches!(it.kind, SlowDisk | Duplicate | ClockJump | Oracle))
     }
 
     /// How many nodes hold replicas: the first ones.

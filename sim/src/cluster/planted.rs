@@ -82,6 +82,9 @@ const PLANTED: &[u16] = &[
     713, // a follower skips a record of the metadata
     714, // of brokers that are fenced together only the last leaves its ISRs
     715, // uncommitted tails are carried without a pause
+    717, // a snapshot that comes again is taken, though the log has gone on
+    718, // a start takes the metadata that is checkpointed for applied (etcd #13766)
+    719, // heartbeats are not heard while the controller has other work (KAFKA-15019)
 ];
 
 /// Without the white box, which else speaks first.

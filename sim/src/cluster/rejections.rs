@@ -204,3 +204,34 @@ fn what_was_acknowledged_and_is_not_there_is_rejected() {
     };
     assert_eq!(rule_of_answers(ONE, Phase::Writing, errs), "implausible");
 }
+
+#[test]
+fn a_cluster_that_gives_in_to_load_or_to_bad_input_is_rejected() {
+    let fails = |it: &mut World| {
+        it.history
+            .goodput
+            .iter_mut()
+            .step_by(5)
+            .for_each(|it| *it = false)
+    };
+    assert_eq!(rule("brokers 1\nsustained 1", Phase::Chaos, |_| {}), "none");
+    assert_eq!(
+        rule("brokers 1\nsustained 1", Phase::Chaos, fails),
+        "no-goodput"
+    );
+    let loses_one = |it: &mut World| {
+        if it.steady_epoch.is_some() && it.nodes[1].is_up() {
+            it.kill(1, u64::MAX);
+        }
+    };
+    assert_eq!(rule("", Phase::Chaos, loses_one), "unseated");
+    let grants = |it: &mut Response| {
+        if let Response::AlterPartitionReassignments(it) = it {
+            it.topics[0].partitions[0].error = ErrorCode::None;
+        }
+    };
+    assert_eq!(
+        rule_of_answers("brokers 1\nabuser 1\npace_ms 10", Phase::Chaos, grants),
+        "abuse-taken"
+    );
+}

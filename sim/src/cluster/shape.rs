@@ -28,6 +28,10 @@ impl Plan {
             classic_members: draw.pick(&[0, 0, 0, 2]),
             mover: Choices::new(seed, "cluster-mover", 0).pick(&[0, 0, 1, 5]),
             racks: Choices::new(seed, "cluster-racks", 0).pick(&[0, 0, 2, 3]),
+            abuser: Choices::new(seed, "cluster-abuser", 0).chance(1, 5).into(),
+            sustained: Choices::new(seed, "cluster-sustained", 0)
+                .chance(1, 3)
+                .into(),
             faults: Vec::new(),
         }
     }
@@ -86,7 +90,24 @@ impl Plan {
         plan.faults
             .insert(plan.faults.partition_point(|it| it.at_ms < at_ms), oracle);
         plan.faults.retain(|fault| fault.at_ms < plan.chaos_ms);
+        plan.vary(&mut Choices::new(seed, "cluster-variant", 0));
         plan
+    }
+
+    fn vary(&mut self, draw: &mut Choices) {
+        // Those two move leaders all the time, and writes fail for that.
+        self.sustained &= u64::from(self.operator + self.mover == 0);
+        if self.operator == 0 && draw.chance(1, 20) {
+            for fault in self.faults.iter_mut().filter(|it| it.kind != Kind::Oracle) {
+                fault.kind = draw.pick(&[
+                    Kind::SlowDisk,
+                    Kind::SlowDisk,
+                    Kind::Duplicate,
+                    Kind::ClockJump,
+                ]);
+                fault.for_ms += 3_000;
+            }
+        }
     }
 }
 

@@ -73,6 +73,10 @@ pub struct World<'a> {
     pub datagrams: u64,
     /// Events since the last look.
     pub events: u64,
+    /// The last look that found a controller.
+    pub controlled_us: u64,
+    /// In a mild plan: the controller's epoch, once all nodes were up and unfenced.
+    pub steady_epoch: Option<i32>,
     pub damage: Damage,
     pub monitor: Monitor,
     pub history: History,
@@ -135,6 +139,8 @@ impl World<'_> {
             rolling: Vec::new(),
             datagrams: 0,
             events: 0,
+            controlled_us: 0,
+            steady_epoch: None,
             damage: Damage::default(),
             history: History::default(),
             findings: Findings {

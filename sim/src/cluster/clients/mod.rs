@@ -1,5 +1,6 @@
 //! Clients that find leaders through Metadata, and judge every answer.
 
+mod abuser;
 mod admin;
 mod classic;
 mod committer;
@@ -66,6 +67,9 @@ impl Client {
         }
         if plan.mover > 0 {
             scripts.push((Box::new(mover::Mover::default()), plan.mover));
+        }
+        if plan.abuser > 0 {
+            scripts.push((Box::new(abuser::Abuser::default()), 1));
         }
         let client = |(script, slowness)| Client {
             script,

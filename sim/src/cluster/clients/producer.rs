@@ -12,7 +12,7 @@ use seedlog_net::records::{self, Record};
 
 use super::scene::{unasked, Call, Route, Routes, Scene, Script, ELSEWHERE};
 use crate::cluster::findings::{Verdict, Violation};
-use crate::cluster::history::Phase;
+use crate::cluster::history::{Phase, PLAIN};
 use crate::plan::Clock;
 
 /// A producer's way to one partition.
@@ -24,6 +24,8 @@ struct Lane {
     made_in: Phase,
     /// It went to a former leader, which cannot know the batches before it.
     is_misled: bool,
+    /// The place of its last try in `History::goodput`.
+    counted: Option<usize>,
 }
 
 #[derive(Clone, Default)]
@@ -44,6 +46,9 @@ impl Producer {
     fn batch(&mut self, route: &Route, scene: &mut Scene) -> PartitionProduce {
         let (id, lane) = (route.id, self.lanes.entry(route.id).or_default());
         lane.is_misled = !scene.is_last_leader(id, route.leader);
+        let counts = route.name == PLAIN && scene.findings.now_us >= scene.plan.chaos_ms * 1_000;
+        lane.counted = counts.then_some(scene.history.goodput.len());
+        scene.history.goodput.extend(counts.then_some(false));
         if lane.records.is_empty() || !self.is_idempotent {
             let time = Clock::default().wall_ms(scene.findings.now_us);
             let size = scene.draw.pick(&[20, 20, 20, 20, 100, 100, 600, 4_000]);
@@ -87,6 +92,9 @@ impl Producer {
             }
         }
         scene.findings.count("acknowledged");
+        if let Some(at) = lane.counted {
+            scene.history.goodput[at] = true;
+        }
         lane.sequence += lane.records.len() as i32;
         scene
             .history

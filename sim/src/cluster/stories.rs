@@ -1,0 +1,249 @@
+//! Golden stories of a cluster (`sim/tests/cluster`): a few verbs, and below `----` what each has changed.
+//! `REWRITE=1 cargo test -p seedlog-sim stories` writes what happens now; read the diff before you keep it.
+//!
+//! There are no other clients, and the white box watches. A verb is a request, `start`, `heal`, `wait`, or a fault that lasts until
+//! `heal`; half a second passes after each, and six after `wait`.
+
+use seedlog_core::api::*;
+use seedlog_core::contract::Input;
+use seedlog_core::ids::{CallId, ConnId, NodeId};
+use seedlog_core::metadata::METADATA;
+use seedlog_net::records;
+
+use super::findings::readable;
+use super::plan::{Kind, Plan};
+use super::world::{Event, Options, World};
+use crate::choices::Choices;
+use crate::plan::Clock;
+
+const TOPIC: &str = "t";
+const TIMEOUT_MS: i32 = 30_000;
+
+fn request(verb: &str, nodes: &[NodeId], now_us: u64) -> Request {
+    match verb {
+        "create" => {
+            let topic = NewTopic {
+                name: TOPIC.into(),
+                partitions: -1,
+                replication_factor: -1,
+                assignments: vec![Assignment {
+                    index: 0,
+                    brokers: nodes.to_vec(),
+                }],
+                configs: Vec::new(),
+            };
+            Request::CreateTopics(CreateTopicsRequest {
+                topics: vec![topic],
+                timeout_ms: TIMEOUT_MS,
+                validate_only: false,
+            })
+        }
+        "produce" => {
+            let record = crate::load::records::record(now_us, Clock::default().wall_ms(now_us), 20);
+            let partitions = vec![PartitionProduce {
+                index: 0,
+                records: Some(records::build(&[record], None)),
+            }];
+            let topic = TopicRef {
+                name: TOPIC.into(),
+                ..TopicRef::default()
+            };
+            Request::Produce(ProduceRequest {
+                acks: -1,
+                timeout_ms: TIMEOUT_MS,
+                topics: vec![TopicProduce { topic, partitions }],
+                ..Default::default()
+            })
+        }
+        "reassign" => {
+            let partitions = vec![PartitionTarget {
+                index: 0,
+                replicas: Some(nodes.to_vec()),
+            }];
+            let topics = vec![TopicTargets {
+                name: TOPIC.into(),
+                partitions,
+            }];
+            Request::AlterPartitionReassignments(AlterPartitionReassignmentsRequest {
+                timeout_ms: TIMEOUT_MS,
+                topics,
+                ..Default::default()
+            })
+        }
+        "add-voter" => Request::AddRaftVoter(AddRaftVoterRequest {
+            node: nodes[0],
+            timeout_ms: TIMEOUT_MS,
+            ..Default::default()
+        }),
+        "remove-voter" => Request::RemoveRaftVoter(RemoveRaftVoterRequest {
+            node: nodes[0],
+            ..Default::default()
+        }),
+        other => panic!("no such verb: {other}"),
+    }
+}
+
+fn answer(response: &Response) -> String {
+    let error = match response {
+        Response::Produce(it) => match &it.topics[0].partitions[0] {
+            told if told.base_offset >= 0 => {
+                return format!("acknowledged at {}", told.base_offset)
+            }
+            told => told.error,
+        },
+        Response::CreateTopics(it) => it.topics[0].error,
+        Response::AlterPartitionReassignments(it) => it.topics[0].partitions[0].error,
+        Response::AddRaftVoter(it) => it.error,
+        Response::RemoveRaftVoter(it) => it.error,
+        other => panic!("nobody asked for {other:?}"),
+    };
+    format!("answered {}", error.name())
+}
+
+impl World<'_> {
+    /// A request goes to the first node that it names. Returns the answers that have come.
+    fn verb(&mut self, line: &str) -> Vec<String> {
+        let mut words = line.split(' ');
+        let verb = words.next().unwrap_or_default();
+        let nodes = Vec::from_iter(words.map(|it| NodeId(it[1..].parse().expect("a node"))));
+        match (verb, Kind::ALL.iter().find(|it| it.name() == verb)) {
+            ("wait", _) => {}
+            ("heal", _) => self.thaw(),
+            ("start", _) => {
+                self.nodes[nodes[0].0 as usize].down_until = 0;
+                self.after(0, Event::Start(nodes[0].0 as usize));
+            }
+            (_, Some(kind)) => self.strike(
+                *kind,
+                nodes[0].0 as usize,
+                1 << 50,
+                Choices::new(0, "story", 0),
+            ),
+            _ => {
+                let (place, conn) = (
+                    self.nodes[nodes[0].0 as usize].place(0),
+                    ConnId(self.now_us),
+                );
+                let request = request(verb, &nodes, self.now_us);
+                self.deliver(place, Input::Connect { conn });
+                self.deliver(
+                    place,
+                    Input::Client {
+                        conn,
+                        call: CallId(0),
+                        request,
+                        held: 1_024,
+                    },
+                );
+            }
+        }
+        let until_us = self.now_us + if verb == "wait" { 6_000_000 } else { 500_000 };
+        let mut answers = Vec::new();
+        while self.now_us < until_us {
+            if let Some(Event::Answer(_, Some((_, response)))) = self.queue.first_mut() {
+                answers.push(answer(response));
+                self.queue.pop();
+            } else if let Err((rule, _)) = self.step() {
+                return vec![format!("BROKEN: {rule}")];
+            }
+        }
+        answers
+    }
+
+    fn state(&self) -> Vec<String> {
+        let image = self.monitor.newest();
+        let leads = |it: &&super::node::Node| {
+            it.replicas()
+                .any(|it| it.log().id() == METADATA && it.leader_epoch() >= 0)
+        };
+        let controllers = Vec::from_iter(self.nodes.iter().filter(leads).map(|it| it.id));
+        let nodes = || self.nodes.iter().map(|it| it.id);
+        let voters =
+            Vec::from_iter(nodes().filter(|it| self.monitor.voters.newest() & 1 << it.0 != 0));
+        let fenced = Vec::from_iter(nodes().filter(|it| image.unfenced(*it).is_none()));
+        let mut lines = vec![format!(
+            "controller={controllers:?} voters={voters:?} fenced={fenced:?}"
+        )];
+        for (id, it) in self.monitor.partitions() {
+            lines.push(format!(
+                "leader={:?} epoch={} replicas={:?} isr={:?} elr={:?}",
+                it.leader, it.leader_epoch, it.replicas, it.isr, it.elr
+            ));
+            for node in &self.nodes {
+                let told = match node.replicas().find(|it| it.log().id() == id) {
+                    Some(it) => format!(
+                        "committed={} end={} epochs={:?}",
+                        it.high_watermark(),
+                        it.log().end(),
+                        it.log().epochs()
+                    ),
+                    None if node.is_up() => "has no replica".into(),
+                    None => "is down".into(),
+                };
+                lines.push(format!("{:?} {told}", node.id));
+            }
+        }
+        lines
+    }
+}
+
+/// A script is the header of a plan, an empty line, and verbs.
+fn tell(script: &str, bug: u16) -> String {
+    let (header, verbs) = script.split_once("\n\n").expect("it has both");
+    let plan: Plan = format!("{header}\nchaos_ms 600000\noperator 1")
+        .parse()
+        .expect("it is a plan");
+    let mut world = World::new(
+        &plan,
+        Options {
+            bug,
+            ..Options::default()
+        },
+    );
+    world.queue.take(|_, it| matches!(it, Event::Act(_)));
+    let (mut told, mut before) = (String::new(), Vec::new());
+    for line in ["wait"].into_iter().chain(verbs.lines()) {
+        told += &format!("{line}\n");
+        let (answers, state) = (world.verb(line), world.state());
+        for news in answers
+            .iter()
+            .chain(state.iter().filter(|it| !before.contains(*it)))
+        {
+            told += &format!("    {}\n", readable(news));
+        }
+        before = state;
+    }
+    told
+}
+
+#[test]
+fn stories_are_told_as_written_and_otherwise_with_their_bugs() {
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster");
+    let files = Vec::from_iter(
+        std::fs::read_dir(folder)
+            .expect("it is there")
+            .flatten()
+            .map(|it| it.path()),
+    );
+    assert!(files.len() >= 5, "stories are missing");
+    for file in files {
+        let text = std::fs::read_to_string(&file).expect("it is text");
+        let (script, expected) = text.split_once("----\n").unwrap_or((&text, ""));
+        let told = tell(script, 0);
+        if std::env::var_os("REWRITE").is_some() {
+            std::fs::write(&file, format!("{script}----\n{told}")).expect("it can be written");
+            continue;
+        }
+        assert!(
+            told == expected && !told.contains("BROKEN"),
+            "{file:?} went otherwise:\n{told}"
+        );
+        let bug = script
+            .lines()
+            .find_map(|it| it.strip_prefix("# Goes otherwise with bug ")?.parse().ok());
+        assert!(
+            tell(script, bug.expect("it names one")) != told,
+            "{file:?} does not show its bug"
+        );
+    }
+}
