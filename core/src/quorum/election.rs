@@ -71,12 +71,12 @@ pub enum Role {
 /// The fields of a [`Status`] that an election decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stance {
-    epoch: i32,
+    pub epoch: i32,
     pub leader: NodeId,
-    voted_for: NodeId,
-    is_voter: bool,
-    is_unfit: bool,
-    would_vote: bool,
+    pub voted_for: NodeId,
+    pub is_voter: bool,
+    pub is_unfit: bool,
+    pub would_vote: bool,
 }
 
 impl From<Stance> for Status {
