@@ -240,6 +240,9 @@ impl Changes<'_> {
             loss: Some(loss),
             ..before.clone()
         };
+        if self.config.knobs.has(723) {
+            state.elr.clone_from(&before.elr);
+        }
         brokers::finish_move(self.config, topic, &mut state);
         Ok(state)
     }

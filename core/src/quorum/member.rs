@@ -412,6 +412,7 @@ impl Member {
         else {
             return false;
         };
+        let at = if turn.has_bug(720) { turn.now.mono } else { at };
         let until = at.plus_millis(SESSION_MS);
         let is_informed = replica.leader_epoch() == self.election.vote().epoch
             && self.committed > replica.epoch_start();

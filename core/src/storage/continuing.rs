@@ -111,7 +111,7 @@ impl Continuing {
             }
             self.batches.retain(|(base, _)| *base >= kept);
             (self.answer.restart_at, self.answer.position.end) = (-1, start.max(kept));
-        } else if self.batches.is_empty() {
+        } else if self.batches.is_empty() && !turn.has_bug(721) {
             return Err(Stop::Later);
         }
         self.append(turn, storage)

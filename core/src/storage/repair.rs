@@ -181,7 +181,8 @@ fn own_batches(log: &Log, copy: &Copied, mut floor: i64) -> Vec<Bytes> {
         let follows = head.next_offset() > end && head.base_offset >= floor;
         let has_gaps = log.config().compacts || head.base_offset > end;
         (end, floor) = (head.next_offset(), head.next_offset());
-        let is_own = head.leader_epoch == log.epoch_before(end) && end <= log.committed();
+        let is_of_epoch = head.leader_epoch == log.epoch_before(end) || log.knobs().has(722);
+        let is_own = is_of_epoch && end <= log.committed();
         (follows && (is_own || (has_gaps && end <= copy.high_watermark)))
             .then(|| bytes.split_to(head.size))
     };

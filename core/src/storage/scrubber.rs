@@ -13,7 +13,7 @@ use crate::ids::PartitionId;
 use crate::log::{ColdRead, Log, OffsetRange, Walk};
 use crate::time::Instant;
 
-/// Between two suspicions, and two sweeps, ms. The latter doubles up to 128 times that while none repairs anything.
+/// Between two suspicions, and two sweeps, ms. The latter doubles up to 32 times that while none repairs anything.
 pub const PAUSE_MS: u64 = 50;
 /// A start has other things to read: the first round waits so long at most, ms.
 const FIRST_ROUND_MS: u64 = 60_000;
@@ -156,7 +156,7 @@ impl Scrubber {
         }
         self.sweep = Default::default();
         self.sweep_at = now.plus_millis(PAUSE_MS << self.vain_sweeps);
-        self.vain_sweeps = (self.vain_sweeps + 1).min(7);
+        self.vain_sweeps = (self.vain_sweeps + 1).min(5);
         None
     }
 

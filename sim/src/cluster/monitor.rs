@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use seedlog_core::contract::peer::{Address, Datagram, IsrChange, PeerMessage, Status};
+use seedlog_core::contract::peer::{Address, Datagram, IsrChange, PeerMessage, Pulled, Status};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
 use seedlog_core::metadata::{shard_of, Image, PartitionState, Topic, METADATA};
 use seedlog_core::partition::Replica;
@@ -15,6 +15,8 @@ use super::plan::Cue;
 use super::voters::Voters;
 
 static NO_IMAGE: Image = Image::NONE;
+/// A follower is answered with nothing so often in a second at most, where its pause allows for four.
+const VAIN_MAX: u32 = 20;
 
 /// What all brokers together have shown so far.
 #[derive(Clone, Debug, Default)]
@@ -37,6 +39,8 @@ pub struct Monitor {
     pub unadmitted: u8,
     /// The last replica that was proposed for each ISR.
     joining: BTreeMap<PartitionId, IsrChange>,
+    /// Answers with nothing in them, by second, follower, session, partition and epoch.
+    vain: BTreeMap<(u64, Address, u64, PartitionId, i32), u32>,
 }
 
 /// A number that is set on a topic.
@@ -145,16 +149,43 @@ impl Monitor {
                 }
             }
             PeerMessage::Request(_) => self.cues.push(Cue::Forwards),
-            PeerMessage::Pulled(pulled)
-                if pulled.continuations.iter().any(|it| it.restart_at >= 0) =>
-            {
+            PeerMessage::Pulled(pulled) => return self.hear_answers(datagram, pulled, findings),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn hear_answers(
+        &mut self,
+        datagram: &Datagram,
+        pulled: &Pulled,
+        findings: &mut Findings,
+    ) -> Verdict {
+        for it in &pulled.continuations {
+            if it.restart_at >= 0 {
                 findings.count(if datagram.is_bulk() {
                     "below-log-start"
                 } else {
                     "snapshot-sent"
                 });
+            } else if it.batches.is_empty() && it.diverging_end < 0 {
+                let key = (
+                    findings.now_us / 1_000_000,
+                    datagram.to,
+                    pulled.session,
+                    it.position.id,
+                    it.position.leader_epoch,
+                );
+                let count = self.vain.entry(key).or_default();
+                *count += 1;
+                require!(
+                    *count <= VAIN_MAX,
+                    "busy-loop",
+                    "{:?} asks in vain for {:?}",
+                    datagram.to,
+                    it.position
+                );
             }
-            _ => {}
         }
         Ok(())
     }
@@ -217,10 +248,13 @@ impl Monitor {
             verdict = verdict.and(is_change.map(drop));
         }
         let new = self.voters.of(place.node);
-        for replica in replicas_of(shard).filter(|_| shard.has_recovered()) {
+        for replica in replicas_of(shard) {
             let (id, marks) = (replica.log().id(), Marks::of(replica, place.life));
             let held = self.commits.entry(id).or_default().held.get(&place.node);
-            if held.is_some_and(|it| it.marks == marks) {
+            // A shard that has ended does not count as recovered, and its last turn may have committed.
+            let is_whole =
+                shard.has_recovered() || held.is_some_and(|it| it.marks.life == place.life);
+            if !is_whole || held.is_some_and(|it| it.marks == marks) {
                 continue;
             }
             // A commit of this turn may have come under any image, or either set of voters, of this turn.

@@ -9,7 +9,7 @@ use seedlog_core::ids::{NodeId, ShardId, Uuid};
 use seedlog_core::limits::Limits;
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::{shards_to_run, Shard};
-use seedlog_core::time::Now;
+use seedlog_core::time::{Instant, Now};
 
 use super::plan::Plan;
 use crate::choices::Choices;
@@ -69,6 +69,8 @@ pub struct Node {
     pub is_handing_over: bool,
     /// When the last operation on each file ends.
     pub busy_until: BTreeMap<u64, u64>,
+    /// By its own clock: when it has sent the last heartbeat that was answered, or has last been the controller.
+    pub answered_at: Instant,
     pub down_until: u64,
     pub slow_until: u64,
     pub stalled_until: u64,

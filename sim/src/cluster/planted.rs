@@ -85,6 +85,9 @@ const PLANTED: &[u16] = &[
     717, // a snapshot that comes again is taken, though the log has gone on
     718, // a start takes the metadata that is checkpointed for applied (etcd #13766)
     719, // heartbeats are not heard while the controller has other work (KAFKA-15019)
+    720, // a lease counts from now, not from the heartbeat that was answered
+    721, // what a leader cannot read is asked for again at once
+    722, // a repair takes a former leader's tail
 ];
 
 /// Without the white box, which else speaks first.

@@ -97,7 +97,8 @@ impl Plan {
     fn vary(&mut self, draw: &mut Choices) {
         // Those two move leaders all the time, and writes fail for that.
         self.sustained &= u64::from(self.operator + self.mover == 0);
-        if self.operator == 0 && draw.chance(1, 20) {
+        if self.seed % 25 == 7 {
+            self.operator = 0;
             for fault in self.faults.iter_mut().filter(|it| it.kind != Kind::Oracle) {
                 fault.kind = draw.pick(&[
                     Kind::SlowDisk,
@@ -137,6 +138,7 @@ fn motif(draw: &mut Choices, plan: &Plan, kinds: &[Kind]) -> Option<Motif> {
         0 | 1 => None,
         2 | 3 if kinds.contains(&Kind::Restore) => Some(relapse),
         2 if plan.operator > 0 => Some(reshuffle),
+        3 if kinds.contains(&Kind::Rot) => Some(stale_lender),
         _ => Some(draw.pick(&any)),
     }
 }
@@ -246,6 +248,16 @@ fn zombie(draw: &mut Choices, _: usize) -> Vec<Step> {
         (0, Kind::FalseHint, Target::Same, 0),
         (5_000, Kind::Pause, Target::Same, 200),
     ]
+}
+
+/// A former leader still has its own tail when the others ask it for what has rotted at those offsets.
+fn stale_lender(draw: &mut Choices, _: usize) -> Vec<Step> {
+    let mut steps = vec![
+        (0, Kind::HoldMetadata, Target::Leader, 9_000),
+        (0, Kind::Pause, Target::Same, 1_700),
+    ];
+    steps.extend((0..4).map(|_| (draw.between(1_200, 2_200), Kind::Rot, Target::Leader, 0)));
+    steps
 }
 
 fn up_to_one_of(draw: &mut Choices, bounds: &[u64]) -> u64 {

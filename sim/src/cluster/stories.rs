@@ -70,6 +70,11 @@ fn request(verb: &str, nodes: &[NodeId], now_us: u64) -> Request {
                 ..Default::default()
             })
         }
+        "elect-unclean" => Request::ElectLeaders(ElectLeadersRequest {
+            election_type: ELECTION_UNCLEAN,
+            topics: None,
+            timeout_ms: TIMEOUT_MS,
+        }),
         "add-voter" => Request::AddRaftVoter(AddRaftVoterRequest {
             node: nodes[0],
             timeout_ms: TIMEOUT_MS,
@@ -93,6 +98,7 @@ fn answer(response: &Response) -> String {
         },
         Response::CreateTopics(it) => it.topics[0].error,
         Response::AlterPartitionReassignments(it) => it.topics[0].partitions[0].error,
+        Response::ElectLeaders(it) => it.topics[0].partitions[0].error,
         Response::AddRaftVoter(it) => it.error,
         Response::RemoveRaftVoter(it) => it.error,
         other => panic!("nobody asked for {other:?}"),
@@ -197,6 +203,8 @@ fn tell(script: &str, bug: u16) -> String {
         &plan,
         Options {
             bug,
+            // To the white box, every loss is a broken rule.
+            clients_only: verbs.contains("elect-unclean"),
             ..Options::default()
         },
     );

@@ -5,9 +5,10 @@ use std::hash::Hash;
 use bytes::Bytes;
 use seedlog_core::codec::{Form, Reader, Writer};
 use seedlog_core::contract::peer::{Datagram, PeerMessage};
-use seedlog_core::contract::{Effects, Input, Note};
+use seedlog_core::contract::{Effects, Input, NeighbourMessage, Note};
 use seedlog_core::disk::{DiskError, DiskOp, DiskRequest};
 use seedlog_core::ids::ShardId;
+use seedlog_core::time::Instant;
 use seedlog_core::work;
 
 use super::findings::{require, Verdict};
@@ -24,6 +25,8 @@ const SPINS_MAX: u32 = 100;
 const SPIN_US: u64 = 1_000;
 /// And where it carries so many tails forward in a second: twenty times all that it has.
 const CARRIES_MAX: u32 = 400;
+/// What `docs/cluster.md` promises of a broker that is cut off.
+const LEASE_MS: u64 = 1_500;
 
 impl World<'_> {
     pub fn deliver(&mut self, place: Place, input: Input) {
@@ -92,11 +95,31 @@ impl World<'_> {
             "{place:?} takes turns and does nothing"
         );
         let verdict = self.monitor.look(place, shard, &mut self.findings);
+        let verdict = verdict.and(self.leases_are_earned(place, &out));
         self.inside(verdict)?;
         if let Some(at_us) = next_us {
             self.wake(place, at_us.max(self.now_us + 1));
         }
         self.carry_out(place, out)
+    }
+
+    fn leases_are_earned(&mut self, place: Place, out: &Effects) -> Verdict {
+        let node = &mut self.nodes[place.node];
+        if node.shards[place.shard]
+            .metadata_replica()
+            .is_some_and(|it| it.leader_epoch() >= 0)
+        {
+            node.answered_at = node.clock.mono(self.now_us);
+        }
+        let most = node.answered_at.plus_millis(LEASE_MS);
+        let is_longer =
+            |it: &(_, _)| matches!(it.1, NeighbourMessage::Lease(until) if until > most);
+        require!(
+            !out.neighbours.iter().any(is_longer),
+            "long-lease",
+            "{place:?} reads on after {most:?}"
+        );
+        Ok(())
     }
 
     pub fn carry_out(&mut self, place: Place, out: Effects) -> Verdict {
@@ -205,6 +228,10 @@ impl World<'_> {
     pub fn receive(&mut self, bytes: Bytes) -> Verdict {
         let datagram = Datagram::read(&mut Reader::new(bytes, 0, Form::Flexible));
         let datagram = datagram.map_err(|bad| ("datagram", bad.0.to_string()))?;
+        let node = &mut self.nodes[datagram.to.node.0 as usize];
+        if let PeerMessage::Status(status) = &datagram.message {
+            node.answered_at = node.answered_at.max(Instant(status.answers));
+        }
         let node = &self.nodes[datagram.to.node.0 as usize];
         // A restored folder that hears only nodes which lag cannot tell what it is: that is beyond the contract.
         if let (true, Some((_, starts)), PeerMessage::Status(status)) =
