@@ -173,6 +173,11 @@ fn split_unfit(message: Option<String>) -> (Option<String>, Option<String>) {
     (parts.next(), parts.next())
 }
 
+/// Such a line tells of records that are damaged, and not of a disk that takes no more.
+pub fn is_unreadable(why: &str) -> bool {
+    why.starts_with("cannot read")
+}
+
 fn about<'a>(keys: impl Iterator<Item = &'a Key>) -> Request {
     let topic = |key: &Key| {
         QuorumTopic::new(

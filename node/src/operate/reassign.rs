@@ -101,7 +101,7 @@ pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> 
     }
 }
 
-/// The controller knows who is in sync, and not who can read its copy. So no move is asked for that leaves only unfit ones.
+/// The controller knows who is in sync, and not who can read its copy. So no move is asked for that leaves only damaged ones.
 fn keeps_fit_copies(
     client: &mut Client,
     chosen: &Partitions,
@@ -111,9 +111,21 @@ fn keeps_fit_copies(
         let Some(Some(target)) = moves.get(&key) else {
             continue;
         };
-        let kept = Vec::from_iter(unfit.iter().filter(|it| target.contains(&it.0)));
-        if kept.len() == target.len() && target.len() < chosen[&key].replicas.len() {
-            let (NodeId(node), why) = kept[0];
+        let it = &chosen[&key];
+        let is_damaged = |node: &NodeId| {
+            unfit
+                .iter()
+                .any(|it| it.0 == *node && asking::is_unreadable(&it.1))
+        };
+        // One that is added must read all of it before the move ends.
+        let is_sound = |node: &NodeId| {
+            !is_damaged(node) && (it.isr.contains(node) || !it.replicas.contains(node))
+        };
+        let is_at_stake = target.len() < it.replicas.len() && !target.iter().any(is_sound);
+        if let Some((NodeId(node), why)) = unfit
+            .iter()
+            .find(|it| is_at_stake && target.contains(&it.0) && is_damaged(&it.0))
+        {
             return Err(Failure::failed(format!("{key} would be left without a sound replica: broker {node} {why}; nothing is changed")));
         }
     }
@@ -277,20 +289,31 @@ fn prefer_longest(client: &mut Client, partitions: &Partitions) -> Result<(), Fa
             .iter()
             .filter(|node| !it.offline_replicas.contains(node))
         {
+            let told = patiently(|| asking::standing(client, *node, key))?;
             ends.push((
                 *node,
-                patiently(|| asking::standing(client, *node, key)).map(|it| (it.epoch, it.end))?,
+                (told.epoch, told.end),
+                told.unfit.filter(|it| asking::is_unreadable(it)),
             ));
         }
-        if let Some((longest, _)) = ends
-            .iter()
-            .max_by_key(|it| it.1)
-            .filter(|it| it.1 > ends[0].1)
-        {
-            if targets.contains_key(key) {
-                let (first, longest) = (ends[0].0 .0, longest.0);
+        // Of equals the first.
+        let Some((longest, _, damage)) = ends.iter().rev().max_by_key(|it| (it.1, it.2.is_none()))
+        else {
+            // Else one that comes up meanwhile would lead, whatever it holds.
+            return Err(Failure::failed(format!(
+                "{key}: none of its replicas is up; start one, or name the other partitions"
+            )));
+        };
+        if let Some(why) = damage.as_ref().filter(|_| ends.len() > 1) {
+            return Err(Failure::failed(format!("{key}: broker {} has most, but {why}, and the others would delete their copies: wait for its repair, or stop it", longest.0)));
+        }
+        if targets.contains_key(key) {
+            let (first, longest) = (ends[0].0 .0, longest.0);
+            if first != longest {
                 return Err(Failure::failed(format!("{key} is being reassigned, so broker {first} would lead, and broker {longest} has more: stop broker {first} first")));
             }
+        } else if it.replicas[0] != *longest {
+            // Also before those that are down: one of them may be about to come up empty.
             let mut replicas = it.replicas.clone();
             replicas.sort_by_key(|it| it != longest);
             moves.insert(key.clone(), Some(replicas));

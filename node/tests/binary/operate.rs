@@ -254,6 +254,9 @@ fn after_an_unclean_election_the_loss_is_told_and_the_longer_log_gives_way() {
     // Beyond the end of the other log, which would else be found too long.
     produce(&three, 20..40);
     let one = ready(racked(&data, 7800, 1));
+    says(&one, "cluster status --why t", "replicas=2,1 isr=2,1");
+    run(&one, "cluster reassign t --replicas 1,2");
+    run(&one, "cluster elect t");
     says(&one, "cluster status --why t", "leader=1");
     assert_eq!(consumed(&one, ""), Vec::from_iter((0..10).chain(20..40)));
     says(&three, "cluster status", "data loss   t/0: broker 2");
