@@ -30,7 +30,7 @@ impl Asks {
         };
         let unfit = is_unfit.then(|| match log.faulty().first() {
             Some(it) => format!("{UNFIT}cannot read offsets {} to {}", it.from, it.to - 1),
-            None => format!("{UNFIT}has a full disk"),
+            None => format!("{UNFIT}cannot write: its disk is full, or fails"),
         });
         let reasons = (replica.leader_epoch() >= 0)
             .then(|| held_back_by(replica, state, topic.min_isr(state), &ends).join("\n"));

@@ -88,7 +88,7 @@ impl Replica {
         self.role.progress().map_or(&[], |it| it.1)
     }
 
-    /// This one is proposed for the ISR, and counts until there is another partition epoch (Kafka's maximal ISR).
+    /// This one is about to join the ISR, and counts until there is another partition epoch (Kafka's maximal ISR).
     pub(crate) fn count_in(&mut self, node: NodeId) {
         self.role.count_in(node);
     }

@@ -13,7 +13,7 @@ use crate::asks::CallOf;
 use crate::contract::peer::{Address, AlterIsr, Forwarded, IsrChange};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
-use crate::metadata::{brokers, Command, Record, Space};
+use crate::metadata::{brokers, Command, Image, Record, Space};
 use crate::turn::Turn;
 
 /// All of it ends with the leadership.
@@ -28,12 +28,29 @@ pub struct Controlling {
     change: Option<(Change, u64, Response)>,
 }
 
-/// It appends a record for each partition, as often as it is asked.
-fn rewrites_partitions(request: &Request) -> bool {
-    matches!(
-        request,
-        Request::AlterPartitionReassignments(_) | Request::ElectLeaders(_)
-    )
+/// It reassigns a partition that has a leader, and takes no replica away.
+fn moves_in_vain(image: &Image, request: &Request) -> bool {
+    let Request::AlterPartitionReassignments(request) = request else {
+        return false;
+    };
+    let mut topics = request
+        .topics
+        .iter()
+        .filter_map(|it| Some((image.named(&it.name)?.0, &it.partitions)));
+    topics.any(|(topic, partitions)| {
+        partitions.iter().any(|it| {
+            let state = image.partition(PartitionId {
+                topic,
+                index: it.index as u32,
+            });
+            state
+                .zip(it.replicas.as_ref())
+                .is_some_and(|(state, target)| {
+                    state.leader != NodeId::NONE
+                        && state.replicas.iter().all(|it| target.contains(it))
+                })
+        })
+    })
 }
 
 impl Controlling {
@@ -111,8 +128,8 @@ impl Controlling {
                     ));
                     continue;
                 }
-                // What the journal still takes is needed for fences and deletions, or nobody could make room.
-                None if view.is_unfit && rewrites_partitions(&request) => refusal(
+                // What the journal still takes is needed for fences, and for what makes room.
+                None if view.is_unfit && moves_in_vain(view.image, &request) => refusal(
                     ErrorCode::KafkaStorageError,
                     "the controller's disk is full or damaged",
                 ),

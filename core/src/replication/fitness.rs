@@ -1,4 +1,4 @@
-//! Replicas with a faulty range or a full disk do not lead, unless no other can (CTRL, FAST'18).
+//! Replicas with a faulty range, a full disk or a folder that cannot be written do not lead, unless no other can (CTRL, FAST'18).
 //!
 //! Such a leader names a successor, and such a follower leaves the ISR, from which leaders are chosen, until it is fit
 //! again. It stays where the ISR would be too small without it: what it takes is durable, and what it cannot read is

@@ -2,6 +2,9 @@
 //!
 //! A leader only proposes, one change at a time and until the metadata has another partition epoch. A replica that is to
 //! join counts from the proposal on, and one that is to leave until the metadata says so.
+//!
+//! One that syncs more slowly than the others never reaches a high watermark that keeps moving. So it counts already when it is
+//! less than a sweep behind: that holds the watermark until it may be proposed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,10 +32,37 @@ struct Watch {
     proposal: Option<IsrChange>,
     /// The leader's log at this sweep, while somebody lacks that.
     awaited: Option<(u64, Progress)>,
+    /// What it took to join in this sweep, while somebody tries to.
+    chased: Option<(u64, i64)>,
     /// The sweep since which it cannot commit, while others could: see [`is_in_the_way`].
     in_the_way_since: Option<u64>,
     /// DeleteRecords: who has asked, and the log start.
     deletes: Vec<((u64, u32), i64)>,
+}
+
+impl Watch {
+    /// Find the next proposal, if any is due in this sweep, in which that replica is late. Returns one that counts from now on.
+    fn propose(
+        &mut self,
+        turn: &Turn,
+        (replica, state): (&Replica, &PartitionState),
+        (sweep, late): (u64, Option<NodeId>),
+        progress: impl Fn(NodeId) -> Option<Progress> + Copy,
+    ) -> Option<NodeId> {
+        let joins = caught_up(turn, replica, state, progress);
+        let leaves = late.or_else(|| is_outdated(turn, replica, state).then_some(NodeId::NONE));
+        let change = joins.or(leaves.map(|node| (node, 0)));
+        self.proposal = fitness::propose(turn, replica.log().id(), change, progress);
+        let holds = |end| joiner(turn, replica, state, end, progress);
+        let chased = self.chased.filter(|it| it.0 == sweep);
+        self.chased = holds(0).map(|_| chased.unwrap_or((sweep, needed(turn, replica))));
+        let (node, _) = joins.or_else(|| holds(self.chased.filter(|_| !turn.has_bug(726))?.1))?;
+        replica
+            .counted()
+            .iter()
+            .all(|it| it.0 != node)
+            .then_some(node)
+    }
 }
 
 /// The partitions of a shard that wait for their replicas or for the controller.
@@ -108,7 +138,7 @@ impl InSync {
         }
     }
 
-    /// This replica has changed, or what is known of its followers. Returns one that is now proposed for the ISR.
+    /// This replica has changed, or what is known of its followers. Returns one that counts from now on.
     pub fn look(
         &mut self,
         turn: &Turn,
@@ -158,25 +188,18 @@ impl InSync {
             .awaited
             .into_iter()
             .chain([(self.sweeps, own(log.end()))]);
-        watch.awaited = marks.find(|(_, it)| state.isr.len() > 1 && lacks(*it).is_some());
-        let mut joins = None;
+        watch.awaited = marks.find(|(_, it)| !replica.counted().is_empty() && lacks(*it).is_some());
+        let mut counts = None;
         if watch.proposal.is_none() {
             let late = watch
                 .awaited
                 .filter(|(since, _)| self.sweeps > since + LAG_SWEEPS)
                 .and_then(|(_, it)| lacks(it));
-            joins = caught_up(turn, replica, state, progress);
-            let has_enough = turn
-                .image
-                .topic_of(id)
-                .is_some_and(|it| state.isr.len() >= it.min_isr(state));
-            let leaves = late.or((has_enough && !state.elr.is_empty()).then_some(NodeId::NONE));
-            let change = joins.or(leaves.map(|node| (node, 0)));
-            watch.proposal = fitness::propose(turn, id, change, progress);
+            counts = watch.propose(turn, (replica, state), (self.sweeps, late), progress);
             self.to_send.extend(watch.proposal);
         }
         self.keep(turn, id, watch);
-        joins.map(|it| it.0).filter(|_| !turn.has_bug(621))
+        counts.filter(|_| !turn.has_bug(621))
     }
 
     /// Keep it, if it waits for something. A leader that has been in the way for long leaves the ISR.
@@ -199,6 +222,7 @@ impl InSync {
         if state.is_some()
             || watch.proposal.is_some()
             || watch.awaited.is_some()
+            || watch.chased.is_some()
             || !watch.deletes.is_empty()
         {
             self.watched.insert(id, watch);
@@ -251,12 +275,40 @@ pub(super) fn caught_up(
     state: &PartitionState,
     progress: impl Fn(NodeId) -> Option<Progress>,
 ) -> Option<(NodeId, u64)> {
+    joiner(turn, replica, state, needed(turn, replica), progress)
+}
+
+/// Commits wait for a proposal that changes nobody's place: it empties an ELR that is needed no more, and a fenced replica that
+/// was about to join stops counting with it.
+fn is_outdated(turn: &Turn, replica: &Replica, state: &PartitionState) -> bool {
+    let has_enough = || {
+        turn.image
+            .topic_of(replica.log().id())
+            .is_some_and(|it| state.isr.len() >= it.min_isr(state))
+    };
+    let is_gone =
+        |it: &(NodeId, i64)| !state.isr.contains(&it.0) && turn.image.unfenced(it.0).is_none();
+    (!state.elr.is_empty() && has_enough()) || replica.counted().iter().any(is_gone)
+}
+
+/// The durable end that it takes to join.
+fn needed(turn: &Turn, replica: &Replica) -> i64 {
     // A high watermark that stands still is reached also by a replica that does.
-    let needed = match replica.is_under_min_isr() {
+    match replica.is_under_min_isr() {
         _ if turn.has_bug(622) => replica.high_watermark(),
         true => replica.log().end(),
         false => replica.high_watermark().max(replica.epoch_start()),
-    };
+    }
+}
+
+/// One that could join, if that end were `needed`.
+fn joiner(
+    turn: &Turn,
+    replica: &Replica,
+    state: &PartitionState,
+    needed: i64,
+    progress: impl Fn(NodeId) -> Option<Progress>,
+) -> Option<(NodeId, u64)> {
     let mut outside = state.replicas.iter().filter(|it| !state.isr.contains(it));
     outside.find_map(|node| {
         progress(*node).filter(|it| it.end >= needed && it.start >= replica.log().start())?;

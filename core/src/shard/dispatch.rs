@@ -177,7 +177,10 @@ impl Shard {
                 offset,
                 records,
             } => self.published(now, (first, offset), &records, out),
-            NeighbourMessage::Lease(until) => self.lease.renew(turn, until, self.storage.writing()),
+            NeighbourMessage::Lease(until) => {
+                self.lease.renew(turn, until, self.storage.writing());
+                self.storage.informed_until(until)
+            }
             NeighbourMessage::Attested(block) => self
                 .member
                 .iter_mut()

@@ -117,7 +117,7 @@ impl Continuing {
         self.append(turn, storage)
     }
 
-    fn append(&mut self, turn: &Turn, storage: &mut Storage) -> Result<(), Stop> {
+    fn append(&mut self, turn: &mut Turn, storage: &mut Storage) -> Result<(), Stop> {
         let id = self.answer.position.id;
         while let Some((_, batch)) = self.batches.front() {
             if !storage.has_room_for(batch.len(), false) {
@@ -134,6 +134,7 @@ impl Continuing {
                 .map_err(|code| refusal(code, Stop::Later))?;
             *end = storage.replica(id).map_or(0, |it| it.log().end());
             self.batches.pop_front();
+            storage.try_folder(turn, id);
         }
         Ok(())
     }

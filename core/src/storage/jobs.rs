@@ -36,11 +36,24 @@ impl Storage {
                 continue;
             };
             if log.tail().len() == log.passed() && log.listed() {
-                self.failing.remove(&id);
+                self.set_failing(id, false);
             } else {
                 self.start_job(turn, id);
             }
         }
+    }
+
+    /// Its folder cannot be written, or can again. True if that is news, which its peers then hear.
+    fn set_failing(&mut self, id: PartitionId, fails: bool) -> bool {
+        let is_news = if fails {
+            self.failing.insert(id)
+        } else {
+            self.failing.remove(&id)
+        };
+        if is_news {
+            self.unreplicated.touch(id);
+        }
+        is_news
     }
 
     /// The disk was full: find out whether it still is, though nothing has to be written behind.
@@ -177,7 +190,7 @@ impl Storage {
         self.let_go(id);
         match error {
             DiskError::NoSpace => self.set_disk_full(turn, true),
-            _ if self.failing.insert(id) => {
+            _ if self.set_failing(id, true) => {
                 turn.out.notes.push(Note::CannotWrite { dir });
             }
             _ => {}
@@ -210,7 +223,7 @@ impl Storage {
                     self.cleaner.push(id, turn.now.mono);
                 }
                 self.jobs -= 1;
-                self.failing.remove(&id);
+                self.set_failing(id, false);
                 self.set_disk_full(turn, false);
                 self.stage_manifest(id);
                 self.let_go(id);

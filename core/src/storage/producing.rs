@@ -145,7 +145,7 @@ impl Storage {
     }
 
     /// If a log's files cannot be written, that shows while its tail can still be carried.
-    fn try_folder(&mut self, turn: &mut Turn, id: PartitionId) {
+    pub(super) fn try_folder(&mut self, turn: &mut Turn, id: PartitionId) {
         let Some(log) = self
             .replicas
             .log(&id)

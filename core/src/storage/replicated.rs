@@ -17,7 +17,7 @@ pub(crate) enum Learned {
     Heard(NodeId, Watermark),
     /// Its leader's log starts there.
     LogStart(i64),
-    /// This one is proposed for its ISR.
+    /// This one is proposed for its ISR, or is about to be.
     Proposed(NodeId),
     /// All replicas have compacted up to there.
     CleanedByAll(i64),

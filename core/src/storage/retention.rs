@@ -4,6 +4,7 @@
 use super::{Storage, RETENTION_EVERY_MS};
 use crate::ids::PartitionId;
 use crate::log::Ages;
+use crate::time::Instant;
 use crate::turn::Turn;
 
 /// Producers unseen for this long are forgotten (`producer.id.expiration.ms`, Kafka's default).
@@ -27,6 +28,21 @@ impl Storage {
         next.into_iter().for_each(|id| self.retain(turn, id));
     }
 
+    /// Until then the controller hears this broker, which so knows the topics' configs.
+    pub fn informed_until(&mut self, until: Instant) {
+        self.informed_until = until;
+    }
+
+    /// A log start goes to all replicas once its broker leads. So one with old configs or a wrong clock must not move its own:
+    /// it takes its leader's, unless its disk is full and it can follow no longer.
+    fn may_delete(&self, turn: &Turn, id: PartitionId) -> bool {
+        let leads = self.replica(id).is_some_and(|it| it.leader_epoch() >= 0);
+        turn.config.is_alone()
+            || self.disk_full
+            || (leads && turn.now.mono < self.informed_until)
+            || turn.has_bug(724)
+    }
+
     fn find_due(&mut self, turn: &Turn) {
         self.clock.read(turn.now, turn.has_bug(220));
         let now_ms = self.clock.earliest_ms();
@@ -40,7 +56,7 @@ impl Storage {
     }
 
     fn retain(&mut self, turn: &mut Turn, id: PartitionId) {
-        let rolls = self.rolls_left(turn) > 0;
+        let (rolls, may_delete) = (self.rolls_left(turn) > 0, self.may_delete(turn, id));
         let (now_ms, latest_ms) = (self.clock.earliest_ms(), self.clock.latest_ms());
         let (ring, sure) = (self.journal.ring(), self.clock.is_sure(turn.now));
         let ages = Ages {
@@ -71,6 +87,8 @@ impl Storage {
         }
         // What cannot begin now is tried next time.
         due.again_by(due.write_behind.then_some(now_ms));
+        let withheld = due.start.take_if(|_| !may_delete);
+        due.again_by(withheld.and(Some(now_ms)));
         let start = due
             .start
             .filter(|start| *start > replica.log().pending_start());

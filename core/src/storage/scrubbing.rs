@@ -16,11 +16,11 @@ const FULL_FOR_MS: u64 = 3_000;
 impl Storage {
     /// Another replica had better lead: this one cannot read all that it holds, or will soon take no more.
     pub fn is_unfit(&self, id: PartitionId) -> bool {
-        let is_faulty = self
-            .replicas
-            .log(&id)
-            .is_some_and(|it| !it.faulty().is_empty() && !it.knobs().has(686));
-        is_faulty || self.scrubber.full_until.is_some()
+        let is_damaged = self.replicas.log(&id).is_some_and(|it| {
+            (!it.faulty().is_empty() && !it.knobs().has(686))
+                || (self.failing.contains(&id) && !it.knobs().has(725))
+        });
+        is_damaged || self.scrubber.full_until.is_some()
     }
 
     /// What a reader of this log has failed at is in the scrubber's hands: it is to try again.

@@ -10,6 +10,7 @@ use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::METADATA;
 
 use super::findings::{require, Verdict, Violation};
+use super::history::PLAIN;
 use super::node::{replicas_of, Place};
 use super::plan::Kind;
 use super::voters::are_most;
@@ -83,6 +84,11 @@ impl World<'_> {
         match (kind, (!logs.is_empty()).then(|| draw.pick(&logs))) {
             (Kind::FileError, _) => self.arm_file_error(node, draw),
             (Kind::StuckFull, _) if is_free => self.damage.siege = Some(Siege::Full(node)),
+            (Kind::StuckFolder, _) if is_free => {
+                let plain = self.monitor.newest().named(PLAIN);
+                self.damage.siege =
+                    plain.map(|(topic, _)| Siege::Folder(node, PartitionId { topic, index: 0 }));
+            }
             (Kind::StuckRot, Some(log)) if is_free => {
                 self.damage.siege = self
                     .wound(node, log, false)
@@ -115,6 +121,9 @@ impl World<'_> {
                 let node = &mut self.nodes[node];
                 (node.disk.room, node.full_until) = (Some(0), node.full_until.max(self.now_us));
                 false
+            }
+            (Some(Siege::Folder(of, id)), DiskRequest::Write { file, .. }) if of == node => {
+                log_of(&self.nodes[node], id).is_some_and(|it| file.starts_with(it.dir()))
             }
             (Some(Siege::Stuck(of, id)), DiskRequest::Write { file, .. }) if of == node => {
                 is_compacted(file)
@@ -170,6 +179,18 @@ impl World<'_> {
                 let wound = wounds
                     .find(|it| (it.node, it.id) == (node, id) && self.is_in_the_way(node, id));
                 require!(wound.is_none(), "unfit-leads", "{wound:?}");
+            }
+            Siege::Folder(node, id) => {
+                let dir = log_of(&self.nodes[node], id).map_or("", |it| it.dir());
+                let mut failed = self.nodes[node].threads.iter().flat_map(|it| &it.failed);
+                let knows = failed.any(
+                    |it| matches!(it, DiskRequest::Write { file, .. } if file.starts_with(dir)),
+                );
+                require!(
+                    !(knows && self.is_in_the_way(node, id)),
+                    "unfit-leads",
+                    "n{node} cannot write {id:?}"
+                );
             }
             // With the folders that are not admitted, that is more than a quorum outlives: nothing can be decided.
             Siege::Full(node)

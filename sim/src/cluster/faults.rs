@@ -155,9 +155,12 @@ impl World<'_> {
                 ];
                 node.disk.arm(draw.pick(&kinds), RING);
             }
-            Kind::FileError | Kind::Rot | Kind::StuckRot | Kind::StuckFull | Kind::Ruin => {
-                self.damage_disk(kind, index, draw)
-            }
+            Kind::FileError
+            | Kind::Rot
+            | Kind::StuckRot
+            | Kind::StuckFolder
+            | Kind::StuckFull
+            | Kind::Ruin => self.damage_disk(kind, index, draw),
             Kind::FalseHint => self.hint(index, 80),
             _ => self.trouble_links(kind, index as u64, until_us, draw),
         }

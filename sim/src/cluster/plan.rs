@@ -66,7 +66,8 @@ named! {
         FileError = "file-error",
         /// Segments are damaged, its own and others', as far as the atlas allows.
         Rot = "rot",
-        /// The three sieges of `damage.rs`.
+        /// The sieges of `damage.rs`.
+        StuckFolder = "stuck-folder",
         StuckRot = "stuck-rot",
         StuckFull = "stuck-full",
         Ruin = "ruin",

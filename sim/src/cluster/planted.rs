@@ -88,6 +88,7 @@ const PLANTED: &[u16] = &[
     720, // a lease counts from now, not from the heartbeat that was answered
     721, // what a leader cannot read is asked for again at once
     722, // a repair takes a former leader's tail
+    725, // a leader whose folder cannot be written leads on
 ];
 
 /// Without the white box, which else speaks first.

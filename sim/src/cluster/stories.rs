@@ -55,6 +55,12 @@ fn request(verb: &str, nodes: &[NodeId], now_us: u64) -> Request {
                 ..Default::default()
             })
         }
+        _ => of_operator(verb, nodes),
+    }
+}
+
+fn of_operator(verb: &str, nodes: &[NodeId]) -> Request {
+    match verb {
         "reassign" => {
             let partitions = vec![PartitionTarget {
                 index: 0,
@@ -75,6 +81,30 @@ fn request(verb: &str, nodes: &[NodeId], now_us: u64) -> Request {
             topics: None,
             timeout_ms: TIMEOUT_MS,
         }),
+        "retain-briefly" | "retain-for-good" => {
+            let value = Some(
+                if verb == "retain-briefly" {
+                    "10000"
+                } else {
+                    "-1"
+                }
+                .into(),
+            );
+            let configs = vec![ConfigChange {
+                name: "retention.ms".into(),
+                operation: OPERATION_SET,
+                value,
+            }];
+            let resources = vec![ConfigChanges {
+                resource_type: RESOURCE_TOPIC,
+                resource_name: TOPIC.into(),
+                configs,
+            }];
+            Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
+                resources,
+                validate_only: false,
+            })
+        }
         "add-voter" => Request::AddRaftVoter(AddRaftVoterRequest {
             node: nodes[0],
             timeout_ms: TIMEOUT_MS,
@@ -99,6 +129,7 @@ fn answer(response: &Response) -> String {
         Response::CreateTopics(it) => it.topics[0].error,
         Response::AlterPartitionReassignments(it) => it.topics[0].partitions[0].error,
         Response::ElectLeaders(it) => it.topics[0].partitions[0].error,
+        Response::IncrementalAlterConfigs(it) => it.results[0].error,
         Response::AddRaftVoter(it) => it.error,
         Response::RemoveRaftVoter(it) => it.error,
         other => panic!("nobody asked for {other:?}"),
@@ -107,8 +138,8 @@ fn answer(response: &Response) -> String {
 }
 
 impl World<'_> {
-    /// A request goes to the first node that it names. Returns the answers that have come.
-    fn verb(&mut self, line: &str) -> Vec<String> {
+    /// A request goes to the first node that it names. Returns the answers that come within that time.
+    fn verb(&mut self, line: &str, for_ms: u64) -> Vec<String> {
         let mut words = line.split(' ');
         let verb = words.next().unwrap_or_default();
         let nodes = Vec::from_iter(words.map(|it| NodeId(it[1..].parse().expect("a node"))));
@@ -143,7 +174,9 @@ impl World<'_> {
                 );
             }
         }
-        let until_us = self.now_us + if verb == "wait" { 6_000_000 } else { 500_000 };
+        let until_us = self.now_us + for_ms * 1_000;
+        // Time passes only from event to event: this one does nothing.
+        self.queue.push(until_us, Event::Answer(ConnId(0), None));
         let mut answers = Vec::new();
         while self.now_us < until_us {
             if let Some(Event::Answer(_, Some((_, response)))) = self.queue.first_mut() {
@@ -178,7 +211,8 @@ impl World<'_> {
             for node in &self.nodes {
                 let told = match node.replicas().find(|it| it.log().id() == id) {
                     Some(it) => format!(
-                        "committed={} end={} epochs={:?}",
+                        "start={} committed={} end={} epochs={:?}",
+                        it.log().start(),
                         it.high_watermark(),
                         it.log().end(),
                         it.log().epochs()
@@ -212,7 +246,10 @@ fn tell(script: &str, bug: u16) -> String {
     let (mut told, mut before) = (String::new(), Vec::new());
     for line in ["wait"].into_iter().chain(verbs.lines()) {
         told += &format!("{line}\n");
-        let (answers, state) = (world.verb(line), world.state());
+        let (answers, state) = (
+            world.verb(line, if line == "wait" { 6_000 } else { 500 }),
+            world.state(),
+        );
         for news in answers
             .iter()
             .chain(state.iter().filter(|it| !before.contains(*it)))
@@ -254,4 +291,35 @@ fn stories_are_told_as_written_and_otherwise_with_their_bugs() {
             "{file:?} does not show its bug"
         );
     }
+}
+
+#[test]
+fn a_follower_with_a_slower_disk_joins_under_load() {
+    let plan: Plan = "chaos_ms 600000\noperator 1\nhints_percent 100\njournal_kib 65536"
+        .parse()
+        .expect("it is a plan");
+    let joins = |bug| {
+        let mut world = World::new(
+            &plan,
+            Options {
+                bug,
+                ..Options::default()
+            },
+        );
+        world.queue.take(|_, it| matches!(it, Event::Act(_)));
+        for line in ["wait", "create n0 n1 n2", "cut-bulk n2", "produce n0"] {
+            world.verb(line, 7_000);
+        }
+        world.verb("heal", 0);
+        world.verb("slow-disk n2", 0);
+        (0..1_500).any(|_| {
+            let answers = world.verb("produce n0", 2);
+            assert!(
+                answers.iter().all(|it| it.starts_with("acknowledged")),
+                "{answers:?}"
+            );
+            world.monitor.partitions().any(|(_, it)| it.isr.len() == 3)
+        })
+    };
+    assert_eq!([0, 726].map(joins), [true, false]);
 }

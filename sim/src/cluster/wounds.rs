@@ -159,6 +159,8 @@ pub enum Siege {
     Ruin(PartitionId, i64),
     /// This node cannot write what would repair this log, until another leads that.
     Stuck(usize, PartitionId),
+    /// Nothing can be written in this folder of that node, until another leads its log.
+    Folder(usize, PartitionId),
     /// Its disk is full, until others lead.
     Full(usize),
 }
