@@ -7,7 +7,7 @@ use super::throttle::Throttle;
 use crate::contract::peer::*;
 use crate::contract::Note;
 use crate::ids::PartitionId;
-use crate::metadata::ThrottleKeys;
+use crate::metadata::{ThrottleKeys, METADATA};
 use crate::partition::Watermark;
 use crate::storage::{Continuing, Learned, Stop, Storage};
 use crate::time::Instant;
@@ -99,6 +99,8 @@ pub struct Fetcher {
     retries: Timers<Retry>,
     /// Those whose log start waits for room in the journal.
     unstarted: BTreeSet<PartitionId>,
+    /// Those that have learned their leader's from an answer, which may wait for room too.
+    restarted: BTreeSet<PartitionId>,
     throttle: Throttle,
 }
 
@@ -152,6 +154,19 @@ impl Fetcher {
         session.has_asked &= pulled.continuations.is_empty();
         self.throttle
             .charge(turn, turn.config.node, &pulled.continuations);
+        for it in &pulled.continuations {
+            let LogPosition {
+                id, leader_epoch, ..
+            } = it.position;
+            let row = self
+                .rows
+                .get_mut(&id)
+                .filter(|it| (it.leader, it.epoch) == (from, leader_epoch));
+            if let Some(row) = row.filter(|row| row.start < it.restart_at) {
+                row.start = it.restart_at;
+                self.restarted.insert(id);
+            }
+        }
         let is_alone = pulled.continuations.len() == 1;
         session.answers.extend(
             pulled
@@ -240,7 +255,7 @@ impl Fetcher {
         for id in self.throttle.release(turn, ThrottleKeys::FOLLOWER) {
             self.retries.set(turn.now.mono, Retry::Position(id));
         }
-        let mut due = BTreeSet::new();
+        let mut due = std::mem::take(&mut self.restarted);
         while let Some(retry) = self.retries.pop_due(turn.now.mono) {
             match retry {
                 Retry::Position(id) => self
@@ -262,9 +277,14 @@ impl Fetcher {
         self.session_of(id)?.to_tell.insert(id);
         let (row, replica) = (self.rows.get(&id)?, storage.replica(id)?);
         let own = replica.log().start().max(replica.log().pending_start());
-        if own < row.start && row.start <= replica.high_watermark() {
+        // One with a full disk may never get so far, unless it deletes first. The metadata starts only at a snapshot.
+        let start = match id != METADATA && storage.is_unfit(id) && !turn.has_bug(727) {
+            true => row.start.min(replica.high_watermark()),
+            false => row.start,
+        };
+        if own < start && start <= replica.high_watermark() {
             if storage.admin_room(true).is_some() {
-                return Some(Learned::LogStart(row.start));
+                return Some(Learned::LogStart(start));
             }
             if self.unstarted.insert(id) && self.unstarted.len() == 1 {
                 self.retries

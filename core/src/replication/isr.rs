@@ -4,12 +4,14 @@
 //! join counts from the proposal on, and one that is to leave until the metadata says so.
 //!
 //! One that syncs more slowly than the others never reaches a high watermark that keeps moving. So it counts already when it is
-//! less than a sweep behind: that holds the watermark until it may be proposed.
+//! less than a sweep behind: that holds the watermark until it may be proposed. Not so a throttled one: commits
+//! would wait for its throttle.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::fitness;
 use super::server::Server;
+use super::throttle::is_throttled;
 use crate::contract::peer::*;
 use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
@@ -50,10 +52,12 @@ impl Watch {
         progress: impl Fn(NodeId) -> Option<Progress> + Copy,
     ) -> Option<NodeId> {
         let joins = caught_up(turn, replica, state, progress);
-        let leaves = late.or_else(|| is_outdated(turn, replica, state).then_some(NodeId::NONE));
+        let leaves =
+            late.or_else(|| is_outdated(turn, replica, state, progress).then_some(NodeId::NONE));
         let change = joins.or(leaves.map(|node| (node, 0)));
         self.proposal = fitness::propose(turn, replica.log().id(), change, progress);
-        let holds = |end| joiner(turn, replica, state, end, progress);
+        let unthrottled = |node| progress(node).filter(|it| !is_throttled(turn, it.id, node));
+        let holds = |end| joiner(turn, replica, state, end, unthrottled);
         let chased = self.chased.filter(|it| it.0 == sweep);
         self.chased = holds(0).map(|_| chased.unwrap_or((sweep, needed(turn, replica))));
         let (node, _) = joins.or_else(|| holds(self.chased.filter(|_| !turn.has_bug(726))?.1))?;
@@ -278,17 +282,29 @@ pub(super) fn caught_up(
     joiner(turn, replica, state, needed(turn, replica), progress)
 }
 
-/// Commits wait for a proposal that changes nobody's place: it empties an ELR that is needed no more, and a fenced replica that
+/// Commits wait for a proposal that changes nobody's place: it empties an ELR that is needed no more, and a fenced or unfit replica that
 /// was about to join stops counting with it.
-fn is_outdated(turn: &Turn, replica: &Replica, state: &PartitionState) -> bool {
+fn is_outdated(
+    turn: &Turn,
+    replica: &Replica,
+    state: &PartitionState,
+    progress: impl Fn(NodeId) -> Option<Progress>,
+) -> bool {
     let has_enough = || {
         turn.image
             .topic_of(replica.log().id())
             .is_some_and(|it| state.isr.len() >= it.min_isr(state))
     };
-    let is_gone =
-        |it: &(NodeId, i64)| !state.isr.contains(&it.0) && turn.image.unfenced(it.0).is_none();
+    let is_gone = |it: &(NodeId, i64)| {
+        !state.isr.contains(&it.0)
+            && (turn.image.unfenced(it.0).is_none()
+                || progress(it.0).is_some_and(|it| is_left_out(turn, state, it)))
+    };
     (!state.elr.is_empty() && has_enough()) || replica.counted().iter().any(is_gone)
+}
+
+fn is_left_out(turn: &Turn, state: &PartitionState, it: Progress) -> bool {
+    it.is_unfit && !fitness::needs_unfit(turn, it.id, state.isr.len())
 }
 
 /// The durable end that it takes to join.
@@ -312,8 +328,7 @@ fn joiner(
     let mut outside = state.replicas.iter().filter(|it| !state.isr.contains(it));
     outside.find_map(|node| {
         progress(*node).filter(|it| it.end >= needed && it.start >= replica.log().start())?;
-        progress(*node)
-            .filter(|it| !it.is_unfit || fitness::needs_unfit(turn, it.id, state.isr.len()))?;
+        progress(*node).filter(|it| !is_left_out(turn, state, *it))?;
         Some((*node, turn.image.unfenced(*node)?.incarnation))
     })
 }

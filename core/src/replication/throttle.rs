@@ -14,6 +14,22 @@ use crate::turn::Turn;
 /// What was not used of so long may be used at once, ms.
 const BURST_MS: u64 = 1_000;
 
+fn rate_at(turn: &Turn, keys: ThrottleKeys, node: NodeId) -> Option<u64> {
+    keys.rate_in(turn.image.broker_configs(&node.0.to_string()))
+        .or(keys.rate_in(turn.image.cluster_configs()))
+}
+
+/// What this follower gets of a partition that is led here may be held back, at either end.
+pub fn is_throttled(turn: &Turn, id: PartitionId, follower: NodeId) -> bool {
+    let configs = turn.image.topic_of(id).map_or(&[][..], |it| it.configs());
+    [
+        (ThrottleKeys::LEADER, turn.config.node),
+        (ThrottleKeys::FOLLOWER, follower),
+    ]
+    .into_iter()
+    .any(|(keys, node)| keys.names(configs, id.index, node) && rate_at(turn, keys, node).is_some())
+}
+
 /// One direction of one shard.
 #[derive(Clone, Debug, Default)]
 pub struct Throttle {
@@ -34,10 +50,8 @@ impl Throttle {
         // One that has joined the ISR must not hold back commits.
         let is_new = std::mem::replace(&mut self.offset, image.offset()) != image.offset();
         if is_new {
-            let set = keys
-                .rate_in(image.broker_configs(&config.node.0.to_string()))
-                .or(keys.rate_in(image.cluster_configs()));
-            let rate = set.map(|it| it.div_ceil(config.shards.max(1).into()));
+            let rate =
+                rate_at(turn, keys, config.node).map(|it| it.div_ceil(config.shards.max(1).into()));
             if rate != self.rate.map(|it| it.0) {
                 (self.rate, self.paid_at, self.rest) = (rate.map(|it| (it, keys)), Instant(0), 0);
             }

@@ -34,11 +34,10 @@ impl Storage {
     }
 
     /// A log start goes to all replicas once its broker leads. So one with old configs or a wrong clock must not move its own:
-    /// it takes its leader's, unless its disk is full and it can follow no longer.
+    /// it takes its leader's.
     fn may_delete(&self, turn: &Turn, id: PartitionId) -> bool {
         let leads = self.replica(id).is_some_and(|it| it.leader_epoch() >= 0);
         turn.config.is_alone()
-            || self.disk_full
             || (leads && turn.now.mono < self.informed_until)
             || turn.has_bug(724)
     }

@@ -123,7 +123,12 @@ impl World<'_> {
                 false
             }
             (Some(Siege::Folder(of, id)), DiskRequest::Write { file, .. }) if of == node => {
-                log_of(&self.nodes[node], id).is_some_and(|it| file.starts_with(it.dir()))
+                let fails = !is_compacted(file)
+                    && log_of(&self.nodes[node], id).is_some_and(|it| file.starts_with(it.dir()));
+                if fails {
+                    self.damage.blocked_life = Some(self.nodes[node].life);
+                }
+                fails
             }
             (Some(Siege::Stuck(of, id)), DiskRequest::Write { file, .. }) if of == node => {
                 is_compacted(file)
@@ -181,11 +186,7 @@ impl World<'_> {
                 require!(wound.is_none(), "unfit-leads", "{wound:?}");
             }
             Siege::Folder(node, id) => {
-                let dir = log_of(&self.nodes[node], id).map_or("", |it| it.dir());
-                let mut failed = self.nodes[node].threads.iter().flat_map(|it| &it.failed);
-                let knows = failed.any(
-                    |it| matches!(it, DiskRequest::Write { file, .. } if file.starts_with(dir)),
-                );
+                let knows = self.damage.blocked_life == Some(self.nodes[node].life);
                 require!(
                     !(knows && self.is_in_the_way(node, id)),
                     "unfit-leads",
@@ -234,7 +235,7 @@ impl World<'_> {
         if self.damage.wounds.iter().any(|it| it.is_passing) {
             self.findings.count("refused-beyond-budget");
         }
-        self.damage.siege = None;
+        (self.damage.siege, self.damage.relieved_us) = (None, self.now_us);
         Ok(false)
     }
 

@@ -162,7 +162,7 @@ impl World<'_> {
             return Ok(false);
         }
         require!(
-            self.now_us < self.plan.chaos_ms * 1_000 + PHASE_WITHIN_US,
+            self.now_us < self.damage.relieved_us.max(self.plan.chaos_ms * 1_000) + PHASE_WITHIN_US,
             "no-goodput",
             "{good} of {GOODPUT_OF} writes succeed: {plain:?}"
         );

@@ -38,8 +38,10 @@ fn request(verb: &str, nodes: &[NodeId], now_us: u64) -> Request {
                 validate_only: false,
             })
         }
-        "produce" => {
-            let record = crate::load::records::record(now_us, Clock::default().wall_ms(now_us), 20);
+        "produce" | "produce-much" => {
+            let size = if verb == "produce" { 20 } else { 8_000 };
+            let record =
+                crate::load::records::record(now_us, Clock::default().wall_ms(now_us), size);
             let partitions = vec![PartitionProduce {
                 index: 0,
                 records: Some(records::build(&[record], None)),
@@ -227,22 +229,32 @@ impl World<'_> {
     }
 }
 
-/// A script is the header of a plan, an empty line, and verbs.
-fn tell(script: &str, bug: u16) -> String {
-    let (header, verbs) = script.split_once("\n\n").expect("it has both");
-    let plan: Plan = format!("{header}\nchaos_ms 600000\noperator 1")
+/// Its chaos does not end, and with an operator the judge does not take it for a mild one.
+fn plan_of(header: &str) -> Plan {
+    format!("{header}\nchaos_ms 600000\noperator 1")
         .parse()
-        .expect("it is a plan");
+        .expect("it is a plan")
+}
+
+fn without_clients(plan: &Plan, bug: u16) -> World<'_> {
     let mut world = World::new(
-        &plan,
+        plan,
         Options {
             bug,
-            // To the white box, every loss is a broken rule.
-            clients_only: verbs.contains("elect-unclean"),
             ..Options::default()
         },
     );
     world.queue.take(|_, it| matches!(it, Event::Act(_)));
+    world
+}
+
+/// A script is the header of a plan, an empty line, and verbs.
+fn tell(script: &str, bug: u16) -> String {
+    let (header, verbs) = script.split_once("\n\n").expect("it has both");
+    let plan = plan_of(header);
+    let mut world = without_clients(&plan, bug);
+    // To the white box, every loss is a broken rule.
+    world.options.clients_only = verbs.contains("elect-unclean");
     let (mut told, mut before) = (String::new(), Vec::new());
     for line in ["wait"].into_iter().chain(verbs.lines()) {
         told += &format!("{line}\n");
@@ -295,18 +307,9 @@ fn stories_are_told_as_written_and_otherwise_with_their_bugs() {
 
 #[test]
 fn a_follower_with_a_slower_disk_joins_under_load() {
-    let plan: Plan = "chaos_ms 600000\noperator 1\nhints_percent 100\njournal_kib 65536"
-        .parse()
-        .expect("it is a plan");
+    let plan = plan_of("hints_percent 100\njournal_kib 65536");
     let joins = |bug| {
-        let mut world = World::new(
-            &plan,
-            Options {
-                bug,
-                ..Options::default()
-            },
-        );
-        world.queue.take(|_, it| matches!(it, Event::Act(_)));
+        let mut world = without_clients(&plan, bug);
         for line in ["wait", "create n0 n1 n2", "cut-bulk n2", "produce n0"] {
             world.verb(line, 7_000);
         }
@@ -322,4 +325,28 @@ fn a_follower_with_a_slower_disk_joins_under_load() {
         })
     };
     assert_eq!([0, 726].map(joins), [true, false]);
+}
+
+#[test]
+fn a_follower_that_is_too_full_to_follow_deletes_what_its_leader_has() {
+    let plan = plan_of("journal_kib 256");
+    let deletes = |(bug, is_cut)| {
+        let mut world = without_clients(&plan, bug);
+        let mut run = |line, times, for_ms| {
+            let answers = Vec::from_iter((0..times).flat_map(|_| world.verb(line, for_ms)));
+            assert!(!answers.concat().contains("BROKEN"), "{answers:?}");
+        };
+        run("wait", 1, 2_000);
+        run("create n0 n1 n2", 1, 500);
+        run("produce-much n0", 30, 50);
+        run("full-disk n2", 1, 0);
+        run("produce-much n0", 60, 50);
+        run("cut-bulk n2", is_cut, 0);
+        run("retain-briefly n0", 1, 25_000);
+        world.links.troubles.clear();
+        assert_eq!(world.verb("wait", 8_000), [""; 0]);
+        let mut replicas = world.nodes[2].replicas();
+        replicas.any(|it| it.log().id() != METADATA && it.log().start() >= 30)
+    };
+    assert_eq!([(0, 0), (0, 1), (727, 0)].map(deletes), [true, true, false]);
 }

@@ -169,6 +169,10 @@ pub enum Siege {
 pub struct Damage {
     pub wounds: Vec<Wound>,
     pub siege: Option<Siege>,
+    /// The life of its node in which that has last kept a tail from being written behind.
+    pub blocked_life: Option<u64>,
+    /// When the last one has ended.
+    pub relieved_us: u64,
     /// By node: folders that have had a wound, and those of which it has said that it cannot repair them.
     pub dirs: BTreeSet<(usize, String)>,
     pub refused: BTreeSet<(usize, String)>,
