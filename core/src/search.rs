@@ -60,6 +60,7 @@ pub fn explore<M: Model>(mut model: M, first: M::State) -> Result<usize, String>
 /// A turn at the clock's beginning, of which nothing is kept.
 pub fn in_turn<T>(config: &Config, image: &Image, act: impl FnOnce(&Turn) -> T) -> T {
     act(&Turn {
+        lease: Default::default(),
         now: Now {
             mono: Instant(0),
             wall_ms: 0,

@@ -9,7 +9,7 @@ use crate::disk::{DiskOp, DiskRequest};
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, PartitionId, ShardId};
 use crate::metadata::Image;
-use crate::time::Now;
+use crate::time::{Instant, Now};
 
 /// No metadata.
 pub(crate) static NO_IMAGE: Image = Image::NONE;
@@ -22,6 +22,8 @@ pub struct Turn<'a> {
     pub config: &'a Config,
     /// Committed metadata in force on this shard; [`Image::NONE`] until the quorum has told.
     pub image: &'a Image,
+    /// In a cluster, that counts as current until then (`quorum/lease.rs`).
+    pub lease: Instant,
     /// What the driver is asked for.
     pub out: &'a mut Effects,
     /// What this shard says to itself.
@@ -73,6 +75,11 @@ impl Turn<'_> {
     /// There is metadata in force here.
     pub fn has_metadata(&self) -> bool {
         self.image.offset() >= 0
+    }
+
+    /// Without one, another broker may lead what this one takes itself to, and configs may have changed.
+    pub fn has_lease(&self) -> bool {
+        self.config.is_alone() || self.now.mono < self.lease || self.has_bug(637)
     }
 
     /// The bug of this number is planted.

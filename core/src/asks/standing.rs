@@ -10,11 +10,18 @@ use crate::contract::{PartitionRequest, PartitionResult};
 use crate::ids::NodeId;
 use crate::metadata::PartitionState;
 use crate::partition::Replica;
+use crate::storage::Storage;
 use crate::turn::Turn;
 
 impl Asks {
     /// For `seedlog cluster status --why`.
-    pub fn standing(&mut self, turn: &mut Turn, at: (u64, u32), replica: &Replica, is_unfit: bool) {
+    pub fn standing(
+        &mut self,
+        turn: &mut Turn,
+        at: (u64, u32),
+        replica: &Replica,
+        storage: &Storage,
+    ) {
         let (log, me) = (replica.log(), turn.config.node);
         let (Some(topic), Some(state)) = (
             turn.image.topic_of(log.id()),
@@ -28,10 +35,12 @@ impl Asks {
             log_end_offset,
             ..Default::default()
         };
-        let unfit = is_unfit.then(|| match log.faulty().first() {
-            Some(it) => format!("{UNFIT}cannot read offsets {} to {}", it.from, it.to - 1),
-            None => format!("{UNFIT}cannot write: its disk is full, or fails"),
-        });
+        let unfit = storage
+            .is_unfit(log.id())
+            .then(|| match log.faulty().first() {
+                Some(it) => format!("{UNFIT}cannot read offsets {} to {}", it.from, it.to - 1),
+                None => format!("{UNFIT}cannot write: its disk is full, or fails"),
+            });
         let reasons = (replica.leader_epoch() >= 0)
             .then(|| held_back_by(replica, state, topic.min_isr(state), &ends).join("\n"));
         let part = DescribedQuorum {

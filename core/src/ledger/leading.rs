@@ -103,6 +103,12 @@ impl<L: Ledger> Leading<L> {
     /// See [`Clock::read`]: before anything else is done in a turn.
     pub fn read_clock(&mut self, turn: &Turn, held_until: Instant) {
         let has_sessions = L::has_sessions(&self.soft) && !turn.has_bug(500);
+        // Without a lease every heartbeat is refused.
+        let held_until = if turn.has_lease() || turn.has_bug(728) {
+            held_until
+        } else {
+            turn.now.mono
+        };
         self.clock.read(turn.now.mono, held_until, has_sessions);
     }
 

@@ -23,7 +23,7 @@ pub(super) fn is_assignment(
 /// its n-th new one.
 ///
 /// Their epoch begins at this broker's incarnation and not at 0: a client that knew an earlier topic of this name takes a
-/// lower epoch for stale metadata.
+/// lower epoch for stale metadata. In a cluster elections raise epochs too, and clients must go by the topic's id, as with Kafka.
 pub(super) fn place(
     image: &Image,
     config: &Config,

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::api::Request;
 use crate::asks::CallOf;
 use crate::contract::{Answer, NeighbourMessage, Note, PartitionRequest};
 use crate::error_code::ErrorCode;
@@ -31,7 +32,7 @@ struct Attestation {
     rounds: u32,
 }
 
-/// The quorum's side.
+/// The quorum's side. A shard's is [`Turn::has_lease`].
 #[derive(Clone, Debug, Default)]
 pub struct Lease {
     /// It holds until then, once the metadata is published up to this offset.
@@ -97,33 +98,24 @@ impl Lease {
     }
 }
 
-/// A shard's side.
-#[derive(Clone, Debug, Default)]
-pub struct ShardLease {
-    until: Instant,
+/// A shard answers [`NeighbourMessage::Lease`]; its journal is `writing` that block.
+pub fn attest(turn: &mut Turn, writing: Option<u64>) {
+    turn.tell(turn.config.quorum(), NeighbourMessage::Attested(writing));
 }
 
-impl ShardLease {
-    /// See [`NeighbourMessage::Lease`]; the journal is `writing` that block.
-    pub fn renew(&mut self, turn: &mut Turn, until: Instant, writing: Option<u64>) {
-        self.until = until;
-        turn.tell(turn.config.quorum(), NeighbourMessage::Attested(writing));
-    }
+/// There is no lease, and the answer to this would tell how far a log goes.
+pub fn forbids(turn: &Turn, what: &PartitionRequest) -> bool {
+    use PartitionRequest::{Epoch, Fetch, Offset, Producers};
+    !turn.has_lease() && matches!(what, Fetch(_) | Offset(_) | Epoch(..) | Producers)
+}
 
-    /// Another broker may lead what this one takes itself to.
-    pub fn is_over(&self, turn: &Turn) -> bool {
-        !turn.config.is_alone() && self.until <= turn.now.mono && !turn.has_bug(637)
-    }
-
-    /// It is, and the answer to this would tell how far a log goes.
-    pub fn forbids(&self, turn: &Turn, what: &PartitionRequest) -> bool {
-        use PartitionRequest::{Epoch, Fetch, Offset, Producers};
-        self.is_over(turn) && matches!(what, Fetch(_) | Offset(_) | Epoch(..) | Producers)
-    }
-
-    /// The answer to a request about the groups of this partition, while it is.
-    pub fn refuse(turn: &mut Turn, (to, token): CallOf, id: PartitionId) {
-        let answer = Answer::Groups(id.index, Err(ErrorCode::NotCoordinator));
-        turn.tell(to, NeighbourMessage::Answer { token, answer });
-    }
+/// The answer to a request about the groups of this partition, while there is none.
+pub fn refuse(turn: &mut Turn, (to, token): CallOf, id: PartitionId, request: &Request) {
+    let code = match request {
+        // To this one the other code says that another broker lists them.
+        Request::ListGroups(_) => ErrorCode::CoordinatorNotAvailable,
+        _ => ErrorCode::NotCoordinator,
+    };
+    let answer = Answer::Groups(id.index, Err(code));
+    turn.tell(to, NeighbourMessage::Answer { token, answer });
 }

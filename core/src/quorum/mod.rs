@@ -15,10 +15,9 @@ mod election;
 #[cfg(test)]
 mod exploration;
 mod forwarding;
-mod lease;
+pub(crate) mod lease;
 mod member;
 mod view;
 mod voters;
 
-pub(crate) use lease::ShardLease;
 pub(crate) use member::Member;

@@ -7,7 +7,7 @@ use crate::contract::{Answer, Ask, Effects, NeighbourMessage, PartitionRequest};
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
 use crate::metadata::Command;
-use crate::quorum::ShardLease;
+use crate::quorum::lease;
 use crate::storage::Storage;
 use crate::time::Now;
 use crate::work::WorkResult;
@@ -37,7 +37,7 @@ impl Shard {
                 Some(member) => member.forward(turn, call, &request),
                 None => self.stall_or_go(now, Stalled::Admin(call, *request), out),
             },
-            Ask::Groups(id, _) if self.lease.is_over(turn) => ShardLease::refuse(turn, call, id),
+            Ask::Groups(id, it) if !turn.has_lease() => lease::refuse(turn, call, id, &it),
             Ask::Groups(id, request) => {
                 self.groups
                     .ask(id, crate::group::Command::Client(request), call)
@@ -77,7 +77,7 @@ impl Shard {
             return self.asks.unknown(turn, at, id, &what);
         };
         if (replica.leader_epoch() < 0 && what.needs_leader(turn.config.node))
-            || self.lease.forbids(turn, &what)
+            || lease::forbids(turn, &what)
         {
             let part = what.failed(id.index as i32, ErrorCode::NotLeaderOrFollower, None);
             return self.asks.done(turn, at, part);
@@ -101,10 +101,7 @@ impl Shard {
             }
             PartitionRequest::Fetch(fetch) => self.asks.fetch(turn, at, fetch, replica),
             PartitionRequest::Offset(query) => self.asks.find_offset(turn, at, replica, query),
-            PartitionRequest::Standing => {
-                self.asks
-                    .standing(turn, at, replica, self.storage.is_unfit(id))
-            }
+            PartitionRequest::Standing => self.asks.standing(turn, at, replica, &self.storage),
             PartitionRequest::Size => self.asks.size(turn, at, replica.log()),
             PartitionRequest::Producers => self.asks.producers(turn, at, replica.log()),
             PartitionRequest::Epoch(current, asked) => {

@@ -8,6 +8,7 @@ use crate::disk::DiskResult;
 use crate::ids::{OpId, ShardId};
 
 use crate::metadata::{Record, METADATA, OFFSETS_TOPIC};
+use crate::quorum::lease;
 use crate::storage::Released;
 use crate::time::Now;
 
@@ -178,8 +179,8 @@ impl Shard {
                 records,
             } => self.published(now, (first, offset), &records, out),
             NeighbourMessage::Lease(until) => {
-                self.lease.renew(turn, until, self.storage.writing());
-                self.storage.informed_until(until)
+                lease::attest(turn, self.storage.writing());
+                self.lease = until;
             }
             NeighbourMessage::Attested(block) => self
                 .member

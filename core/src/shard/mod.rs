@@ -30,11 +30,11 @@ use crate::group::GroupCoordinator;
 use crate::ids::Uuid;
 use crate::ledger::{Following, Ledgers};
 use crate::metadata::{Controller, Image, Publisher};
-use crate::quorum::{Member, ShardLease};
+use crate::quorum::Member;
 use crate::replication::Replication;
 use crate::seed::{Key, Seed};
 use crate::storage::Storage;
-use crate::time::Now;
+use crate::time::{Instant, Now};
 
 /// One shard of a broker: a pure function of (config, seed, inputs).
 #[derive(Clone, Debug)]
@@ -53,7 +53,7 @@ pub struct Shard {
     /// The id of `__consumer_offsets`, if there is that topic.
     offsets_topic: Option<Uuid>,
     replication: Replication,
-    lease: ShardLease,
+    lease: Instant,
     /// The rest is at work on the quorum's shard alone.
     startup: Startup,
     controller: Ledgers<Controller, CallOf>,
@@ -71,6 +71,7 @@ macro_rules! turn {
             now: $now,
             config: &$shard.config,
             image: $shard.image.as_ref().unwrap_or(&$crate::turn::NO_IMAGE),
+            lease: $shard.lease,
             out: &mut *$out,
             mailbox: &mut $shard.mailbox,
             next_op: &mut $shard.next_op,
@@ -98,7 +99,7 @@ impl Shard {
             startup: Startup::default(),
             stopping: Stopping::default(),
             replication: Replication::default(),
-            lease: ShardLease::default(),
+            lease: Instant(0),
             member: None,
             committed: Following::new(),
             seed,

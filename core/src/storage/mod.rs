@@ -178,8 +178,6 @@ pub struct Storage {
     /// The wall time of retention's last round, and the partitions that are left of it.
     retained_ms: i64,
     to_retain: Vec<PartitionId>,
-    /// See [`Storage::informed_until`].
-    informed_until: Instant,
     cleaner: Cleaner,
     scrubber: Scrubber,
     unlinking: Unlinking,
@@ -229,7 +227,6 @@ impl Storage {
             retention_at: now.mono.plus_millis(RETENTION_EVERY_MS),
             retained_ms: i64::MIN,
             to_retain: Vec::new(),
-            informed_until: Instant(0),
             cleaner: Cleaner::default(),
             scrubber: Scrubber::new(config, now.mono),
             unlinking: Unlinking::default(),
@@ -509,7 +506,6 @@ impl Storage {
             jobs: _,
             no_jobs_until: _,
             failing: _,
-            informed_until: _,
             last_tried: _,
             segments_grow: _,
             forgot_producers: _,

@@ -349,6 +349,7 @@ mod tests {
     fn blocks_of_a_partition_whose_drop_is_replayed_stay_until_its_tombstone_is_synced() {
         let (config, mono) = (Config::of_tests(), Instant(1));
         let turn = Turn {
+            lease: Default::default(),
             now: Now { mono, wall_ms: 1 },
             config: &config,
             image: &crate::turn::NO_IMAGE,

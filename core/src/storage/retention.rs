@@ -4,7 +4,6 @@
 use super::{Storage, RETENTION_EVERY_MS};
 use crate::ids::PartitionId;
 use crate::log::Ages;
-use crate::time::Instant;
 use crate::turn::Turn;
 
 /// Producers unseen for this long are forgotten (`producer.id.expiration.ms`, Kafka's default).
@@ -28,18 +27,11 @@ impl Storage {
         next.into_iter().for_each(|id| self.retain(turn, id));
     }
 
-    /// Until then the controller hears this broker, which so knows the topics' configs.
-    pub fn informed_until(&mut self, until: Instant) {
-        self.informed_until = until;
-    }
-
     /// A log start goes to all replicas once its broker leads. So one with old configs or a wrong clock must not move its own:
     /// it takes its leader's.
     fn may_delete(&self, turn: &Turn, id: PartitionId) -> bool {
         let leads = self.replica(id).is_some_and(|it| it.leader_epoch() >= 0);
-        turn.config.is_alone()
-            || (leads && turn.now.mono < self.informed_until)
-            || turn.has_bug(724)
+        turn.config.is_alone() || (leads && turn.has_lease()) || turn.has_bug(724)
     }
 
     fn find_due(&mut self, turn: &Turn) {

@@ -57,6 +57,20 @@ fn request(verb: &str, nodes: &[NodeId], now_us: u64) -> Request {
                 ..Default::default()
             })
         }
+        "find-coordinator" => Request::FindCoordinator(FindCoordinatorRequest {
+            keys: vec!["g".into()],
+            ..Default::default()
+        }),
+        "join" => Request::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest {
+            group_id: "g".into(),
+            member_id: "m".into(),
+            rebalance_timeout_ms: 300_000,
+            topic_names: Some(vec![TOPIC.into()]),
+            owned: Some(Vec::new()),
+            names_itself: true,
+            ..Default::default()
+        }),
+        "list-groups" => Request::ListGroups(Default::default()),
         _ => of_operator(verb, nodes),
     }
 }
@@ -132,6 +146,10 @@ fn answer(response: &Response) -> String {
         Response::AlterPartitionReassignments(it) => it.topics[0].partitions[0].error,
         Response::ElectLeaders(it) => it.topics[0].partitions[0].error,
         Response::IncrementalAlterConfigs(it) => it.results[0].error,
+        Response::FindCoordinator(it) => it.coordinators[0].error,
+        Response::ConsumerGroupHeartbeat(it) => it.error,
+        Response::ListGroups(it) if it.groups.is_empty() => it.error,
+        Response::ListGroups(it) => return format!("the group is {}", it.groups[0].state),
         Response::AddRaftVoter(it) => it.error,
         Response::RemoveRaftVoter(it) => it.error,
         other => panic!("nobody asked for {other:?}"),

@@ -29,6 +29,7 @@ pub struct Lanes {
 impl Lanes {
     pub fn turn(&mut self) -> Turn<'_> {
         Turn {
+            lease: Default::default(),
             now: self.now,
             config: &self.config,
             image: &self.image,

@@ -11,7 +11,7 @@ const PLAIN: [(&str, &str); 5] = [
 ];
 
 /// What a shard holds beside its rooms.
-const NO_ROOMS: [&str; 4] = ["Config", "u64", "VecDeque", "Option"];
+const NO_ROOMS: [&str; 5] = ["Config", "u64", "Instant", "VecDeque", "Option"];
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| !c.is_alphanumeric() && c != '_')
