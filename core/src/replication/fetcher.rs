@@ -22,6 +22,9 @@ const QUIET_MS: u64 = 1_000;
 pub const SILENCE_MS: u64 = 5_000;
 /// What has failed is tried again after so long, ms.
 const RETRY_MS: u64 = 250;
+/// Batches wait so long for room in the journal, ms, and are then asked for again: an answer behind them may cut off the tail that
+/// keeps it from being freed.
+const ROOM_MS: u64 = 1_000;
 
 /// A partition that is followed.
 #[derive(Clone, Debug, Default)]
@@ -54,6 +57,7 @@ struct Session {
     to_tell: BTreeSet<PartitionId>,
     /// What has come and is not taken yet: the batches of one answer at most.
     answers: VecDeque<Continuing>,
+    answered_at: Instant,
     watermarks: Vec<LeaderWatermark>,
     /// The first answer has found no room in this turn.
     lacks_room: bool,
@@ -151,7 +155,9 @@ impl Fetcher {
         }
         (session.expected, session.heard_at) =
             (session.expected.max(pulled.sequence + 1), turn.now.mono);
-        session.has_asked &= pulled.continuations.is_empty();
+        if !pulled.continuations.is_empty() {
+            (session.has_asked, session.answered_at) = (false, turn.now.mono);
+        }
         self.throttle
             .charge(turn, turn.config.node, &pulled.continuations);
         for it in &pulled.continuations {
@@ -230,7 +236,9 @@ impl Fetcher {
             (_, None) => {}
             (None, _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (None, Some(session)) => drop(session.to_ask.insert(id)),
-            (Some(Stop::NoRoom), Some(session)) => {
+            (Some(Stop::NoRoom), Some(session))
+                if turn.now.mono < session.answered_at.plus_millis(ROOM_MS) =>
+            {
                 session.lacks_room = true;
                 session.answers.push_front(rest);
             }

@@ -77,7 +77,12 @@ impl Storage {
     ) -> Result<(), ErrorCode> {
         /// More than the frames have.
         const BYTES: usize = 512;
-        if !self.has_room_for(BYTES, false) || !self.journal.is_sure_to_write(BYTES) {
+        // As any truncation it may take of the reserve: what it cuts off may be what fills the ring.
+        let cuts = self
+            .replicas
+            .log(&id)
+            .is_some_and(|it| it.committed_end() < it.end());
+        if !(cuts || self.has_room_for(BYTES, false)) || !self.journal.is_sure_to_write(BYTES) {
             return Err(ErrorCode::KafkaStorageError);
         }
         let replica = self.replicas.get_mut(&id).filter(|it| it.is_follower());
