@@ -375,6 +375,8 @@ impl Election {
             .peers
             .values()
             .map(|it| &it.status.voters)
+            // Founders come from the config at each start: another node's would never be durable here.
+            .filter(|it| it.epoch > 0)
             .max_by_key(|it| age(it));
         let is_deaf = turn.has_bug(631) && self.leader().is_none();
         if let Some(newest) = newest.filter(|it| age(it) > age(&self.vote.voters) && !is_deaf) {

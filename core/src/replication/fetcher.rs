@@ -242,6 +242,7 @@ impl Fetcher {
                 session.lacks_room = true;
                 session.answers.push_front(rest);
             }
+            (Some(Stop::NoRoom), _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (Some(stop), _) => {
                 self.retries
                     .set(turn.now.mono.plus_millis(RETRY_MS), Retry::Position(id));

@@ -53,6 +53,11 @@ impl Row {
         (is_led && !may_shrink).then_some(log)
     }
 
+    /// Its answer cuts off a tail, which may keep the follower's journal full: it waits for no other, and for no throttle.
+    fn is_to_be_cut(&self) -> bool {
+        !self.has_matched && self.position.last_epoch >= 0
+    }
+
     /// What of this log is durable at the follower.
     fn verified(&self) -> Option<Progress> {
         let end = self.progress.end.min(self.position.end);
@@ -271,7 +276,10 @@ impl Server {
             row.has_matched = row.has_matched || is_match(&judge(log, row.position, false));
             if row.is_open && !row.is_queued && (!row.has_matched || row.position.end < log.end()) {
                 row.is_queued = true;
-                session.ready.push_back(id);
+                match row.is_to_be_cut() {
+                    true => session.ready.push_front(id),
+                    false => session.ready.push_back(id),
+                }
             }
             let Some(progress) = row
                 .verified()
@@ -329,7 +337,9 @@ impl Server {
                 let Some(id) = cold.or_else(|| session.ready.pop_front()) else {
                     break;
                 };
-                if self.throttle.holds(turn, id, follower.node) {
+                if !session.rows.get(&id).is_some_and(Row::is_to_be_cut)
+                    && self.throttle.holds(turn, id, follower.node)
+                {
                     session.rows.entry(id).and_modify(|it| it.is_queued = false);
                     continue;
                 }

@@ -28,10 +28,17 @@ impl Storage {
     }
 
     /// A log start goes to all replicas once its broker leads. So one with old configs or a wrong clock must not move its own:
-    /// it takes its leader's.
+    /// it takes its leader's. An only replica with a full disk has no other way out.
     fn may_delete(&self, turn: &Turn, id: PartitionId) -> bool {
         let leads = self.replica(id).is_some_and(|it| it.leader_epoch() >= 0);
-        turn.config.is_alone() || (leads && turn.has_lease()) || turn.has_bug(724)
+        let is_only = turn
+            .image
+            .partition(id)
+            .is_some_and(|it| it.replicas.len() == 1);
+        let decides =
+            (leads && turn.has_lease()) || (is_only && self.disk_full) || turn.has_bug(724);
+        // The journal's last pages are for truncations.
+        turn.config.is_alone() || (decides && self.admin_room(true).is_some())
     }
 
     fn find_due(&mut self, turn: &Turn) {

@@ -34,7 +34,9 @@ impl Storage {
 
     fn watch_space(&mut self, turn: &Turn) {
         let (now, before) = (turn.now.mono, self.scrubber.full_until);
-        self.scrubber.full_until = match self.disk_full && !turn.has_bug(687) {
+        // A tail that can be neither written behind nor carried stops all of its shard.
+        let is_blocked = !self.failing.is_empty() && !self.has_room_for(0, false);
+        self.scrubber.full_until = match (self.disk_full || is_blocked) && !turn.has_bug(687) {
             true => Some(now.plus_millis(FULL_FOR_MS)),
             false => before.filter(|until| now < *until),
         };

@@ -127,6 +127,7 @@ impl World<'_> {
                     && log_of(&self.nodes[node], id).is_some_and(|it| file.starts_with(it.dir()));
                 if fails {
                     self.damage.blocked_life = Some(self.nodes[node].life);
+                    self.nodes[node].blocked_us = self.now_us;
                 }
                 fails
             }

@@ -75,6 +75,8 @@ pub struct Node {
     pub slow_until: u64,
     pub stalled_until: u64,
     pub full_until: u64,
+    /// When a siege has last kept it from writing a segment.
+    pub blocked_us: u64,
 }
 
 impl Node {

@@ -208,7 +208,12 @@ impl World<'_> {
                 continue;
             };
             let pauses = node.threads.iter().map(|it| it.paused_until);
-            let troubles = pauses.chain([node.slow_until, node.stalled_until, node.full_until]);
+            let troubles = pauses.chain([
+                node.slow_until,
+                node.stalled_until,
+                node.full_until,
+                node.blocked_us,
+            ]);
             let due_us = troubles.fold(asked_us, u64::max) + STOP_WITHIN_US;
             require!(
                 self.now_us < due_us,
