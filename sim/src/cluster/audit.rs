@@ -10,7 +10,7 @@ use super::findings::{require, Verdict};
 use super::history::records_of;
 use super::world::World;
 use super::wounds::log_of;
-use crate::disk::SimDisk;
+use crate::disk::{is_compacted, SimDisk};
 use crate::world::files::unknown_file;
 
 impl World<'_> {
@@ -24,6 +24,17 @@ impl World<'_> {
             }
         }
         Ok(())
+    }
+
+    /// What a compaction had made of records that a start has only in its journal cannot be told from what an older journal has
+    /// never heard of, and is rightly set aside. A lone broker's judge has the same rule.
+    pub fn note_rename(&mut self, node: usize, from: &str, to: &str) {
+        let (dir, file) = from.rsplit_once('/').unwrap_or_default();
+        let base = file.split('.').next().and_then(|it| it.parse::<i64>().ok());
+        let mut logs = self.nodes[node].replicas().map(|it| it.log());
+        if is_compacted(from) && logs.any(|it| it.dir() == dir && base >= Some(it.tail_start())) {
+            self.damage.of_unlisted.insert((node, to.into()));
+        }
     }
 
     /// No file and no connection is left that nobody needs.

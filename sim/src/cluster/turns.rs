@@ -173,6 +173,9 @@ impl World<'_> {
     pub fn disk_op(&mut self, place: Place, DiskOp { op, request }: DiskOp) {
         let node = &mut self.nodes[place.node];
         node.disk.room.take_if(|_| node.full_until <= self.now_us);
+        if let DiskRequest::Rename { from, to } = &request {
+            self.note_rename(place.node, from, to);
+        }
         let fails = self.besiege(place.node, &request);
         let node = &mut self.nodes[place.node];
         let result = if fails {

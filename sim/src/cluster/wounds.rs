@@ -176,6 +176,8 @@ pub struct Damage {
     /// By node: folders that have had a wound, and those of which it has said that it cannot repair them.
     pub dirs: BTreeSet<(usize, String)>,
     pub refused: BTreeSet<(usize, String)>,
+    /// Files that a compaction has made of records which a start had only in its journal, by the names that it gave them.
+    pub of_unlisted: BTreeSet<(usize, String)>,
     /// Files that have had a wound.
     pub files: BTreeSet<(usize, String)>,
     /// Nodes of which a read may have brought wrong bytes, or none.
@@ -197,6 +199,7 @@ impl Damage {
 
     /// Beside damage a start keeps what a crash has left: it may be the better copy.
     pub fn may_be_aside(&self, node: usize, path: &str) -> bool {
-        path.contains(SET_ASIDE) && self.explains(node, path)
+        (path.contains(SET_ASIDE) && self.explains(node, path))
+            || self.of_unlisted.contains(&(node, path.into()))
     }
 }
