@@ -46,7 +46,7 @@ pub struct Held {
 }
 
 impl Held {
-    fn epoch_before(&self, end: i64) -> Option<i32> {
+    pub fn epoch_before(&self, end: i64) -> Option<i32> {
         self.epochs.iter().rfind(|it| it.1 < end).map(|it| it.0)
     }
 }

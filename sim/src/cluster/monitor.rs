@@ -127,11 +127,36 @@ impl Monitor {
         let committed = self.commits.get(&id).map_or(0, |it| it.end);
         let is_deleted = self.newest().partition(id).is_none();
         require!(
-            end <= committed || is_deleted,
+            end <= committed || is_deleted || self.has_left_behind(id, end),
             "early-ack",
             "{id:?}: {end}, and {committed} is committed"
         );
         Ok(())
+    }
+
+    /// A leader may commit in the very turn in which it is reassigned away, where nobody sees its watermark. Then all that stay in
+    /// sync have its batches durably up to this end.
+    fn has_left_behind(&self, id: PartitionId, end: i64) -> bool {
+        let (Some(commits), Some(state)) = (self.commits.get(&id), self.newest().partition(id))
+        else {
+            return false;
+        };
+        let mut gone = commits
+            .wiped
+            .iter()
+            .filter(|it| !state.replicas.contains(&NodeId(it.0 as i32)));
+        gone.any(|(_, leader)| {
+            let holds = |it: &Held| {
+                it.marks.durable >= end && it.epoch_before(end) == leader.epoch_before(end)
+            };
+            leader.marks.leads.is_some()
+                && leader.marks.end >= end
+                && !state.isr.is_empty()
+                && state
+                    .isr
+                    .iter()
+                    .all(|it| commits.held.get(&(it.0 as usize)).is_some_and(holds))
+        })
     }
 
     pub fn overhear(&mut self, datagram: &Datagram, findings: &mut Findings) -> Verdict {
