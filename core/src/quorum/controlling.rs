@@ -1,5 +1,8 @@
 //! What waits for this node while it is the controller, and in which order it is decided: sessions of brokers, the
 //! leaders that follow from those, leaders' proposals, and last what clients ask.
+//!
+//! A controller may have been deposed without knowing it. An answer that has appended nothing, as a refusal, therefore waits
+//! until a later record is committed or most voters have answered a later heartbeat (Ongaro's dissertation, 6.4).
 
 use std::collections::BTreeMap;
 
@@ -14,12 +17,24 @@ use crate::contract::peer::{Address, AlterIsr, Forwarded, IsrChange};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
 use crate::metadata::{brokers, Command, Image, Record, Space};
+use crate::time::Instant;
 use crate::turn::Turn;
+
+/// A request that was decided by metadata which is not known to have been the newest.
+#[derive(Clone, Debug)]
+struct Unconfirmed {
+    at: Instant,
+    /// The end of the log before it.
+    end: i64,
+    /// With the offset that it rests on.
+    answer: Option<(i64, Response)>,
+}
 
 /// All of it ends with the leadership.
 #[derive(Clone, Debug, Default)]
 pub struct Controlling {
     incoming: Incoming,
+    unconfirmed: BTreeMap<u64, Unconfirmed>,
     /// What leaders have proposed.
     isr_changes: BTreeMap<PartitionId, (NodeId, IsrChange)>,
     /// No broker was fenced or has come back since all partitions were looked at.
@@ -65,6 +80,7 @@ impl Controlling {
 
     pub fn resign(&mut self) {
         self.incoming.clear();
+        self.unconfirmed.clear();
         self.isr_changes.clear();
         self.change = None;
     }
@@ -74,10 +90,45 @@ impl Controlling {
         &mut self,
         turn: &mut Turn,
         me: Address,
-        request: (u64, i64),
-        response: &Response,
+        (number, offset): (u64, i64),
+        response: Response,
     ) {
-        self.incoming.answer(turn, me, request, response);
+        match self
+            .unconfirmed
+            .get_mut(&number)
+            .filter(|it| offset <= it.end)
+        {
+            Some(it) => it.answer = Some((offset, response)),
+            None => self.incoming.answer(turn, me, (number, offset), &response),
+        }
+    }
+
+    /// Send the answers of which it is now known that this node still led when it decided them.
+    pub fn confirm(&mut self, turn: &mut Turn, election: &Election, committed: i64) {
+        let Some(me) = election
+            .leader()
+            .filter(|it| it.node == turn.config.node && !self.unconfirmed.is_empty())
+        else {
+            return;
+        };
+        let answered_at = election.answered_at(turn);
+        let is_confirmed = |it: &Unconfirmed| it.end < committed || Some(it.at) <= answered_at;
+        while let Some(first) = self
+            .unconfirmed
+            .first_entry()
+            .filter(|it| is_confirmed(it.get()))
+        {
+            if let (
+                number,
+                Unconfirmed {
+                    answer: Some((offset, response)),
+                    ..
+                },
+            ) = first.remove_entry()
+            {
+                self.incoming.answer(turn, me, (number, offset), &response);
+            }
+        }
     }
 
     /// Go on with the change of voters, if there is one. Its answer does not wait for the log, of which a leader that
@@ -111,6 +162,10 @@ impl Controlling {
         }
         loop {
             let (number, request) = self.incoming.next_request()?;
+            // DescribeQuorum names its epoch, and is needed most when voters do not answer. An only voter has no successor.
+            let must_be_newest = !matches!(request, Request::DescribeQuorum(_))
+                && view.voters() != [view.turn.config.node]
+                && !view.turn.has_bug(729);
             let refusal =
                 |code, why: &str| Command::Answer(Vec::new(), request.outcome(code, why).into());
             let command = match voters::wanted(view, &request) {
@@ -141,6 +196,17 @@ impl Controlling {
                     }
                 }
             };
+            if must_be_newest {
+                let (at, end) = (view.turn.now.mono, view.image.offset());
+                self.unconfirmed.insert(
+                    number,
+                    Unconfirmed {
+                        at,
+                        end,
+                        answer: None,
+                    },
+                );
+            }
             return Some((Some((view.turn.config.shard, number)), command));
         }
     }

@@ -344,6 +344,8 @@ impl Member {
             self.controlling
                 .change_voters(turn, &mut self.election, &self.durable, self.committed);
             self.election.advance(turn, log, &self.durable);
+            self.controlling
+                .confirm(turn, &self.election, self.committed);
             let grants = self.renew_lease(turn, replica);
             let wants_fence = self.stage != Stage::Serving
                 || self.lease.is_stalled()
@@ -579,13 +581,7 @@ impl Member {
     }
 
     /// The controller here answers what [`Member::next_command`] has asked; the log is committed up to `offset`.
-    pub fn reply(
-        &mut self,
-        turn: &mut Turn,
-        (_, number): CallOf,
-        offset: i64,
-        response: &Response,
-    ) {
+    pub fn reply(&mut self, turn: &mut Turn, (_, number): CallOf, offset: i64, response: Response) {
         self.controlling
             .reply(turn, self.standing.me, (number, offset), response);
     }

@@ -160,7 +160,7 @@ impl Fetcher {
         }
         self.throttle
             .charge(turn, turn.config.node, &pulled.continuations);
-        for it in &pulled.continuations {
+        for it in pulled.continuations.iter().filter(|it| it.restart_at >= 0) {
             let LogPosition {
                 id, leader_epoch, ..
             } = it.position;

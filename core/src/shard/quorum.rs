@@ -102,7 +102,7 @@ impl Shard {
             Event::Reply(call, response) => {
                 match (&mut self.member, self.storage.replica(METADATA)) {
                     (Some(member), Some(it)) => {
-                        member.reply(turn, call, it.high_watermark(), &response)
+                        member.reply(turn, call, it.high_watermark(), response)
                     }
                     _ => self.publisher.answer(turn, call, response),
                 }
