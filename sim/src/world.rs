@@ -27,7 +27,7 @@ mod links;
 mod monitor;
 mod node;
 mod overdue;
-mod paths;
+pub(crate) mod paths;
 mod prompt;
 pub(crate) mod queue;
 mod rest;

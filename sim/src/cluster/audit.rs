@@ -12,6 +12,7 @@ use super::world::World;
 use super::wounds::log_of;
 use crate::disk::{is_compacted, SimDisk};
 use crate::world::files::unknown_file;
+use crate::world::paths::{base_of, dir_of};
 
 impl World<'_> {
     pub fn audit(&self) -> Verdict {
@@ -29,8 +30,7 @@ impl World<'_> {
     /// What a compaction had made of records that a start has only in its journal cannot be told from what an older journal has
     /// never heard of, and is rightly set aside. A lone broker's judge has the same rule.
     pub fn note_rename(&mut self, node: usize, from: &str, to: &str) {
-        let (dir, file) = from.rsplit_once('/').unwrap_or_default();
-        let base = file.split('.').next().and_then(|it| it.parse::<i64>().ok());
+        let (dir, base) = (dir_of(from), base_of(from));
         let mut logs = self.nodes[node].replicas().map(|it| it.log());
         if is_compacted(from) && logs.any(|it| it.dir() == dir && base >= Some(it.tail_start())) {
             self.damage.of_unlisted.insert((node, to.into()));

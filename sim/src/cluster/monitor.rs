@@ -1,12 +1,14 @@
 //! The white box: it looks into a shard after each of its turns, and overhears every datagram.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use seedlog_core::api::{table::ApiRequest, DescribeQuorumRequest};
 use seedlog_core::contract::peer::{Address, Datagram, IsrChange, PeerMessage, Pulled, Status};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
-use seedlog_core::metadata::{shard_of, Image, PartitionState, Topic, METADATA};
+use seedlog_core::metadata::{decode_records, shard_of, Image, PartitionState, Topic, METADATA};
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
+use seedlog_net::records;
 
 use super::commits::{Commits, Held, Marks};
 use super::findings::{require, Findings, Verdict};
@@ -17,6 +19,8 @@ use super::voters::Voters;
 static NO_IMAGE: Image = Image::NONE;
 /// A follower is answered with nothing so often in a second at most, where its pause allows for four.
 const VAIN_MAX: u32 = 20;
+/// Its answer names the epoch that it is of.
+const DESCRIBE_QUORUM: i16 = DescribeQuorumRequest::API.key;
 
 /// What all brokers together have shown so far.
 #[derive(Clone, Debug, Default)]
@@ -39,6 +43,8 @@ pub struct Monitor {
     pub unadmitted: u8,
     /// The last replica that was proposed for each ISR.
     joining: BTreeMap<PartitionId, IsrChange>,
+    /// Requests that went to a controller whose successor had committed, by sender and token.
+    too_late: BTreeSet<(Address, u64)>,
     /// Answers with nothing in them, by second, follower, session, partition and epoch.
     vain: BTreeMap<(u64, Address, u64, PartitionId, i32), u32>,
 }
@@ -173,7 +179,20 @@ impl Monitor {
                     }
                 }
             }
-            PeerMessage::Request(_) => self.cues.push(Cue::Forwards),
+            PeerMessage::Request(it) => {
+                self.cues.push(Cue::Forwards);
+                if self.commits[&METADATA].last_epoch > Some(it.epoch) && it.key != DESCRIBE_QUORUM
+                {
+                    self.too_late.insert((datagram.from, it.token));
+                }
+            }
+            PeerMessage::Response(it) => {
+                require!(
+                    it.key < 0 || !self.too_late.contains(&(datagram.to, it.token)),
+                    "deposed-answers",
+                    "{datagram:?}"
+                );
+            }
             PeerMessage::Pulled(pulled) => return self.hear_answers(datagram, pulled, findings),
             _ => {}
         }
@@ -258,7 +277,7 @@ impl Monitor {
             "image",
             "{place:?} goes back from {before}"
         );
-        let mut verdict = Ok(());
+        let (newest, mut verdict) = (self.newest().offset(), Ok(()));
         if before < image.offset() {
             verdict = self.look_at_image(image, findings);
             self.forget_removed(place, shard, image);
@@ -303,7 +322,7 @@ impl Monitor {
                 "image",
                 "{place:?} is beyond the commit at {committed}"
             );
-            verdict = verdict.and(
+            verdict = verdict.and(self.judge_moves(newest)).and(
                 self.partitions()
                     .try_for_each(|(id, _)| self.is_complete(id)),
             );
@@ -327,9 +346,38 @@ impl Monitor {
         }
     }
 
+    /// Images are seen only at the ends of turns, and min ISR may have been another between two. So where a replica has gone since
+    /// this offset, the decisions are judged one by one.
+    fn judge_moves(&self, from: i64) -> Verdict {
+        let (old, new) = (self.images.get(&from).unwrap_or(&NO_IMAGE), self.newest());
+        let has_shrunk = |(id, was): (PartitionId, &PartitionState)| {
+            new.partition(id)
+                .is_some_and(|now| was.replicas.iter().any(|it| !now.replicas.contains(it)))
+        };
+        if from == new.offset() || !partitions_of(old).any(has_shrunk) {
+            return Ok(());
+        }
+        let mut image = old.clone();
+        for (_, (head, body)) in self.commits[&METADATA].batches.range(from..new.offset()) {
+            let values = records::read(head, body.clone())
+                .unwrap_or_default()
+                .into_iter();
+            let decided =
+                Vec::from_iter(values.filter_map(|it| decode_records(it.value?)).flatten());
+            let before = image.clone();
+            image.apply(&decided, head.next_offset());
+            Self::keeps_copies(&before, &image)?;
+        }
+        require!(
+            image.topics() == new.topics(),
+            "image",
+            "{new:?}, and its records say {image:?}"
+        );
+        Ok(())
+    }
+
     /// No reassignment, and no cancel, takes a copy of what is committed unless enough stay in sync.
-    fn keeps_copies(&self, image: &Image) -> Verdict {
-        let old = self.newest();
+    fn keeps_copies(old: &Image, image: &Image) -> Verdict {
         for (id, state) in partitions_of(image) {
             let before = old
                 .partition(id)
@@ -351,11 +399,10 @@ impl Monitor {
     }
 
     fn look_at_image(&mut self, image: &Image, findings: &mut Findings) -> Verdict {
-        let (offset, mut verdict) = (image.offset(), Ok(()));
+        let offset = image.offset();
         if offset > self.newest().offset() {
             self.changed_us = findings.now_us;
             self.tell_changes(image, findings);
-            verdict = self.keeps_copies(image);
             for (node, broker) in image.brokers() {
                 let process = image.members().get(node).map(|it| &it.incarnation);
                 if broker.directory == self.directories[node.0 as usize]
@@ -371,7 +418,7 @@ impl Monitor {
             "image",
             "two at one offset: {known:?} and {image:?}"
         );
-        verdict
+        Ok(())
     }
 
     fn tell_changes(&self, image: &Image, findings: &mut Findings) {

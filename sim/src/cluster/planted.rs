@@ -89,6 +89,7 @@ const PLANTED: &[u16] = &[
     721, // what a leader cannot read is asked for again at once
     722, // a repair takes a former leader's tail
     725, // a leader whose folder cannot be written leads on
+    729, // a deposed controller refuses requests by its old metadata
 ];
 
 /// Without the white box, which else speaks first.

@@ -94,7 +94,51 @@ impl Plan {
         plan
     }
 
+    /// Some bugs show only in a cluster of one shape, and if nothing else moves its leaders. One seed in 50 has each of these.
+    fn take_rare_shape(&mut self, draw: &mut Choices) {
+        let steps = match self.seed % 50 {
+            // A leader cannot write its folder, and its journal is too large to fill.
+            13 => {
+                (self.journal_kib, self.pace_ms, self.chaos_ms, self.mover) =
+                    (8_192, 200, 12_000, 0);
+                vec![(1_500, Kind::StuckFolder, Target::Leader, 0)]
+            }
+            // A full leader has nobody to give way to, until it cannot store the metadata any more.
+            23 => {
+                (self.brokers, self.observers, self.controllers) = (5, 3, 2);
+                (
+                    self.journal_kib,
+                    self.pace_ms,
+                    self.chaos_ms,
+                    self.ballast_bytes,
+                ) = (8_192, 100, 19_000, 2_000);
+                let full = |node| (500, Kind::FullDisk, Target::Node(node), 14_000);
+                vec![
+                    full(1),
+                    full(2),
+                    (1_500, Kind::StuckFull, Target::Node(0), 0),
+                ]
+            }
+            // A new controller finds two brokers gone (KAFKA-13173).
+            43 => {
+                (self.brokers, self.observers, self.controllers) = (5, 0, 0);
+                (self.dead, self.frozen, self.sustained, self.chaos_ms) = (2, 0, 0, 6_000);
+                vec![(5_950, Kind::Crash, Target::Controller, 50)]
+            }
+            _ => return,
+        };
+        let fault = |(at_ms, kind, target, for_ms)| Fault {
+            at_ms,
+            kind,
+            target,
+            for_ms,
+            value: draw.below(10_000),
+        };
+        (self.operator, self.faults) = (0, steps.into_iter().map(fault).collect());
+    }
+
     fn vary(&mut self, draw: &mut Choices) {
+        self.take_rare_shape(draw);
         // Those two move leaders all the time, and writes fail for that.
         self.sustained &= u64::from(self.operator + self.mover == 0);
         if self.seed % 25 == 7 {

@@ -2,6 +2,11 @@
 
 use super::plan::Plan;
 use super::world::{judge, run, Options, World};
+use crate::choices::Choices;
+use crate::shrink::FAULTS_MAX;
+
+/// Variants that are tried of a plan that stays large.
+const VARIANTS: u64 = 1_500;
 
 /// A small plan that breaks the same rule, if this one breaks any. No attempt runs much longer than the original.
 pub fn shrink_failure(mut plan: Plan, options: Options) -> Option<Plan> {
@@ -42,8 +47,30 @@ pub fn shrink(mut plan: Plan, fails: impl Fn(&Plan) -> bool) -> Plan {
         });
         attempt(&mut plan, &|it| it.shards = 1);
         attempt(&mut plan, &|it| it.chaos_ms = it.chaos_ms / 1_500 * 1_000);
+        if plan == before && plan.faults.len() > FAULTS_MAX {
+            plan = (0..VARIANTS)
+                .map(|nth| variant(&before, nth))
+                .find(&fails)
+                .unwrap_or(plan);
+        }
         if plan == before {
             return plan;
         }
     }
+}
+
+/// Where two events have to meet, any fault that is left out moves them apart. Under another seed fewer may do: the last ones, or any.
+fn variant(plan: &Plan, seed: u64) -> Plan {
+    let (mut draw, mut plan) = (
+        Choices::new(seed, "cluster-shrink", 0),
+        Plan {
+            seed,
+            ..plan.clone()
+        },
+    );
+    while plan.faults.len() > FAULTS_MAX {
+        let among = draw.below(plan.faults.len() as u64) * (seed % 2);
+        plan.faults.remove(draw.below(among + 1) as usize);
+    }
+    plan
 }

@@ -7,7 +7,7 @@ use seedlog_core::disk::DiskRequest;
 use seedlog_core::log::SET_ASIDE;
 use seedlog_core::partition::Replica;
 
-use super::paths::{base_of, part_of};
+use super::paths::{base_of, dir_of, part_of};
 use super::view::View;
 use crate::disk::is_compacted;
 use crate::plan::Choices;
@@ -147,9 +147,4 @@ impl View<'_> {
         let found = foreign.find(|(path, bytes)| gone(path, bytes));
         found.map(|(path, _)| format!("{path}: the bytes that nobody lists are gone"))
     }
-}
-
-/// The folder of a file.
-fn dir_of(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(dir, _)| dir)
 }

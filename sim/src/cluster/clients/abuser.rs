@@ -25,21 +25,7 @@ fn corrupt(route: &Route, scene: &mut Scene) -> Request {
     let mut batch = records::build(&[record], None).to_vec();
     let at = batch.len() - 1 - scene.draw.below(100) as usize;
     batch[at] ^= 1;
-    let partitions = vec![PartitionProduce {
-        index: route.id.index as i32,
-        records: Some(batch.into()),
-    }];
-    let topics = vec![TopicProduce {
-        topic: route.by_id(),
-        partitions,
-    }];
-    Request::Produce(ProduceRequest {
-        acks: -1,
-        timeout_ms: TIMEOUT_MS,
-        by_id: true,
-        topics,
-        ..Default::default()
-    })
+    route.produce(batch.into(), TIMEOUT_MS)
 }
 
 fn fetch(route: &Route, current_leader_epoch: i32, fetch_offset: i64) -> Request {
@@ -62,37 +48,6 @@ fn fetch(route: &Route, current_leader_epoch: i32, fetch_offset: i64) -> Request
     })
 }
 
-fn delete(route: &Route, offset: i64) -> Request {
-    let partitions = vec![NewLogStart {
-        index: route.id.index as i32,
-        offset,
-    }];
-    let topics = vec![TopicLogStarts {
-        topic: route.by_name(),
-        partitions,
-    }];
-    Request::DeleteRecords(DeleteRecordsRequest {
-        topics,
-        timeout_ms: TIMEOUT_MS,
-    })
-}
-
-fn reassign(route: &Route, nodes: &[i32]) -> Request {
-    let partitions = vec![PartitionTarget {
-        index: route.id.index as i32,
-        replicas: Some(nodes.iter().copied().map(NodeId).collect()),
-    }];
-    let topics = vec![TopicTargets {
-        name: route.name.clone(),
-        partitions,
-    }];
-    Request::AlterPartitionReassignments(AlterPartitionReassignmentsRequest {
-        timeout_ms: TIMEOUT_MS,
-        topics,
-        ..Default::default()
-    })
-}
-
 impl Script for Abuser {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
         use ErrorCode::*;
@@ -108,16 +63,17 @@ impl Script for Abuser {
             ),
             1 => (fetch(route, i32::MAX, 0), &[UnknownLeaderEpoch][..]),
             2 => (
-                delete(route, offset),
+                route.delete_before(offset),
                 &[OffsetOutOfRange, PolicyViolation][..],
             ),
-            3 => (
-                reassign(
-                    route,
-                    scene.draw.pick(&[&[][..], &[0, 0], &[-1], &stranger]),
-                ),
-                &[InvalidReplicaAssignment][..],
-            ),
+            3 => {
+                let nodes = scene.draw.pick(&[&[][..], &[0, 0], &[-1], &stranger]);
+                let replicas = nodes.iter().copied().map(NodeId).collect();
+                (
+                    route.reassign(Some(replicas), TIMEOUT_MS),
+                    &[InvalidReplicaAssignment][..],
+                )
+            }
             _ => (
                 corrupt(route, scene),
                 &[CorruptMessage, NotEnoughReplicas][..],

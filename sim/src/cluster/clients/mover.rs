@@ -8,7 +8,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::metadata::{PartitionState, ThrottleKeys, OFFSETS_TOPIC};
 
-use super::scene::{unasked, Call, Routes, Scene, Script};
+use super::scene::{unasked, Call, Route, Routes, Scene, Script};
 use crate::cluster::findings::{require, Verdict, Violation};
 use crate::cluster::history::{Phase, KEYED, PLAIN, TRIMMED};
 
@@ -51,15 +51,12 @@ impl Mover {
             .chance(1, if state.target.is_empty() { 20 } else { 2 });
         self.target = Some(target).filter(|_| !cancels);
         *self.open.entry(self.id).or_default() += 1;
-        let partitions = vec![PartitionTarget {
-            index: self.id.index as i32,
-            replicas: self.target.clone(),
-        }];
-        Request::AlterPartitionReassignments(AlterPartitionReassignmentsRequest {
-            timeout_ms: TIMEOUT_MS,
-            topics: vec![TopicTargets { name, partitions }],
-            ..Default::default()
-        })
+        let route = Route {
+            id: self.id,
+            name,
+            ..Route::default()
+        };
+        route.reassign(self.target.clone(), TIMEOUT_MS)
     }
 
     /// What is acknowledged is in the metadata.

@@ -3,9 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use seedlog_core::api::{
-    PartitionProduce, PartitionProduced, ProduceRequest, Request, Response, TopicProduce,
-};
+use seedlog_core::api::{PartitionProduced, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 use seedlog_net::records::{self, Record};
@@ -36,21 +34,7 @@ impl Pipeliner {
             std::slice::from_ref(record),
             self.id.map(|id| (id, 0, *sequence)),
         );
-        let partitions = vec![PartitionProduce {
-            index: self.route.id.index as i32,
-            records: Some(batch),
-        }];
-        let topics = vec![TopicProduce {
-            topic: self.route.by_id(),
-            partitions,
-        }];
-        Request::Produce(ProduceRequest {
-            acks: -1,
-            timeout_ms: 1_500,
-            by_id: true,
-            topics,
-            ..ProduceRequest::default()
-        })
+        self.route.produce(batch, 1_500)
     }
 
     fn fill(&mut self, producer: i64, scene: &mut Scene) {

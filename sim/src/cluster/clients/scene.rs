@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use seedlog_core::api::{FindCoordinatorRequest, Request, Response, TopicRef};
+use bytes::Bytes;
+use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::partition_of;
 use seedlog_core::ids::{NodeId, PartitionId};
@@ -56,6 +57,56 @@ impl Route {
             name: self.name.clone(),
             ..TopicRef::default()
         }
+    }
+
+    pub fn produce(&self, batch: Bytes, timeout_ms: i32) -> Request {
+        let partitions = vec![PartitionProduce {
+            index: self.id.index as i32,
+            records: Some(batch),
+        }];
+        let topics = vec![TopicProduce {
+            topic: self.by_id(),
+            partitions,
+        }];
+        Request::Produce(ProduceRequest {
+            acks: -1,
+            timeout_ms,
+            by_id: true,
+            topics,
+            ..Default::default()
+        })
+    }
+
+    pub fn delete_before(&self, offset: i64) -> Request {
+        let partitions = vec![NewLogStart {
+            index: self.id.index as i32,
+            offset,
+        }];
+        let topics = vec![TopicLogStarts {
+            topic: self.by_name(),
+            partitions,
+        }];
+        Request::DeleteRecords(DeleteRecordsRequest {
+            topics,
+            timeout_ms: 1_000,
+        })
+    }
+
+    /// Without `replicas` it is a cancel.
+    pub fn reassign(&self, replicas: Option<Vec<NodeId>>, timeout_ms: i32) -> Request {
+        let partitions = vec![PartitionTarget {
+            index: self.id.index as i32,
+            replicas,
+        }];
+        let topics = vec![TopicTargets {
+            name: self.name.clone(),
+            partitions,
+        }];
+        Request::AlterPartitionReassignments(AlterPartitionReassignmentsRequest {
+            timeout_ms,
+            topics,
+            ..Default::default()
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! A client that deletes records close behind the producers, so that a follower that is away falls below the log start.
 
-use seedlog_core::api::{DeleteRecordsRequest, NewLogStart, Request, Response, TopicLogStarts};
+use seedlog_core::api::Response;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::PartitionId;
 
@@ -21,21 +21,7 @@ impl Script for Trimmer {
         let offset = (log.end() - scene.draw.pick(&[0, 1, 4, 12])).max(0);
         log.start_asked = log.start_asked.max(offset);
         self.asked = (route.id, offset);
-        let partitions = vec![NewLogStart {
-            index: route.id.index as i32,
-            offset,
-        }];
-        let topics = vec![TopicLogStarts {
-            topic: route.by_name(),
-            partitions,
-        }];
-        Some((
-            route.leader,
-            Request::DeleteRecords(DeleteRecordsRequest {
-                topics,
-                timeout_ms: 1_000,
-            }),
-        ))
+        Some((route.leader, route.delete_before(offset)))
     }
 
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
