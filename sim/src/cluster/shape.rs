@@ -94,7 +94,7 @@ impl Plan {
         plan
     }
 
-    /// Some bugs show only in a cluster of one shape, and if nothing else moves its leaders. One seed in 50 has each of these.
+    /// Some bugs show only in a cluster of one shape, and without other faults. One seed in 50 has each of these.
     fn take_rare_shape(&mut self, draw: &mut Choices) {
         let steps = match self.seed % 50 {
             // A leader cannot write its folder, and its journal is too large to fill.
@@ -118,6 +118,17 @@ impl Plan {
                     full(2),
                     (1_500, Kind::StuckFull, Target::Node(0), 0),
                 ]
+            }
+            // Controllers are replaced before they know it, while clients ask them for what changes nothing.
+            49 => {
+                (self.pace_ms, self.chaos_ms, self.abuser, self.mover) = (100, 9_000, 1, 0);
+                let depose = |at_ms| {
+                    [
+                        (at_ms, Kind::Isolate, Target::Controller, 1_200),
+                        (at_ms, Kind::FalseHint, Target::Same, 0),
+                    ]
+                };
+                [1_000, 3_000, 5_000, 7_000].map(depose).concat()
             }
             // A new controller finds two brokers gone (KAFKA-13173).
             43 => {
