@@ -55,7 +55,7 @@ pub fn alter(options: &Alter) -> Result<(), Failure> {
         grow(client, name, total, true)?;
     }
     if !changes.is_empty() {
-        configure(client, Some(name), changes)?;
+        configure(client, &[Some(name)], &changes)?;
     }
     if let Some(total) = options.partitions {
         grow(client, name, total, false)?;
@@ -63,30 +63,29 @@ pub fn alter(options: &Alter) -> Result<(), Failure> {
     say(&format!("altered {name}"))
 }
 
-/// Change configs of this topic, or of all brokers.
+/// Make the same changes to the configs of these topics; `None` stands for all brokers.
 pub fn configure(
     client: &mut Client,
-    topic: Option<&str>,
-    configs: Vec<ConfigChange>,
+    topics: &[Option<&str>],
+    configs: &[ConfigChange],
 ) -> Result<(), Failure> {
+    let resources = topics.iter().map(|topic| ConfigChanges {
+        resource_type: topic.map_or(RESOURCE_BROKER, |_| RESOURCE_TOPIC),
+        resource_name: topic.unwrap_or_default().into(),
+        configs: configs.to_vec(),
+    });
     let request = IncrementalAlterConfigsRequest {
-        resources: vec![ConfigChanges {
-            resource_type: topic.map_or(RESOURCE_BROKER, |_| RESOURCE_TOPIC),
-            resource_name: topic.unwrap_or_default().into(),
-            configs,
-        }],
+        resources: resources.collect(),
         validate_only: false,
     };
     match client.call(&Request::IncrementalAlterConfigs(request))? {
-        Response::IncrementalAlterConfigs(response) => {
-            (response.results.iter()).try_for_each(|it| {
-                ok(
-                    it.error,
-                    &topic.map_or("all brokers".into(), |name| format!("topic {name}")),
-                    it.error_message.as_deref(),
-                )
-            })
-        }
+        Response::IncrementalAlterConfigs(response) => response.results.iter().try_for_each(|it| {
+            let what = match it.resource_type {
+                RESOURCE_TOPIC => &format!("topic {}", it.resource_name),
+                _ => "all brokers",
+            };
+            ok(it.error, what, it.error_message.as_deref())
+        }),
         other => unexpected(&other),
     }
 }

@@ -105,7 +105,7 @@ pub fn chosen(mut all: Partitions, named: &[Named]) -> Result<Partitions, Failur
         .find(|it| !all.keys().any(|key| means(it, key)))
     {
         return Err(Failure::failed(format!(
-            "{topic}: no such topic or partition"
+            "{topic}: no such topic or partition; `seedlog topic ls` lists those there are"
         )));
     }
     all.retain(|key, _| named.is_empty() || named.iter().any(|it| means(it, key)));

@@ -167,5 +167,5 @@ fn member(client: &mut Client, id: i32) -> Result<QuorumReplica, Failure> {
         .into_iter()
         .chain(quorum.observers)
         .find(|it| it.node.0 == id);
-    found.ok_or_else(|| Failure::failed(format!("node {id}: the controller does not know it")))
+    found.ok_or_else(|| Failure::failed(format!("node {id}: the controller does not know it; `seedlog cluster members` lists those that have joined")))
 }

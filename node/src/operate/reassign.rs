@@ -107,7 +107,11 @@ fn keeps_fit_copies(
     chosen: &Partitions,
     moves: &Moves,
 ) -> Result<(), Failure> {
-    for (key, unfit) in asking::unfit(client, chosen) {
+    let mut shrinking = chosen.clone();
+    shrinking.retain(
+        |key, it| matches!(moves.get(key), Some(Some(target)) if target.len() < it.replicas.len()),
+    );
+    for (key, unfit) in asking::unfit(client, &shrinking) {
         let Some(Some(target)) = moves.get(&key) else {
             continue;
         };
@@ -121,7 +125,7 @@ fn keeps_fit_copies(
         let is_sound = |node: &NodeId| {
             !is_damaged(node) && (it.isr.contains(node) || !it.replicas.contains(node))
         };
-        let is_at_stake = target.len() < it.replicas.len() && !target.iter().any(is_sound);
+        let is_at_stake = !target.iter().any(is_sound);
         if let Some((NodeId(node), why)) = unfit
             .iter()
             .find(|it| is_at_stake && target.contains(&it.0) && is_damaged(&it.0))
@@ -229,12 +233,12 @@ fn throttle(
         value,
     };
     let rates = ThrottleKeys::BOTH.map(|it| change(it.rate, rate.map(|it| it.to_string())));
-    configure(client, None, rates.into())?;
+    configure(client, &[None], &rates)?;
     let lists = ThrottleKeys::BOTH.map(|it| change(it.replicas, rate.map(|_| "*".into())));
-    let topics = BTreeSet::from_iter(partitions.keys().map(|it| &it.topic));
-    topics
-        .into_iter()
-        .try_for_each(|it| configure(client, Some(it), lists.to_vec()))
+    let topics = BTreeSet::from_iter(partitions.keys().map(|it| Some(&it.topic[..])));
+    Vec::from_iter(topics)
+        .chunks(AT_ONCE)
+        .try_for_each(|some| configure(client, some, &lists))
 }
 
 /// `cluster elect`

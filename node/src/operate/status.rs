@@ -32,7 +32,8 @@ fn line(key: &Key, it: &DescribedPartition) -> String {
 /// `cluster status`
 pub fn status(client: &mut Client) -> Result<(), Failure> {
     let (cluster, all) = (asking::cluster(client)?, asking::partitions(client)?);
-    let (quorum, mut targets) = (asking::quorum(client), BTreeMap::new());
+    // A controller that has only just lost its majority still describes the quorum, and answers nothing else.
+    let quorum = asking::quorum(client).and_then(|it| Ok((it, asking::targets(client)?)));
     if quorum.is_err() {
         say("There is no controller. What follows is what one broker last knew.")?;
     }
@@ -58,15 +59,18 @@ pub fn status(client: &mut Client) -> Result<(), Failure> {
         brokers(false),
         brokers(true)
     ))?;
-    if let Ok(it) = &quorum {
+    if let Ok((it, _)) = &quorum {
         let voters = ids(&Vec::from_iter(it.voters.iter().map(|it| it.node)));
         say(&format!(
             "controller  {}  epoch={} committed={} voters={voters}",
             it.leader.0, it.leader_epoch, it.high_watermark
         ))?;
-        targets = asking::targets(client)?;
     }
-    tell_troubles(client, &all, &targets)?;
+    tell_troubles(
+        client,
+        &all,
+        quorum.as_ref().map_or(&BTreeMap::new(), |it| &it.1),
+    )?;
     tell_losses(client, &all)?;
     quorum.map(drop)
 }
