@@ -65,7 +65,7 @@ CASES = {
     "slow-disk": (cases.slow_disk, 512, dict(ORDINARY, options=("--disk-bytes-per-second", "20000000"), produces=False)),
     # 128 MiB of fetched records, and 16 MiB of last answers.
     "closing": (cases.closing, 192, dict(ORDINARY, files=256)),
-    "descriptors": (cases.descriptors, 64, dict(ORDINARY, files=256)),
+    "descriptors": (cases.descriptors, 64, dict(ORDINARY, files=256, options=("--shards", "2"))),
 }
 
 

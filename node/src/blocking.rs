@@ -1,5 +1,6 @@
 //! A blocking client for the command line: one connection, one request at a time.
 
+use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::thread;
@@ -27,8 +28,20 @@ pub const PULSE: Duration = Duration::from_secs(2);
 #[derive(Args, Clone, Debug)]
 pub struct Target {
     /// A broker's address, or several with commas between them.
-    #[arg(long, short = 'b', default_value = "127.0.0.1:9092")]
+    #[arg(long, short = 'b', default_value = "127.0.0.1:9092", value_parser = addresses)]
     pub bootstrap: String,
+}
+
+fn addresses(text: &str) -> Result<String, &'static str> {
+    let has_port = |it| {
+        with_port(it)
+            .rsplit_once(':')
+            .is_some_and(|it| it.1.parse::<u16>().is_ok())
+    };
+    match !text.contains('/') && text.split(',').all(has_port) {
+        true => Ok(text.into()),
+        false => Err("it must be HOST or HOST:PORT"),
+    }
 }
 
 const NO_KAFKA: &str = "it does not answer as a Kafka broker does";
@@ -86,10 +99,20 @@ impl Failure {
             ErrorCode::UnknownTopicOrPartition => KNOWN_WITHIN,
             _ => Duration::ZERO,
         };
+        let advice = match code {
+            ErrorCode::UnknownTopicOrPartition => "; `seedlog topic ls` lists those there are",
+            ErrorCode::MessageTooLarge => {
+                "; `seedlog topic alter TOPIC --config max.message.bytes=N` allows more"
+            }
+            ErrorCode::NotEnoughReplicas | ErrorCode::LeaderNotAvailable => {
+                "; `seedlog cluster status` tells why"
+            }
+            _ => "",
+        };
         Failure {
             error: code,
             passes,
-            ..Failure::failed(format!("{what}{why} [{}]", code.name()))
+            ..Failure::failed(format!("{what}{why} [{}]{advice}", code.name()))
         }
     }
 
@@ -147,6 +170,10 @@ pub struct Line {
     address: String,
     stream: TcpStream,
     codec: Connection,
+    /// Answers that have come, and were not asked for yet.
+    answers: VecDeque<(i32, Response)>,
+    /// To read into.
+    buffer: Vec<u8>,
     patience: Duration,
 }
 
@@ -203,6 +230,8 @@ impl Line {
                         address,
                         stream,
                         codec,
+                        answers: VecDeque::new(),
+                        buffer: vec![0; 256 << 10],
                         patience,
                     };
                     client.set_patience(patience)?;
@@ -228,11 +257,11 @@ impl Line {
     /// Read or write something, for as long as the broker lives, up to [`PATIENCE`].
     fn transfer(
         &mut self,
-        mut act: impl FnMut(&mut TcpStream) -> io::Result<usize>,
+        mut act: impl FnMut(&mut Line) -> io::Result<usize>,
     ) -> Result<usize, Failure> {
         let mut waited = Duration::ZERO;
         loop {
-            let error = match act(&mut self.stream) {
+            let error = match act(self) {
                 Ok(0) => return Err(Failure::unreachable("the broker closed the connection")),
                 Ok(size) => return Ok(size),
                 // A process that was stopped and goes on (Ctrl-Z, `fg`) hears of it here: signal(7).
@@ -325,6 +354,18 @@ impl Line {
 
     /// Ask, and wait for the answer.
     pub fn call(&mut self, request: &Request) -> Result<Response, Failure> {
+        let asked = self.send(request)?;
+        loop {
+            match self.receive()? {
+                (answered, response) if answered == asked => return Ok(response),
+                // To a call that was given up.
+                _ => {}
+            }
+        }
+    }
+
+    /// Ask, and do not wait. Returns the request's correlation id.
+    pub fn send(&mut self, request: &Request) -> Result<i32, Failure> {
         if let Some(api) = self.codec.unserved(request) {
             return Err(Failure::failed(format!(
                 "the broker has no version of {api} that this build knows"
@@ -333,20 +374,23 @@ impl Line {
         let (correlation, frame) = self.codec.request(request);
         let mut sent = 0;
         while sent < frame.len() {
-            sent += self.transfer(|it| it.write(&frame[sent..]))?;
+            sent += self.transfer(|it| it.stream.write(&frame[sent..]))?;
         }
-        let mut chunk = vec![0; 256 << 10];
+        Ok(correlation)
+    }
+
+    /// The next answer, with its request's correlation id.
+    pub fn receive(&mut self) -> Result<(i32, Response), Failure> {
         loop {
-            let size = self.transfer(|it| it.read(&mut chunk))?;
-            let responses = self
-                .codec
-                .receive(Bytes::copy_from_slice(&chunk[..size]))
-                .map_err(|close| Failure::failed(close.reason))?;
-            for (answered, response) in responses {
-                if answered == correlation {
-                    return Ok(response);
-                }
+            if let Some(answer) = self.answers.pop_front() {
+                return Ok(answer);
             }
+            let size = self.transfer(|it| it.stream.read(&mut it.buffer))?;
+            let answers = self
+                .codec
+                .receive(Bytes::copy_from_slice(&self.buffer[..size]));
+            self.answers
+                .extend(answers.map_err(|close| Failure::failed(close.reason))?);
         }
     }
 }

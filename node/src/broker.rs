@@ -200,6 +200,15 @@ fn bind(listen: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
+fn not_bound(listen: SocketAddr, error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::AddrInUse => {
+            format!("{listen}: {error}; stop what listens there, or choose another port")
+        }
+        _ => format!("{listen}: {error}"),
+    }
+}
+
 async fn serve(
     options: &Options,
     folder: &Folder,
@@ -215,7 +224,7 @@ async fn serve(
         shards => shards,
     };
     let listen = options.listen;
-    let listener = bind(listen).map_err(|e| format!("{listen}: {e}"))?;
+    let listener = bind(listen).map_err(|e| not_bound(listen, &e))?;
     let local = listener.local_addr().map_err(|e| e.to_string())?;
     survive_file_size_limit().map_err(|e| e.to_string())?;
     let health = Arc::new(Health {
@@ -401,6 +410,7 @@ impl Shards {
                     folder.is_still_there(&mut seen, journals)?;
                     self.space.refresh(&folder.path);
                     memory::purge_if_due();
+                    crate::reads::BUFFERS.trim();
                     if let Some(peers) = self.peers.as_ref().filter(|_| serving < wanted) {
                         waits.log(Level::INFO, awaited(peers));
                     }

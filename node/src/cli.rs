@@ -10,6 +10,7 @@ use bytesize::ByteSize;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 
 use crate::alter::{self, Alter};
+use crate::bench::{self, Bench};
 use crate::blocking::{Failure, Target};
 use crate::chosen::Chosen;
 use crate::cluster::{self, Format, Seat};
@@ -17,7 +18,7 @@ use crate::consume::Consume;
 use crate::group::{self, Group};
 use crate::inspect::{self, Inspect};
 use crate::operate::{self, Operate};
-use crate::operator::{self, tell};
+use crate::operator::{self, tell, Style};
 use crate::produce::Produce;
 use crate::{broker, check, commands, config_file, consume, folder, panics, produce};
 
@@ -79,6 +80,11 @@ enum Command {
     Produce(Produce),
     /// Print a topic's records.
     Consume(Consume),
+    /// Measure a broker or a cluster: this one, or any that speaks Kafka's protocol.
+    Bench {
+        #[command(subcommand)]
+        command: Bench,
+    },
     /// Print what a shell needs to complete commands: source <(seedlog completions bash)
     Completions {
         /// The shell.
@@ -134,6 +140,9 @@ struct Serving {
     /// A setting under Kafka's name, as name=value; may be repeated. For `start` also a file: see `seedlog config default`.
     #[arg(long = "config")]
     configs: Vec<String>,
+    /// How the log on standard error is written: text, or json for one object a line.
+    #[arg(long, default_value = "text")]
+    log_format: Style,
     /// For tests: a disk that takes no more than this.
     #[arg(long, hide = true)]
     disk_bytes_per_second: Option<u64>,
@@ -191,10 +200,13 @@ pub fn run() -> ExitCode {
         Command::Config {
             command: ConfigFile::Default,
         } => commands::say(&config_file::documented(Cli::command())),
-        Command::Dev(options) => return serve(|| dev(options)),
+        Command::Dev(options) => return serve(options.serving.log_format, || dev(options)),
         Command::Start { seat, serving } => {
-            return serve(|| one(&seat.take(serving.options(0, true))?))
+            return serve(serving.log_format, || {
+                one(&seat.take(serving.options(0, true))?)
+            })
         }
+        Command::Bench { command } => bench::run(&command),
         Command::Cluster(options) => operate::run(&options),
         Command::Group { command } => group::run(&command),
         Command::Inspect { command } => inspect::run(&command),
@@ -207,7 +219,8 @@ pub fn run() -> ExitCode {
                 replication_factor,
                 configs,
                 target,
-            } => commands::create(&target, &name, partitions, replication_factor, &configs),
+            } => commands::create_topic(&target, &name, partitions, replication_factor, &configs)
+                .and_then(|made| commands::say(&format!("created {name} with {made} partitions"))),
             Topic::Alter(options) => alter::alter(&options),
             Topic::Describe { name, target } => commands::describe(&target, &name),
             Topic::Rm { name, target } => commands::remove(&target, &name),
@@ -291,9 +304,9 @@ fn one(options: &broker::Options) -> Result<u8, String> {
     broker::run(options, |address| greet(address, &options.data, ""))
 }
 
-fn serve(run: impl FnOnce() -> Result<u8, String>) -> ExitCode {
+fn serve(style: Style, run: impl FnOnce() -> Result<u8, String>) -> ExitCode {
     panics::end_the_process();
-    operator::start_log();
+    operator::start_log(style);
     match run() {
         Ok(code) => ExitCode::from(code),
         Err(reason) => {

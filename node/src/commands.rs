@@ -81,7 +81,7 @@ pub(crate) fn only(
     if let Some(only) = partition {
         topic.partitions.retain(|partition| partition.index == only);
         if topic.partitions.is_empty() {
-            return Err(Failure::failed(format!("{name}/{only}: no such partition")));
+            return Err(Failure::failed(format!("{name}/{only}: no such partition; `seedlog topic describe {name}` lists those there are")));
         }
     }
     Ok(topic)
@@ -103,14 +103,14 @@ pub fn list(target: &Target) -> Result<(), Failure> {
     Ok(())
 }
 
-/// `topic create`
-pub fn create(
+/// Make a topic. Returns how many partitions it has.
+pub fn create_topic(
     target: &Target,
     name: &str,
     partitions: i32,
     replication_factor: Option<i16>,
     configs: &[String],
-) -> Result<(), Failure> {
+) -> Result<i32, Failure> {
     let split =
         |config: &String| name_and_value(config).map(|(key, value)| NewConfig::new(key, value));
     let mut client = Client::connect(&target.bootstrap)?;
@@ -128,21 +128,18 @@ pub fn create(
         validate_only: false,
     };
     match client.call(&Request::CreateTopics(request))? {
-        Response::CreateTopics(response) => {
-            for topic in response.topics {
-                ok(
-                    topic.error,
-                    &format!("topic {name}"),
-                    topic.error_message.as_deref(),
-                )?;
-                let made = match topic.partitions {
-                    // Older brokers do not say.
-                    ..=0 => partitions,
-                    made => made,
-                };
-                say(&format!("created {name} with {made} partitions"))?;
-            }
-            Ok(())
+        Response::CreateTopics(response) if response.topics.len() == 1 => {
+            let topic = &response.topics[0];
+            ok(
+                topic.error,
+                &format!("topic {name}"),
+                topic.error_message.as_deref(),
+            )?;
+            Ok(match topic.partitions {
+                // Older brokers do not say.
+                ..=0 => partitions,
+                made => made,
+            })
         }
         other => unexpected(&other),
     }

@@ -73,6 +73,24 @@ type Fetched = (i32, i64, Vec<Record>);
 /// cannot be read.
 type Brought = (Vec<Fetched>, Vec<i32>, Result<(), Failure>);
 
+/// The offset at which each partition last could not be read, and since when.
+#[derive(Debug, Default)]
+struct Repairs(BTreeMap<i32, (i64, Instant)>);
+
+impl Repairs {
+    /// This failure at an offset of a partition may still pass. Other partitions are read meanwhile.
+    fn awaits(&mut self, (index, offset): (i32, i64), failure: &Failure, now: Instant) -> bool {
+        if failure.error != ErrorCode::KafkaStorageError {
+            return false;
+        }
+        if self.0.get(&index).is_none_or(|it| it.0 != offset) {
+            tell(&format!("{}; waiting for its repair", failure.text));
+            self.0.insert(index, (offset, now));
+        }
+        now < self.0[&index].1 + REPAIRED_WITHIN
+    }
+}
+
 /// `consume`
 pub fn consume(options: &Consume) -> Result<(), Failure> {
     let client = &mut Client::connect(&options.target.bootstrap)?;
@@ -93,7 +111,7 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
         };
     }
     let mut next = options.from.offsets(client, &topic, &ends)?;
-    let mut looked_at = Instant::now();
+    let (mut looked_at, mut repairs) = (Instant::now(), Repairs::default());
     loop {
         let all = !options.until_end && options.partition.is_none();
         if all && looked_at.elapsed() >= LOOKED_EVERY {
@@ -105,7 +123,7 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
             return Ok(());
         }
         is_still_read()?;
-        print_more(client, options, &mut next)?;
+        print_more(client, options, &mut next, &mut repairs)?;
     }
 }
 
@@ -117,14 +135,14 @@ fn take_part(
     ends: &BTreeMap<i32, i64>,
 ) -> Result<(), Failure> {
     let deaf = |e: io::Error| Failure::failed(format!("signals cannot be heard: {e}"));
-    let stop = asked_to_stop().map_err(deaf)?;
+    let (stop, mut repairs) = (asked_to_stop().map_err(deaf)?, Repairs::default());
     while !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
         is_still_read()?;
         member.keep_up(client)?;
         let mut next = member.next.clone();
         keep_unread(options, &mut next, ends);
         if !next.is_empty() {
-            let printed = print_more(client, options, &mut next);
+            let printed = print_more(client, options, &mut next, &mut repairs);
             member.next.extend(next);
             printed?;
         } else if options.until_end && member.is_settled(client)? {
@@ -156,8 +174,9 @@ fn print_more(
     client: &mut Client,
     options: &Consume,
     next: &mut BTreeMap<i32, i64>,
+    repairs: &mut Repairs,
 ) -> Result<(), Failure> {
-    let (fetched, gone, unreadable) = fetch(client, &options.topic, next)?;
+    let (fetched, gone, unreadable) = fetch(client, &options.topic, next, repairs)?;
     if !gone.is_empty() {
         let topic = only(client, &options.topic, options.partition)?;
         let starts = offsets(client, &topic, EARLIEST)?;
@@ -222,8 +241,8 @@ fn skip_to(
     Ok(())
 }
 
-/// Ask for what follows these offsets.
-fn fetch(client: &mut Client, topic: &str, next: &BTreeMap<i32, i64>) -> Result<Brought, Failure> {
+/// For what follows these offsets, by partition.
+pub fn fetch_request(topic: &str, next: &BTreeMap<i32, i64>) -> Request {
     let partitions = next.iter().map(|(index, offset)| PartitionFetch {
         follower: None,
         index: *index,
@@ -232,7 +251,7 @@ fn fetch(client: &mut Client, topic: &str, next: &BTreeMap<i32, i64>) -> Result<
         last_fetched_epoch: -1,
         max_bytes: 4 << 20,
     });
-    let request = FetchRequest {
+    Request::Fetch(FetchRequest {
         max_wait_ms: 500,
         min_bytes: 1,
         max_bytes: 16 << 20,
@@ -242,8 +261,16 @@ fn fetch(client: &mut Client, topic: &str, next: &BTreeMap<i32, i64>) -> Result<
             partitions: partitions.collect(),
         }],
         ..FetchRequest::default()
-    };
-    let request = Request::Fetch(request);
+    })
+}
+
+fn fetch(
+    client: &mut Client,
+    topic: &str,
+    next: &BTreeMap<i32, i64>,
+    repairs: &mut Repairs,
+) -> Result<Brought, Failure> {
+    let request = fetch_request(topic, next);
     // The offsets are held here: what is asked twice is printed once.
     patiently(|| {
         let response = match client.call_anew(&request)? {
@@ -258,24 +285,26 @@ fn fetch(client: &mut Client, topic: &str, next: &BTreeMap<i32, i64>) -> Result<
         let (gone, parts): (Vec<_>, Vec<_>) =
             parts.partition(|part| part.error == ErrorCode::OffsetOutOfRange);
         let gone = gone.into_iter().map(|part| part.index).collect();
-        let (mut fetched, mut unreadable, mut repairing) = (Vec::<Fetched>::new(), Ok(()), None);
+        let (mut fetched, mut unreadable) = (Vec::<Fetched>::new(), Ok(()));
         for part in &parts {
-            match decoded((topic, next[&part.index]), part) {
-                Ok(part) => fetched.push(part),
-                Err(mut failure)
-                    if failure.error == ErrorCode::KafkaStorageError && client.is_of_cluster() =>
-                {
-                    failure.passes = REPAIRED_WITHIN;
-                    repairing = Some(failure);
+            let place = (part.index, next[&part.index]);
+            match decoded((topic, place.1), part) {
+                Ok(part) => {
+                    repairs.0.remove(&part.0);
+                    fetched.push(part)
                 }
+                Err(failure)
+                    if client.is_of_cluster()
+                        && repairs.awaits(place, &failure, Instant::now()) => {}
                 Err(failure) if failure.passes > Duration::ZERO => return Err(failure),
                 Err(failure) => unreadable = unreadable.and(Err(failure)),
             }
         }
-        match repairing.filter(|_| fetched.iter().all(|it| it.2.is_empty())) {
-            Some(failure) => Err(failure),
-            None => Ok((fetched, gone, unreadable)),
+        // An answer with an error does not wait for records.
+        if fetched.len() < parts.len() && fetched.iter().all(|it| it.2.is_empty()) {
+            thread::sleep(IDLE);
         }
+        Ok((fetched, gone, unreadable))
     })
 }
 
@@ -304,6 +333,18 @@ fn decoded((topic, from): (&str, i64), part: &PartitionFetched) -> Result<Fetche
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_damaged_place_is_waited_for_so_long_whatever_else_is_read() {
+        let (mut repairs, now) = (Repairs::default(), Instant::now());
+        let [damaged, other] = [ErrorCode::KafkaStorageError, ErrorCode::CorruptMessage]
+            .map(|it| Failure::answered(it, "", None));
+        assert!(!repairs.awaits((0, 5), &other, now));
+        assert!(repairs.awaits((0, 5), &damaged, now));
+        let later =
+            [(1, 5), (0, 5), (0, 6)].map(|it| repairs.awaits(it, &damaged, now + REPAIRED_WITHIN));
+        assert_eq!(later, [true, false, true]);
+    }
 
     #[test]
     fn reading_goes_on_behind_what_was_deleted_and_never_back() {

@@ -2,9 +2,9 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::Receiver;
+use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -17,16 +17,16 @@ use tokio::sync::mpsc::UnboundedSender;
 use tracing::Level;
 
 use crate::event::Event;
-use crate::handle::{Failure, Handle, WriteBuffer, ALIGNED};
+use crate::handle::{no_file, open_to_read, read_exact, Failure, Handle, WriteBuffer, ALIGNED};
+use crate::memory::check_fits;
 use crate::open_files::OpenFiles;
 use crate::operator::Rarely;
+use crate::reads::Recent;
 use crate::syncs::Syncs;
 use crate::throttle::Throttle;
 
 /// One line at most in so long about what a thread's operations met.
 const TELL_EVERY: Duration = Duration::from_secs(10);
-/// Reads from this size on are held against the machine's memory: a journal's, at a start.
-const LARGE_READ: usize = 1 << 30;
 /// Zeroes of one write where a file system takes no room otherwise.
 const ZEROES_AT_ONCE: usize = 1 << 20;
 
@@ -60,6 +60,16 @@ fn call_of(request: &DiskRequest) -> &'static str {
     }
 }
 
+/// What a thread is given.
+#[derive(Debug)]
+pub enum Job {
+    Op(DiskOp),
+    /// Another thread is told that all before this is done.
+    Signal(Sender<()>),
+    /// Nothing after this begins before another thread has told that.
+    Await(Receiver<()>),
+}
+
 /// One thread's part.
 pub struct Worker {
     root: PathBuf,
@@ -69,36 +79,20 @@ pub struct Worker {
     lost: bool,
     buffer: WriteBuffer,
     throttle: Throttle,
+    recent: Recent,
     /// A disk that fails fails many operations.
     told: Rarely,
 }
 
 type Outcome = Result<DiskDone, Failure>;
 
-/// A file may say that it has any size, and to ask for more memory than there is ends the process.
-/// Of a ring of this `size` all is kept, though it is read in pieces.
+/// Whether so many bytes of a file can be read into memory. Of a ring of this `size` all is kept, though it is read in pieces.
 pub fn check_memory(name: &str, size: u64, wanted: usize) -> io::Result<()> {
-    let bytes = if name.ends_with(".ring") {
+    check_fits(if name.ends_with(".ring") {
         size as usize
     } else {
         wanted
-    };
-    if bytes < LARGE_READ {
-        return Ok(());
-    }
-    let machine = rustix::system::sysinfo();
-    let memory = (machine.totalram as u64).saturating_mul(machine.mem_unit.into());
-    match bytes as u64 > memory {
-        true => Err(io::Error::other(format!(
-            "{bytes} bytes are more than the machine's memory"
-        ))),
-        false => Ok(()),
-    }
-}
-
-/// A folder, a pipe or a device has a file's name.
-pub fn no_file(name: &str) -> io::Error {
-    io::Error::other(format!("{name} is no file"))
+    })
 }
 
 /// A new journal would take the link's place, and the old one would be lost.
@@ -165,25 +159,6 @@ impl Failure {
     }
 }
 
-fn forbids_writing(error: &io::Error) -> bool {
-    let kind = error.kind();
-    matches!(
-        kind,
-        io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::PermissionDenied
-    )
-}
-
-/// A file, and no pipe or device of its name.
-fn open_to_read(path: &Path, flags: OFlags) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    let options = options.read(true).custom_flags(flags.bits() as i32);
-    let file = options.open(path)?;
-    match file.metadata()?.is_file() {
-        true => Ok(file),
-        false => Err(no_file(&path.to_string_lossy())),
-    }
-}
-
 impl Worker {
     /// Nothing is open yet; `files` may be.
     pub fn new(root: &Path, files: usize) -> io::Result<Worker> {
@@ -194,6 +169,7 @@ impl Worker {
             lost: false,
             buffer: WriteBuffer::default(),
             throttle: Throttle::default(),
+            recent: Recent::default(),
             told: Rarely::every(TELL_EVERY),
         })
     }
@@ -202,13 +178,21 @@ impl Worker {
     pub fn run(
         mut self,
         throttle: Throttle,
-        receive: &Receiver<DiskOp>,
+        recent: Recent,
+        receive: &Receiver<Job>,
         done: &UnboundedSender<Event>,
     ) {
-        self.throttle = throttle;
-        while let Ok(DiskOp { op, request }) = receive.recv() {
-            let result = self.answer(&request);
-            if done.send(Event::Input(Input::Disk { op, result })).is_err() {
+        (self.throttle, self.recent) = (throttle, recent);
+        for job in receive {
+            let goes_on = match job {
+                Job::Op(DiskOp { op, request }) => {
+                    let result = self.answer(&request);
+                    done.send(Event::Input(Input::Disk { op, result })).is_ok()
+                }
+                Job::Signal(other) => other.send(()).is_ok(),
+                Job::Await(other) => other.recv().is_ok(),
+            };
+            if !goes_on {
                 return;
             }
         }
@@ -235,7 +219,17 @@ impl Worker {
                 offset,
                 len,
                 past_cache,
-            } => return self.read(file, *offset, *len, *past_cache),
+            } => {
+                return Ok(DiskDone::Data(match past_cache {
+                    true => self.read_from_device(file, *offset, *len)?,
+                    false => self.recent.read(
+                        &self.root,
+                        file,
+                        *offset..offset.saturating_add(*len),
+                        Instant::now(),
+                    )?,
+                }))
+            }
             DiskRequest::Write {
                 file,
                 offset,
@@ -282,45 +276,25 @@ impl Worker {
         open(&mut self.open, &self.root, name, create)
     }
 
-    fn read(&mut self, name: &str, offset: u64, len: u64, past_cache: bool) -> Outcome {
-        if past_cache && offset.is_multiple_of(ALIGNED as u64) {
+    fn read_from_device(&self, name: &str, offset: u64, len: u64) -> io::Result<Bytes> {
+        if offset.is_multiple_of(ALIGNED as u64) {
             if let Some(bytes) = self.read_direct(name, offset, len) {
-                return Ok(DiskDone::Data(bytes));
+                return Ok(bytes);
             }
         }
-        let path = self.root.join(name);
-        if past_cache {
-            // A handle that is kept would read on in a file that is gone.
-            std::fs::metadata(&path)?;
-        }
-        let mut only_read;
-        let handle = match self.handle(name, false) {
-            // After an error a file system may be mounted anew, and takes nothing any more.
-            Err(error) if forbids_writing(&error) => {
-                only_read = Handle::new(open_to_read(&path, OFlags::NONBLOCK)?);
-                &mut only_read
-            }
-            handle => handle?,
-        };
-        let size = handle.file().metadata()?.len();
-        if past_cache {
-            // Clean pages are dropped, so that the bytes come from the device.
-            rustix::fs::fadvise(handle.file(), 0, None, rustix::fs::Advice::DontNeed)?;
-        }
+        let (file, size) = open_to_read(&self.root.join(name), OFlags::NONBLOCK)?;
+        // Clean pages are dropped, so that the bytes come from the device.
+        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
         let wanted = len.min(size.saturating_sub(offset)) as usize;
         check_memory(name, size, wanted)?;
-        Ok(DiskDone::Data(handle.read(
-            offset,
-            wanted,
-            Instant::now(),
-        )?))
+        Ok(read_exact(&file, offset, wanted)?.into())
     }
 
     /// Read past the page cache. `None` where that does not work: the caller reads otherwise, and it
     /// is that read whose error counts.
     fn read_direct(&self, name: &str, offset: u64, len: u64) -> Option<Bytes> {
-        let file = open_to_read(&self.root.join(name), OFlags::DIRECT | OFlags::NONBLOCK).ok()?;
-        let size = file.metadata().ok()?.len();
+        let (file, size) =
+            open_to_read(&self.root.join(name), OFlags::DIRECT | OFlags::NONBLOCK).ok()?;
         let wanted = usize::try_from(len.min(size.saturating_sub(offset))).ok()?;
         check_memory(name, size, wanted).ok()?;
         // A mapping goes back to the system when it is dropped. The allocator would keep the memory of all rings for a
@@ -350,7 +324,12 @@ impl Worker {
             check_continues(handle.file(), offset)?;
         }
         if name.ends_with(".log") {
-            handle.append(offset, pieces, &mut self.buffer, Instant::now())?;
+            handle.append(
+                offset,
+                pieces,
+                &mut self.buffer,
+                self.recent.is_followed(name, Instant::now()),
+            )?;
         } else if whole && sync && name.ends_with(".ring") {
             handle.write_blocks(offset, pieces, &mut self.buffer)?;
         } else {

@@ -1,18 +1,22 @@
 //! The disk threads of a shard, and which of them an operation goes to. What a thread does is in `disk.rs`.
 //!
 //! One owns the journal, where a write and its sync are one job; one syncs what write-behind wrote, and writes
-//! checkpoints; others share the rest by file, so that one file's operations complete in issue order.
+//! checkpoints; others share the rest by file, so that one file's mutations complete in issue order. Segments are read
+//! by threads that do nothing else (`reads.rs`). Such a read may overtake appends, of whose bytes it wants none. It is never overtaken
+//! by the end of its file: the core knows files by name, and a replica that comes back has the same names.
 
+use std::cell::OnceCell;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{channel, Sender};
 use std::thread;
 
 use seedlog_core::disk::{DiskOp, DiskRequest};
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::disk::{path_of, Worker};
+use crate::disk::{path_of, Job, Worker};
 use crate::event::Event;
+use crate::reads::Recent;
 use crate::throttle::Throttle;
 
 /// Threads beside the journal's that open segments and keep them open.
@@ -23,9 +27,33 @@ const JOURNAL_FILES: usize = 2;
 /// Where a shard sends its operations.
 #[derive(Debug)]
 pub struct Executor {
-    journal: Sender<DiskOp>,
-    syncs: Sender<DiskOp>,
-    background: Vec<Sender<DiskOp>>,
+    journal: Sender<Job>,
+    syncs: Sender<Job>,
+    background: Vec<Sender<Job>>,
+    /// One beside each of those, begun at its first read, since threads are a third of a start. If it cannot be, that one reads.
+    readers: [OnceCell<Option<Sender<Job>>>; BACKGROUND],
+    shared: Shared,
+}
+
+/// What all threads of a shard are given.
+#[derive(Clone, Debug)]
+struct Shared {
+    root: PathBuf,
+    shard: u16,
+    done: UnboundedSender<Event>,
+    throttle: Throttle,
+    recent: Recent,
+}
+
+impl Shared {
+    /// A thread that keeps so many `files` open.
+    fn spawn(&self, name: String, files: usize) -> io::Result<Sender<Job>> {
+        let (send, receive) = channel();
+        let (worker, it) = (Worker::new(&self.root, files)?, self.clone());
+        let run = move || worker.run(it.throttle, it.recent, &receive, &it.done);
+        thread::Builder::new().name(name).spawn(run)?;
+        Ok(send)
+    }
 }
 
 impl Executor {
@@ -38,29 +66,65 @@ impl Executor {
         done: &UnboundedSender<Event>,
         throttle: &Throttle,
     ) -> io::Result<Executor> {
-        let spawn = |name: String, files: usize| -> io::Result<Sender<DiskOp>> {
-            let (send, receive) = channel();
-            let done = done.clone();
-            let (worker, throttle) = (Worker::new(root, files)?, throttle.clone());
-            let run = move || worker.run(throttle, &receive, &done);
-            thread::Builder::new().name(name).spawn(run)?;
-            Ok(send)
+        let shared = Shared {
+            root: root.into(),
+            shard,
+            done: done.clone(),
+            throttle: throttle.clone(),
+            recent: Recent::default(),
         };
-
-        let journal = spawn(format!("journal-{shard}"), JOURNAL_FILES)?;
-        let syncs = spawn(format!("syncs-{shard}"), 1)?;
+        let journal = shared.spawn(format!("journal-{shard}"), JOURNAL_FILES)?;
+        let syncs = shared.spawn(format!("syncs-{shard}"), 1)?;
         let background = match is_quorum {
             // It has one small log.
             true => vec![syncs.clone()],
             false => (0..BACKGROUND)
-                .map(|n| spawn(format!("disk-{shard}-{n}"), files))
+                .map(|n| shared.spawn(format!("disk-{shard}-{n}"), files))
                 .collect::<io::Result<_>>()?,
         };
         Ok(Executor {
             journal,
             syncs,
             background,
+            readers: Default::default(),
+            shared,
         })
+    }
+
+    /// The `nth` background thread, or its reader.
+    fn lane_of_segments(&self, nth: usize, request: &DiskRequest) -> &Sender<Job> {
+        let (writer, reader) = (&self.background[nth], &self.readers[nth]);
+        match (request, reader.get()) {
+            (
+                DiskRequest::Read {
+                    file,
+                    past_cache: false,
+                    ..
+                },
+                _,
+            ) if file.ends_with(".log") || file.ends_with(".seal") => {
+                let begin = || {
+                    self.shared
+                        .spawn(format!("reads-{}-{nth}", self.shared.shard), 0)
+                        .ok()
+                };
+                reader.get_or_init(begin).as_ref().unwrap_or(writer)
+            }
+            (
+                DiskRequest::Unlink { .. }
+                | DiskRequest::Rename { .. }
+                | DiskRequest::Truncate { .. },
+                Some(Some(reader)),
+            ) => {
+                let (signal, awaited) = channel();
+                let _ = (
+                    reader.send(Job::Signal(signal)),
+                    writer.send(Job::Await(awaited)),
+                );
+                writer
+            }
+            _ => writer,
+        }
     }
 
     /// Hand out one operation.
@@ -81,10 +145,69 @@ impl Executor {
                 let sum = stem
                     .bytes()
                     .fold(0usize, |sum, byte| sum.wrapping_mul(31) + usize::from(byte));
-                &self.background[sum % self.background.len()]
+                self.lane_of_segments(sum % self.background.len(), &op.request)
             }
         };
         // A worker ends only with the process.
-        let _ = lane.send(op);
+        let _ = lane.send(Job::Op(op));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use seedlog_core::contract::Input;
+    use seedlog_core::ids::OpId;
+
+    use super::*;
+
+    #[test]
+    fn a_read_overtakes_a_slow_append_and_no_unlink_overtakes_a_read() {
+        const READS: u64 = 2_000;
+        let root = std::env::temp_dir().join(format!("seedlog-lanes-{}", std::process::id()));
+        std::fs::create_dir_all(&root).expect("made");
+        let (done, mut events) = tokio::sync::mpsc::unbounded_channel();
+        let executor =
+            Executor::start(&root, (0, false), 1, &done, &Throttle::new(Some(1))).expect("started");
+        let submit = |op, request| {
+            executor.submit(DiskOp {
+                op: OpId(op),
+                request,
+            })
+        };
+        let read = || DiskRequest::Read {
+            file: "0.log".into(),
+            offset: 0,
+            len: 4,
+            past_cache: false,
+        };
+        let mut next = || match events.blocking_recv() {
+            Some(Event::Input(Input::Disk { op, result: Ok(_) })) => op.0,
+            other => panic!("{other:?}"),
+        };
+        std::fs::write(root.join("0.log"), "four").expect("written");
+        (0..READS).for_each(|op| submit(op, read()));
+        submit(
+            READS,
+            DiskRequest::Unlink {
+                file: "0.log".into(),
+            },
+        );
+        (0..=READS).for_each(|op| assert_eq!(next(), op));
+
+        std::fs::write(root.join("0.log"), "four").expect("written");
+        // It takes a second for each byte.
+        let pieces = vec![vec![0; 300].into()];
+        submit(
+            0,
+            DiskRequest::Write {
+                file: "0.log".into(),
+                offset: 4,
+                pieces,
+                sync: false,
+            },
+        );
+        submit(1, read());
+        assert_eq!(next(), 1);
+        std::fs::remove_dir_all(&root).expect("removed");
     }
 }

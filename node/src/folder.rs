@@ -303,7 +303,7 @@ fn take(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(), S
             let owner = owner.trim();
             // Who only looks does not write its own down.
             Err(format!(
-                "{name}: in use by another process (the last broker in it had pid {owner})"
+                "{name}: in use by another process (the last broker in it had pid {owner}); stop that, or name another folder"
             ))
         }
         Err(error) => Err(format!("{name}: it cannot be locked: {error}")),
@@ -406,7 +406,7 @@ fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
     if let Some(stranger) = strangers.into_iter().next() {
         let file = stranger.file_name();
         return Err(format!(
-            "{name}: it has no stamp but is not empty ({}); it is left untouched",
+            "{name}: it has no stamp but is not empty ({}); it is left untouched: name a broker's folder, or an empty one",
             file.to_string_lossy()
         ));
     }

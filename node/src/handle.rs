@@ -1,4 +1,4 @@
-//! An open file, and how its bytes stay out of the page cache (`O_DIRECT`, open(2); posix_fadvise(2)).
+//! An open file, and how its bytes stay out of the page cache (`O_DIRECT`, open(2)).
 //!
 //! A page that is new to the page cache costs up to 10 us on a virtual machine, as much as all else that the broker does
 //! with its bytes (BENCHMARKS.md). So what nobody is likely to read soon takes none: the blocks of a ring, which only
@@ -10,32 +10,26 @@
 
 use std::fs::File;
 use std::io::{self, IoSlice};
-use std::num::NonZeroU64;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
-use std::time::{Duration, Instant};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
 
 use bytes::Bytes;
 use rustix::buffer::spare_capacity;
-use rustix::fs::{fadvise, fcntl_setfl, Advice, OFlags};
+use rustix::fs::{fcntl_setfl, OFlags};
 use rustix::io::Errno;
+
+use crate::huge_pages::{HugePages, HUGE_PAGE};
 
 /// What direct I/O wants file offsets, lengths and memory to be a multiple of.
 pub const ALIGNED: usize = 4096;
 /// Slices in one system call (IOV_MAX).
 const SLICES_MAX: usize = 1024;
-/// Bytes of one direct write.
-const DIRECT_BYTES: usize = 2 << 20;
+/// Direct writes up to this size take no huge page: an idle broker would hold one for each ring.
+const SMALL_BYTES: usize = 32 << 10;
 /// Smaller appends go through the page cache: the thread would wait for the device each time, where the kernel gathers
 /// them.
 const DIRECT_FROM: u64 = 256 << 10;
-/// For so long after a read of a segment its appends stay in the page cache, since that consumer will come to them.
-const FOLLOWED_FOR: Duration = Duration::from_secs(10);
-/// Pages behind a reader are given back in aligned pieces of this size, that of the largest folio: Linux keeps a folio
-/// of which only a part is named.
-const RELEASED_AT_ONCE: u64 = 2 << 20;
-/// So many bytes behind a reader stay, for a fetch that is repeated and for consumers that are close behind.
-const KEPT_BEHIND: u64 = 8 << 20;
 
 /// Why an operation failed, as the system says it.
 #[derive(Debug)]
@@ -54,16 +48,39 @@ impl<E: Into<io::Error>> From<E> for Failure {
 
 /// Aligned memory for the direct writes of one thread, taken at the first of them.
 #[derive(Debug, Default)]
-pub struct WriteBuffer(Vec<u8>);
+pub struct WriteBuffer {
+    small: Vec<u8>,
+    large: Option<HugePages>,
+}
 
 impl WriteBuffer {
-    fn aligned(&mut self) -> &mut [u8] {
-        if self.0.is_empty() {
-            // Unlike `resize` this touches no page: a start would take 2.5 ms more for each ring.
-            self.0 = vec![0; DIRECT_BYTES + ALIGNED];
+    /// For a write of so many bytes, which may have to go through it in parts.
+    fn aligned(&mut self, bytes: usize) -> &mut [u8] {
+        if self.large.is_none() && bytes > SMALL_BYTES {
+            self.large = HugePages::new(HUGE_PAGE).ok();
         }
-        let start = self.0.as_ptr().align_offset(ALIGNED);
-        &mut self.0[start..start + DIRECT_BYTES]
+        self.large.as_deref_mut().unwrap_or_else(|| {
+            self.small.resize(SMALL_BYTES + ALIGNED, 0);
+            let start = self.small.as_ptr().align_offset(ALIGNED);
+            &mut self.small[start..start + SMALL_BYTES]
+        })
+    }
+}
+
+/// A folder, a pipe or a device has a file's name.
+pub fn no_file(name: &str) -> io::Error {
+    io::Error::other(format!("{name} is no file"))
+}
+
+/// A file, and no pipe or device of its name; and its size.
+pub fn open_to_read(path: &Path, flags: OFlags) -> io::Result<(File, u64)> {
+    let file = File::options()
+        .read(true)
+        .custom_flags(flags.bits() as i32)
+        .open(path)?;
+    match file.metadata()? {
+        meta if meta.is_file() => Ok((file, meta.len())),
+        _ => Err(no_file(&path.to_string_lossy())),
     }
 }
 
@@ -75,9 +92,6 @@ pub struct Handle {
     is_direct: bool,
     /// Its file system has not refused direct I/O so far.
     may_be_direct: bool,
-    /// From the first to the last byte that was appended past the page cache.
-    uncached: Range<u64>,
-    read_at: Option<Instant>,
 }
 
 impl Handle {
@@ -87,8 +101,6 @@ impl Handle {
             file,
             is_direct: false,
             may_be_direct: true,
-            uncached: 0..0,
-            read_at: None,
         }
     }
 
@@ -113,21 +125,6 @@ impl Handle {
             self.may_be_direct = self.is_direct;
         }
         self.may_be_direct.then_some(&self.file)
-    }
-
-    /// Read `len` bytes, all of which the file has. Reads go through the page cache, since the kernel reads ahead there.
-    /// Where the appends took no pages, those behind the reader are given back, so that it uses the same ones again.
-    pub fn read(&mut self, offset: u64, len: usize, now: Instant) -> io::Result<Bytes> {
-        self.read_at = Some(now);
-        let bytes = read_exact(self.buffered()?, offset, len)?;
-        let behind = |at: u64| at.saturating_sub(KEPT_BEHIND) / RELEASED_AT_ONCE * RELEASED_AT_ONCE;
-        let from = behind(offset).max(self.uncached.start);
-        let to = behind(offset + len as u64).min(self.uncached.end);
-        if let Some(len) = NonZeroU64::new(to.saturating_sub(from)) {
-            // It is only advice.
-            let _ = fadvise(&self.file, from, Some(len), Advice::DontNeed);
-        }
-        Ok(bytes.into())
     }
 
     /// Write the pieces one after the other from `offset`, through the page cache.
@@ -161,7 +158,12 @@ impl Handle {
         buffer: &mut WriteBuffer,
     ) -> Result<(), Failure> {
         if let Some(file) = self.direct() {
-            match write_through(file, buffer.aligned(), offset, pieces) {
+            match write_through(
+                file,
+                buffer.aligned(pieces.iter().map(Bytes::len).sum()),
+                offset,
+                pieces,
+            ) {
                 // It wants another alignment.
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
                     self.may_be_direct = false;
@@ -173,25 +175,20 @@ impl Handle {
     }
 
     /// Write at the end of a segment. The parts of blocks at both ends always go through the page cache, so that the
-    /// file has its exact length and no byte is written twice.
+    /// file has its exact length and no byte is written twice. So does all of it if the file `is_followed` by a consumer.
     pub fn append(
         &mut self,
         offset: u64,
         pieces: &[Bytes],
         buffer: &mut WriteBuffer,
-        now: Instant,
+        is_followed: bool,
     ) -> Result<(), Failure> {
         let end = offset + pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
         let from = offset.next_multiple_of(ALIGNED as u64);
         let to = end - end % ALIGNED as u64;
-        let is_followed = self.read_at.is_some_and(|at| now < at + FOLLOWED_FOR);
         if is_followed || to < from + DIRECT_FROM {
             return self.write(offset, pieces);
         }
-        if self.uncached.is_empty() {
-            self.uncached.start = from;
-        }
-        self.uncached.end = to;
         let part = |from: u64, to: u64| slice(pieces, from - offset..to - offset);
         let counted_from = |at: u64| {
             move |failure| match failure {
@@ -207,7 +204,7 @@ impl Handle {
 }
 
 /// Like `read_exact_at`, but into memory that is not filled with zeroes first.
-fn read_exact(file: &File, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+pub fn read_exact(file: &File, offset: u64, len: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::with_capacity(len);
     while bytes.len() < len {
         let at = offset + bytes.len() as u64;
@@ -256,31 +253,43 @@ fn write_through(file: &File, buffer: &mut [u8], mut at: u64, pieces: &[Bytes]) 
 }
 
 #[cfg(test)]
+pub use tests::{cache_can_be_seen, Segment, MIB};
+
+#[cfg(test)]
 mod tests {
+    use rustix::fs::{fadvise, Advice};
+
     use super::*;
 
-    const MIB: u64 = 1 << 20;
+    pub const MIB: u64 = 1 << 20;
 
     /// A segment, and what it must hold.
-    struct Segment {
-        handle: Handle,
+    pub struct Segment {
+        pub path: std::path::PathBuf,
+        pub handle: Handle,
         /// Beside the handle, so that a look at the cache reads nothing ahead.
-        other: File,
-        held: Vec<u8>,
-        buffer: WriteBuffer,
+        pub other: File,
+        pub held: Vec<u8>,
+        pub buffer: WriteBuffer,
+    }
+
+    impl Drop for Segment {
+        fn drop(&mut self) {
+            std::fs::remove_file(&self.path).expect("removed");
+        }
     }
 
     impl Segment {
         /// Beside the test's binary: the folder for temporary files may be in memory, where all is cached.
-        fn new(name: &str) -> Segment {
+        pub fn new(name: &str) -> Segment {
             let binary = std::env::current_exe().expect("known");
             let path = binary.with_extension(format!("{name}-{}", std::process::id()));
             let mut options = File::options();
             let file = options.read(true).write(true).create_new(true).open(&path);
             let other = File::open(&path).expect("open");
             fadvise(&other, 0, None, Advice::Random).expect("advised");
-            std::fs::remove_file(path).expect("removed");
             Segment {
+                path,
                 handle: Handle::new(file.expect("made")),
                 other,
                 held: Vec::new(),
@@ -289,7 +298,7 @@ mod tests {
         }
 
         /// Append pieces of these sizes, in which a byte at a wrong place shows.
-        fn append(&mut self, sizes: &[u64], now: Instant) {
+        pub fn append(&mut self, sizes: &[u64], is_followed: bool) {
             let offset = self.held.len() as u64;
             let pieces = sizes.iter().map(|size| {
                 let from = self.held.len();
@@ -298,7 +307,9 @@ mod tests {
                 Bytes::copy_from_slice(&self.held[from..])
             });
             let pieces: Vec<_> = pieces.collect();
-            let done = self.handle.append(offset, &pieces, &mut self.buffer, now);
+            let done = self
+                .handle
+                .append(offset, &pieces, &mut self.buffer, is_followed);
             done.expect("written");
         }
 
@@ -320,9 +331,9 @@ mod tests {
     }
 
     /// A page that is dropped is seen to be read again. Not so on tmpfs or ZFS: all seems cached there.
-    fn cache_can_be_seen(name: &str) -> bool {
+    pub fn cache_can_be_seen(name: &str) -> bool {
         let mut segment = Segment::new(name);
-        segment.append(&[ALIGNED as u64], Instant::now());
+        segment.append(&[ALIGNED as u64], false);
         segment.other.sync_all().expect("synced");
         fadvise(&segment.other, 0, None, Advice::DontNeed).expect("advised");
         segment.are_cached([0]) == [false] && segment.handle.direct().is_some()
@@ -344,11 +355,11 @@ mod tests {
                 &[block - 2, 1, DIRECT_FROM, 1, 1],
                 &[300; 2 * SLICES_MAX],
             ] {
-                segment.append(sizes, Instant::now());
+                segment.append(sizes, false);
                 let len = segment.other.metadata().expect("there").len();
                 assert_eq!(len, segment.held.len() as u64, "after {sizes:?}");
             }
-            let read = segment.handle.read(0, segment.held.len(), Instant::now());
+            let read = read_exact(&segment.other, 0, segment.held.len());
             assert!(read.expect("read") == segment.held, "{may_be_direct}");
         }
     }
@@ -360,32 +371,24 @@ mod tests {
         let pieces = [Bytes::from_static(b"no whole block")];
         let done = segment.handle.write_blocks(1, &pieces, &mut segment.buffer);
         done.expect("written");
-        let read = segment.handle.read(1, pieces[0].len(), Instant::now());
+        let read = read_exact(&segment.other, 1, pieces[0].len());
         assert_eq!(read.expect("read"), pieces[0]);
     }
 
     #[test]
     fn an_append_fails_whose_direct_write_does() {
         let mut segment = Segment::new("failed");
-        let mut read_only = Handle::new(segment.other);
+        let mut read_only = Handle::new(File::open(&segment.path).expect("open"));
         let pieces = [Bytes::from(vec![1; DIRECT_FROM as usize])];
-        let done = read_only.append(0, &pieces, &mut segment.buffer, Instant::now());
+        let done = read_only.append(0, &pieces, &mut segment.buffer, false);
         assert!(matches!(done, Err(Failure::System(_))), "{done:?}");
-    }
-
-    #[test]
-    fn a_read_that_follows_a_direct_write_needs_no_alignment() {
-        let mut segment = Segment::new("unaligned");
-        segment.append(&[MIB], Instant::now());
-        let read = segment.handle.read(7, 9, Instant::now()).expect("read");
-        assert_eq!(read, segment.held[7..16]);
     }
 
     #[test]
     fn a_read_beyond_the_end_fails_and_is_never_short() {
         let mut segment = Segment::new("short");
-        segment.append(&[100], Instant::now());
-        let read = segment.handle.read(90, 11, Instant::now());
+        segment.append(&[100], false);
+        let read = read_exact(&segment.other, 90, 11);
         assert_eq!(
             read.map_err(|it| it.kind()),
             Err(io::ErrorKind::UnexpectedEof)
@@ -395,36 +398,12 @@ mod tests {
     #[test]
     fn pages_are_taken_for_small_appends_and_for_a_consumer_that_follows() {
         let mut segment = Segment::new("cached");
-        let now = Instant::now();
-        segment.append(&[MIB + 1], now);
-        segment.append(&[DIRECT_FROM], now);
-        segment.handle.read(MIB, 1, now).expect("read");
-        segment.append(&[2 * MIB], now + FOLLOWED_FOR / 2);
-        segment.append(&[2 * MIB], now + FOLLOWED_FOR);
-        assert_eq!(segment.handle.uncached, 0..5 * MIB + DIRECT_FROM);
+        segment.append(&[MIB + 1], false);
+        segment.append(&[DIRECT_FROM], false);
+        segment.append(&[2 * MIB], true);
+        segment.append(&[2 * MIB], false);
         let blind = !cache_can_be_seen("appends");
         let places = [MIB / 2, MIB + DIRECT_FROM / 2, 3 * MIB, 5 * MIB];
         assert_eq!(segment.are_cached(places), [blind, true, true, blind]);
-    }
-
-    #[test]
-    fn pages_behind_a_reader_go_only_where_the_appends_took_none() {
-        let mut segment = Segment::new("behind");
-        let now = Instant::now();
-        for _ in 0..32 {
-            segment.append(&[MIB / 8], now);
-        }
-        segment.append(&[16 * MIB], now);
-        // Dirty pages would stay whatever is advised.
-        segment.other.sync_all().expect("synced");
-        for at in 0..20 {
-            segment
-                .handle
-                .read(at * MIB, MIB as usize, now)
-                .expect("read");
-        }
-        let blind = !cache_can_be_seen("reads");
-        let cached = segment.are_cached([MIB, 7 * MIB, 9 * MIB, 15 * MIB]);
-        assert_eq!(cached, [true, blind, blind, true]);
     }
 }

@@ -2,6 +2,7 @@
 
 mod acceptor;
 mod alter;
+mod bench;
 mod blocking;
 mod broker;
 mod check;
@@ -17,6 +18,7 @@ mod executor;
 mod folder;
 mod group;
 mod handle;
+mod huge_pages;
 mod inspect;
 mod limits;
 mod memory;
@@ -29,6 +31,7 @@ mod panics;
 mod peers;
 mod place;
 mod produce;
+mod reads;
 mod record_text;
 mod routing;
 mod shard_loop;

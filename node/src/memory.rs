@@ -1,9 +1,11 @@
-//! The allocator, and when it gives free memory back to the system.
+//! The allocator, when it gives free memory back to the system, and what Linux is asked about pages.
 #![allow(
     unsafe_code,
-    reason = "glibc's options and mimalloc's purge can be reached through C interfaces only"
+    reason = "glibc's options, mimalloc's purge and mincore can be reached through C interfaces only"
 )]
 
+use std::fs::File;
+use std::io;
 use std::time::Duration;
 
 use libmimalloc_sys::mi_collect;
@@ -36,5 +38,35 @@ pub async fn purge_this_thread() {
     loop {
         tokio::time::sleep(Duration::from_secs(3)).await;
         purge_if_due();
+    }
+}
+
+/// The page cache has this byte of the file, or Linux does not tell (mincore(2)).
+pub fn is_cached(file: &File, offset: u64) -> bool {
+    let start = offset - offset % rustix::param::page_size() as u64;
+    let Ok(page) = memmap2::MmapOptions::new()
+        .offset(start)
+        .len(1)
+        .map_raw_read_only(file)
+    else {
+        return true;
+    };
+    let mut resident = 1;
+    // SAFETY: one page is mapped there, so one byte is written. The page itself is not touched.
+    unsafe { libc::mincore(page.as_mut_ptr().cast(), 1, &mut resident) };
+    resident & 1 == 1
+}
+
+/// A file may say that it has any size, and to ask for more memory than there is ends the process.
+pub fn check_fits(bytes: usize) -> io::Result<()> {
+    let memory = || {
+        let machine = rustix::system::sysinfo();
+        (machine.totalram as u64).saturating_mul(machine.mem_unit.into())
+    };
+    match bytes >= 1 << 30 && bytes as u64 > memory() {
+        true => Err(io::Error::other(format!(
+            "{bytes} bytes are more than the machine's memory"
+        ))),
+        false => Ok(()),
     }
 }

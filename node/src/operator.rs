@@ -7,8 +7,10 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use rustix::event::{poll, PollFd, PollFlags, Timespec};
 use tracing::Level;
 
@@ -30,14 +32,42 @@ impl Write for Stderr {
     }
 }
 
+/// For people, or for programs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Style {
+    Text,
+    Json,
+}
+
+/// Whoever reads the log expects an object in every line, also in the last.
+static LOGS_JSON: AtomicBool = AtomicBool::new(false);
+
+/// Records that are done, of so many if that is known. It shows only where standard error is a terminal, until it is dropped.
+pub fn progress(total: Option<u64>) -> ProgressBar {
+    let (bar, template) = match total {
+        Some(total) => (
+            ProgressBar::new(total),
+            "{wide_bar} {human_pos} of {human_len} records, {eta} left",
+        ),
+        None => (ProgressBar::no_length(), "{human_pos} records in {elapsed}"),
+    };
+    let style = ProgressStyle::with_template(template).expect("both are well formed");
+    bar.with_style(style).with_finish(ProgressFinish::AndClear)
+}
+
 /// From now on [`log`] writes.
-pub fn start_log() {
+pub fn start_log(style: Style) {
+    LOGS_JSON.store(style == Style::Json, Ordering::Relaxed);
     let log = tracing_subscriber::fmt()
         // Built together with the simulator it would have colours, in files too.
         .with_ansi(false)
-        .with_target(false);
+        .with_target(false)
+        .with_writer(|| Stderr);
     // A second start would change nothing.
-    let _ = log.with_writer(|| Stderr).try_init();
+    let _ = match style {
+        Style::Text => log.try_init(),
+        Style::Json => log.json().flatten_event(true).try_init(),
+    };
 }
 
 /// An event of the running broker.
@@ -51,6 +81,9 @@ pub fn log(level: Level, text: &str) {
 
 /// A line on standard error, if it takes one now.
 pub fn tell(text: &str) {
+    if LOGS_JSON.load(Ordering::Relaxed) {
+        return log(Level::ERROR, text);
+    }
     write_now(io::stderr().lock(), format!("seedlog: {text}\n").as_bytes());
 }
 

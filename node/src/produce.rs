@@ -1,12 +1,13 @@
 //! `seedlog produce`: lines of standard input become records.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader, StdinLock, Write};
+use std::io::{self, BufRead, BufReader, IsTerminal, StdinLock, Write};
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use clap::Args;
+use indicatif::ProgressBar;
 use rustix::event::{poll, PollFd, PollFlags};
 use rustix::io::Errno;
 use seedlog_core::api::*;
@@ -17,7 +18,7 @@ use seedlog_net::records::{self, Record};
 
 use crate::blocking::{ok, patiently, unexpected, Failure, Target, PASSING_MAX};
 use crate::commands::{not_written, one_topic, topic_ref};
-use crate::operator::is_ready;
+use crate::operator::{is_ready, progress};
 use crate::record_text::{self, Format};
 use crate::routing::Client;
 use crate::signals::asked_to_stop;
@@ -65,6 +66,10 @@ pub struct Produce {
     /// A header of every record, as name=value; may be repeated.
     #[arg(long = "header", short = 'H', value_parser = header)]
     pub headers: Vec<(String, String)>,
+    /// Send only full batches, and the rest at the end: for a file that comes through a slow pipe. Else what has been read is
+    /// sent whenever the input pauses.
+    #[arg(long)]
+    pub batch: bool,
     /// How records stand in the input.
     #[arg(long, short = 'o', default_value = "lines")]
     pub format: Format,
@@ -77,6 +82,25 @@ fn header(text: &str) -> Result<(String, String), &'static str> {
     Ok((name.into(), value.into()))
 }
 
+/// One batch, to be acknowledged by all in-sync replicas.
+pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {
+    let partitions = vec![PartitionProduce {
+        index,
+        records: Some(batch),
+    }];
+    Request::Produce(ProduceRequest {
+        transactional_id: None,
+        acks: -1,
+        timeout_ms: 30_000,
+        zstd_allowed: true,
+        by_id: false,
+        topics: vec![TopicProduce {
+            topic: topic_ref(topic),
+            partitions,
+        }],
+    })
+}
+
 struct Sender<'a> {
     client: Client,
     topic: &'a str,
@@ -85,7 +109,8 @@ struct Sender<'a> {
     producer: (i64, i16),
     sequences: BTreeMap<i32, i32>,
     pending: BTreeMap<i32, (Vec<Record>, usize)>,
-    sent: u64,
+    /// Records that are acknowledged.
+    sent: ProgressBar,
 }
 
 impl Sender<'_> {
@@ -160,22 +185,11 @@ impl Sender<'_> {
         let sequence = self.sequences.entry(partition).or_default();
         let (id, epoch) = self.producer;
         let batch = records::build(records, Some((id, epoch, *sequence)));
-        let topic = TopicProduce {
-            topic: topic_ref(self.topic),
-            partitions: vec![PartitionProduce {
-                index: partition,
-                records: Some(batch),
-            }],
-        };
-        let request = ProduceRequest {
-            transactional_id: None,
-            acks: -1,
-            timeout_ms: 30_000,
-            zstd_allowed: true,
-            by_id: false,
-            topics: vec![topic],
-        };
-        let (client, topic, request) = (&mut self.client, self.topic, Request::Produce(request));
+        let (client, topic, request) = (
+            &mut self.client,
+            self.topic,
+            produce_request(self.topic, partition, batch),
+        );
         // A batch that is sent again is known by its sequence.
         patiently(|| match client.call_anew(&request)? {
             Response::Produce(response) => {
@@ -197,7 +211,7 @@ impl Sender<'_> {
         })?;
         // One that was refused has used up none.
         *sequence = sequence_after(*sequence, records.len() as i32);
-        self.sent += records.len() as u64;
+        self.sent.inc(records.len() as u64);
         Ok(())
     }
 }
@@ -321,7 +335,12 @@ pub fn produce(options: &Produce) -> Result<(), Failure> {
         producer,
         sequences: BTreeMap::new(),
         pending: BTreeMap::new(),
-        sent: 0,
+        // It would stand among what is typed.
+        sent: if io::stdin().is_terminal() {
+            ProgressBar::hidden()
+        } else {
+            progress(None)
+        },
     };
     let stop = asked_to_stop().map_err(|e| Failure::failed(format!("signals: {e}")))?;
     let input = BufReader::with_capacity(INPUT_BYTES, io::stdin().lock());
@@ -331,7 +350,8 @@ pub fn produce(options: &Produce) -> Result<(), Failure> {
         Err(failure) if failure.is_unreachable() => Ok(()),
         _ => sender.flush_all(),
     };
-    let count = sender.sent;
+    let count = sender.sent.position();
+    drop(sender);
     let told = writeln!(io::stderr(), "{count} records acknowledged").map_err(not_written);
     match (taken, flushed) {
         // Records that were read before a bad line are not there either.
@@ -375,7 +395,13 @@ fn send_lines(sender: &mut Sender, options: &Produce, mut lines: Lines) -> Resul
     let mut line = Vec::new();
     // Who types waits for nothing but the line's end.
     loop {
-        match lines.next(&mut line, || sender.flush_all())? {
+        match lines.next(&mut line, || {
+            if options.batch {
+                Ok(())
+            } else {
+                sender.flush_all()
+            }
+        })? {
             Next::Line => {}
             Next::End => return Ok(()),
             // A job that was told to stop has not done all of its work.

@@ -125,6 +125,16 @@ impl Client {
         }
     }
 
+    /// Where this partition's leader listens.
+    pub fn leader_address(&mut self, topic: &str, index: i32) -> Result<String, Failure> {
+        let leader = self.leader(topic, index)?;
+        Ok(self
+            .brokers
+            .get(&leader)
+            .map_or(self.home.address(), String::as_str)
+            .into())
+    }
+
     /// It knows of other brokers than the one that it was given.
     pub fn is_of_cluster(&self) -> bool {
         !self.brokers.is_empty()

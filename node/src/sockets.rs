@@ -25,6 +25,9 @@ use crate::acceptor::Place;
 const READ_BYTES: usize = 256 << 10;
 /// From so many missing bytes on, a frame is read into its own memory.
 const DIRECT_FROM: usize = 16 << 10;
+/// Behind a frame that was larger than a read, no more than this is read of the next before its length is known: nearly all of it
+/// then goes into its own memory.
+const HEAD_BYTES: usize = 4 << 10;
 /// What a connection may have waiting although no more may arrive: a small request is always heard.
 const SMALL_BYTES: usize = 16 << 10;
 /// Slices of one write.
@@ -191,6 +194,8 @@ pub struct Link {
     unsent: Cell<usize>,
     /// Of those, bytes of answers that the core knows nothing of.
     apart: Cell<usize>,
+    /// See [`HEAD_BYTES`].
+    sends_large: Cell<bool>,
     /// It stands in [`Intake::noted`].
     noted: Cell<bool>,
     /// Nothing more will be read.
@@ -275,6 +280,7 @@ pub fn serve(
         answers: RefCell::default(),
         unsent: Cell::new(0),
         apart: Cell::new(0),
+        sends_large: Cell::new(false),
         noted: Cell::new(false),
         ended: Cell::new(false),
         lost: Cell::new(false),
@@ -490,6 +496,7 @@ impl Link {
         } else {
             let mut buffer = self.intake.buffer.borrow_mut();
             let most = match open {
+                true if self.sends_large.get() => HEAD_BYTES,
                 true => READ_BYTES,
                 false if lent => codec.missing().max(1),
                 false => SMALL_BYTES.saturating_sub(codec.buffered_bytes()).max(1),
@@ -500,6 +507,7 @@ impl Link {
                     *self.broken.borrow_mut() = Some(close);
                     return Ok(Some(0));
                 }
+                self.sends_large.set(codec.missing() >= READ_BYTES);
             }
             read
         };

@@ -162,7 +162,7 @@ impl Overlay {
             std::collections::btree_map::Entry::Vacant(unknown) => {
                 let path = self.root.join(name);
                 let found = match fs::metadata(&path) {
-                    Ok(found) if !found.is_file() => return Err(disk::no_file(name)),
+                    Ok(found) if !found.is_file() => return Err(crate::handle::no_file(name)),
                     Ok(found) => Some(Changed {
                         base: Some(path),
                         base_len: found.len(),
@@ -247,7 +247,7 @@ fn read_file(path: &Path, offset: u64, len: u64) -> io::Result<Vec<u8>> {
         .open(path)?;
     let found = file.metadata()?;
     if !found.is_file() {
-        return Err(disk::no_file(&path.display().to_string()));
+        return Err(crate::handle::no_file(&path.display().to_string()));
     }
     let wanted = len.min(found.len().saturating_sub(offset)) as usize;
     disk::check_memory(&path.to_string_lossy(), found.len(), wanted)?;

@@ -1,5 +1,6 @@
 //! The binary as its user meets it: one owner per folder, clean stops, refusals that touch nothing.
 
+mod bench;
 mod check;
 mod cluster;
 mod commands;
@@ -8,6 +9,7 @@ mod groups;
 mod inspect;
 mod memory;
 mod metrics;
+mod mistakes;
 mod operate;
 mod process;
 mod repair;

@@ -1,0 +1,187 @@
+//! Memory for direct I/O, in huge pages where Linux gives them (transhuge.rst).
+//!
+//! A device takes a request as a list of physically contiguous pieces, and the kernel pins each. 2 MiB are 512 of them in small
+//! pages, and one in a huge page: on a virtual disk writes are 1.5 to 2 times as fast for that, and reads 4 times (BENCHMARKS.md).
+
+use std::io;
+use std::ops::{Deref, DerefMut};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use memmap2::{Advice, MmapMut};
+
+/// The size of one on x86-64, and on AArch64 with pages of 4 KiB.
+pub const HUGE_PAGE: usize = 2 << 20;
+
+/// Whole huge pages, or as many small ones. They go back to the system when this is dropped.
+#[derive(Debug)]
+pub struct HugePages(MmapMut);
+
+impl HugePages {
+    /// At least so many bytes.
+    pub fn new(bytes: usize) -> io::Result<HugePages> {
+        // A mapping may begin anywhere in a huge page. What is left over at its ends is never touched.
+        let mapping = MmapMut::map_anon(bytes.next_multiple_of(HUGE_PAGE) + HUGE_PAGE)?;
+        // Small pages will do where there are no others.
+        let _ = mapping.advise(Advice::HugePage);
+        Ok(HugePages(mapping))
+    }
+
+    fn range(&self) -> std::ops::Range<usize> {
+        let start = self.0.as_ptr().align_offset(HUGE_PAGE);
+        start..start + self.0.len() - HUGE_PAGE
+    }
+}
+
+impl Deref for HugePages {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.0[self.range()]
+    }
+}
+
+impl DerefMut for HugePages {
+    fn deref_mut(&mut self) -> &mut [u8] {
+        let range = self.range();
+        &mut self.0[range]
+    }
+}
+
+/// Buffers that are used again, within a budget.
+#[derive(Debug)]
+pub struct Pool(Mutex<Stock>);
+
+#[derive(Debug)]
+struct Stock {
+    /// By rising size.
+    free: Vec<HugePages>,
+    /// Bytes of the budget that are not lent.
+    room: usize,
+    /// One was asked for since the last trim.
+    is_used: bool,
+}
+
+/// A buffer of a pool, with whatever its last user has left in it. It goes back when it is dropped, which for a `Bytes` made of it
+/// is when the last slice is.
+#[derive(Debug)]
+pub struct Buffer {
+    pages: Option<HugePages>,
+    pool: &'static Pool,
+}
+
+impl Pool {
+    /// Lent and free buffers together never have more bytes than this.
+    pub const fn new(budget: usize) -> Pool {
+        Pool(Mutex::new(Stock {
+            free: Vec::new(),
+            room: budget,
+            is_used: false,
+        }))
+    }
+
+    fn stock(&self) -> MutexGuard<'_, Stock> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// One of at least so many bytes, unless too much is lent.
+    pub fn take(&'static self, bytes: usize) -> Option<Buffer> {
+        let (size, mut stock) = (bytes.next_multiple_of(HUGE_PAGE), self.stock());
+        stock.is_used = true;
+        let pages = match stock
+            .free
+            .iter()
+            .position(|it| (size..=2 * size).contains(&it.len()))
+        {
+            Some(at) => {
+                stock.room -= stock.free[at].len();
+                stock.free.remove(at)
+            }
+            None => {
+                stock.room = stock.room.checked_sub(size)?;
+                let mut evicted = Vec::new();
+                while stock.free.iter().map(|it| it.len()).sum::<usize>() > stock.room {
+                    evicted.extend(stock.free.pop());
+                }
+                // Shards give buffers back, and must not wait for system calls.
+                drop((stock, evicted));
+                HugePages::new(size)
+                    .inspect_err(|_| self.stock().room += size)
+                    .ok()?
+            }
+        };
+        Some(Buffer {
+            pages: Some(pages),
+            pool: self,
+        })
+    }
+
+    /// Free buffers go back to the system, unless one was asked for since the last call.
+    pub fn trim(&self) {
+        let mut stock = self.stock();
+        if !std::mem::take(&mut stock.is_used) {
+            let free = std::mem::take(&mut stock.free);
+            drop((stock, free));
+        }
+    }
+}
+
+impl AsRef<[u8]> for Buffer {
+    fn as_ref(&self) -> &[u8] {
+        self.pages.as_deref().unwrap_or_default()
+    }
+}
+
+impl AsMut<[u8]> for Buffer {
+    fn as_mut(&mut self) -> &mut [u8] {
+        self.pages.as_deref_mut().unwrap_or_default()
+    }
+}
+
+impl Drop for Buffer {
+    fn drop(&mut self) {
+        if let Some(pages) = self.pages.take() {
+            let mut stock = self.pool.stock();
+            let at = stock.free.partition_point(|it| it.len() < pages.len());
+            stock.room += pages.len();
+            stock.free.insert(at, pages);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_buffer_is_lent_again_only_when_its_last_slice_is_gone() {
+        static POOL: Pool = Pool::new(HUGE_PAGE);
+        let mut first = POOL.take(1).expect("room");
+        assert_eq!(first.as_ref().as_ptr().align_offset(HUGE_PAGE), 0);
+        first.as_mut().fill(7);
+        let slice = bytes::Bytes::from_owner(first).slice(5..6);
+        assert!(POOL.take(1).is_none());
+        drop(slice);
+        assert_eq!(POOL.take(HUGE_PAGE).expect("room").as_ref()[5], 7);
+        POOL.trim();
+        assert_eq!(
+            POOL.take(1).expect("room").as_ref()[5],
+            7,
+            "it was used since the trim before"
+        );
+        POOL.trim();
+        POOL.trim();
+        assert_eq!(POOL.take(1).expect("room").as_ref()[5], 0);
+    }
+
+    #[test]
+    fn free_buffers_give_way_to_one_of_another_size() {
+        static POOL: Pool = Pool::new(4 * HUGE_PAGE);
+        drop([1; 4].map(|bytes| POOL.take(bytes).expect("room")));
+        let large = POOL.take(2 * HUGE_PAGE + 1).expect("room");
+        assert_eq!(
+            (large.as_ref().len(), POOL.stock().free.len()),
+            (3 * HUGE_PAGE, 1)
+        );
+        assert!(POOL.take(HUGE_PAGE + 1).is_none());
+    }
+}
