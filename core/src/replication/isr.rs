@@ -51,12 +51,16 @@ impl Watch {
         (sweep, late): (u64, Option<NodeId>),
         progress: impl Fn(NodeId) -> Option<Progress> + Copy,
     ) -> Option<NodeId> {
-        let joins = caught_up(turn, replica, state, progress);
+        // One that is late holds the high watermark where all that are as late have reached it: they would take turns.
+        let overdue = late.and(self.awaited).filter(|_| !turn.has_bug(730));
+        let timely =
+            |node| progress(node).filter(|it| overdue.is_none_or(|(_, due)| it.end >= due.end));
+        let joins = caught_up(turn, replica, state, timely);
         let leaves =
             late.or_else(|| is_outdated(turn, replica, state, progress).then_some(NodeId::NONE));
         let change = joins.or(leaves.map(|node| (node, 0)));
         self.proposal = fitness::propose(turn, replica.log().id(), change, progress);
-        let unthrottled = |node| progress(node).filter(|it| !is_throttled(turn, it.id, node));
+        let unthrottled = |node| timely(node).filter(|it| !is_throttled(turn, it.id, node));
         let holds = |end| joiner(turn, replica, state, end, unthrottled);
         let chased = self.chased.filter(|it| it.0 == sweep);
         self.chased = holds(0).map(|_| chased.unwrap_or((sweep, needed(turn, replica))));
@@ -76,6 +80,8 @@ pub struct InSync {
     /// Those with a replica on each fenced broker. Its return changes nothing of an idle partition, and if it is the same
     /// process it has nothing new to tell either.
     fenced: BTreeMap<NodeId, BTreeSet<PartitionId>>,
+    /// The process of a preferred replica that [`may_have_given_way`] to this one, which leads on when that joins.
+    gave_way: BTreeMap<PartitionId, u64>,
     sweeps: u64,
     sweep_at: Option<Instant>,
     to_send: Vec<IsrChange>,
@@ -156,8 +162,11 @@ impl InSync {
         let (Some(replica), Some(state)) = (led, turn.image.partition(id)) else {
             let unknown = |(ask, _)| (ask, deleted(id, Err(ErrorCode::NotLeaderOrFollower)));
             self.answers.extend(watch.deletes.into_iter().map(unknown));
+            self.gave_way.remove(&id);
             return None;
         };
+        self.gave_way
+            .extend(may_have_given_way(turn, id, state).map(|it| (id, it)));
         let (log, me) = (replica.log(), turn.config.node);
         let start = log.start();
         let own = |end| Progress {
@@ -200,6 +209,10 @@ impl InSync {
                 .filter(|(since, _)| self.sweeps > since + LAG_SWEEPS)
                 .and_then(|(_, it)| lacks(it));
             counts = watch.propose(turn, (replica, state), (self.sweeps, late), progress);
+            let returns = |it: &&mut IsrChange| self.gave_way.get(&id) == Some(&it.incarnation);
+            if let Some(it) = watch.proposal.as_mut().filter(returns) {
+                it.successor = me;
+            }
             self.to_send.extend(watch.proposal);
         }
         self.keep(turn, id, watch);
@@ -270,6 +283,19 @@ fn is_in_the_way(turn: &Turn, id: PartitionId, state: &PartitionState) -> bool {
             .topic_of(id)
             .is_some_and(|it| is_between(it.min_isr(state)))
         && !turn.has_bug(710)
+}
+
+/// The process of the preferred replica, if it stands as after [`is_in_the_way`] and could be in the way again. By joining it shows
+/// that it reaches one other replica, which is enough only for a min ISR of 2.
+fn may_have_given_way(turn: &Turn, id: PartitionId, state: &PartitionState) -> Option<u64> {
+    let preferred = state
+        .replicas
+        .first()
+        .filter(|it| state.elr.contains(it) && !turn.has_bug(731))?;
+    let least = turn.image.topic_of(id)?.min_isr(state);
+    (3..state.replicas.len())
+        .contains(&least)
+        .then_some(turn.image.unfenced(*preferred)?.incarnation)
 }
 
 /// A replica outside the ISR that holds all that may have been committed, and its process.

@@ -11,6 +11,7 @@ use seedlog_core::metadata::METADATA;
 use seedlog_net::records;
 
 use super::findings::readable;
+use super::links::Trouble;
 use super::plan::{Kind, Plan};
 use super::world::{Event, Options, World};
 use crate::choices::Choices;
@@ -97,19 +98,16 @@ fn of_operator(verb: &str, nodes: &[NodeId]) -> Request {
             topics: None,
             timeout_ms: TIMEOUT_MS,
         }),
-        "retain-briefly" | "retain-for-good" => {
-            let value = Some(
-                if verb == "retain-briefly" {
-                    "10000"
-                } else {
-                    "-1"
-                }
-                .into(),
-            );
+        "retain-briefly" | "retain-for-good" | "need-three" => {
+            let (name, value) = match verb {
+                "retain-briefly" => ("retention.ms", "10000"),
+                "retain-for-good" => ("retention.ms", "-1"),
+                _ => ("min.insync.replicas", "3"),
+            };
             let configs = vec![ConfigChange {
-                name: "retention.ms".into(),
+                name: name.into(),
                 operation: OPERATION_SET,
-                value,
+                value: Some(value.into()),
             }];
             let resources = vec![ConfigChanges {
                 resource_type: RESOURCE_TOPIC,
@@ -367,4 +365,39 @@ fn a_follower_that_is_too_full_to_follow_deletes_what_its_leader_has() {
         replicas.any(|it| it.log().id() != METADATA && it.log().start() >= 30)
     };
     assert_eq!([(0, 0), (0, 1), (727, 0)].map(deletes), [true, true, false]);
+}
+
+/// Seed 13005692.
+#[test]
+fn a_preferred_leader_that_reaches_too_few_gives_way_for_good_and_in_few_steps() {
+    let plan = plan_of("brokers 5");
+    let outcome = |bug| {
+        let mut world = without_clients(&plan, bug);
+        for line in ["wait", "create n1 n0 n2 n3", "need-three n0", "produce n1"] {
+            world.verb(line, 1_000);
+        }
+        world.links.troubles.push(Trouble {
+            kind: Kind::CutBulk,
+            near: 0b10,
+            far: 0b1100,
+            percent: 100,
+            until_us: u64::MAX,
+        });
+        let answers = world.verb("produce n1", 13_000);
+        assert!(
+            bug != 0 || !answers.concat().contains("BROKEN"),
+            "{answers:?}"
+        );
+        let changes = world
+            .monitor
+            .partitions()
+            .map(|it| it.1.partition_epoch)
+            .sum::<i32>();
+        (
+            changes <= 6,
+            world.verb("produce n0", 500) == ["acknowledged at 2"],
+        )
+    };
+    assert_eq!(outcome(0), (true, true));
+    assert!(!outcome(730).0 && !outcome(731).1);
 }
