@@ -4,7 +4,7 @@
 //!
 //! A running broker writes a log: time, level, text. A command that fails says one line without them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -182,5 +182,23 @@ impl Rarely {
                 &format!("{text} (and {more} lines were left out before it)"),
             ),
         }
+    }
+}
+
+/// Lines that come again as often as a client tries: each is said once in ten seconds, and then how often it was left out.
+#[derive(Debug, Default)]
+pub struct Folded(BTreeMap<String, Rarely>);
+
+impl Folded {
+    /// Say it, unless the same was said only just.
+    pub fn log(&mut self, level: Level, text: &str) {
+        if self.0.len() >= 1_000 && !self.0.contains_key(text) {
+            self.0.pop_first();
+        }
+        let line = self
+            .0
+            .entry(text.into())
+            .or_insert(Rarely::every(Duration::from_secs(10)));
+        line.log(level, text);
     }
 }

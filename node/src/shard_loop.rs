@@ -22,7 +22,7 @@ use crate::acceptor::Place;
 use crate::event::Event;
 use crate::executor::Executor;
 use crate::notes;
-use crate::operator::{log, Rarely};
+use crate::operator::{log, Folded, Rarely};
 use crate::peers::Peers;
 use crate::sockets::{self, Intake, Link, Tasks};
 use crate::space::Space;
@@ -111,6 +111,7 @@ struct Loop {
     /// The last partition whose invariants were checked.
     checked: Option<PartitionId>,
     closing: Rarely,
+    damage: Folded,
 }
 
 fn now(started: StdInstant) -> Now {
@@ -159,6 +160,7 @@ pub async fn run(config: Config, seed: [u8; 32], lanes: Lanes) {
         next_conn: u64::from(me.0) << 48,
         turns: 0,
         checked: None,
+        damage: Folded::default(),
         closing: Rarely::every(Duration::from_secs(5)),
     };
     let mut over = this.hand_out(&mut out);
@@ -459,7 +461,11 @@ impl Loop {
                 let _ = self.lanes.stages.send(note.clone());
             }
             if let Some(text) = notes::text(&self.config, &note) {
-                log(notes::level(&note), &format!("{}{text}", self.lanes.label));
+                let (level, text) = (notes::level(&note), format!("{}{text}", self.lanes.label));
+                match note {
+                    Note::FaultyRange { .. } => self.damage.log(level, &text),
+                    _ => log(level, &text),
+                }
             }
         }
         out.halt.take().map(|halt| match halt {

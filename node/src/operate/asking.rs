@@ -126,15 +126,15 @@ pub fn cluster(client: &mut Client) -> Result<DescribeClusterResponse, Failure> 
     Ok(told)
 }
 
+const NO_CONTROLLER: &str = "no controller answers: most voters must reach each other";
+
 fn only_quorum(response: Response, what: &str) -> Result<DescribedQuorum, Failure> {
     let Response::DescribeQuorum(told) = response else {
         return crate::blocking::unexpected(&response);
     };
     let quorum = told.topics.into_iter().flat_map(|it| it.partitions).next();
     match quorum.as_ref().map_or(told.error, |it| it.error) {
-        ErrorCode::RequestTimedOut => Err(Failure::failed(
-            "no controller answers: most voters must reach each other",
-        )),
+        ErrorCode::RequestTimedOut => Err(Failure::failed(NO_CONTROLLER)),
         error => quorum
             .filter(|_| error == ErrorCode::None)
             .ok_or_else(|| Failure::answered(error, what, None)),
@@ -258,7 +258,11 @@ pub fn targets(client: &mut Client) -> Result<BTreeMap<Key, Target>, Failure> {
         topics: None,
     };
     let told = call!(client, ListPartitionReassignments, request);
-    ok(told.error, "reassignments", None)?;
+    ok(
+        told.error,
+        "reassignments",
+        (told.error == ErrorCode::RequestTimedOut).then_some(NO_CONTROLLER),
+    )?;
     let target = |it: &Reassignment| Target {
         replicas: it
             .replicas
