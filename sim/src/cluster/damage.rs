@@ -46,7 +46,7 @@ impl World<'_> {
     }
 
     /// Damage a node's log somewhere between these offsets. False if that cannot be, or is beyond the budget.
-    fn wound(
+    pub fn wound(
         &mut self,
         node: usize,
         (id, first, last): (PartitionId, u64, u64),

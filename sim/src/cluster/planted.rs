@@ -87,7 +87,6 @@ const PLANTED: &[u16] = &[
     719, // heartbeats are not heard while the controller has other work (KAFKA-15019)
     720, // a lease counts from now, not from the heartbeat that was answered
     721, // what a leader cannot read is asked for again at once
-    722, // a repair takes a former leader's tail
     725, // a leader whose folder cannot be written leads on
     729, // a deposed controller refuses requests by its old metadata
 ];

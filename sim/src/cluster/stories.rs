@@ -401,3 +401,43 @@ fn a_preferred_leader_that_reaches_too_few_gives_way_for_good_and_in_few_steps()
     assert_eq!(outcome(0), (true, true));
     assert!(!outcome(730).0 && !outcome(731).1);
 }
+
+/// Seeds seldom show bug 722: rot has to strike the few offsets of such a tail, and its fenced broker is asked last.
+#[test]
+fn a_repair_takes_nothing_of_a_former_leaders_tail() {
+    // The scrubber hurries in a plan with rot.
+    let plan = plan_of("observers 1\njournal_kib 256\nat 599000 rot n0 for 0 value 0");
+    let broken_rule = |bug| {
+        let mut world = without_clients(&plan, bug);
+        let mut answers = Vec::new();
+        for line in [
+            "wait",
+            "create n0 n1 n2",
+            "cut-bulk n0",
+            "produce n0",
+            "hold-metadata n0",
+            "mute n0",
+            "wait",
+        ] {
+            answers.extend(world.verb(line, 1_000));
+        }
+        world
+            .links
+            .troubles
+            .retain(|it| it.kind == Kind::HoldMetadata);
+        answers.extend((0..40).flat_map(|_| world.verb("produce-much n1", 50)));
+        let (id, _) = world.monitor.partitions().next().expect("it was made");
+        assert!(world.wound(2, (id, 0, 0), false), "{answers:?}");
+        answers.extend(
+            ["cut-bulk n1", "heal"]
+                .map(|line| world.verb(line, 5_000))
+                .concat(),
+        );
+        assert!(
+            bug != 0 || !answers.concat().contains("BROKEN"),
+            "{answers:?}"
+        );
+        world.is_whole().and(world.audit()).err().map(|it| it.0)
+    };
+    assert_eq!([0, 722].map(broken_rule), [None, Some("audit")]);
+}
