@@ -160,7 +160,9 @@ def run(name, binary, folder, full):
 def main(binary, *words):
     full = "--full" in words
     names = [word for word in words if not word.startswith("--")] or list(CASES)
-    with tempfile.TemporaryDirectory(prefix="seedlog-hostile-") as folder:
+    with tempfile.TemporaryDirectory(prefix="seedlog-hostile-") as own:
+        # Who names a folder removes it: that takes minutes where the file system discards each file's blocks at once.
+        folder = os.environ.get("HOSTILE_FOLDER", own)
         held = [run(name, os.path.abspath(binary), os.path.join(folder, name), full) for name in names]
     print(f"   {held.count(True)} of {len(held)} cases held")
     sys.exit(0 if all(held) else 1)
