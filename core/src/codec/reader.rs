@@ -102,7 +102,17 @@ impl Reader {
             Form::Classic if of_text => i16::from_be_bytes(self.fixed()?).into(),
             Form::Classic | Form::Stored => i32::from_be_bytes(self.fixed()?),
         };
+        self.check_canonical(length >= -1)?;
         Ok(usize::try_from(length).ok())
+    }
+
+    /// Kafka reads several values as null, or as true. On a disk only the one that is written means that.
+    #[inline]
+    pub(super) fn check_canonical(&self, is_canonical: bool) -> Result<(), Malformed> {
+        match is_canonical || self.form != Form::Stored {
+            true => Ok(()),
+            false => Err(Malformed("a value that no broker wrote")),
+        }
     }
 
     /// Text or null. What is not UTF-8 in a client's text is replaced, as Kafka does. One of more than 32,767

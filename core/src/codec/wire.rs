@@ -54,8 +54,9 @@ pub trait Element: Wire {}
 pub trait Nullable: Wire + Default {
     /// [`Wire::read`], or null.
     fn read_or_null(reader: &mut Reader) -> Result<Option<Self>, Malformed> {
-        let is_there = i8::read(reader)? >= 0;
-        is_there.then(|| Self::read(reader)).transpose()
+        let mark = i8::read(reader)?;
+        reader.check_canonical(matches!(mark, -1 | 1))?;
+        (mark >= 0).then(|| Self::read(reader)).transpose()
     }
 
     /// [`Wire::write`], or null.
@@ -143,7 +144,9 @@ impl Wire for bool {
 
     #[inline]
     fn read(reader: &mut Reader) -> Result<bool, Malformed> {
-        Ok(u8::read(reader)? != 0)
+        let byte = u8::read(reader)?;
+        reader.check_canonical(byte <= 1)?;
+        Ok(byte != 0)
     }
 
     #[inline]

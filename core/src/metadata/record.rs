@@ -249,6 +249,15 @@ fn lowest_version<T: Wire + PartialEq>(record: &T, newest: u8) -> u8 {
     (1..newest).find(holds).unwrap_or(newest)
 }
 
+/// A record that needs its version: no build writes one at a higher.
+fn read_at_lowest<T: Wire + PartialEq>(reader: &mut Reader, version: u8) -> Result<T, Malformed> {
+    let record = T::read(reader)?;
+    match lowest_version(&record, version) == version {
+        true => Ok(record),
+        false => Err(Malformed("a record of a higher version than it needs")),
+    }
+}
+
 macro_rules! records {
     ($($name:ident($record:ident) = $kind:literal, version($version:literal);)*) => {
         /// One change of the metadata.
@@ -273,7 +282,7 @@ macro_rules! records {
                 let (kind, version) = (u8::read(reader)?, u8::read(reader)?);
                 reader.switch(version.into(), Form::Stored);
                 match (kind, version) {
-                    $(($kind, 1..=$version) => Wire::read(reader).map(Record::$name),)*
+                    $(($kind, 1..=$version) => read_at_lowest(reader, version).map(Record::$name),)*
                     _ => Err(Malformed("a record of an unknown kind or version")),
                 }
             }
@@ -335,6 +344,39 @@ pub fn decode_records(bytes: Bytes) -> Option<Vec<Record>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_other_bytes_mean_the_same_record_of_version_2() {
+        let member = Record::Member(MemberRecord {
+            replaced_at: 1,
+            ..MemberRecord::default()
+        });
+        let partitions = [(None, 1), (Some(DataLoss::default()), 0)].map(|(loss, adding)| {
+            let state = PartitionState {
+                loss,
+                adding,
+                ..PartitionState::default()
+            };
+            Record::Partitions(PartitionsRecord {
+                state,
+                ..PartitionsRecord::default()
+            })
+        });
+        for record in partitions.into_iter().chain([member]) {
+            let written = encode_records(std::slice::from_ref(&record));
+            assert_eq!(
+                (written[1], decode_records(written.clone())),
+                (2, Some(vec![record]))
+            );
+            for (at, byte) in (0..written.len()).flat_map(|at| (0..=255).map(move |it| (at, it))) {
+                let mut bytes = written.to_vec();
+                bytes[at] = byte;
+                if let Some(read) = decode_records(bytes.clone().into()) {
+                    assert_eq!(encode_records(&read), bytes, "{byte} at {at}");
+                }
+            }
+        }
+    }
 
     /// A round trip does not see what changes in both directions at once.
     #[test]

@@ -112,7 +112,7 @@ pub fn response(key: i16, input: &[u8]) {
     assert!(answered == correlation && responses.is_empty());
     // A broker tells old clients another error in place of one that they do not know.
     let mut meant = response.clone();
-    if matches!(meant, Response::Fetch(_)) {
+    if matches!(meant, Response::Fetch(_) | Response::ListOffsets(_)) {
         compat::response_to_write(&mut meant, version, &compat::Address::default());
     }
     // From version 2 on a group's error comes without topics.
