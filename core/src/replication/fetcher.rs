@@ -35,6 +35,8 @@ struct Row {
     start: i64,
     /// The last progress that the leader was told.
     told: Progress,
+    /// When its position was last to be told again. There is one such timer: else each new session would add a chain of retries.
+    retry_at: Option<Instant>,
     /// The operator knows that it does not go on.
     has_complained: bool,
 }
@@ -114,13 +116,12 @@ impl Fetcher {
         if self.rows.get(&id).map(|it| (it.leader, it.epoch)) == wanted {
             return;
         }
-        if let Some(session) = self
-            .rows
-            .remove(&id)
-            .and_then(|it| self.sessions.get_mut(&it.leader))
-        {
-            session.partitions.remove(&id);
-            session.to_ask.insert(id);
+        if let Some(row) = self.rows.remove(&id) {
+            self.retries.shift(row.retry_at, None, Retry::Position(id));
+            if let Some(session) = self.sessions.get_mut(&row.leader) {
+                session.partitions.remove(&id);
+                session.to_ask.insert(id);
+            }
         }
         if let Some((leader, epoch)) = wanted {
             self.rows.insert(
@@ -244,8 +245,10 @@ impl Fetcher {
             }
             (Some(Stop::NoRoom), _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (Some(stop), _) => {
-                self.retries
-                    .set(turn.now.mono.plus_millis(RETRY_MS), Retry::Position(id));
+                let at = Some(turn.now.mono.plus_millis(RETRY_MS));
+                let before =
+                    std::mem::replace(&mut row.retry_at, at.filter(|_| !turn.has_bug(732)));
+                self.retries.shift(before, at, Retry::Position(id));
                 if let (Stop::Refused(why), false) = (stop, row.has_complained) {
                     row.has_complained = true;
                     let name = turn.image.topic_of(id).map_or("metadata", |it| it.name());
