@@ -1,10 +1,12 @@
 //! What a shard's own work costs as it grows, beside the smallest case of the same run:
 //! `cargo run --release -p seedlog-core --example turn_cost`. The disk takes everything at once and keeps nothing.
+//! With `--count` it only runs the cases whose instructions `.ci/instructions/run` counts.
 
 #![allow(clippy::disallowed_types, reason = "a benchmark reads the clock")]
 
 use std::time::{Duration, Instant as Clock};
 
+use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::{build_batch, BatchSpec};
 use seedlog_core::config::Config;
@@ -25,6 +27,8 @@ mod turns;
 /// Produces of a run. One by one they take 20 virtual seconds, so retention is looked at four times.
 const PRODUCES: u64 = 20_000;
 const RUNS: usize = 5;
+/// Rounds of a case whose instructions are counted.
+const COUNTED: u64 = 200;
 
 struct Broker {
     /// The one that is measured, and the quorum's.
@@ -185,14 +189,17 @@ impl Broker {
 
 /// One record for each of the first partitions of a topic.
 fn produce(topic: u64, partitions: i32, spec: BatchSpec) -> Request {
-    let records = Some(build_batch(spec, &[(None, &[7; 100])]));
+    produce_batch(topic, partitions, &build_batch(spec, &[(None, &[7; 100])]))
+}
+
+fn produce_batch(topic: u64, partitions: i32, batch: &Bytes) -> Request {
     let topic = TopicRef {
         name: topic.to_string(),
         ..TopicRef::default()
     };
     let parts = (0..partitions).map(|index| PartitionProduce {
         index,
-        records: records.clone(),
+        records: Some(batch.clone()),
     });
     Request::Produce(ProduceRequest {
         acks: -1,
@@ -250,7 +257,42 @@ fn ten_days() {
     assert_eq!(broker.acks as i64, 10 * A_DAY);
 }
 
+/// Callgrind counts within this function, and writes the count down when it returns.
+#[inline(never)]
+fn counted(work: &mut dyn FnMut()) {
+    (0..COUNTED).for_each(|_| work());
+}
+
+/// Prints the name of each case, and how many operations it has.
+fn count() {
+    let batch = |records, size| {
+        build_batch(
+            BatchSpec::plain(1),
+            &vec![(None, &vec![7; size][..]); records],
+        )
+    };
+    let (small, large) = (batch(1, 100), batch(1, 256 << 10));
+    counted(&mut || _ = std::hint::black_box(crc32c::crc32c(std::hint::black_box(&large))));
+    println!("checksum {COUNTED}");
+    for (name, partitions, producers, batch) in [
+        ("one", 100, 1, &small),
+        ("partitions", 10_000, 1, &small),
+        ("producers", 100, 200, &small),
+        ("large", 100, 1, &large),
+        ("records", 100, 1, &batch(1_000, 10)),
+    ] {
+        let mut broker = Broker::with(partitions, producers, 512 << 20);
+        let request = [produce_batch(0, 1, batch)];
+        counted(&mut || broker.ask(producers, &request));
+        assert_eq!(broker.acks, COUNTED * producers);
+        println!("{name} {}", broker.acks);
+    }
+}
+
 fn main() {
+    if std::env::args().any(|it| it == "--count") {
+        return count();
+    }
     println!("| partitions | producers at once | on one partition | ns a produce | ratio | ns its release | ratio | longest turn, us | runs |");
     println!("|---|---|---|---|---|---|---|---|---|");
     for cases in [

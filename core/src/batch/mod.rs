@@ -173,6 +173,12 @@ pub fn verify(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     Ok(head)
 }
 
+/// The checksum `crc` continued over the `len` bytes of records behind this head of a verified batch, which are not read again.
+pub fn crc_over_records(crc: u32, head: &[u8; HEAD_LEN], len: usize) -> u32 {
+    let change = crc ^ crc32c::crc32c(&head[CRC_START..]);
+    u32::from_be_bytes(array(head, 17)) ^ moved_over(change, len)
+}
+
 /// Give a batch whose other bytes all stand its length and its CRC.
 pub fn complete(batch: &mut [u8]) {
     let length = (batch.len() - 12) as i32;

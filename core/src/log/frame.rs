@@ -7,12 +7,16 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::rows::Row;
-use crate::batch::BatchHeader;
+use crate::batch::{crc_over_records, BatchHeader, HEAD_LEN};
 use crate::codec::{Form, Malformed, Reader, Wire};
 use crate::ids::{PartitionId, Uuid};
 
 /// Kind, version, topic id, partition index, generation, length of the body.
 const HEADER_LEN: usize = 30;
+/// The first of [`batch_pieces`]: the header, two offsets, the seal and the batch's head.
+const BATCH_FRONT_LEN: usize = HEADER_LEN + 20 + HEAD_LEN;
+/// Fewer bytes are read sooner than a checksum is moved over them.
+const COMBINED_FROM: usize = 4 << 10;
 /// A frame of another version, or of an unknown kind, refuses the start.
 const VERSION: u8 = 1;
 /// Folder of all partitions' folders, below the data folder.
@@ -125,6 +129,33 @@ pub fn batch_pieces(
         framed(2, (partition, row.generation), &body, records.len()),
         records.clone(),
     ]
+}
+
+/// The CRC-32C of frames, each of which is one piece or [`batch_pieces`]. What large records add to it follows from their
+/// batch's own CRC, which was verified when it came.
+pub fn checksum(frames: &[Bytes]) -> u32 {
+    let (mut crc, mut pieces) = (0, frames.iter());
+    while let Some(piece) = pieces.next() {
+        crc = crc32c::crc32c_append(crc, piece);
+        if let Some((head, records)) =
+            head_of_front(piece).and_then(|it| Some((it, pieces.next()?)))
+        {
+            crc = match records.len() {
+                len @ COMBINED_FROM.. => crc_over_records(crc, head, len),
+                _ => crc32c::crc32c_append(crc, records),
+            };
+        }
+    }
+    crc
+}
+
+/// The batch's head, if a frame begins with this piece and has its records in the next.
+fn head_of_front(piece: &[u8]) -> Option<&[u8; HEAD_LEN]> {
+    let alone = ((BATCH_FRONT_LEN - HEADER_LEN) as u32).to_be_bytes();
+    let goes_on = piece.len() == BATCH_FRONT_LEN
+        && piece[..2] == [2, VERSION]
+        && !piece[..HEADER_LEN].ends_with(&alone);
+    piece.last_chunk().filter(|_| goes_on)
 }
 
 /// This can be a log's folder. What is in it is written and removed, so a forged one must not lead elsewhere.
@@ -287,6 +318,52 @@ mod tests {
                 (Some(frame), None)
             );
             assert!((0..bytes.len()).all(|cut| read(bytes.slice(..cut)).is_none()));
+        }
+    }
+
+    #[test]
+    fn the_checksum_of_frames_is_that_of_their_bytes() {
+        let row = Row {
+            base: 1,
+            next: 2,
+            position: 0,
+            size: 0,
+            max_timestamp: 0,
+            seal: 9,
+            generation: 6,
+        };
+        let of = |batch: &Bytes| {
+            batch_pieces(
+                ID,
+                &row,
+                1,
+                &[batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)],
+            )
+        };
+        let [small, large] =
+            [1, 70_001].map(|size| build_batch(BatchSpec::plain(1), &[(None, &vec![7; size])]));
+        let whole = |batch| {
+            vec![frame(Fact::Batch {
+                after: 1,
+                committed: 2,
+                seal: 9,
+                batch,
+            })
+            .encode()]
+        };
+        // A client may send records that look like the front of a frame.
+        let disguised = [&small[..HEAD_LEN], &of(&large)[0]].concat().into();
+        let emptied = small.slice(..HEAD_LEN);
+        let mut kinds =
+            Vec::from_iter([&small, &large, &disguised, &emptied].map(|it| of(it).to_vec()));
+        kinds.extend([
+            whole(emptied),
+            whole(large),
+            vec![frame(Fact::Roll(1)).encode()],
+        ]);
+        for (first, second) in kinds.iter().flat_map(|a| kinds.iter().map(move |b| (a, b))) {
+            let pieces = [&first[..], second].concat();
+            assert_eq!(checksum(&pieces), crc32c::crc32c(&pieces.concat()));
         }
     }
 

@@ -384,17 +384,12 @@ impl Ring {
         frames: Vec<Bytes>,
         spec: BlockSpec,
     ) -> (u64, Vec<Bytes>) {
-        let mut crc = 0;
-        let mut payload = 0;
-        for piece in &frames {
-            crc = crc32c::crc32c_append(crc, piece);
-            payload += piece.len();
-        }
+        let payload: usize = frames.iter().map(Bytes::len).sum();
         let header = BlockHeader {
             ring: self.id,
             seq: self.next_seq,
             payload: payload as u32,
-            payload_crc: crc,
+            payload_crc: super::frame::checksum(&frames),
             previous: self.previous,
             incarnation: spec.incarnation,
             attested: self.durable_seq,
