@@ -78,6 +78,9 @@ pub struct Limits {
     /// Batches that are not in segments yet; beyond that the oldest are written behind though the ring has room, and its
     /// growth is put off. Each takes some 300 bytes beside its own, and a microsecond of a start. 200,000 for the broker.
     pub tail_batches: u64,
+    /// Their bytes. From half as many on they are written behind. While that goes on, large requests wait from so many on, and
+    /// all from twice as many. Small tails, and those that cannot be written, do not count. 48 MiB for the broker.
+    pub tail_bytes: u64,
     /// Groups, their members and their offsets, in bytes; beyond that nothing is added to them. 512 MiB for the broker:
     /// 2.5 million offsets. Kafka has no such bound.
     pub group_bytes: u64,
@@ -146,6 +149,7 @@ impl Limits {
         segments: 300_000,
         producers: 750_000,
         tail_batches: 200_000,
+        tail_bytes: 48 << 20,
         group_bytes: 512 << 20,
         session_partitions: 400_000,
         key_bytes: 256 << 20,
@@ -162,7 +166,7 @@ impl Limits {
     };
 
     /// Every bound by name, as an operator reads it: Kafka's name where Kafka has it, and the value.
-    pub fn list(&self) -> [(&'static str, u64); 32] {
+    pub fn list(&self) -> [(&'static str, u64); 33] {
         [
             ("socket.request.max.bytes", self.request_max_bytes as u64),
             ("queued.max.request.bytes", self.produce_bytes),
@@ -191,6 +195,7 @@ impl Limits {
             ("max.segments", self.segments),
             ("max.producers", self.producers),
             ("journal.batches", self.tail_batches),
+            ("journal.memory.bytes", self.tail_bytes),
             ("max.group.bytes", self.group_bytes),
             ("max.fetch.session.partitions", self.session_partitions),
             ("log.cleaner.dedupe.buffer.size", self.key_bytes),
@@ -223,6 +228,8 @@ impl Limits {
             segments: self.segments / shards,
             producers: self.producers / shards,
             tail_batches: self.tail_batches / shards,
+            // Less than a few blocks would hold up a shard that has all of the load.
+            tail_bytes: self.tail_bytes / shards.min(4),
             group_bytes: self.group_bytes / shards,
             session_partitions: self.session_partitions / shards,
             key_bytes: self.key_bytes / shards,

@@ -9,6 +9,7 @@ use seedlog_core::metadata::ADDED_MAX;
 const AUTO_CREATE: &str = "auto.create.topics.enable";
 const PARTITIONS: &str = "num.partitions";
 const FETCH_MAX: &str = "fetch.max.bytes";
+const JOURNAL_MEMORY: &str = "journal.memory.bytes";
 
 /// Bytes of an answer to a Fetch unless the operator says otherwise. Kafka allows 55 MiB, but librdkafka takes one
 /// buffer for an answer, and glibc maps every buffer over 32 MiB anew: such a consumer spends nearly twice the CPU time
@@ -23,6 +24,7 @@ pub struct Chosen {
     auto_create_topics: bool,
     default_partitions: u32,
     fetch_max_bytes: usize,
+    tail_bytes: u64,
     settings: Settings,
 }
 
@@ -44,6 +46,7 @@ impl Chosen {
             auto_create_topics: true,
             default_partitions: 1,
             fetch_max_bytes: FETCH_MAX_DEFAULT,
+            tail_bytes: Limits::DEFAULT.tail_bytes,
             settings: Settings::DEFAULT,
         };
         for text in texts {
@@ -61,6 +64,9 @@ impl Chosen {
                 }
                 (FETCH_MAX, value) => {
                     chosen.fetch_max_bytes = number(FETCH_MAX, value, FETCH_MAX_RANGE)? as usize
+                }
+                (JOURNAL_MEMORY, value) => {
+                    chosen.tail_bytes = number(JOURNAL_MEMORY, value, 1 << 20..=1 << 40)?
                 }
                 (name, value) => {
                     let known = chosen.settings.with(name, value);
@@ -82,16 +88,19 @@ impl Chosen {
             auto_create_topics,
             default_partitions,
             fetch_max_bytes,
+            tail_bytes,
             settings,
         } = *self;
+        let limits = Limits {
+            fetch_max_bytes,
+            tail_bytes,
+            ..Limits::DEFAULT
+        };
         Config {
             auto_create_topics,
             default_partitions,
             settings,
-            limits: Limits {
-                fetch_max_bytes,
-                ..config.limits
-            },
+            limits: limits.for_shards(config.shards),
             ..config
         }
     }
@@ -113,6 +122,11 @@ impl Chosen {
                 FETCH_MAX,
                 FETCH_MAX_DEFAULT.to_string(),
                 "The largest answer to a Fetch, its first batch excepted.",
+            ),
+            (
+                JOURNAL_MEMORY,
+                Limits::DEFAULT.tail_bytes.to_string(),
+                "Memory for the newest batches, which are in the journal and not yet in segments.",
             ),
         ];
         let settings = Settings::DEFAULT

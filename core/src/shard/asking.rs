@@ -182,7 +182,7 @@ impl Shard {
 
     fn lacks_room(&self, batch: &Batch, large: bool) -> bool {
         self.storage
-            .must_wait(&self.config, batch.records.len(), large)
+            .batch_must_wait(&self.config, batch.records.len(), large)
     }
 
     fn stall_or_go(&mut self, now: Now, what: Stalled, out: &mut Effects) {

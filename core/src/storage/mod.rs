@@ -6,7 +6,7 @@
 //!
 //! - `journal.rs`, `blocks.rs` frames are staged, go out as blocks, and release what waited for them
 //! - `journal_file.rs` the journal's file; `recovery.rs` what a start reads from it
-//! - `checkpoints.rs`, `jobs.rs`, `checkpoint_log.rs`, `carry_forward.rs` what frees the ring
+//! - `checkpoints.rs`, `jobs.rs`, `checkpoint_log.rs`, `carry_forward.rs` what frees the ring; `tail_memory.rs` and memory
 //! - `hosting.rs`, `hosted.rs` partitions come and go with the metadata; `changes.rs` roles, truncation, log start
 //! - `replicated.rs`, `unreplicated.rs`, `continuing.rs` what replication needs beside that
 //! - `producing.rs` a batch goes into its log; `flushing.rs` topics that opt out of syncing
@@ -42,6 +42,7 @@ mod retention;
 mod scrubber;
 mod scrubbing;
 mod steady;
+mod tail_memory;
 mod tasks;
 mod unlinked;
 mod unlinking;
@@ -64,6 +65,7 @@ use journal::{Change, Journal};
 use moves::{Leaving, Rehoming};
 use scrubber::Scrubber;
 use steady::SteadyClock;
+use tail_memory::TailMemory;
 use tasks::DiskTask;
 use unlinked::Unlinking;
 use unreplicated::Unreplicated;
@@ -158,6 +160,7 @@ pub struct Storage {
     checkpoints: CheckpointLog,
     /// Blocks before this one are being freed.
     horizon: u64,
+    memory: TailMemory,
     /// Partitions that owe a manifest.
     owed: BTreeSet<PartitionId>,
     jobs: usize,
@@ -215,6 +218,7 @@ impl Storage {
             disk_full: false,
             checkpoints: CheckpointLog::new(Proof::default()),
             horizon: 0,
+            memory: TailMemory::default(),
             owed: BTreeSet::new(),
             jobs: 0,
             no_jobs_until: Instant(0),
@@ -367,7 +371,9 @@ impl Storage {
         if forgot && !std::mem::replace(&mut self.forgot_producers, true) {
             turn.out.notes.push(Note::ProducersForgotten);
         }
+        let between_rounds = self.jobs == 0;
         self.checkpoint(turn);
+        self.free_memory(turn, between_rounds);
         self.write_block(turn);
     }
 
@@ -503,6 +509,7 @@ impl Storage {
             no_growth_until: _,
             disk_full: _,
             horizon: _,
+            memory: _,
             jobs: _,
             no_jobs_until: _,
             failing: _,

@@ -120,6 +120,10 @@ impl Host for World {
 
 impl World {
     fn start(shards: u16) -> World {
+        World::within(shards, LIMITS)
+    }
+
+    fn within(shards: u16, limits: Limits) -> World {
         let mut world = World {
             shards: Vec::new(),
             disk: Disk::default(),
@@ -141,7 +145,7 @@ impl World {
         };
         for shard in 0..=shards {
             let config = Config {
-                limits: LIMITS,
+                limits,
                 ..turns::config(shard, shards)
             };
             let mut out = Effects::default();

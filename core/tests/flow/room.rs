@@ -153,3 +153,103 @@ fn a_deleted_topic_makes_room_though_the_ring_has_no_page_left_to_say_so() {
         .keys()
         .any(|file| file.starts_with(&folder)));
 }
+
+const TAIL_BYTES: u64 = 200_000;
+
+fn with_little_memory(partitions: i32) -> World {
+    let mut world = World::within(
+        1,
+        Limits {
+            tail_bytes: TAIL_BYTES,
+            produce_bytes: 1 << 20,
+            ..LIMITS
+        },
+    );
+    world.topic("a", partitions);
+    world
+}
+
+fn tail_bytes(world: &World) -> u64 {
+    world.shards[0]
+        .replicas()
+        .map(|it| it.log().tail_bytes())
+        .sum()
+}
+
+/// The most that tails hold while 300 batches of this size go to these partitions in turn.
+fn most_held(world: &mut World, partitions: i32, size: usize) -> u64 {
+    let held = (0..300).map(|nth| {
+        world.ask(0, produce("a", nth % partitions, -1, batch(size)));
+        tail_bytes(world)
+    });
+    held.max().expect("some")
+}
+
+#[test]
+fn tails_are_written_behind_at_half_of_their_memory_unless_they_are_small() {
+    let most = most_held(&mut with_little_memory(4), 4, 7_000);
+    assert!(
+        (TAIL_BYTES / 2 - 8_000..TAIL_BYTES / 2).contains(&most),
+        "{most}"
+    );
+    assert!(most_held(&mut with_little_memory(300), 300, 600) > 300 * 600);
+}
+
+#[test]
+fn a_topic_that_opts_out_of_syncing_is_synced_for_its_memory() {
+    let mut world = World::within(
+        1,
+        Limits {
+            tail_bytes: TAIL_BYTES,
+            ..LIMITS
+        },
+    );
+    world.ask(1, create("a", &[("flush.messages", "1000000")]));
+    let most = most_held(&mut world, 1, 7_000);
+    assert!(
+        (TAIL_BYTES / 2..TAIL_BYTES + 15_000).contains(&most),
+        "{most}"
+    );
+}
+
+#[test]
+fn large_requests_wait_for_a_slow_write_behind_before_small_ones_do() {
+    let mut world = with_little_memory(2);
+    world.stalled = Some("topics/");
+    let waiting =
+        [(0, 70_000, TAIL_BYTES), (1, 7_000, 2 * TAIL_BYTES)].map(|(conn, size, bound)| loop {
+            let is_over = tail_bytes(&world) >= bound;
+            let call = world.send(conn, produce("a", conn as i32, -1, batch(size)), 100);
+            world.run();
+            assert_eq!(world.answer(call).is_none(), is_over, "{size}");
+            if is_over {
+                break call;
+            }
+        });
+    world.unstall();
+    for call in waiting {
+        let Some(Response::Produce(told)) = world.answer(call) else {
+            panic!("{call:?} still waits");
+        };
+        assert_eq!(told.topics[0].partitions[0].error, ErrorCode::None);
+    }
+}
+
+#[test]
+fn a_tail_that_cannot_be_written_leaves_the_others_their_memory_and_no_more() {
+    let mut world = with_little_memory(4);
+    world.topic("dead", 1);
+    world.disk.broken = Some("topics/dead".into());
+    world.ask(0, produce("dead", 0, -1, batch(120_000)));
+    let dead = tail_bytes(&world);
+    let held = (0..200).map(|nth| {
+        world.ask(0, produce("a", nth % 4, -1, batch(7_000)));
+        world.pass(100);
+        tail_bytes(&world) - dead
+    });
+    let most = held.max().expect("some");
+    assert!(
+        dead > 120_000 && (TAIL_BYTES / 4..TAIL_BYTES).contains(&most),
+        "{most}"
+    );
+}

@@ -175,6 +175,7 @@ impl Node {
             data_dir: "/data".into(),
             limits: Limits {
                 rows_per_page: 12,
+                tail_bytes: plan.tail_kib << 10,
                 key_bytes: 2 << 10,
                 producer_id_block: 3,
                 ..Limits::DEFAULT

@@ -177,6 +177,11 @@ pub fn config(node: &Node, running: u16, shard: u16, knobs: Knobs) -> Config {
         limits: Limits {
             // On every other shard all compressed batches are heavy work.
             light_growth: LIMITS.light_growth * u64::from(shard % 2),
+            tail_bytes: if node.has_little_memory {
+                16 << 10
+            } else {
+                LIMITS.tail_bytes
+            },
             ..LIMITS
         },
         voters: Vec::new(),

@@ -63,6 +63,8 @@ pub struct Node {
     pub clock: Clock,
     /// What its operator has set.
     pub settings: seedlog_core::config::Settings,
+    /// Its tails are written behind for their memory, long before the ring needs it.
+    pub has_little_memory: bool,
     pub broker: Option<Broker>,
     /// Shards that the next start, and this one, is told to have.
     pub wanted: u16,
@@ -117,6 +119,7 @@ impl Node {
             id: NodeId(plan.node),
             clock: plan.clock,
             settings: crate::load::script::settings(plan),
+            has_little_memory: plan.seed % 100 >= 80,
             troubles: Troubles::new(plan.clock),
             wanted: plan.shards,
             wanted_before: plan.shards,
