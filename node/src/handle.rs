@@ -20,6 +20,7 @@ use rustix::fs::{fcntl_setfl, OFlags};
 use rustix::io::Errno;
 
 use crate::huge_pages::{HugePages, HUGE_PAGE};
+use crate::planted::has_bug;
 
 /// What direct I/O wants file offsets, lengths and memory to be a multiple of.
 pub const ALIGNED: usize = 4096;
@@ -168,6 +169,7 @@ impl Handle {
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
                     self.may_be_direct = false;
                 }
+                Err(_) if has_bug("direct-error-ignored") => return Ok(()),
                 written => return Ok(written?),
             }
         }
@@ -196,9 +198,12 @@ impl Handle {
                 other => other,
             }
         };
-        self.write(offset, &part(offset, from))?;
+        if !has_bug("first-block-lost") {
+            self.write(offset, &part(offset, from))?;
+        }
         self.write_blocks(from, &part(from, to), buffer)
             .map_err(counted_from(from))?;
+        let end = if has_bug("last-block-lost") { to } else { end };
         self.write(to, &part(to, end)).map_err(counted_from(to))
     }
 }
@@ -249,6 +254,11 @@ fn write_through(file: &File, buffer: &mut [u8], mut at: u64, pieces: &[Bytes]) 
             (filled, rest) = (filled + now.len(), later);
         }
     }
+    let filled = if has_bug("stale-buffer-written") {
+        buffer.len()
+    } else {
+        filled
+    };
     file.write_all_at(&buffer[..filled], at)
 }
 

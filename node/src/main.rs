@@ -30,6 +30,7 @@ mod operator;
 mod panics;
 mod peers;
 mod place;
+mod planted;
 mod produce;
 mod reads;
 mod record_text;

@@ -21,6 +21,7 @@ use seedlog_core::disk::Path as Name;
 use crate::handle::{open_to_read, read_exact, ALIGNED};
 use crate::huge_pages::Pool;
 use crate::memory::is_cached;
+use crate::planted::has_bug;
 
 /// For the direct reads of all shards. While it is used up, reads go through the page cache.
 pub static BUFFERS: Pool = Pool::new(48 << 20);
@@ -102,7 +103,9 @@ impl Recent {
             if let Some(bytes) = read_direct(&file, offset, len) {
                 return Ok(bytes);
             }
-            fcntl_setfl(&file, OFlags::empty())?;
+            if !has_bug("fallback-stays-direct") {
+                fcntl_setfl(&file, OFlags::empty())?;
+            }
         }
         Ok(read_exact(&file, offset, len)?.into())
     }
@@ -117,14 +120,23 @@ fn read_direct(file: &File, offset: u64, len: usize) -> Option<Bytes> {
     let taken = file
         .read_at(&mut buffer.as_mut()[..blocks], offset - before as u64)
         .ok()?;
+    let before = if has_bug("read-from-block-start") {
+        0
+    } else {
+        before
+    };
     // Behind what was read stand the records of the buffer's last user.
-    (taken >= before + len).then(|| Bytes::from_owner(buffer).slice(before..before + len))
+    (taken >= before + len || has_bug("stale-buffer-sent"))
+        .then(|| Bytes::from_owner(buffer).slice(before..before + len))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::handle::{cache_can_be_seen, Segment, MIB};
+
+    /// A test that uses up [`BUFFERS`] would send the reads of the others through the page cache.
+    static POOL_USER: Mutex<()> = Mutex::new(());
 
     fn read(recent: &Recent, segment: &Segment, range: Range<u64>, now: Instant) {
         let name = segment.path.to_str().expect("text").into();
@@ -140,6 +152,7 @@ mod tests {
 
     #[test]
     fn a_read_gives_exactly_its_bytes_with_a_last_block_that_is_not_on_the_device_yet() {
+        let _alone = POOL_USER.lock();
         let mut segment = Segment::new("exact");
         segment.append(&[5 * MIB + 77], false);
         for range in [
@@ -155,14 +168,39 @@ mod tests {
 
     #[test]
     fn a_file_that_has_become_shorter_gives_nothing_of_the_buffers_last_user() {
+        let _alone = POOL_USER.lock();
         let mut segment = Segment::new("shorter");
         segment.append(&[MIB], false);
         let file = File::open(&segment.path).expect("open");
         assert_eq!(read_direct(&file, 1, MIB as usize).map(|it| it.len()), None);
     }
 
+    /// Slow readers keep their answers until the pool is used up, and then let go of some.
+    #[test]
+    fn answers_keep_their_bytes_while_other_buffers_are_lent_again_or_none_is_left() {
+        let _alone = POOL_USER.lock();
+        let (mut segment, mut kept) = (Segment::new("slow"), Vec::new());
+        let name = segment.path.to_str().expect("text").into();
+        for nth in 0..45 {
+            let from = segment.held.len();
+            segment.append(&[MIB + nth * 1_009], false);
+            let range = from as u64..segment.held.len() as u64;
+            let bytes = Recent::default().read(Path::new(""), &name, range, Instant::now());
+            kept.push((from..segment.held.len(), bytes.expect("read")));
+            if nth >= 30 {
+                kept.swap_remove(nth as usize % 20);
+            }
+            assert!(
+                kept.iter()
+                    .all(|(range, bytes)| bytes[..] == segment.held[range.clone()]),
+                "{nth}"
+            );
+        }
+    }
+
     #[test]
     fn pages_are_taken_only_once_bytes_have_a_second_reader() {
+        let _alone = POOL_USER.lock();
         let (mut segment, recent, now) =
             (Segment::new("shared"), Recent::default(), Instant::now());
         segment.append(&[MIB], false);
