@@ -62,6 +62,7 @@ impl World<'_> {
             .filter(|it| (it.node, it.id) == (wound.node, wound.id));
         let is_apart = !own.any(|it| overlap(&it.reach, &wound.reach));
         wound.replicas = self.holders(wound.id);
+        wound.metadata_offset = self.monitor.newest().offset();
         self.damage.wounds.push(wound.clone());
         if !is_apart || !self.is_within_budget(None) {
             self.damage.wounds.pop();
@@ -97,8 +98,11 @@ impl World<'_> {
                 &self.nodes[wound.node],
                 wound.is_passing && self.damage.siege.is_none(),
             );
-            let is_moved =
-                self.holders(wound.id) != wound.replicas && !self.has_good_copy(wound, None);
+            // A replica may be removed and added again between two reviews.
+            let state = self.monitor.newest().partition(wound.id);
+            let has_new = state.is_some_and(|it| it.added_at > wound.metadata_offset);
+            let is_moved = (has_new || self.holders(wound.id) != wound.replicas)
+                && !self.has_good_copy(wound, None);
             match log_of(node, wound.id) {
                 _ if !has_recovered(node) => continue,
                 Some(log) if wound.is_in(log, node) => {

@@ -39,6 +39,8 @@ pub struct Wound {
     pub reach: Range<i64>,
     /// Who had the log then.
     pub replicas: Vec<NodeId>,
+    /// How far the metadata was then.
+    pub metadata_offset: i64,
     /// It will be undone, so its copy counts as good.
     pub is_passing: bool,
 }
@@ -136,6 +138,7 @@ impl Wound {
             },
             offsets,
             replicas: Vec::new(),
+            metadata_offset: 0,
             is_passing: false,
         })
     }
