@@ -8,9 +8,9 @@ from pathlib import Path
 # The case, what its ratio says, how it is made of the instructions per operation, and its bound.
 RATIOS = [
     ("partitions", "a produce beside 10,000 partitions, to one beside 100", lambda n: n["partitions"] / n["one"], 1.3),
-    ("producers", "one of 200 produces at once, to one alone", lambda n: n["producers"] / n["one"], 1),
+    ("producers", "one of 200 produces at once, to one alone", lambda n: n["producers"] / n["one"], 0.8),
     ("large", "the bytes of a large batch, to one checksum of them", lambda n: (n["large"] - n["one"]) / n["checksum"], 1.3),
-    ("records", "1,000 small records, to the request that brings them", lambda n: (n["records"] - n["one"]) / n["one"], 10),
+    ("records", "1,000 small records, to the request that brings them", lambda n: (n["records"] - n["one"]) / n["one"], 6),
 ]
 
 

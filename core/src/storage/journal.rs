@@ -1,8 +1,11 @@
 //! The journal as a shard drives it: frames that are staged, the one block in flight, and who has room.
 //!
-//! The ring cannot wedge. What frees a block is written beside the ring, and one page tells that it is free; no
+//! What frees a block is written beside the ring, and one page tells that it is free; no
 //! frame gets the last few. A truncation keeps blocks until its own frame is durable, so it is staged only where
 //! that frame is sure to go out. A staged carry keeps them too, and is taken back when frames wait.
+//!
+//! Known defect: a ring that is down to those last pages stays full if its oldest block holds a tail that must be cut off, as the
+//! truncation has no room (cluster seed 16000794).
 
 use std::collections::VecDeque;
 

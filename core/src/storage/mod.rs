@@ -65,7 +65,6 @@ use journal::{Change, Journal};
 use moves::{Leaving, Rehoming};
 use scrubber::Scrubber;
 use steady::SteadyClock;
-use tail_memory::TailMemory;
 use tasks::DiskTask;
 use unlinked::Unlinking;
 use unreplicated::Unreplicated;
@@ -160,7 +159,9 @@ pub struct Storage {
     checkpoints: CheckpointLog,
     /// Blocks before this one are being freed.
     horizon: u64,
-    memory: TailMemory,
+    /// Bytes of tails at the end of the last turn, and those of them that the last round for memory has left out.
+    tail_bytes: u64,
+    left_out_bytes: u64,
     /// Partitions that owe a manifest.
     owed: BTreeSet<PartitionId>,
     jobs: usize,
@@ -218,7 +219,8 @@ impl Storage {
             disk_full: false,
             checkpoints: CheckpointLog::new(Proof::default()),
             horizon: 0,
-            memory: TailMemory::default(),
+            tail_bytes: 0,
+            left_out_bytes: 0,
             owed: BTreeSet::new(),
             jobs: 0,
             no_jobs_until: Instant(0),
@@ -509,7 +511,8 @@ impl Storage {
             no_growth_until: _,
             disk_full: _,
             horizon: _,
-            memory: _,
+            tail_bytes: _,
+            left_out_bytes: _,
             jobs: _,
             no_jobs_until: _,
             failing: _,

@@ -14,29 +14,19 @@ use crate::turn::Turn;
 /// A tail of less than this part of the memory is left out: thousands of partitions would be written a few pages at a time.
 const SMALLEST_PART: u64 = 256;
 
-/// Bytes of tails, at the end of the last turn.
-#[derive(Clone, Debug, Default)]
-pub struct TailMemory {
-    all: u64,
-    left_out: u64,
-}
-
-impl TailMemory {
-    fn counted(&self) -> u64 {
-        self.all - self.left_out
-    }
-}
-
 impl Storage {
+    fn counted_bytes(&self) -> u64 {
+        self.tail_bytes - self.left_out_bytes
+    }
+
     /// Begin a round of write-behind once half of the memory is taken; the other half fills meanwhile. If this turn began
     /// `between_rounds`, it joins what the ring has begun since.
     pub(super) fn free_memory(&mut self, turn: &mut Turn, between_rounds: bool) {
         let (all, most) = (self.replicas.tails().1, turn.config.limits.tail_bytes);
-        let left_out = self.memory.left_out.min(all);
-        self.memory = TailMemory { all, left_out };
+        (self.tail_bytes, self.left_out_bytes) = (all, self.left_out_bytes.min(all));
         let is_able =
             between_rounds && self.may_start_job(turn) && turn.has_metadata() && !self.stopping;
-        if self.memory.counted() < most / 2 || !is_able {
+        if self.counted_bytes() < most / 2 || !is_able {
             return;
         }
         if !self.unsynced.is_empty() {
@@ -44,7 +34,7 @@ impl Storage {
             self.flush_at = Some(turn.now.mono);
         }
         let failing = self.failing.iter().filter_map(|id| self.replicas.log(id));
-        self.memory.left_out = failing.map(Log::tail_bytes).sum();
+        self.left_out_bytes = failing.map(Log::tail_bytes).sum();
         for (_, id) in self.replicas.unwritten().clone() {
             let Some(log) = self
                 .replicas
@@ -59,7 +49,7 @@ impl Storage {
             if stable >= most / SMALLEST_PART && self.may_start_job(turn) {
                 self.start_job(turn, id);
             }
-            self.memory.left_out += if self.jobs > jobs {
+            self.left_out_bytes += if self.jobs > jobs {
                 durable - stable
             } else {
                 bytes
@@ -71,7 +61,7 @@ impl Storage {
     /// memory to the others. A full disk is told at once.
     pub fn batch_must_wait(&self, config: &Config, bytes: usize, large: bool) -> bool {
         let most = config.limits.tail_bytes * if large { 1 } else { 2 };
-        (self.jobs > 0 && self.memory.counted() >= most && !self.disk_full)
+        (self.jobs > 0 && self.counted_bytes() >= most && !self.disk_full)
             || self.must_wait(config, bytes, large)
     }
 }

@@ -207,7 +207,7 @@ fn a_topic_that_opts_out_of_syncing_is_synced_for_its_memory() {
     world.ask(1, create("a", &[("flush.messages", "1000000")]));
     let most = most_held(&mut world, 1, 7_000);
     assert!(
-        (TAIL_BYTES / 2..TAIL_BYTES + 15_000).contains(&most),
+        (TAIL_BYTES / 2 - 8_000..TAIL_BYTES / 2).contains(&most),
         "{most}"
     );
 }
