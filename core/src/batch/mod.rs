@@ -221,7 +221,6 @@ pub fn place(
     head[0..8].copy_from_slice(&base_offset.to_be_bytes());
     head[12..16].copy_from_slice(&leader_epoch.to_be_bytes());
     if let Some(stamp) = stamp {
-        let before = crc32c::crc32c(&head[CRC_START..]);
         let flag = match stamp.log_append_time {
             true => ATTRIBUTE_LOG_APPEND_TIME,
             false => 0,
@@ -229,11 +228,11 @@ pub fn place(
         let attributes = i16::from_be_bytes(array(&head, 21)) & !ATTRIBUTE_LOG_APPEND_TIME | flag;
         head[21..23].copy_from_slice(&attributes.to_be_bytes());
         head[35..43].copy_from_slice(&stamp.max_timestamp.to_be_bytes());
-        // A CRC is linear: the change of the head's, moved on over the length of the rest, is the
-        // change of the whole. So the rest is not read once more.
-        let change = before ^ crc32c::crc32c(&head[CRC_START..]);
-        let whole = u32::from_be_bytes(array(&head, 17));
-        let crc = whole ^ moved_over(change, rest.len());
+        let crc = crc_over_records(
+            crc32c::crc32c(&head[CRC_START..]),
+            &array(batch, 0),
+            rest.len(),
+        );
         head[17..21].copy_from_slice(&crc.to_be_bytes());
     }
     let head = head.freeze();
