@@ -75,6 +75,11 @@ impl Log {
         frames
     }
 
+    /// Those frames are staged.
+    pub(crate) fn is_carrying(&self) -> bool {
+        self.carrying
+    }
+
     /// Those frames are staged, or are not any more.
     pub(crate) fn set_carrying(&mut self, carrying: bool) {
         self.carrying = carrying;

@@ -69,6 +69,7 @@ impl Storage {
             self.horizon = first + (live.len() as u64 / 2).max(1);
         }
         self.write_oldest(turn);
+        self.carry_oldest(turn);
         let horizon = self.horizon;
         while !self.checkpoints.has_enough_staged(turn.config) {
             match self.replicas.unlisted().first().copied() {
@@ -81,7 +82,7 @@ impl Storage {
         }
     }
 
-    /// The oldest tails are written behind, or carried forward if they cannot be.
+    /// The oldest tails are written behind, as far as they are committed.
     fn write_oldest(&mut self, turn: &mut Turn) {
         let (horizon, mut after) = (self.horizon, Unbounded);
         while self.may_start_job(turn) && self.written.is_empty() {
@@ -90,27 +91,11 @@ impl Storage {
                 return;
             };
             after = Excluded((seq, id));
-            let waits = |log: &Log| {
-                log.tail()
-                    .front()
-                    .is_some_and(|it| it.row.next > log.committed())
-            };
-            match self.replicas.log(&id).is_some_and(waits) {
-                true => self.carry(turn, id),
-                false => self.start_job(turn, id),
+            // Of an uncommitted tail only the folder is looked through, which a cut may wait for.
+            if !self.replicas.uncommitted().contains(&(seq, id)) || self.must_look_first(id) {
+                self.start_job(turn, id);
             }
         }
-        if self.may_start_job(turn) {
-            return;
-        }
-        // Whether their files can be written again shows only by trying, and that has to wait.
-        let logs = self.failing.iter().filter_map(|id| self.replicas.log(id));
-        let placed = logs
-            .filter(|log| log.is_idle())
-            .filter_map(|log| Some((log.tail_seq()?, log.id())));
-        let mut old: Vec<(u64, PartitionId)> = placed.filter(|(seq, _)| *seq < horizon).collect();
-        old.sort();
-        old.into_iter().for_each(|(_, id)| self.carry(turn, id));
     }
 
     pub(super) fn stage_manifest(&mut self, id: PartitionId) {

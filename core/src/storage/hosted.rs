@@ -30,6 +30,7 @@ struct Index {
     needed: ByBlock,
     unlisted: ByBlock,
     unwritten: ByBlock,
+    uncommitted: ByBlock,
     suspected: BTreeSet<((), PartitionId)>,
     faulty: BTreeSet<((), PartitionId)>,
     writing: usize,
@@ -116,6 +117,11 @@ impl Index {
         shift(&mut self.unlisted, id, places.map(|it| it.unlisted));
         shift(&mut self.unwritten, id, places.map(|it| it.unwritten));
         shift(
+            &mut self.uncommitted,
+            id,
+            places.map(|it| it.unwritten.filter(|_| it.is_uncommitted)),
+        );
+        shift(
             &mut self.by_loaded,
             id,
             places.map(|it| (it.loaded.0 > 0).then_some(it.loaded.1)),
@@ -145,6 +151,8 @@ struct Place {
     needed: Option<u64>,
     unlisted: Option<u64>,
     unwritten: Option<u64>,
+    /// Not even the first batch of its tail may be written behind.
+    is_uncommitted: bool,
     is_suspected: bool,
     is_faulty: bool,
     writing: bool,
@@ -164,6 +172,7 @@ impl Place {
             needed: log.oldest_seq(),
             unlisted: log.unlisted_seq(),
             unwritten: log.tail_seq().filter(|_| log.is_idle()),
+            is_uncommitted: (log.tail().front()).is_some_and(|it| it.row.next > log.committed()),
             is_suspected: log.suspected().is_some(),
             is_faulty: !log.faulty().is_empty(),
             writing: matches!(log.job(), Some(Job::Looking(_) | Job::Writing { .. })),
@@ -268,6 +277,21 @@ impl Hosted {
     /// Partitions with a tail that nothing is done about, by its first block.
     pub(super) fn unwritten(&mut self) -> &ByBlock {
         &self.index().unwritten
+    }
+
+    /// Those of them of whose tail nothing is committed.
+    pub(super) fn uncommitted(&mut self) -> &ByBlock {
+        &self.index().uncommitted
+    }
+
+    /// The oldest block that is still needed, and by whom, once these tails are carried forward and those that are staged for it.
+    pub(super) fn first_kept(&mut self, tails: &ByBlock) -> Option<(u64, PartitionId)> {
+        self.index();
+        let is_carried = |id| self.log(id).is_some_and(Log::is_carrying);
+        let mut needed = self.index.needed.iter();
+        needed
+            .find(|it| !tails.contains(it) && !is_carried(&it.1))
+            .copied()
     }
 
     /// A partition of which a reader suspects something.

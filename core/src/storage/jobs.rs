@@ -131,8 +131,14 @@ impl Storage {
 
     /// This partition's folder may hold files of segments that no manifest lists.
     pub(super) fn look_for_strays(&mut self, turn: &mut Turn, id: PartitionId, to_write: bool) {
+        // The pause after a failure is only for who would fail again: a broken folder is tried first whenever one ends, and begins
+        // the next at once.
+        let may_start = match self.disk_full || self.failing.contains(&id) || turn.has_bug(735) {
+            true => self.may_start_job(turn),
+            false => self.jobs < jobs_max(turn),
+        };
         // A round that is about to be synced would wait for it.
-        if !self.may_start_job(turn) || !self.written.is_empty() {
+        if !may_start || !self.written.is_empty() {
             return;
         }
         if let Some(log) = self.replicas.log_mut(&id) {

@@ -4,8 +4,9 @@
 //! frame gets the last few. A truncation keeps blocks until its own frame is durable, so it is staged only where
 //! that frame is sure to go out. A staged carry keeps them too, and is taken back when frames wait.
 //!
-//! Known defect: a ring that is down to those last pages stays full if its oldest block holds a tail that must be cut off, as the
-//! truncation has no room (cluster seed 16000794).
+//! Known limit: a ring that is down to those last pages stays full if its oldest block holds a tail that must be cut off, as the
+//! truncation has no room. Batches, carries and log starts all leave a sixteenth of the ring for that (`carry_forward.rs`), but
+//! other truncations and drops may use it up.
 
 use std::collections::VecDeque;
 
@@ -362,14 +363,14 @@ impl Journal {
         self.ring.leaves(3 * pages - 2, LAST_PAGES)
     }
 
-    /// Room to carry so many bytes forward, in one block.
-    pub fn has_room_to_carry(&self, bytes: u64) -> bool {
+    /// Room to carry so many bytes forward, in one block. Only a carry that `frees` the oldest block gets more than a client's batch.
+    pub fn has_room_to_carry(&self, bytes: u64, frees: bool) -> bool {
         let pages = pages_for(self.staged_bytes as u64 + bytes);
+        let reserve = LAST_PAGES.max(self.ring.capacity() / 16);
         // A block says in 32 bits how long it is.
         bytes < u64::from(u32::MAX)
-            && self
-                .ring
-                .leaves(pages, LAST_PAGES.max(self.ring.capacity() / 16))
+            && self.ring.leaves(pages, reserve)
+            && (frees || self.has_room_for(bytes as usize, false))
     }
 
     /// Tails that cannot be written behind take no batch that would make them larger than this together.

@@ -88,7 +88,10 @@ impl Unreplicated {
 
     /// Producers are to wait. Only what is committed leaves a journal: were each full of its own leaders' batches, none
     /// could take those of the others, and nothing would ever be committed.
-    pub fn is_too_much(&self, config: &Config) -> bool {
+    ///
+    /// The ring has `ring_bytes` now, and cannot grow while it has wrapped around such batches.
+    pub fn is_too_much(&self, config: &Config, ring_bytes: u64) -> bool {
         self.all_bytes > config.journal_max_bytes / 16
+            || (self.all_bytes > ring_bytes / 8 && !config.knobs.has(736))
     }
 }

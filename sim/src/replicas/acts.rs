@@ -17,7 +17,7 @@ use crate::plan::FaultKind;
 
 const KEYS: u64 = 16;
 
-fn placed(batch: &Bytes, base: i64, epoch: i32) -> Bytes {
+pub(super) fn placed(batch: &Bytes, base: i64, epoch: i32) -> Bytes {
     let (_, head, records) = place(batch, base, epoch, None);
     [head, records].concat().into()
 }

@@ -10,6 +10,8 @@ mod acts;
 mod counters;
 mod model;
 mod process;
+#[cfg(test)]
+mod stories;
 
 use std::collections::BTreeMap;
 
@@ -56,17 +58,7 @@ struct Run {
 /// # Errors
 /// The first rule that broke, and how.
 pub fn run(seed: u64, knobs: Knobs) -> Result<BTreeMap<&'static str, u64>, Broken> {
-    let mut choices = Choices::new(seed, "replicas", 0);
-    let rules = [CommitRule::InSync, CommitRule::Majority];
-    let mut run = Run {
-        process: Process::boot(Seed(choices.seed()), Now::default(), knobs),
-        models: [choices.below(2) as usize, 0, 1].map(|rule| Model::new(rules[rule])),
-        choices,
-        knobs,
-        disk: SimDisk::default(),
-        loaded_at: Instant(0),
-        marks: BTreeMap::new(),
-    };
+    let mut run = Run::new(seed, knobs);
     for step in 0..=STEPS {
         let done = if step < STEPS {
             run.step()
@@ -79,6 +71,20 @@ pub fn run(seed: u64, knobs: Knobs) -> Result<BTreeMap<&'static str, u64>, Broke
 }
 
 impl Run {
+    fn new(seed: u64, knobs: Knobs) -> Run {
+        let mut choices = Choices::new(seed, "replicas", 0);
+        let rules = [CommitRule::InSync, CommitRule::Majority];
+        Run {
+            process: Process::boot(Seed(choices.seed()), Now::default(), knobs),
+            models: [choices.below(2) as usize, 0, 1].map(|rule| Model::new(rules[rule])),
+            choices,
+            knobs,
+            disk: SimDisk::default(),
+            loaded_at: Instant(0),
+            marks: BTreeMap::new(),
+        }
+    }
+
     fn mark(&mut self, name: &'static str) {
         *self.marks.entry(name).or_default() += 1;
     }

@@ -20,7 +20,7 @@ pub struct Lanes {
     pub now: Now,
     /// Disk operations stay here until they are done.
     pub out: Effects,
-    config: Config,
+    pub config: Config,
     image: Image,
     mailbox: VecDeque<NeighbourMessage>,
     next_op: u64,
