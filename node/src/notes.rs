@@ -113,7 +113,7 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         ),
         Note::SetAside { dir, aside } => set_aside(dir, aside),
         Note::DataLoss { dir, end } => format!(
-            "{dir}: another replica was elected uncleanly: this log, which ends at {end}, is deleted and fetched anew"
+            "{dir}: there was an unclean election: this log, which ends at {end}, is deleted and fetched anew"
         ),
         Note::SegmentsGrow => format!(
             "{me}: there are more segments than max.segments: they grow beyond \

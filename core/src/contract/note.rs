@@ -96,7 +96,7 @@ pub enum Note {
     /// More idempotent producers than `max.producers` have written here: the oldest are forgotten before they expire.
     /// Told once in a life.
     ProducersForgotten,
-    /// Another replica was elected uncleanly, so this one's log is deleted.
+    /// This log is from before an unclean election, and is deleted.
     DataLoss {
         /// Its folder.
         dir: String,

@@ -52,7 +52,46 @@ impl View<'_> {
             .collect()
     }
 
-    /// The next change of who is the controller, registered or fenced, of so many partitions at `most`.
+    /// This is a later process of a broker whose former one is not fenced yet.
+    fn is_restarted(&self, node: NodeId, (incarnation, ..): Process) -> bool {
+        let former = self
+            .image
+            .unfenced(node)
+            .filter(|_| !self.turn.has_bug(738));
+        former.is_some_and(|it| it.incarnation != incarnation)
+    }
+
+    /// The registered process of this broker is to be fenced now.
+    ///
+    /// One that is back with its folder waits until each other broker follows or has expired. Fenced together they stay eligible
+    /// together: else, after a power cut, it would leave its ISRs to brokers that are not back.
+    fn is_gone(&self, node: NodeId) -> bool {
+        let View {
+            turn,
+            image,
+            election,
+            ..
+        } = *self;
+        let Some(process) = self.process(node) else {
+            return election.has_expired(turn, node);
+        };
+        let is_known = |other: &NodeId| {
+            image.unfenced(*other).is_none()
+                || self.process(*other).is_some()
+                || election.has_expired(turn, *other)
+        };
+        let has_other_folder = || {
+            image
+                .brokers()
+                .get(&node)
+                .is_some_and(|it| it.directory != process.1.directory)
+        };
+        self.is_restarted(node, process)
+            && (has_other_folder() || image.members().keys().all(is_known))
+    }
+
+    /// The next change of who is the controller, fenced or registered, of so many partitions at `most`. All fences come before any
+    /// ISR shrinks.
     pub fn next_of_brokers(&self, most: usize) -> Vec<Record> {
         let View {
             turn,
@@ -60,11 +99,14 @@ impl View<'_> {
             election,
             ..
         } = *self;
-        let of = |node| match self.process(node) {
-            Some(process) => brokers::register(turn, image, node, process, most),
-            None if election.has_expired(turn, node) => brokers::fence(image, node),
-            None => Vec::new(),
-        };
+        let gone = image.members().keys().filter(|node| self.is_gone(**node));
+        let fences = gone.map(|node| brokers::fence(image, *node));
+        let registrations = self.nodes().into_iter().filter_map(|node| {
+            let process = self
+                .process(node)
+                .filter(|it| !self.is_restarted(node, *it))?;
+            Some(brokers::register(turn, image, node, process, most))
+        });
         // One that was not heard since this start is taken to be as this one is.
         let founder = |node: &NodeId| {
             (
@@ -80,7 +122,7 @@ impl View<'_> {
             election.vote().epoch,
             self.voters().iter().map(founder),
         );
-        let mut each = [first].into_iter().chain(self.nodes().into_iter().map(of));
+        let mut each = [first].into_iter().chain(fences).chain(registrations);
         each.find(|it| !it.is_empty()).unwrap_or_default()
     }
 }

@@ -18,8 +18,9 @@ use crate::turn::Turn;
 pub const KEEPALIVE_MS: u64 = 200;
 /// And so often, once it has had nothing to say for as long: each keepalive wakes six threads.
 const QUIET_MS: u64 = 1_000;
-/// A session in which nothing is heard for so long is over, ms.
-pub const SILENCE_MS: u64 = 5_000;
+/// A session in which nothing is heard for so long is over, ms. Losses show sooner, by the answer to a keepalive. An answer that
+/// takes longer than this on the wire would be asked for again and again, and never be taken.
+const SILENCE_MS: u64 = 60_000;
 /// What has failed is tried again after so long, ms.
 const RETRY_MS: u64 = 250;
 /// Batches wait so long for room in the journal, ms, and are then asked for again: an answer behind them may cut off the tail that
@@ -310,7 +311,8 @@ impl Fetcher {
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address, counts: bool) {
         let now = turn.now.mono;
         for (leader, session) in &mut self.sessions {
-            if session.heard_at.plus_millis(SILENCE_MS) <= now {
+            let silence_ms = if turn.has_bug(740) { 5_000 } else { SILENCE_MS };
+            if session.heard_at.plus_millis(silence_ms) <= now {
                 session.begin_anew(turn, &mut self.numbers);
             }
             let mut pull = Pull {

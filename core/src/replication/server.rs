@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::fetcher::{KEEPALIVE_MS, SILENCE_MS};
+use super::fetcher::KEEPALIVE_MS;
 use super::position::{is_match, judge};
 use super::throttle::Throttle;
 use crate::contract::peer::*;
@@ -21,6 +21,8 @@ use crate::turn::Turn;
 
 /// Bytes of batches in one answer, nearly, where the journal is not small.
 const ANSWER_BYTES: u64 = 2 << 20;
+/// A session whose follower says nothing for so long is forgotten, ms.
+const FORGOTTEN_MS: u64 = 10_000;
 /// After so many reads in a row have failed, the operator is told.
 const FAILURES_TOLD: u8 = 8;
 
@@ -288,10 +290,13 @@ impl Server {
             else {
                 continue;
             };
-            let (epoch, offset) = (
-                replica.leader_epoch(),
-                replica.high_watermark().min(row.position.end),
-            );
+            // A throttled follower keeps its next position back. What it has taken since the last is this log's too, and stays in
+            // its journal until it hears that it is committed.
+            let shared = match turn.has_bug(739) {
+                true => row.position.end,
+                false => row.position.end.max(row.progress.end),
+            };
+            let (epoch, offset) = (replica.leader_epoch(), replica.high_watermark().min(shared));
             let watermark = LeaderWatermark {
                 id,
                 leader_epoch: epoch,
@@ -323,7 +328,7 @@ impl Server {
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address) {
         let now = turn.now.mono;
         self.sessions
-            .retain(|_, it| now < it.heard_at.plus_millis(2 * SILENCE_MS));
+            .retain(|_, it| now < it.heard_at.plus_millis(FORGOTTEN_MS));
         for (follower, session) in self.sessions.iter_mut() {
             while session.wants_batches
                 && !session.is_broken

@@ -13,8 +13,11 @@ use crate::partition::{CommitRule, Leadership};
 use crate::turn::Turn;
 
 /// A compacted log that was last seen by this metadata offset is fetched anew, as tombstones may have gone that it never had: this
-/// broker was no replica for a while, or its folder is an older copy. That is kept while nobody leads.
-fn stale_to(image: &Image, topic: &Topic, state: &PartitionState, me: NodeId) -> Option<i64> {
+/// broker was no replica for a while, or its folder is an older copy. So is a log that has had an unclean election, whose winner may
+/// be back with the folder that it had before. Either is kept while nobody leads.
+fn stale_to(turn: &Turn, image: &Image, topic: &Topic, state: &PartitionState) -> Option<i64> {
+    let me = turn.config.node;
+    let may_differ = topic.effective().compacts || (state.loss.is_some() && !turn.has_bug(737));
     let added = state
         .added_replicas()
         .contains(&me)
@@ -24,9 +27,9 @@ fn stale_to(image: &Image, topic: &Topic, state: &PartitionState, me: NodeId) ->
         .get(&me)
         .map(|it| it.replaced_at)
         .filter(|at| *at > 0);
-    added.max(replaced).filter(|_| {
-        topic.effective().compacts && !state.isr.contains(&me) && !state.elr.contains(&me)
-    })
+    added
+        .max(replaced)
+        .filter(|_| may_differ && !state.isr.contains(&me) && !state.elr.contains(&me))
 }
 
 impl Storage {
@@ -112,7 +115,7 @@ impl Storage {
             return;
         };
         let me = turn.config.node;
-        let stale_to = stale_to(image, topic, state, me);
+        let stale_to = stale_to(turn, image, topic, state);
         if !turn.config.is_alone() && !self.make_way(turn, id, state, stale_to) {
             return;
         }
@@ -180,20 +183,19 @@ impl Storage {
         let is_stale = |log: &Log| {
             state.leader != NodeId::NONE && stale_to.is_some_and(|offset| log.seen() <= offset)
         };
-        let is_void = |log: &Log| {
-            state
-                .loss
-                .is_some_and(|it| it.leader != me && log.seen() <= it.offset)
-        };
+        let loss_since = |log: &Log| state.loss.filter(|it| log.seen() <= it.offset);
+        let is_void = |log: &Log| loss_since(log).is_some_and(|it| it.leader != me);
         if let Some(log) = self
             .replicas
             .log(&id)
             .filter(|it| (!is_wanted && !turn.has_bug(663)) || is_void(it) || is_stale(it))
         {
-            turn.out.notes.extend(is_void(log).then(|| Note::DataLoss {
-                dir: log.dir().into(),
-                end: log.end(),
-            }));
+            turn.out
+                .notes
+                .extend(loss_since(log).map(|_| Note::DataLoss {
+                    dir: log.dir().into(),
+                    end: log.end(),
+                }));
             self.resign(id, state.leader_epoch);
             self.drop_replica(turn, id);
             self.cleaner.replaced.retain(|it| it.1 != id);

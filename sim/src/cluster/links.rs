@@ -39,6 +39,8 @@ impl Trouble {
 #[derive(Clone, Debug, Default)]
 pub struct Links {
     pub troubles: Vec<Trouble>,
+    /// What a byte of a topic's batches takes on the wire. Only stories set it.
+    pub us_per_byte: u64,
     /// When the last datagram of each link arrives.
     last_us: BTreeMap<u64, u64>,
 }
@@ -58,6 +60,10 @@ impl Links {
         let latency_us = if from == to { 50 } else { latency_us };
         let last_us = self.last_us.entry(link).or_default();
         *last_us = (now_us + draw.between(latency_us / 10, latency_us)).max(*last_us);
+        if let (PeerMessage::Pulled(pulled), true) = (&datagram.message, datagram.is_bulk()) {
+            let batches = pulled.continuations.iter().flat_map(|it| &it.batches);
+            *last_us += batches.map(|it| it.len() as u64).sum::<u64>() * self.us_per_byte;
+        }
         let mut times = vec![*last_us];
         self.troubles.retain(|it| it.until_us > now_us);
         for trouble in self.troubles.iter().filter(|it| it.reaches(datagram)) {

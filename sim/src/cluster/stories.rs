@@ -8,6 +8,7 @@ use seedlog_core::api::*;
 use seedlog_core::contract::Input;
 use seedlog_core::ids::{CallId, ConnId, NodeId};
 use seedlog_core::metadata::METADATA;
+use seedlog_core::partition::Replica;
 use seedlog_net::records;
 
 use super::findings::readable;
@@ -98,27 +99,6 @@ fn of_operator(verb: &str, nodes: &[NodeId]) -> Request {
             topics: None,
             timeout_ms: TIMEOUT_MS,
         }),
-        "retain-briefly" | "retain-for-good" | "need-three" => {
-            let (name, value) = match verb {
-                "retain-briefly" => ("retention.ms", "10000"),
-                "retain-for-good" => ("retention.ms", "-1"),
-                _ => ("min.insync.replicas", "3"),
-            };
-            let configs = vec![ConfigChange {
-                name: name.into(),
-                operation: OPERATION_SET,
-                value: Some(value.into()),
-            }];
-            let resources = vec![ConfigChanges {
-                resource_type: RESOURCE_TOPIC,
-                resource_name: TOPIC.into(),
-                configs,
-            }];
-            Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
-                resources,
-                validate_only: false,
-            })
-        }
         "add-voter" => Request::AddRaftVoter(AddRaftVoterRequest {
             node: nodes[0],
             timeout_ms: TIMEOUT_MS,
@@ -128,7 +108,35 @@ fn of_operator(verb: &str, nodes: &[NodeId]) -> Request {
             node: nodes[0],
             ..Default::default()
         }),
-        other => panic!("no such verb: {other}"),
+        _ => {
+            let (name, value) = match verb {
+                "retain-briefly" => ("retention.ms", "10000"),
+                "retain-for-good" => ("retention.ms", "-1"),
+                "need-one" => ("min.insync.replicas", "1"),
+                "need-three" => ("min.insync.replicas", "3"),
+                "throttle-followers" => ("follower.replication.throttled.replicas", "*"),
+                "throttle-rate" => ("follower.replication.throttled.rate", "100"),
+                other => panic!("no such verb: {other}"),
+            };
+            let (resource_type, resource_name) = match verb {
+                "throttle-rate" => (RESOURCE_BROKER, String::new()),
+                _ => (RESOURCE_TOPIC, TOPIC.into()),
+            };
+            let configs = vec![ConfigChange {
+                name: name.into(),
+                operation: OPERATION_SET,
+                value: Some(value.into()),
+            }];
+            let resources = vec![ConfigChanges {
+                resource_type,
+                resource_name,
+                configs,
+            }];
+            Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
+                resources,
+                validate_only: false,
+            })
+        }
     }
 }
 
@@ -440,4 +448,123 @@ fn a_repair_takes_nothing_of_a_former_leaders_tail() {
         world.is_whole().and(world.audit()).err().map(|it| it.0)
     };
     assert_eq!([0, 722].map(broken_rule), [None, Some("audit")]);
+}
+
+impl World<'_> {
+    /// Verbs of which none may break a rule, with so long after each.
+    fn verbs(&mut self, lines: &[&str], for_ms: u64) {
+        for line in lines {
+            let answers = self.verb(line, for_ms).concat();
+            assert!(!answers.contains("BROKEN"), "{line}: {answers}");
+        }
+    }
+
+    /// This node's replica of the story's topic.
+    fn replica_at(&self, node: usize) -> &Replica {
+        let mut replicas = self.nodes[node].replicas();
+        replicas
+            .find(|it| it.log().id() != METADATA)
+            .expect("it has one")
+    }
+}
+
+#[test]
+fn the_winner_of_an_unclean_election_gives_up_the_log_of_its_earlier_folder() {
+    let plan = plan_of("brokers 5\nobservers 2");
+    let is_level = |bug| {
+        let mut world = without_clients(&plan, bug);
+        world.options.clients_only = true;
+        world.verbs(
+            &[
+                "wait",
+                "create n0 n1",
+                "produce n0",
+                "produce n0",
+                "crash n0",
+            ],
+            2_000,
+        );
+        let earlier = world.nodes[0].disk.clone();
+        world.verbs(
+            &[
+                "wipe n0",
+                "wipe n1",
+                "start n0",
+                "elect-unclean n2",
+                "start n1",
+            ],
+            2_000,
+        );
+        world.verbs(
+            &["produce n0", "produce n0", "produce n0", "crash n0"],
+            2_000,
+        );
+        (world.nodes[0].disk, world.nodes[0].wipes) = (earlier, 0);
+        world.verbs(&["start n0"], 6_000);
+        let [back, other] = [0, 1].map(|node| world.replica_at(node).log());
+        assert_eq!([back.end(), other.end()], [3, 3]);
+        back.epochs() == other.epochs()
+    };
+    assert_eq!([0, 737].map(is_level), [true, false]);
+}
+
+#[test]
+fn a_replica_that_is_back_after_a_blackout_leads_though_the_other_is_not() {
+    let plan = plan_of("brokers 3");
+    let takes_writes = |bug| {
+        let mut world = without_clients(&plan, bug);
+        world.verbs(
+            &["wait", "create n0 n2", "need-one n0", "produce n0"],
+            2_000,
+        );
+        world.verbs(
+            &["crash n0", "crash n1", "crash n2", "start n0", "start n1"],
+            1,
+        );
+        world.verbs(&["wait"], 5_000);
+        world.verb("produce n0", 500) == ["acknowledged at 1"]
+    };
+    assert_eq!([0, 738].map(takes_writes), [true, false]);
+}
+
+/// Else an answer for each of its partitions would stay in its journal, and fill that.
+#[test]
+fn a_throttled_follower_hears_that_what_it_has_is_committed() {
+    let plan = plan_of("journal_kib 256");
+    let has_heard = |bug| {
+        let mut world = without_clients(&plan, bug);
+        world.verbs(
+            &[
+                "wait",
+                "create n0 n1 n2",
+                "throttle-followers n0",
+                "throttle-rate n0",
+            ],
+            2_000,
+        );
+        world.verbs(&["cut-bulk n2"], 0);
+        world.verbs(&["produce-much n0"; 8], 1_000);
+        world.verbs(&["heal"], 6_000);
+        let follower = world.replica_at(2);
+        assert!(
+            (1..8).contains(&follower.log().end()),
+            "it is not throttled"
+        );
+        follower.high_watermark() == follower.log().end()
+    };
+    assert_eq!([0, 739].map(has_heard), [true, false]);
+}
+
+#[test]
+fn a_batch_that_takes_seven_seconds_on_the_wire_is_replicated() {
+    let plan = plan_of("brokers 3");
+    let end_of_follower = |bug| {
+        let mut world = without_clients(&plan, bug);
+        world.verbs(&["wait", "create n0 n1"], 2_000);
+        world.links.us_per_byte = 900;
+        world.verbs(&["need-one n0"], 500);
+        world.verbs(&["produce-much n0"], 25_000);
+        world.replica_at(1).log().end()
+    };
+    assert_eq!([0, 740].map(end_of_follower), [1, 0]);
 }
