@@ -102,7 +102,7 @@ fn entries() -> Vec<Entry> {
         log.append(&batch, &admitted, (epoch, true), now_ms)
             .expect("appended");
         log.made_durable(log.position());
-        log.begin_write_behind(&|_| now_ms, (u64::MAX, 2), &mut 0);
+        log.begin_write_behind(&|_| now_ms, (u64::MAX, 2), false, &mut 0);
         log.job_done(log.end());
         log.start_at(i64::from(epoch) - 1);
         entries.push(Entry::Manifest(Box::new(log.checkpoint(1).0)));

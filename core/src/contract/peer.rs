@@ -196,6 +196,8 @@ schema! {
         is_unfit: bool, tag(0);
         /// It has compacted up to here.
         cleaned_to: i64, tag(1);
+        /// It has a faulty range: even one that cannot write had better lead.
+        is_faulty: bool, tag(2);
     }
 
     /// From a leader's shard to a follower's.

@@ -367,7 +367,7 @@ mod tests {
     fn a_segment_that_a_failed_write_behind_kept_goes_if_the_log_start_has_passed_it() {
         let mut log = with_tail(6, 3);
         let written_behind = |log: &mut Log| {
-            let asked = log.begin_write_behind(&written, (u64::MAX, 4), &mut 0);
+            let asked = log.begin_write_behind(&written, (u64::MAX, 4), false, &mut 0);
             assert!(!asked.is_empty() && log.job.is_some());
         };
         written_behind(&mut log);

@@ -72,7 +72,10 @@ impl Stored {
 
     fn write_behind(&mut self, end: i64) {
         self.log.note_committed(end);
-        for request in self.log.begin_write_behind(&|_| 0, (u64::MAX, 3), &mut 0) {
+        for request in self
+            .log
+            .begin_write_behind(&|_| 0, (u64::MAX, 3), false, &mut 0)
+        {
             if let DiskRequest::Write { file, pieces, .. } = request {
                 self.files.entry(file).or_default().extend(pieces.concat());
             }
@@ -431,7 +434,7 @@ fn a_lookup_does_not_go_back_to_before_the_log_start() {
     stored.log.note_committed(3);
     assert!(!stored
         .log
-        .begin_write_behind(&|_| 0, (9, 3), &mut 0)
+        .begin_write_behind(&|_| 0, (9, 3), false, &mut 0)
         .is_empty());
     stored.log.start_at(2);
     assert_eq!(

@@ -17,10 +17,14 @@ impl Log {
     /// nothing to do, or if a manifest must first take out what the log start has passed. Segments roll
     /// by size and age here, as if each batch had been written when it was appended: `written` says
     /// when that was, by the block it is in. No more than `most` are begun beside the first.
+    ///
+    /// With `one_segment` it ends where a second one would begin. That is for a full disk: a job that fails keeps nothing, and
+    /// retention drops a tail's older part only once that is a segment.
     pub fn begin_write_behind(
         &mut self,
         written: &dyn Fn(u64) -> i64,
         (most, rows_per_page): (u64, u64),
+        one_segment: bool,
         rolled: &mut u64,
     ) -> Vec<DiskRequest> {
         if self.job.is_some()
@@ -53,6 +57,9 @@ impl Log {
             let at_ms = known.1;
             self.rolls = *rolled < most;
             if self.must_roll(&batch.row, at_ms) {
+                if one_segment && !pieces.0.is_empty() {
+                    break;
+                }
                 self.finish_pieces(&mut requests, &mut files, &mut pieces);
                 *rolled += u64::from(!self.segments.is_empty());
                 self.start_segment(batch.row.base, at_ms, &mut requests);

@@ -345,6 +345,7 @@ impl Fetcher {
                     start: log.start(),
                     end: if counts { durable } else { 0 },
                     is_unfit: storage.is_unfit(id),
+                    is_faulty: storage.is_faulty(id),
                     cleaned_to: log.surely_cleaned_to(),
                 };
                 let asks = to_ask.contains(&id);

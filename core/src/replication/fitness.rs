@@ -2,7 +2,7 @@
 //!
 //! Such a leader names a successor, and such a follower leaves the ISR, from which leaders are chosen, until it is fit
 //! again. It stays where the ISR would be too small without it: what it takes is durable, and what it cannot read is
-//! never passed off as absent.
+//! never passed off as absent. Where all are unfit, one that can be read leads rather than one that cannot.
 
 use crate::contract::peer::{IsrChange, Progress};
 use crate::ids::{NodeId, PartitionId};
@@ -24,12 +24,12 @@ pub fn propose(
 ) -> Option<IsrChange> {
     let (state, me) = (turn.image.partition(id)?, turn.config.node);
     let is_unfit = |node| progress(node).map(|it| it.is_unfit);
-    let first = |unfit| {
+    let first = |is_meant: fn(Progress) -> bool| {
         state
             .isr
             .iter()
             .copied()
-            .find(|it| is_unfit(*it) == Some(unfit))
+            .find(|it| progress(*it).is_some_and(is_meant))
     };
     let nothing = IsrChange {
         id,
@@ -50,11 +50,16 @@ pub fn propose(
             ..it
         }),
         Some(_) => would,
-        None if is_unfit(me) == Some(true) => first(false).map(|successor| IsrChange {
-            successor,
-            ..nothing
-        }),
-        None => first(true)
+        None if is_unfit(me) == Some(true) => {
+            let is_faulty = progress(me)?.is_faulty && !turn.has_bug(742);
+            let readable = || first(|it| !it.is_faulty).filter(|_| is_faulty);
+            let successor = first(|it| !it.is_unfit).or_else(readable)?;
+            Some(IsrChange {
+                successor,
+                ..nothing
+            })
+        }
+        None => first(|it| it.is_unfit)
             .filter(|_| !needs_unfit(turn, id, state.isr.len() - 1))
             .map(|node| IsrChange { node, ..nothing }),
     }

@@ -174,6 +174,7 @@ impl InSync {
             start,
             end,
             is_unfit: storage.is_unfit(id),
+            is_faulty: storage.is_faulty(id),
             cleaned_to: 0,
         };
         let progress = |node| match node == me {

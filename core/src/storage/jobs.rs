@@ -107,7 +107,8 @@ impl Storage {
         let latest_ms = self.clock.latest_ms();
         let written = |seq: u64| ring.written_ms(seq).unwrap_or(latest_ms);
 
-        let requests = log.begin_write_behind(&written, bounds, &mut rolled);
+        let one_segment = self.disk_full && !turn.has_bug(741);
+        let requests = log.begin_write_behind(&written, bounds, one_segment, &mut rolled);
         if requests.is_empty() {
             return;
         }

@@ -9,7 +9,6 @@ use crate::config::Config;
 use crate::contract::Note;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
-use crate::log::journal::PAGE;
 use crate::log::{Admitted, AppendError};
 use crate::partition::Replica;
 use crate::time::Instant;
@@ -169,9 +168,10 @@ impl Storage {
     /// would hold, are told at once.
     pub fn must_wait(&self, config: &Config, bytes: usize, large: bool) -> bool {
         let waits = !self.has_room_for(bytes, large) || (large && self.has_enough_staged());
-        let ring_bytes = self.journal.ring().capacity() * PAGE;
         (waits && bytes as u64 <= config.batch_bytes_max() && !self.disk_full)
-            || self.unreplicated.is_too_much(config, ring_bytes)
+            || self
+                .unreplicated
+                .is_too_much(config, self.journal.carried_bytes_max())
     }
 
     /// Append what a ledger has decided, as a client's batch would be: it takes nothing of the journal's reserve.

@@ -54,6 +54,8 @@ pub struct Scrubber {
     pub(super) full_until: Option<Instant>,
     /// Logs with a faulty range, as others were last told.
     pub(super) faulty: Vec<PartitionId>,
+    /// Logs in which damage was found while the journal had no room to mark it.
+    pub(super) unmarked: BTreeSet<PartitionId>,
     suspicions_at: Instant,
     /// Where the sweep and the round go on, and when.
     sweep: (PartitionId, i64),
@@ -220,6 +222,7 @@ impl Scrubber {
     pub fn forget(&mut self, id: PartitionId) {
         self.task.take_if(|(of, _)| *of == id);
         self.told.remove(&id);
+        self.unmarked.remove(&id);
         if self.round.0 == id {
             self.round_to = 0;
         }

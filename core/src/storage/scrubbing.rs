@@ -23,6 +23,15 @@ impl Storage {
         is_damaged || self.scrubber.full_until.is_some()
     }
 
+    /// It is known not to be able to read all that it holds.
+    pub fn is_faulty(&self, id: PartitionId) -> bool {
+        self.scrubber.unmarked.contains(&id)
+            || self
+                .replicas
+                .log(&id)
+                .is_some_and(|it| !it.faulty().is_empty())
+    }
+
     /// What a reader of this log has failed at is in the scrubber's hands: it is to try again.
     pub fn may_be_repaired(&self, id: PartitionId) -> bool {
         self.unreplicated.has_peers()
@@ -49,6 +58,12 @@ impl Storage {
 
     /// Ledgers and peers hear of a log that is whole again, be it that its start has passed the damage.
     fn watch_marks(&mut self, turn: &mut Turn) {
+        // Whoever comes to such damage next has it marked.
+        if !self.scrubber.unmarked.is_empty() && self.has_room_for(0, false) {
+            for id in std::mem::take(&mut self.scrubber.unmarked) {
+                self.unreplicated.touch(id);
+            }
+        }
         let faulty = self.replicas.faulty();
         let before = std::mem::take(&mut self.scrubber.faulty);
         turn.out.notes.extend(
@@ -163,6 +178,10 @@ impl Storage {
             }
             Found::Faulty(range) if range.to > start => {
                 self.mark_range(id, range, true);
+                if !self.is_faulty(id) {
+                    self.scrubber.unmarked.insert(id);
+                    self.unreplicated.touch(id);
+                }
                 if self
                     .replicas
                     .log(&id)

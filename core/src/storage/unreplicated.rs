@@ -89,9 +89,9 @@ impl Unreplicated {
     /// Producers are to wait. Only what is committed leaves a journal: were each full of its own leaders' batches, none
     /// could take those of the others, and nothing would ever be committed.
     ///
-    /// The ring has `ring_bytes` now, and cannot grow while it has wrapped around such batches.
-    pub fn is_too_much(&self, config: &Config, ring_bytes: u64) -> bool {
+    /// The ring can carry `carried_max` bytes forward now, and cannot grow while it has wrapped around such batches.
+    pub fn is_too_much(&self, config: &Config, carried_max: u64) -> bool {
         self.all_bytes > config.journal_max_bytes / 16
-            || (self.all_bytes > ring_bytes / 8 && !config.knobs.has(736))
+            || (self.all_bytes > carried_max && !config.knobs.has(736))
     }
 }
