@@ -43,6 +43,21 @@ def throughput(folder, copies):
     return each / 1e6 / (time.monotonic() - began)
 
 
+def once(folder, copies):
+    """The same without a ring: batches of 1 MiB go to six segments a broker, each with its own sync."""
+    batch, count = huge_page()[:BLOCK // 2], TOTAL // copies // (3 * BLOCK)
+
+    def write(nth):
+        with direct(f"{folder}/once-{copies}-{nth}") as file:
+            for _ in range(count):
+                file.write(batch)
+                os.fdatasync(file)
+    began = time.monotonic()
+    with ThreadPoolExecutor(6 * copies) as pool:
+        list(pool.map(write, range(6 * copies)))
+    return 6 * count * len(batch) / 1e6 / (time.monotonic() - began)
+
+
 def latency(folder):
     """Median ms of a page and its sync, after a pause of 2 ms. The first call allocates the ring, the second writes over it."""
     page, found = huge_page()[:PAGE], []
@@ -60,7 +75,8 @@ def latency(folder):
 def main(within=None):
     with tempfile.TemporaryDirectory(dir=within) as folder:
         print(f"disk: a sync takes {latency(folder):.2f} ms in a ring's first lap, {latency(folder):.2f} later; "
-              f"RF 1 {throughput(folder, 1):.0f} MB/s, RF 3 {throughput(folder, 3):.0f} MB/s")
+              f"RF 1 {throughput(folder, 1):.0f} MB/s, RF 3 {throughput(folder, 3):.0f} MB/s; "
+              f"written once {once(folder, 1):.0f} and {once(folder, 3):.0f}")
 
 
 if __name__ == "__main__":

@@ -44,6 +44,18 @@ def produce(broker, bound, folder):
     return {"64 KiB batches, the bound, MB/s": most, "the broker, MB/s": ours, "ratio": ours / most}
 
 
+def hop(broker):
+    """Connections go to the shards in turn, so with two of them one of these is on its partition's shard."""
+    create(broker.port, "hop", 1)
+    found, request = {wire.Client(broker.port): [] for _ in range(2)}, wire.produce("hop", [b"x"], [0])
+    for client in [*found] * 1_000:
+        began = time.monotonic()
+        client.call(request)
+        found[client].append(time.monotonic() - began)
+    near, far = sorted(statistics.median(it) * 1e3 for it in found.values())
+    return {"ack p50 on the quicker of two connections, ms": near, "on the other": far}
+
+
 def read(port, first):
     """MB/s at which a third of the log is read from this batch on. An answer has 15 batches."""
     client, room, total, began = wire.Client(port), bytearray(2 << 20), 0, time.monotonic()
@@ -84,7 +96,7 @@ def main(binary, bound, runs="3"):
             broker = Broker(binary, f"{folder}/data")
             try:
                 create(broker.port, "t", 1)
-                found.append(produce(broker, bound, folder) | readers(broker))
+                found.append(produce(broker, bound, folder) | hop(broker) | readers(broker))
             finally:
                 broker.kill()
     for name in found[0]:

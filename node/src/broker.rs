@@ -410,7 +410,7 @@ impl Shards {
                     folder.is_still_there(&mut seen, journals)?;
                     self.space.refresh(&folder.path);
                     memory::purge_if_due();
-                    crate::reads::BUFFERS.trim();
+                    crate::read_ahead::BUFFERS.trim();
                     if let Some(peers) = self.peers.as_ref().filter(|_| serving < wanted) {
                         waits.log(Level::INFO, awaited(peers));
                     }

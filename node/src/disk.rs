@@ -4,7 +4,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, Sender};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -21,9 +21,10 @@ use crate::handle::{no_file, open_to_read, read_exact, Failure, Handle, WriteBuf
 use crate::memory::check_fits;
 use crate::open_files::OpenFiles;
 use crate::operator::Rarely;
-use crate::reads::Recent;
+use crate::reads::{Reader, Recent};
 use crate::syncs::Syncs;
 use crate::throttle::Throttle;
+use crate::unwritten::Unwritten;
 
 /// One line at most in so long about what a thread's operations met.
 const TELL_EVERY: Duration = Duration::from_secs(10);
@@ -79,7 +80,8 @@ pub struct Worker {
     lost: bool,
     buffer: WriteBuffer,
     throttle: Throttle,
-    recent: Recent,
+    reader: Reader,
+    unwritten: Unwritten,
     /// A disk that fails fails many operations.
     told: Rarely,
 }
@@ -169,7 +171,8 @@ impl Worker {
             lost: false,
             buffer: WriteBuffer::default(),
             throttle: Throttle::default(),
-            recent: Recent::default(),
+            reader: Reader::default(),
+            unwritten: Unwritten::default(),
             told: Rarely::every(TELL_EVERY),
         })
     }
@@ -182,8 +185,8 @@ impl Worker {
         receive: &Receiver<Job>,
         done: &UnboundedSender<Event>,
     ) {
-        (self.throttle, self.recent) = (throttle, recent);
-        for job in receive {
+        (self.throttle, self.reader) = (throttle, Reader::new(recent));
+        while let Some(job) = self.next_job(receive) {
             let goes_on = match job {
                 Job::Op(DiskOp { op, request }) => {
                     let result = self.answer(&request);
@@ -198,9 +201,23 @@ impl Worker {
         }
     }
 
+    /// Read ahead until there is one.
+    fn next_job(&mut self, receive: &Receiver<Job>) -> Option<Job> {
+        while let Some(wait) = self.reader.idle_after() {
+            match receive.recv_timeout(wait) {
+                Err(RecvTimeoutError::Timeout) => self.reader.idle(&self.root, Instant::now()),
+                other => return other.ok(),
+            }
+        }
+        receive.recv().ok()
+    }
+
     /// Carry it out, and tell the operator why it failed.
     pub fn answer(&mut self, request: &DiskRequest) -> DiskResult {
-        self.carry_out(request).map_err(|failure| {
+        let outcome = self.carry_out(request);
+        self.unwritten.after(request, outcome.is_ok());
+        self.reader.recent().after(request);
+        outcome.map_err(|failure| {
             let (error, told) = failure.split();
             if let Some(told) = told {
                 let (call, name) = (call_of(request), path_of(request));
@@ -222,7 +239,7 @@ impl Worker {
             } => {
                 return Ok(DiskDone::Data(match past_cache {
                     true => self.read_from_device(file, *offset, *len)?,
-                    false => self.recent.read(
+                    false => self.reader.read(
                         &self.root,
                         file,
                         *offset..offset.saturating_add(*len),
@@ -247,7 +264,7 @@ impl Worker {
                     .handle(file, true)
                     .and_then(|it| allocate_all(it.buffered()?, *len, &mut lost));
                 self.lost |= lost;
-                done
+                done.map(|before| self.unwritten.allocated(file, before..*len))
             }
             DiskRequest::Truncate { file, len } => self
                 .handle(file, false)
@@ -328,10 +345,14 @@ impl Worker {
                 offset,
                 pieces,
                 &mut self.buffer,
-                self.recent.is_followed(name, Instant::now()),
+                self.reader.recent().is_followed(name, Instant::now()),
             )?;
         } else if whole && sync && name.ends_with(".ring") {
-            handle.write_blocks(offset, pieces, &mut self.buffer)?;
+            let zeroes = self
+                .unwritten
+                .zeroes_behind(name, offset..offset + size as u64);
+            let pieces = Vec::from_iter(pieces.iter().cloned().chain(zeroes));
+            handle.write_blocks(offset, &pieces, &mut self.buffer)?;
         } else {
             handle.write(offset, pieces)?;
         }
@@ -389,10 +410,10 @@ fn check_continues(file: &File, offset: u64) -> io::Result<()> {
 /// Make a file so long, or leave it as it was: ext4 keeps what it found before the disk was full, and nothing else
 /// could be written any more.
 ///
-/// `lost` is set if it turns out that something else which was written to it is lost.
-fn allocate_all(file: &File, len: u64, lost: &mut bool) -> io::Result<()> {
+/// Returns its length before. `lost` is set if it turns out that something else which was written to it is lost.
+fn allocate_all(file: &File, len: u64, lost: &mut bool) -> io::Result<u64> {
     let before = file.metadata()?.len();
-    allocate(file, len).inspect_err(|_| {
+    allocate(file, len).map(|()| before).inspect_err(|_| {
         // Where that fails too, the disk is as full as it was. Zeroes that found no room are an error that the next
         // sync would tell: of the next block of the journal.
         let _ = file.set_len(before);
@@ -424,6 +445,9 @@ fn fill_up(file: &File, len: u64) -> io::Result<()> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod ahead_tests;
 
 #[cfg(test)]
 mod tests {

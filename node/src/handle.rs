@@ -263,7 +263,7 @@ fn write_through(file: &File, buffer: &mut [u8], mut at: u64, pieces: &[Bytes]) 
 }
 
 #[cfg(test)]
-pub use tests::{cache_can_be_seen, Segment, MIB};
+pub use tests::{cache_can_be_seen, read_from_devices, Segment, MIB};
 
 #[cfg(test)]
 mod tests {
@@ -307,6 +307,10 @@ mod tests {
             }
         }
 
+        pub fn name(&self) -> seedlog_core::disk::Path {
+            self.path.to_str().expect("text").into()
+        }
+
         /// Append pieces of these sizes, in which a byte at a wrong place shows.
         pub fn append(&mut self, sizes: &[u64], is_followed: bool) {
             let offset = self.held.len() as u64;
@@ -334,7 +338,7 @@ mod tests {
     }
 
     /// What Linux has counted for this thread (proc_pid_io(5)), where it counts.
-    fn read_from_devices() -> Option<String> {
+    pub fn read_from_devices() -> Option<String> {
         let counts = std::fs::read_to_string("/proc/thread-self/io").ok()?;
         let line = counts.lines().find(|it| it.starts_with("read_bytes"))?;
         Some(line.to_string())

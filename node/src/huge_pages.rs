@@ -83,21 +83,22 @@ impl Pool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// One of at least so many bytes, unless too much is lent.
-    pub fn take(&'static self, bytes: usize) -> Option<Buffer> {
+    /// One of at least so many bytes, unless less than `reserve` would be left to lend.
+    pub fn take(&'static self, bytes: usize, reserve: usize) -> Option<Buffer> {
         let (size, mut stock) = (bytes.next_multiple_of(HUGE_PAGE), self.stock());
         stock.is_used = true;
+        let most = stock.room.checked_sub(reserve).filter(|it| *it >= size)?;
         let pages = match stock
             .free
             .iter()
-            .position(|it| (size..=2 * size).contains(&it.len()))
+            .position(|it| (size..=most.min(2 * size)).contains(&it.len()))
         {
             Some(at) => {
                 stock.room -= stock.free[at].len();
                 stock.free.remove(at)
             }
             None => {
-                stock.room = stock.room.checked_sub(size)?;
+                stock.room -= size;
                 let mut evicted = Vec::new();
                 while stock.free.iter().map(|it| it.len()).sum::<usize>() > stock.room {
                     evicted.extend(stock.free.pop());
@@ -155,33 +156,34 @@ mod tests {
     #[test]
     fn a_buffer_is_lent_again_only_when_its_last_slice_is_gone() {
         static POOL: Pool = Pool::new(HUGE_PAGE);
-        let mut first = POOL.take(1).expect("room");
+        let mut first = POOL.take(1, 0).expect("room");
         assert_eq!(first.as_ref().as_ptr().align_offset(HUGE_PAGE), 0);
         first.as_mut().fill(7);
         let slice = bytes::Bytes::from_owner(first).slice(5..6);
-        assert!(POOL.take(1).is_none());
+        assert!(POOL.take(1, 0).is_none());
         drop(slice);
-        assert_eq!(POOL.take(HUGE_PAGE).expect("room").as_ref()[5], 7);
+        assert_eq!(POOL.take(HUGE_PAGE, 0).expect("room").as_ref()[5], 7);
         POOL.trim();
         assert_eq!(
-            POOL.take(1).expect("room").as_ref()[5],
+            POOL.take(1, 0).expect("room").as_ref()[5],
             7,
             "it was used since the trim before"
         );
         POOL.trim();
         POOL.trim();
-        assert_eq!(POOL.take(1).expect("room").as_ref()[5], 0);
+        assert_eq!(POOL.take(1, 0).expect("room").as_ref()[5], 0);
     }
 
     #[test]
     fn free_buffers_give_way_to_one_of_another_size() {
         static POOL: Pool = Pool::new(4 * HUGE_PAGE);
-        drop([1; 4].map(|bytes| POOL.take(bytes).expect("room")));
-        let large = POOL.take(2 * HUGE_PAGE + 1).expect("room");
+        drop([1; 4].map(|bytes| POOL.take(bytes, 0).expect("room")));
+        let large = POOL.take(2 * HUGE_PAGE + 1, 0).expect("room");
         assert_eq!(
             (large.as_ref().len(), POOL.stock().free.len()),
             (3 * HUGE_PAGE, 1)
         );
-        assert!(POOL.take(HUGE_PAGE + 1).is_none());
+        assert!(POOL.take(HUGE_PAGE + 1, 0).is_none());
+        assert!(POOL.take(1, 1).is_none(), "the last one is reserved");
     }
 }

@@ -32,6 +32,7 @@ mod peers;
 mod place;
 mod planted;
 mod produce;
+mod read_ahead;
 mod reads;
 mod record_text;
 mod routing;
@@ -41,6 +42,7 @@ mod sockets;
 mod space;
 mod syncs;
 mod throttle;
+mod unwritten;
 mod work;
 
 use std::process::ExitCode;

@@ -3,36 +3,35 @@
 //! A large read of what the page cache lacks goes past it, into the memory from which the socket takes it. That saves a new page and
 //! a copy for every 4 KiB. All else goes through the cache, where the kernel reads ahead and readers share what was read.
 //!
-//! A file is opened for each read, so nothing here is out of date when another thread renames, cuts or unlinks it.
+//! A file is opened for each read, since another thread may rename, cut or unlink it. What is kept of it: `read_ahead.rs`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rustix::fs::{fcntl_setfl, OFlags};
-use seedlog_core::disk::Path as Name;
+use seedlog_core::disk::{DiskRequest, Path as Name};
 
-use crate::handle::{open_to_read, read_exact, ALIGNED};
-use crate::huge_pages::Pool;
+use crate::handle::{open_to_read, read_exact};
 use crate::memory::is_cached;
 use crate::planted::has_bug;
+use crate::read_ahead::{Blocks, Windows, KEPT_FOR, RESERVE};
 
-/// For the direct reads of all shards. While it is used up, reads go through the page cache.
-pub static BUFFERS: Pool = Pool::new(48 << 20);
 /// Smaller reads would wait for the device too often, and leave too much of a huge page unused.
 const DIRECT_FROM: usize = 512 << 10;
 /// For so long after a read of a segment its appends stay in the page cache, since that consumer will come to them.
 const FOLLOWED_FOR: Duration = Duration::from_secs(10);
-/// Bytes that are read twice in so long have several readers.
+/// Bytes that are read twice in so long have several readers, and a reader that goes on within it is worth reading ahead for.
 const SHARED_WITHIN: Duration = Duration::from_millis(500);
 /// Large reads that a shard remembers.
 const RECENT_MAX: usize = 256;
+/// There are no buffers for more windows than this.
+const PLANNED_MAX: usize = 16;
 
 /// The last reads of a shard's segments, which all its disk threads know.
 #[derive(Clone, Debug, Default)]
@@ -44,6 +43,27 @@ struct Reads {
     /// When each file was last read.
     files: BTreeMap<Name, Instant>,
     pruned_at: Option<Instant>,
+    windows: Windows,
+}
+
+/// How a large read stands to those just before it.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Pattern {
+    /// Its middle was read.
+    Shared,
+    /// It begins where one of them ended.
+    Sequential,
+    Random,
+}
+
+/// One thread's reads.
+#[derive(Debug, Default)]
+pub struct Reader {
+    recent: Recent,
+    /// What its sequential readers will ask for next.
+    planned: VecDeque<(Name, Range<u64>)>,
+    /// Windows that it has read may be listed still.
+    has_windows: bool,
 }
 
 impl Recent {
@@ -68,20 +88,47 @@ impl Recent {
         reads.files.insert(name.clone(), now);
     }
 
-    /// Remember a large read. True unless its middle was only just read.
-    fn is_first(&self, name: &Name, range: Range<u64>, now: Instant) -> bool {
+    /// See [`Windows::after`].
+    pub fn after(&self, request: &DiskRequest) {
+        self.reads().windows.after(request);
+    }
+
+    /// Remember a large read.
+    fn note(&self, name: &Name, range: Range<u64>, now: Instant) -> Pattern {
         let (middle, large) = (range.start.midpoint(range.end), &mut self.reads().large);
-        let is_shared = large.iter().any(|(file, range, at)| {
-            range.contains(&middle) && file == name && now < *at + SHARED_WITHIN
-        });
+        let mut before = large
+            .iter()
+            .filter(|(file, _, at)| now < *at + SHARED_WITHIN && file == name);
+        let pattern = if before.clone().any(|it| it.1.contains(&middle)) {
+            Pattern::Shared
+        } else if before.any(|it| it.1.end == range.start) {
+            Pattern::Sequential
+        } else {
+            Pattern::Random
+        };
         large.truncate(RECENT_MAX - 1);
         large.push_front((name.clone(), range, now));
-        !is_shared
+        pattern
+    }
+}
+
+impl Reader {
+    /// For a thread of the shard whose reads those are.
+    pub fn new(recent: Recent) -> Reader {
+        Reader {
+            recent,
+            ..Reader::default()
+        }
+    }
+
+    /// What it shares with the shard's other threads.
+    pub fn recent(&self) -> &Recent {
+        &self.recent
     }
 
     /// Read these bytes of a file below `root`; fewer come only where it ends.
     pub fn read(
-        &self,
+        &mut self,
         root: &Path,
         name: &Name,
         range: Range<u64>,
@@ -95,12 +142,23 @@ impl Recent {
         crate::memory::check_fits(len)?;
         // Both ends of an append are in the cache, whichever way the rest has gone.
         let inside = [1, 3].map(|fifths| offset + len as u64 * fifths / 5);
-        let is_cold = len >= DIRECT_FROM
-            && self.is_first(name, range, now)
+        let pattern = (len >= DIRECT_FROM).then(|| self.recent.note(name, range, now));
+        let is_cold = pattern.is_some_and(|it| it != Pattern::Shared)
             && !inside.iter().all(|at| is_cached(&file, *at));
-        self.follow(name, now);
-        if is_cold {
-            if let Some(bytes) = read_direct(&file, offset, len) {
+        self.recent.follow(name, now);
+        self.planned
+            .retain(|it| (&it.0, it.1.start) != (name, offset));
+        let window = self.recent.reads().windows.take(name, offset, now);
+        if is_cold || window.is_some() {
+            if let Some(bytes) = read_direct(&file, offset, len, window) {
+                let next = offset + len as u64..size.min(offset + 2 * len as u64);
+                if is_cold
+                    && pattern == Some(Pattern::Sequential)
+                    && !next.is_empty()
+                    && self.planned.len() < PLANNED_MAX
+                {
+                    self.planned.push_back((name.clone(), next));
+                }
                 return Ok(bytes);
             }
             if !has_bug("fallback-stays-direct") {
@@ -109,38 +167,49 @@ impl Recent {
         }
         Ok(read_exact(&file, offset, len)?.into())
     }
+
+    /// How long its thread may wait for an operation before it calls [`Reader::idle`]; `None` for ever.
+    pub fn idle_after(&self) -> Option<Duration> {
+        match self.planned.is_empty() {
+            true => self.has_windows.then_some(KEPT_FOR),
+            false => Some(Duration::ZERO),
+        }
+    }
+
+    /// Drop old windows, and read one ahead. An error is left for the read that wants those bytes to meet.
+    pub fn idle(&mut self, root: &Path, now: Instant) {
+        self.has_windows = self.recent.reads().windows.expire(now);
+        let Some((name, range)) = self.planned.pop_front() else {
+            return;
+        };
+        let (path, len) = (root.join(&*name), (range.end - range.start) as usize);
+        let Some(blocks) = Blocks::new(range.start, len, RESERVE) else {
+            return;
+        };
+        let number = self.recent.reads().windows.begin(name, range, now);
+        let opened = open_to_read(&path, OFlags::DIRECT | OFlags::NONBLOCK).ok();
+        let blocks = opened.and_then(|(file, _)| blocks.fill(&file, len));
+        self.recent.reads().windows.end(number, blocks);
+        self.has_windows = true;
+    }
 }
 
 /// `None` where that does not work: the caller reads through the cache, and it is that read whose error counts.
-fn read_direct(file: &File, offset: u64, len: usize) -> Option<Bytes> {
-    let before = (offset % ALIGNED as u64) as usize;
-    let blocks = (before + len).next_multiple_of(ALIGNED);
+fn read_direct(file: &File, offset: u64, len: usize, window: Option<Blocks>) -> Option<Bytes> {
     fcntl_setfl(file, OFlags::DIRECT).ok()?;
-    let mut buffer = BUFFERS.take(blocks)?;
-    let taken = file
-        .read_at(&mut buffer.as_mut()[..blocks], offset - before as u64)
-        .ok()?;
-    let before = if has_bug("read-from-block-start") {
-        0
-    } else {
-        before
-    };
-    // Behind what was read stand the records of the buffer's last user.
-    (taken >= before + len || has_bug("stale-buffer-sent"))
-        .then(|| Bytes::from_owner(buffer).slice(before..before + len))
+    let ahead = window.and_then(|it| it.read(file, len));
+    ahead.or_else(|| Blocks::new(offset, len, 0)?.read(file, len))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::handle::{cache_can_be_seen, Segment, MIB};
-
-    /// A test that uses up [`BUFFERS`] would send the reads of the others through the page cache.
-    static POOL_USER: Mutex<()> = Mutex::new(());
+    use crate::read_ahead::POOL_USER;
 
     fn read(recent: &Recent, segment: &Segment, range: Range<u64>, now: Instant) {
-        let name = segment.path.to_str().expect("text").into();
-        let read = recent
+        let name = segment.name();
+        let read = Reader::new(recent.clone())
             .read(Path::new(""), &name, range.clone(), now)
             .expect("read");
         let within = |at: u64| segment.held.len().min(at as usize);
@@ -172,7 +241,10 @@ mod tests {
         let mut segment = Segment::new("shorter");
         segment.append(&[MIB], false);
         let file = File::open(&segment.path).expect("open");
-        assert_eq!(read_direct(&file, 1, MIB as usize).map(|it| it.len()), None);
+        assert_eq!(
+            read_direct(&file, 1, MIB as usize, None).map(|it| it.len()),
+            None
+        );
     }
 
     /// Slow readers keep their answers until the pool is used up, and then let go of some.
@@ -180,12 +252,12 @@ mod tests {
     fn answers_keep_their_bytes_while_other_buffers_are_lent_again_or_none_is_left() {
         let _alone = POOL_USER.lock();
         let (mut segment, mut kept) = (Segment::new("slow"), Vec::new());
-        let name = segment.path.to_str().expect("text").into();
+        let name = segment.name();
         for nth in 0..45 {
             let from = segment.held.len();
             segment.append(&[MIB + nth * 1_009], false);
             let range = from as u64..segment.held.len() as u64;
-            let bytes = Recent::default().read(Path::new(""), &name, range, Instant::now());
+            let bytes = Reader::default().read(Path::new(""), &name, range, Instant::now());
             kept.push((from..segment.held.len(), bytes.expect("read")));
             if nth >= 30 {
                 kept.swap_remove(nth as usize % 20);
