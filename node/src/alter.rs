@@ -15,7 +15,7 @@ use crate::routing::Client;
 pub struct Alter {
     /// Name.
     name: String,
-    /// A config to set, as name=value; may be repeated.
+    /// A config to set, such as retention.ms=7d; may be repeated.
     #[arg(long = "config")]
     configs: Vec<String>,
     /// A config that is to have its default again; may be repeated.
@@ -38,7 +38,7 @@ pub fn alter(options: &Alter) -> Result<(), Failure> {
     let mut changes = Vec::new();
     for config in &options.configs {
         let (name, value) = name_and_value(config)?;
-        changes.push(change(name, OPERATION_SET, Some(value)));
+        changes.push(change(name, OPERATION_SET, Some(&value)));
     }
     changes.extend(
         options

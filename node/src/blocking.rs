@@ -104,9 +104,10 @@ impl Failure {
             ErrorCode::MessageTooLarge => {
                 "; `seedlog topic alter TOPIC --config max.message.bytes=N` allows more"
             }
-            ErrorCode::NotEnoughReplicas | ErrorCode::LeaderNotAvailable => {
-                "; `seedlog cluster status` tells why"
-            }
+            ErrorCode::NotEnoughReplicas
+            | ErrorCode::LeaderNotAvailable
+            | ErrorCode::NotLeaderOrFollower => "; `seedlog cluster status` tells why",
+            ErrorCode::RequestTimedOut => "; it may have been done all the same",
             _ => "",
         };
         Failure {

@@ -6,15 +6,18 @@ use seedlog_core::config::{number, Config, Settings};
 use seedlog_core::limits::Limits;
 use seedlog_core::metadata::ADDED_MAX;
 
+use crate::units::name_and_value;
+
 const AUTO_CREATE: &str = "auto.create.topics.enable";
 const PARTITIONS: &str = "num.partitions";
 const FETCH_MAX: &str = "fetch.max.bytes";
 const JOURNAL_MEMORY: &str = "journal.memory.bytes";
 
 /// Bytes of an answer to a Fetch unless the operator says otherwise. Kafka allows 55 MiB, but librdkafka takes one
-/// buffer for an answer, and glibc maps every buffer over 32 MiB anew: such a consumer spends nearly twice the CPU time
-/// and reads a third slower (BENCHMARKS.md).
-const FETCH_MAX_DEFAULT: usize = 16 << 20;
+/// buffer for an answer, and pauses for a second once it holds 100,000 records: it reads smaller answers faster (BENCHMARKS.md).
+const FETCH_MAX_DEFAULT: usize = 8 << 20;
+/// Or so many for each shard, up to twice that: one whose share is less than a batch reads that in vain.
+const FETCH_MAX_PER_SHARD: usize = 2 << 20;
 /// From Kafka's least value (`ServerConfigs.java`) to its default, which core's pools are sized for.
 const FETCH_MAX_RANGE: RangeInclusive<u64> = 1024..=Limits::DEFAULT.fetch_max_bytes as u64;
 
@@ -23,7 +26,7 @@ const FETCH_MAX_RANGE: RangeInclusive<u64> = 1024..=Limits::DEFAULT.fetch_max_by
 pub struct Chosen {
     auto_create_topics: bool,
     default_partitions: u32,
-    fetch_max_bytes: usize,
+    fetch_max_bytes: Option<usize>,
     tail_bytes: u64,
     settings: Settings,
 }
@@ -45,15 +48,13 @@ impl Chosen {
         let mut chosen = Chosen {
             auto_create_topics: true,
             default_partitions: 1,
-            fetch_max_bytes: FETCH_MAX_DEFAULT,
+            fetch_max_bytes: None,
             tail_bytes: Limits::DEFAULT.tail_bytes,
             settings: Settings::DEFAULT,
         };
         for text in texts {
-            match text
-                .split_once('=')
-                .ok_or_else(|| format!("--config {text}: it must be name=value"))?
-            {
+            let (name, value) = name_and_value(text)?;
+            match (name, &value[..]) {
                 (AUTO_CREATE, value) => {
                     chosen.auto_create_topics = value.parse().or(Err(format!(
                         "{AUTO_CREATE} is true or false, not '{value}'"
@@ -63,7 +64,8 @@ impl Chosen {
                     chosen.default_partitions = number(PARTITIONS, value, 1..=ADDED_MAX)? as u32
                 }
                 (FETCH_MAX, value) => {
-                    chosen.fetch_max_bytes = number(FETCH_MAX, value, FETCH_MAX_RANGE)? as usize
+                    chosen.fetch_max_bytes =
+                        Some(number(FETCH_MAX, value, FETCH_MAX_RANGE)? as usize)
                 }
                 (JOURNAL_MEMORY, value) => {
                     chosen.tail_bytes = number(JOURNAL_MEMORY, value, 1 << 20..=1 << 40)?
@@ -91,8 +93,10 @@ impl Chosen {
             tail_bytes,
             settings,
         } = *self;
+        let by_shards = (FETCH_MAX_PER_SHARD * usize::from(config.shards))
+            .clamp(FETCH_MAX_DEFAULT, 2 * FETCH_MAX_DEFAULT);
         let limits = Limits {
-            fetch_max_bytes,
+            fetch_max_bytes: fetch_max_bytes.unwrap_or(by_shards),
             tail_bytes,
             ..Limits::DEFAULT
         };
@@ -121,7 +125,7 @@ impl Chosen {
             (
                 FETCH_MAX,
                 FETCH_MAX_DEFAULT.to_string(),
-                "The largest answer to a Fetch, its first batch excepted.",
+                "The largest answer to a Fetch, its first batch excepted. Unless it is set, up to twice that with more than 4 shards.",
             ),
             (
                 JOURNAL_MEMORY,

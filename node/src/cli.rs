@@ -165,7 +165,7 @@ enum Topic {
         /// Brokers that hold each partition. Without it the cluster chooses: 3, or as many as it has.
         #[arg(long, value_parser = clap::value_parser!(i16).range(1..))]
         replication_factor: Option<i16>,
-        /// A config, as name=value; may be repeated.
+        /// A config, such as retention.ms=7d or segment.bytes=100MiB; may be repeated.
         #[arg(long = "config")]
         configs: Vec<String>,
         #[command(flatten)]
@@ -280,14 +280,23 @@ impl Serving {
 fn journal_bytes(text: &str) -> Result<u64, String> {
     let ByteSize(bytes) = text.parse()?;
     match bytes {
-        0x0002_0000..=0x10_0000_0000 if bytes.is_multiple_of(4096) => Ok(bytes),
-        _ => Err("from 128KiB to 64GiB, and a multiple of 4096".into()),
+        0x0002_0000..=0x10_0000_0000 => Ok(bytes - bytes % 4096),
+        _ => Err("from 128KiB to 64GiB".into()),
     }
 }
 
 fn dev(given: Dev) -> Result<u8, String> {
     let options = given.serving.options(given.port, given.must_exist);
     if given.brokers == 1 {
+        let inside = (1..)
+            .take_while(|id| cluster::folder_of(&options.data, *id).is_dir())
+            .count();
+        if inside > 1 {
+            return Err(format!(
+                "{}: it has the folders of {inside} brokers; start them with --brokers {inside}",
+                options.data.display()
+            ));
+        }
         return one(&options);
     }
     let all = cluster::in_one_process(&options, given.brokers)?;

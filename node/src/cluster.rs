@@ -259,13 +259,18 @@ fn above(address: SocketAddr, by: u16) -> Result<SocketAddr, String> {
     }
 }
 
+/// Where `dev --brokers` keeps this broker.
+pub fn folder_of(data: &Path, id: u16) -> PathBuf {
+    data.join(format!("broker-{id}"))
+}
+
 /// The options of `dev --brokers`: folders inside that of `options`, and ports from its own on.
 pub fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, String> {
     let name = options.data.display();
     if stamp_of(&options.data)?.is_some() {
         return Err(format!("{name}: it is one broker's folder, which `dev` makes no cluster of; --data names another"));
     }
-    let folder = |id: u16| options.data.join(format!("broker-{id}"));
+    let folder = |id: u16| folder_of(&options.data, id);
     let (mut cluster, mut voters, mut listeners) = (None, Vec::new(), Vec::new());
     for id in 1..=brokers {
         cluster = cluster.or(stamp_of(&folder(id))?.map(|stamp| stamp.cluster));

@@ -8,6 +8,7 @@ use seedlog_core::ids::{NodeId, Uuid};
 
 use crate::blocking::{ok, patiently, unexpected, Failure, Target};
 use crate::routing::Client;
+use crate::units;
 
 /// CreateTopics' key, and its first version in which a broker chooses the replication factor (KIP-464).
 const CREATE_TOPICS: i16 = 19;
@@ -87,10 +88,9 @@ pub(crate) fn only(
     Ok(topic)
 }
 
-/// The halves of what follows `--config`.
-pub(crate) fn name_and_value(config: &str) -> Result<(&str, &str), Failure> {
-    let halves = config.split_once('=');
-    halves.ok_or_else(|| Failure::usage(format!("--config {config}: it must be name=value")))
+/// The halves of what follows `--config`, the value without units.
+pub(crate) fn name_and_value(config: &str) -> Result<(&str, String), Failure> {
+    units::name_and_value(config).map_err(Failure::usage)
 }
 
 /// `topic ls`
@@ -112,7 +112,7 @@ pub fn create_topic(
     configs: &[String],
 ) -> Result<i32, Failure> {
     let split =
-        |config: &String| name_and_value(config).map(|(key, value)| NewConfig::new(key, value));
+        |config: &String| name_and_value(config).map(|(key, value)| NewConfig::new(key, &value));
     let mut client = Client::connect(&target.bootstrap)?;
     let chooses = client.version_of(CREATE_TOPICS) >= CHOOSES_REPLICAS;
     let topic = NewTopic {

@@ -48,7 +48,7 @@ pub struct Consume {
     #[arg(long)]
     pub meta: bool,
     /// Print the key before the value, with this between them.
-    #[arg(long, conflicts_with_all = ["meta", "format"])]
+    #[arg(long, conflicts_with_all = ["meta", "format"], value_parser = crate::record_text::separator)]
     pub key_separator: Option<String>,
     /// How records are printed.
     #[arg(long, short = 'o', default_value = "lines")]

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{ErrorKind, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{flock, FlockOperation};
@@ -410,6 +410,9 @@ fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
             file.to_string_lossy()
         ));
     }
+    // As one that is made here. A volume that is another user's stays as that user has made it.
+    let _ = fs::metadata(path)
+        .and_then(|it| fs::set_permissions(path, fs::Permissions::from_mode(it.mode() & !0o077)));
     let (cluster, node) = match owner {
         Some(owner) => owner,
         None => (draw_id()?, LONE),
@@ -471,6 +474,17 @@ mod tests {
             Folder::open(&path, false, None).expect("mended").stamp,
             stamp
         );
+        fs::remove_dir_all(&path).expect("removed");
+    }
+
+    #[test]
+    fn an_empty_folder_that_is_formatted_becomes_its_owners_alone() {
+        let path = folder("mode");
+        fs::create_dir(&path)
+            .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o775)))
+            .expect("made");
+        Folder::open(&path, false, None).expect("formatted");
+        assert_eq!(fs::metadata(&path).expect("there").mode() & 0o777, 0o700);
         fs::remove_dir_all(&path).expect("removed");
     }
 

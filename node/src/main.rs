@@ -42,6 +42,7 @@ mod sockets;
 mod space;
 mod syncs;
 mod throttle;
+mod units;
 mod unwritten;
 mod work;
 

@@ -1,9 +1,43 @@
 //! What an operator is told of what a shard notes.
 
+use std::time::Duration;
+
+use bytesize::ByteSize;
 use seedlog_core::config::Config;
 use seedlog_core::contract::{Aside, Note};
+use seedlog_core::disk::DiskError;
 use seedlog_core::shard::LOCAL_STORE;
+use tokio::task::JoinHandle;
 use tracing::Level;
+
+use crate::operator::log;
+
+/// A shard tries a full disk twice a second, and takes it for free until it fails again.
+const FREE_FOR: Duration = Duration::from_secs(2);
+
+/// Tells once that a disk is full, and that it is not any more once that has lasted.
+#[derive(Debug, Default)]
+pub struct FullDisk {
+    over: Option<JoinHandle<()>>,
+}
+
+impl FullDisk {
+    /// The line of [`Note::DiskFull`].
+    pub fn began(&mut self, level: Level, text: &str) {
+        match self.over.take().filter(|it| !it.is_finished()) {
+            Some(untold) => untold.abort(),
+            None => log(level, text),
+        }
+    }
+
+    /// The line of [`Note::DiskFullOver`].
+    pub fn ended(&mut self, level: Level, text: String) {
+        self.over = Some(tokio::task::spawn_local(async move {
+            tokio::time::sleep(FREE_FOR).await;
+            log(level, &text);
+        }));
+    }
+}
 
 /// How much an operator should mind.
 pub fn level(note: &Note) -> Level {
@@ -47,6 +81,10 @@ pub fn level(note: &Note) -> Level {
 
 /// Why a shard cannot go on, and what the operator of a cluster is to do where no peer can repair that.
 pub fn refusal(config: &Config, reason: String) -> String {
+    if reason.ends_with(&format!("{:?}", DiskError::NoSpace)) {
+        let (count, each) = (config.shards + 1, ByteSize(config.journal_initial_bytes));
+        return format!("{reason}. Make room on its disk: a new broker's {count} journals take {each} each (--journal-initial-bytes)");
+    }
     let is_of_file = ["journal", LOCAL_STORE]
         .iter()
         .any(|it| reason.starts_with(it));

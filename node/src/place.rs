@@ -78,7 +78,10 @@ impl FromStr for Place {
         }
         let ago = humantime::parse_duration(text);
         let ago = ago.ok().and_then(|ago| SystemTime::now().checked_sub(ago));
-        let time = ago.or_else(|| humantime::parse_rfc3339_weak(text).ok());
+        let written = |text: &str| humantime::parse_rfc3339_weak(text).ok();
+        let time = ago
+            .or(written(text))
+            .or(written(&format!("{text} 00:00:00")));
         time.map(since_1970).ok_or(
             "it is start, end, an offset, how long ago (10m, 2h, 3days) or a time in UTC (2026-12-19T18:00:00Z)",
         )
@@ -97,6 +100,7 @@ mod tests {
             ("0", Place::Offset(0)),
             ("9223372036854775807", Place::Offset(i64::MAX)),
             ("1970-01-02T00:00:00Z", Place::Time(86_400_000)),
+            ("1970-01-02", Place::Time(86_400_000)),
             ("1970-01-02 00:00:01", Place::Time(86_401_000)),
         ] {
             assert_eq!(text.parse(), Ok(place), "{text}");

@@ -60,8 +60,8 @@ fn murmur2(data: &[u8]) -> u32 {
 pub struct Produce {
     /// Topic.
     pub topic: String,
-    /// What separates key and value in a line; without it a line is a value.
-    #[arg(long, conflicts_with = "format")]
+    /// What separates key and value in a line, such as : or '\t'; without it a line is a value.
+    #[arg(long, conflicts_with = "format", value_parser = record_text::separator)]
     pub key_separator: Option<String>,
     /// A header of every record, as name=value; may be repeated.
     #[arg(long = "header", short = 'H', value_parser = header)]

@@ -22,7 +22,10 @@ pub enum Format {
 
 /// Bytes in JSON.
 #[derive(Debug, Deserialize, PartialEq, Serialize)]
-#[serde(untagged)]
+#[serde(
+    untagged,
+    expecting = "a key or a value is a string, null, or an object with base64 alone"
+)]
 enum Text {
     Plain(String),
     Binary { base64: String },
@@ -61,6 +64,14 @@ struct Object {
     key: Option<Text>,
     value: Option<Text>,
     headers: Vec<(String, Option<Text>)>,
+}
+
+/// What follows `--key-separator`. A tab is hard to type in a shell, so `\t` stands for one, as with kcat.
+pub fn separator(text: &str) -> Result<String, &'static str> {
+    match text {
+        "" => Err("it is one character or more"),
+        _ => Ok(text.replace("\\t", "\t")),
+    }
 }
 
 /// Prints records.

@@ -112,6 +112,7 @@ struct Loop {
     checked: Option<PartitionId>,
     closing: Rarely,
     damage: Folded,
+    full_disk: notes::FullDisk,
 }
 
 fn now(started: StdInstant) -> Now {
@@ -161,6 +162,7 @@ pub async fn run(config: Config, seed: [u8; 32], lanes: Lanes) {
         turns: 0,
         checked: None,
         damage: Folded::default(),
+        full_disk: notes::FullDisk::default(),
         closing: Rarely::every(Duration::from_secs(5)),
     };
     let mut over = this.hand_out(&mut out);
@@ -464,6 +466,8 @@ impl Loop {
                 let (level, text) = (notes::level(&note), format!("{}{text}", self.lanes.label));
                 match note {
                     Note::FaultyRange { .. } => self.damage.log(level, &text),
+                    Note::DiskFull => self.full_disk.began(level, &text),
+                    Note::DiskFullOver => self.full_disk.ended(level, text),
                     _ => log(level, &text),
                 }
             }

@@ -39,10 +39,10 @@ pub struct Writing {
     /// Size of a record's value, such as 100B.
     #[arg(long, default_value = "1KiB", value_parser = size)]
     pub record_size: usize,
-    /// Partitions, if the topic has to be made.
-    #[arg(long, default_value_t = 6)]
-    pub partitions: i32,
-    /// Its replication factor then. Without it the cluster chooses.
+    /// Partitions of the topic. Without it a new one has 6.
+    #[arg(long)]
+    pub partitions: Option<i32>,
+    /// Its replication factor. Without it the cluster chooses.
     #[arg(long, value_parser = clap::value_parser!(i16).range(1..))]
     pub replication_factor: Option<i16>,
 }
@@ -125,13 +125,30 @@ impl Subject {
 }
 
 impl Writing {
-    /// Make the topic, unless it is there.
+    /// Make the topic, unless it is there. One of another shape is refused: its figures would pass for those that were asked for.
     pub fn create_topic(&self) -> Result<(), Failure> {
         let Subject { topic, target, .. } = &self.subject;
-        match create_topic(target, topic, self.partitions, self.replication_factor, &[]) {
-            Err(failure) if failure.error != ErrorCode::TopicAlreadyExists => Err(failure),
-            _ => Ok(()),
+        match create_topic(
+            target,
+            topic,
+            self.partitions.unwrap_or(6),
+            self.replication_factor,
+            &[],
+        ) {
+            Err(failure) if failure.error == ErrorCode::TopicAlreadyExists => {}
+            other => return other.map(drop),
         }
+        let found = only(&mut Client::connect(&target.bootstrap)?, topic, None)?.partitions;
+        let (count, factor) = (
+            found.len() as i32,
+            found.first().map_or(0, |it| it.replicas.len() as i16),
+        );
+        if self.partitions.is_some_and(|it| it != count)
+            || self.replication_factor.is_some_and(|it| it != factor)
+        {
+            return Err(Failure::failed(format!("topic {topic} is there, with {count} partitions and replication factor {factor}; name another topic")));
+        }
+        Ok(())
     }
 
     /// So many records fit into a batch of this size, and one in any case.

@@ -40,7 +40,7 @@ pub struct Reassign {
     /// Away from these brokers.
     #[arg(long, value_delimiter = ',', value_name = "BROKERS")]
     without: Vec<i32>,
-    /// Back to where they were, if they are still on their way.
+    /// Back to where they were, if they are still on their way. The throttle is taken away, unless others move.
     #[arg(long, conflicts_with_all = ["replicas", "replication_factor", "without", "throttle"])]
     cancel: bool,
     /// Bytes a second that a broker sends or fetches for this, such as 50MiB. It waits, and then takes the throttle
@@ -73,6 +73,10 @@ pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> 
             None => {}
         }
         return Err(refusal);
+    }
+    // That of an interrupted command would slow down every replica that has to catch up. Kafka's tool takes it away too.
+    if options.cancel && asking::targets(client)?.is_empty() {
+        throttle(client, &chosen, None)?;
     }
     if !options.wait && options.throttle.is_none() {
         return say(&format!(

@@ -508,10 +508,7 @@ fn an_answer_holds_no_more_than_fetch_max_bytes() {
     let mut broker = start("");
     let lines = [vec![b'x'; LINE], vec![b'\n']].concat().repeat(180);
     client_with(&broker, &["produce", "large"], &lines);
-    for (settings, most) in [
-        ("", 16 << 20),
-        ("--config fetch.max.bytes=20000000", 20_000_000),
-    ] {
+    for (settings, most) in [("", 8 << 20), ("--config fetch.max.bytes=20MB", 20_000_000)] {
         assert_eq!(stop(&mut broker, "-TERM"), Some(0));
         broker = start(settings);
         let Response::Fetch(answer) = ask(&broker, &fetch("large", 10_000)) else {

@@ -99,6 +99,22 @@ fn a_lone_folder_grows_to_three_and_its_broker_leaves() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
+fn a_cancel_takes_the_throttle_of_an_interrupted_move_away(any: &Broker) {
+    let line = format!(
+        "cluster reassign t --replicas 3 --throttle 1KB -b {}",
+        any.address
+    );
+    let mut moving = Command::new(SEEDLOG)
+        .args(words(&line))
+        .stdout(Stdio::null())
+        .spawn()
+        .expect("started");
+    assert!(says(any, "topic describe t", " isr=").contains("throttled"));
+    moving.kill().and_then(|()| moving.wait()).expect("ended");
+    assert!(run(any, "cluster reassign t --cancel").contains("t/0: cancelled"));
+    assert!(!run(any, "topic describe t").contains("throttled"));
+}
+
 #[test]
 fn a_replica_moves_at_its_throttle_and_leaves_nothing_behind() {
     let data = folder("moves");
@@ -106,7 +122,7 @@ fn a_replica_moves_at_its_throttle_and_leaves_nothing_behind() {
     let any = &brokers[0];
     run(
         any,
-        "topic create t --partitions 1 --config internal.segment.bytes=65536",
+        "topic create t --partitions 1 --config internal.segment.bytes=64KiB",
     );
     succeeds(any, "cluster downgrade --to 1");
     says(any, "cluster status", "seedlog.version=1");
@@ -134,6 +150,7 @@ fn a_replica_moves_at_its_throttle_and_leaves_nothing_behind() {
     );
     assert!(!run(any, "topic describe t").contains("throttled"));
     until(folders, |it| it == "0");
+    a_cancel_takes_the_throttle_of_an_interrupted_move_away(any);
     run(any, "cluster reassign t --replicas 1,2 --wait");
     assert!(run(any, "consume t --until-end") == lines);
     run(any, "cluster reassign t/0 --replicas 2,1");
