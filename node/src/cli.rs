@@ -347,3 +347,11 @@ fn greet(address: SocketAddr, data: &std::path::Path, table: &str) {
          {me} consume clicks --until-end{to}"
     ));
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_journal_has_whole_pages() {
+        assert_eq!(super::journal_bytes("1MB"), Ok(244 * 4096));
+    }
+}

@@ -411,8 +411,13 @@ fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
         ));
     }
     // As one that is made here. A volume that is another user's stays as that user has made it.
-    let _ = fs::metadata(path)
-        .and_then(|it| fs::set_permissions(path, fs::Permissions::from_mode(it.mode() & !0o077)));
+    if let Some(own) = fs::metadata(path)
+        .ok()
+        .filter(|it| it.uid() == rustix::process::geteuid().as_raw())
+    {
+        // Some file systems have no modes.
+        let _ = fs::set_permissions(path, fs::Permissions::from_mode(own.mode() & !0o077));
+    }
     let (cluster, node) = match owner {
         Some(owner) => owner,
         None => (draw_id()?, LONE),

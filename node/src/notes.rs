@@ -181,3 +181,22 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
     };
     Some(text)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn space_that_does_not_last_is_not_told() {
+        let story = async {
+            let mut disk = FullDisk::default();
+            disk.ended(Level::INFO, String::new());
+            let untold = disk.over.as_ref().expect("planned").abort_handle();
+            disk.began(Level::ERROR, "");
+            // Local tasks take their turns in order.
+            tokio::task::spawn_local(async {}).await.expect("ended");
+            assert!(untold.is_finished());
+        };
+        tokio::task::LocalSet::new().run_until(story).await;
+    }
+}

@@ -16,7 +16,10 @@ fn plain(name: &str, value: &str) -> String {
     let number = if !value.ends_with(|it: char| it.is_ascii_alphabetic()) {
         None
     } else if name.ends_with(".ms") {
-        let time = humantime::parse_duration(value).ok();
+        // It would take 30M for months, where minutes are likelier.
+        let time = humantime::parse_duration(value)
+            .ok()
+            .filter(|_| !value.contains('M'));
         time.filter(|it| it.subsec_nanos().is_multiple_of(1_000_000))
             .map(|it| it.as_millis())
     } else if name.split('.').any(|word| word == "bytes") {
@@ -39,6 +42,7 @@ mod tests {
             ("segment.bytes", "10MiB", "10485760"),
             ("log.scrubber.bytes.per.second", "1.5GB", "1500000000"),
             ("retention.ms", "-1", "-1"),
+            ("retention.ms", "30M", "30M"),
             ("retention.ms", "500us", "500us"),
             ("retention.ms", "10MiB", "10MiB"),
             ("retention.bytes", "7d", "7d"),

@@ -119,4 +119,40 @@ mod tests {
             [(32, 256), (289, 256), (546, 53)]
         );
     }
+
+    #[test]
+    fn no_zeroes_go_where_something_may_have_been_written() {
+        fn write(it: &mut Unwritten, page: u64, is_done: bool) {
+            let request = DiskRequest::Write {
+                file: "ring".into(),
+                offset: page * PAGE,
+                pieces: vec![vec![1; ALIGNED].into()],
+                sync: true,
+            };
+            it.after(&request, is_done);
+        }
+        let histories: [fn(&mut Unwritten); 4] = [
+            |it| write(it, 50, false),
+            // The second lap has begun.
+            |it| {
+                write(it, 99, true);
+                write(it, 39, true);
+            },
+            |it| {
+                let (from, to) = ("other".into(), "ring".into());
+                it.after(&DiskRequest::Rename { from, to }, true);
+            },
+            |it| {
+                it.allocated(&"other".into(), 0..100 * PAGE);
+                it.allocated(&"ring".into(), 100 * PAGE..200 * PAGE);
+            },
+        ];
+        for (nth, history) in histories.into_iter().enumerate() {
+            let mut unwritten = Unwritten::default();
+            unwritten.allocated(&"ring".into(), 0..100 * PAGE);
+            history(&mut unwritten);
+            let zeroes = unwritten.zeroes_behind("ring", 40 * PAGE..41 * PAGE);
+            assert_eq!(zeroes.count(), 0, "{nth}");
+        }
+    }
 }

@@ -1,6 +1,9 @@
 //! What a thread does unasked, zeroes and read-ahead, never shows in what a file reads as.
 
 use std::ops::Range;
+use std::sync::mpsc::channel;
+
+use seedlog_core::ids::OpId;
 
 use super::*;
 use crate::handle::{cache_can_be_seen, read_from_devices, Segment, MIB};
@@ -241,4 +244,51 @@ fn read_ahead_leaves_the_reserve_and_gives_back_what_nobody_comes_for() {
     reader.idle(Path::new("/"), consumer.now + KEPT_FOR);
     assert_eq!(reader.idle_after(), None);
     assert!(BUFFERS.take(48 << 20, 0).is_some());
+}
+
+#[test]
+fn a_rename_that_fails_brings_no_zeroes_to_its_target() {
+    let (mut worker, from, to) = (worker(), "absent/draft".into(), "absent/ring".into());
+    worker.unwritten.allocated(&from, 0..100 * PAGE);
+    assert!(worker.answer(&DiskRequest::Rename { from, to }).is_err());
+    let zeroes = worker
+        .unwritten
+        .zeroes_behind("absent/ring", 40 * PAGE..41 * PAGE);
+    assert_eq!(zeroes.count(), 0);
+}
+
+#[test]
+fn a_change_on_another_thread_ends_a_window_even_if_it_fails() {
+    let _alone = POOL_USER.lock();
+    let mut consumer = Consumer::of(6 * MIB);
+    let ((send, jobs), (done, _events)) = (channel(), tokio::sync::mpsc::unbounded_channel());
+    // No file is so long.
+    let request = DiskRequest::Truncate {
+        file: consumer.segment.name(),
+        len: u64::MAX,
+    };
+    send.send(Job::Op(DiskOp {
+        op: OpId(0),
+        request,
+    }))
+    .expect("sent");
+    drop(send);
+    let recent = consumer.worker.reader.recent().clone();
+    worker().run(Throttle::default(), recent, &jobs, &done);
+    consumer.segment.held.fill(254);
+    fs::write(&consumer.segment.path, &consumer.segment.held).expect("written");
+    consumer.read(2 * PIECE..3 * PIECE);
+}
+
+#[test]
+fn a_thread_without_jobs_looks_after_its_windows() {
+    let _alone = POOL_USER.lock();
+    let (mut consumer, (send, jobs)) = (Consumer::of(6 * MIB), channel());
+    let waiting = std::thread::spawn(move || consumer.worker.next_job(&jobs));
+    let is_given_back = (0..3_000).any(|_| {
+        std::thread::sleep(Duration::from_millis(10));
+        BUFFERS.take(48 << 20, 0).is_some()
+    });
+    drop(send);
+    assert!(waiting.join().expect("ended").is_none() && is_given_back);
 }

@@ -77,6 +77,7 @@ pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> 
     // That of an interrupted command would slow down every replica that has to catch up. Kafka's tool takes it away too.
     if options.cancel && asking::targets(client)?.is_empty() {
         throttle(client, &chosen, None)?;
+        say("nothing moves, so any throttle of these topics and of all brokers is taken away")?;
     }
     if !options.wait && options.throttle.is_none() {
         return say(&format!(

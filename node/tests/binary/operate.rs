@@ -111,6 +111,11 @@ fn a_cancel_takes_the_throttle_of_an_interrupted_move_away(any: &Broker) {
         .expect("started");
     assert!(says(any, "topic describe t", " isr=").contains("throttled"));
     moving.kill().and_then(|()| moving.wait()).expect("ended");
+    // That of a partition which stays leaves the throttle to the one that moves.
+    run(any, "topic alter t --partitions 2");
+    succeeds(any, "cluster reassign t/1 --replicas 1 --wait");
+    run(any, "cluster reassign t/1 --cancel");
+    assert!(run(any, "topic describe t").contains("throttled"));
     assert!(run(any, "cluster reassign t --cancel").contains("t/0: cancelled"));
     assert!(!run(any, "topic describe t").contains("throttled"));
 }
