@@ -4,6 +4,8 @@
 //! There are no other clients, and the white box watches. A verb is a request, `start`, `heal`, `wait`, or a fault that lasts until
 //! `heal`; half a second passes after each, and six after `wait`.
 
+mod full_disks;
+
 use seedlog_core::api::*;
 use seedlog_core::contract::Input;
 use seedlog_core::ids::{CallId, ConnId, NodeId};
@@ -569,59 +571,4 @@ fn a_batch_that_takes_seven_seconds_on_the_wire_is_replicated() {
         world.replica_at(1).log().end()
     };
     assert_eq!([0, 740].map(end_of_follower), [1, 0]);
-}
-
-#[test]
-fn retention_frees_a_journal_whose_tail_is_larger_than_the_room_on_the_disk() {
-    let plan = plan_of("journal_kib 512");
-    let takes_writes = |bug| {
-        let mut world = without_clients(&plan, bug);
-        world.verbs(
-            &["wait", "create n0", "roll-often n0", "retain-little n0"],
-            2_000,
-        );
-        world.verbs(&["produce-much n0"; 80], 50);
-        world.verbs(&["wait", "full-disk n0"], 12_000);
-        world.verbs(&["produce-much n0"; 80], 10);
-        assert_eq!(
-            world.verb("produce-much n0", 12_000),
-            ["answered KAFKA_STORAGE_ERROR"]
-        );
-        world.nodes[0].disk.room = Some(80_000);
-        world.verbs(&["wait"], 30_000);
-        world.verb("produce-much n0", 500)[0].starts_with("acknowledged")
-    };
-    assert_eq!([0, 741].map(takes_writes), [true, false]);
-}
-
-#[test]
-fn where_all_disks_are_full_a_replica_that_can_be_read_leads() {
-    // The scrubber hurries in a plan with rot.
-    let plan = plan_of("brokers 5\nobservers 2\njournal_kib 256\nat 599000 rot n0 for 0 value 0");
-    let leaders = |(bug, batches)| {
-        let mut world = without_clients(&plan, bug);
-        world.verbs(&["wait", "create n3 n4"], 2_000);
-        world.verbs(&["produce-much n3"; 40], 50);
-        world.verbs(&["full-disk n4", "full-disk n3"], 0);
-        world.verbs(&["produce-much n3", "produce-much n4"].repeat(batches), 50);
-        let state = |world: &World| {
-            let (id, it) = world.monitor.partitions().next().expect("it was made");
-            assert_eq!(it.isr.len(), 2);
-            (id, it.leader, it.leader_epoch)
-        };
-        world.verbs(&["wait"], 6_000);
-        let (id, leader, epoch) = state(&world);
-        assert!(world.wound(leader.0 as usize, (id, 0, 0), false));
-        world.verbs(&["wait"], 20_000);
-        let after = state(&world);
-        (after.1 != leader, after.2 - epoch)
-    };
-    // After 20 the journal has no room to mark the damage.
-    for batches in [8, 20] {
-        assert_eq!(
-            [(0, batches), (742, batches)].map(leaders),
-            [(true, 1), (false, 0)],
-            "{batches}"
-        );
-    }
 }
