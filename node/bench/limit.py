@@ -19,7 +19,7 @@ import crc32c
 from bench import Broker, create, wire
 
 BATCHES, RECORDS, IN_FLIGHT = 8_192, 64, 16
-IDLE = 10_000
+IDLE, PAIRS = 10_000, 7
 
 
 def pump(link, frame, answer_bytes):
@@ -74,7 +74,9 @@ def readers(broker):
         time.sleep(1)
         with ThreadPoolExecutor() as pool:
             return min(pool.map(lambda first: read(broker.port, first), firsts))
-    alone, both = rates(0), rates(0, BATCHES // 2)
+    # A pass takes a tenth of a second, and much depends on which cores its threads happen to get.
+    pairs = [(rates(0), rates(0, BATCHES // 2)) for _ in range(PAIRS)]
+    alone, both = map(statistics.median, zip(*pairs))
     idle = [wire.Client(broker.port) for _ in range(IDLE)]
     end, writer, costs = BATCHES * RECORDS, wire.Client(broker.port), []
     for offset in range(end, end + 2):

@@ -31,6 +31,7 @@ use crate::limits::{raise_open_files, Descriptors};
 use crate::memory;
 use crate::metrics::{self, Health};
 use crate::operator::{log, Once};
+use crate::pace::Pace;
 use crate::peers::{self, Identity, Peers};
 use crate::shard_loop::{self, Lanes};
 use crate::signals::{survive_file_size_limit, Signals};
@@ -302,6 +303,7 @@ impl Shards {
             peers.deliver_to(&sends);
         }
         let throttle = Throttle::new(options.disk_bytes_per_second);
+        let pace = Pace::default();
         let work = crate::work::start(&sends).map_err(|e| format!("no thread: {e}"))?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
@@ -313,6 +315,7 @@ impl Shards {
                 files.per_thread,
                 &sends[usize::from(shard)],
                 &throttle,
+                &pace,
             )
             .map_err(|e| format!("no thread: {e}"))?;
             let lanes = Lanes {

@@ -21,6 +21,7 @@ use crate::handle::{no_file, open_to_read, read_exact, Failure, Handle, WriteBuf
 use crate::memory::check_fits;
 use crate::open_files::OpenFiles;
 use crate::operator::Rarely;
+use crate::pace::Pace;
 use crate::reads::{Reader, Recent};
 use crate::syncs::Syncs;
 use crate::throttle::Throttle;
@@ -80,6 +81,7 @@ pub struct Worker {
     lost: bool,
     buffer: WriteBuffer,
     throttle: Throttle,
+    pace: Pace,
     reader: Reader,
     unwritten: Unwritten,
     /// A disk that fails fails many operations.
@@ -171,6 +173,7 @@ impl Worker {
             lost: false,
             buffer: WriteBuffer::default(),
             throttle: Throttle::default(),
+            pace: Pace::default(),
             reader: Reader::default(),
             unwritten: Unwritten::default(),
             told: Rarely::every(TELL_EVERY),
@@ -181,11 +184,12 @@ impl Worker {
     pub fn run(
         mut self,
         throttle: Throttle,
+        pace: Pace,
         recent: Recent,
         receive: &Receiver<Job>,
         done: &UnboundedSender<Event>,
     ) {
-        (self.throttle, self.reader) = (throttle, Reader::new(recent));
+        (self.throttle, self.pace, self.reader) = (throttle, pace, Reader::new(recent));
         while let Some(job) = self.next_job(receive) {
             let goes_on = match job {
                 Job::Op(DiskOp { op, request }) => {
@@ -335,6 +339,9 @@ impl Worker {
             let text = "what was written before is lost";
             return Err(io::Error::other(text).into());
         }
+        if name.ends_with(".ring") {
+            self.pace.note_block(size, Instant::now());
+        }
         let whole = size.is_multiple_of(ALIGNED) && offset.is_multiple_of(ALIGNED as u64);
         let handle = open(&mut self.open, &self.root, name, true)?;
         if name.ends_with(".log") || name.ends_with(".seal") {
@@ -346,6 +353,7 @@ impl Worker {
                 pieces,
                 &mut self.buffer,
                 self.reader.recent().is_followed(name, Instant::now()),
+                &self.pace,
             )?;
         } else if whole && sync && name.ends_with(".ring") {
             let zeroes = self
@@ -631,9 +639,15 @@ mod tests {
         let _ = fs::remove_dir_all(&root);
         fs::create_dir_all(&root).expect("made");
         let (send, mut receive) = tokio::sync::mpsc::unbounded_channel();
-        let executor =
-            crate::executor::Executor::start(&root, (0, false), 1, &send, &Throttle::default())
-                .expect("started");
+        let executor = crate::executor::Executor::start(
+            &root,
+            (0, false),
+            1,
+            &send,
+            &Throttle::default(),
+            &Pace::default(),
+        )
+        .expect("started");
         let file: seedlog_core::disk::Path = "topics/a-0/x".into();
         let pieces = vec![Bytes::from_static(b"hello "), Bytes::from_static(b"world")];
         let requests = [

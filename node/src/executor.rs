@@ -16,6 +16,7 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use crate::disk::{path_of, Job, Worker};
 use crate::event::Event;
+use crate::pace::Pace;
 use crate::reads::Recent;
 use crate::throttle::Throttle;
 
@@ -42,6 +43,7 @@ struct Shared {
     shard: u16,
     done: UnboundedSender<Event>,
     throttle: Throttle,
+    pace: Pace,
     recent: Recent,
 }
 
@@ -50,7 +52,7 @@ impl Shared {
     fn spawn(&self, name: String, files: usize) -> io::Result<Sender<Job>> {
         let (send, receive) = channel();
         let (worker, it) = (Worker::new(&self.root, files)?, self.clone());
-        let run = move || worker.run(it.throttle, it.recent, &receive, &it.done);
+        let run = move || worker.run(it.throttle, it.pace, it.recent, &receive, &it.done);
         thread::Builder::new().name(name).spawn(run)?;
         Ok(send)
     }
@@ -65,12 +67,14 @@ impl Executor {
         files: usize,
         done: &UnboundedSender<Event>,
         throttle: &Throttle,
+        pace: &Pace,
     ) -> io::Result<Executor> {
         let shared = Shared {
             root: root.into(),
             shard,
             done: done.clone(),
             throttle: throttle.clone(),
+            pace: pace.clone(),
             recent: Recent::default(),
         };
         let journal = shared.spawn(format!("journal-{shard}"), JOURNAL_FILES)?;
@@ -166,8 +170,15 @@ mod tests {
         let root = std::env::temp_dir().join(format!("seedlog-lanes-{}", std::process::id()));
         std::fs::create_dir_all(&root).expect("made");
         let (done, mut events) = tokio::sync::mpsc::unbounded_channel();
-        let executor =
-            Executor::start(&root, (0, false), 1, &done, &Throttle::new(Some(1))).expect("started");
+        let executor = Executor::start(
+            &root,
+            (0, false),
+            1,
+            &done,
+            &Throttle::new(Some(1)),
+            &Pace::default(),
+        )
+        .expect("started");
         let submit = |op, request| {
             executor.submit(DiskOp {
                 op: OpId(op),

@@ -13,6 +13,7 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
+use std::time::Instant;
 
 use bytes::Bytes;
 use rustix::buffer::spare_capacity;
@@ -20,6 +21,7 @@ use rustix::fs::{fcntl_setfl, OFlags};
 use rustix::io::Errno;
 
 use crate::huge_pages::{HugePages, HUGE_PAGE};
+use crate::pace::Pace;
 use crate::planted::has_bug;
 
 /// What direct I/O wants file offsets, lengths and memory to be a multiple of.
@@ -178,12 +180,14 @@ impl Handle {
 
     /// Write at the end of a segment. The parts of blocks at both ends always go through the page cache, so that the
     /// file has its exact length and no byte is written twice. So does all of it if the file `is_followed` by a consumer.
+    /// The rest goes to the device at this `pace`.
     pub fn append(
         &mut self,
         offset: u64,
         pieces: &[Bytes],
         buffer: &mut WriteBuffer,
         is_followed: bool,
+        pace: &Pace,
     ) -> Result<(), Failure> {
         let end = offset + pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
         let from = offset.next_multiple_of(ALIGNED as u64);
@@ -201,8 +205,19 @@ impl Handle {
         if !has_bug("first-block-lost") {
             self.write(offset, &part(offset, from))?;
         }
-        self.write_blocks(from, &part(from, to), buffer)
-            .map_err(counted_from(from))?;
+        let mut at = from;
+        while at < to {
+            let (bytes, pause) = pace.next_slice(to - at, Instant::now());
+            std::thread::sleep(pause);
+            let place = if has_bug("slices-in-one-place") {
+                from
+            } else {
+                at
+            };
+            self.write_blocks(place, &part(at, at + bytes), buffer)
+                .map_err(counted_from(at))?;
+            at += bytes;
+        }
         let end = if has_bug("last-block-lost") { to } else { end };
         self.write(to, &part(to, end)).map_err(counted_from(to))
     }
@@ -281,6 +296,7 @@ mod tests {
         pub other: File,
         pub held: Vec<u8>,
         pub buffer: WriteBuffer,
+        pace: Pace,
     }
 
     impl Drop for Segment {
@@ -304,6 +320,7 @@ mod tests {
                 other,
                 held: Vec::new(),
                 buffer: WriteBuffer::default(),
+                pace: Pace::default(),
             }
         }
 
@@ -321,9 +338,9 @@ mod tests {
                 Bytes::copy_from_slice(&self.held[from..])
             });
             let pieces: Vec<_> = pieces.collect();
-            let done = self
-                .handle
-                .append(offset, &pieces, &mut self.buffer, is_followed);
+            let done =
+                self.handle
+                    .append(offset, &pieces, &mut self.buffer, is_followed, &self.pace);
             done.expect("written");
         }
 
@@ -356,9 +373,14 @@ mod tests {
     #[test]
     fn appends_of_any_size_leave_exactly_their_bytes() {
         let block = ALIGNED as u64;
-        for may_be_direct in [true, false] {
+        for (may_be_direct, is_paced) in
+            [(true, false), (false, false), (true, true), (false, true)]
+        {
             let mut segment = Segment::new("bytes");
             segment.handle.may_be_direct = may_be_direct;
+            if is_paced {
+                segment.pace = Pace::never_idle();
+            }
             for sizes in [
                 &[DIRECT_FROM][..],
                 &[DIRECT_FROM + 1],
@@ -394,7 +416,7 @@ mod tests {
         let mut segment = Segment::new("failed");
         let mut read_only = Handle::new(File::open(&segment.path).expect("open"));
         let pieces = [Bytes::from(vec![1; DIRECT_FROM as usize])];
-        let done = read_only.append(0, &pieces, &mut segment.buffer, false);
+        let done = read_only.append(0, &pieces, &mut segment.buffer, false, &segment.pace);
         assert!(matches!(done, Err(Failure::System(_))), "{done:?}");
     }
 

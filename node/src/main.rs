@@ -27,6 +27,7 @@ mod notes;
 mod open_files;
 mod operate;
 mod operator;
+mod pace;
 mod panics;
 mod peers;
 mod place;

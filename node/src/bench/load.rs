@@ -13,7 +13,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 
 use crate::blocking::{ok, patiently, unexpected, Failure, Line, Target, PATIENCE};
-use crate::commands::{create_topic, offsets, only, EARLIEST, LATEST};
+use crate::commands::{create_topic, offsets, one_topic, only, EARLIEST, LATEST};
 use crate::consume::fetch_request;
 use crate::operator::Style;
 use crate::routing::Client;
@@ -138,7 +138,7 @@ impl Writing {
             Err(failure) if failure.error == ErrorCode::TopicAlreadyExists => {}
             other => return other.map(drop),
         }
-        let found = only(&mut Client::connect(&target.bootstrap)?, topic, None)?.partitions;
+        let found = one_topic(&mut Client::connect(&target.bootstrap)?, topic)?.partitions;
         let (count, factor) = (
             found.len() as i32,
             found.first().map_or(0, |it| it.replicas.len() as i16),

@@ -274,7 +274,7 @@ fn a_change_on_another_thread_ends_a_window_even_if_it_fails() {
     .expect("sent");
     drop(send);
     let recent = consumer.worker.reader.recent().clone();
-    worker().run(Throttle::default(), recent, &jobs, &done);
+    worker().run(Throttle::default(), Pace::default(), recent, &jobs, &done);
     consumer.segment.held.fill(254);
     fs::write(&consumer.segment.path, &consumer.segment.held).expect("written");
     consumer.read(2 * PIECE..3 * PIECE);
