@@ -85,6 +85,10 @@ struct Patience {
     looks_again_at: Instant,
     /// Some connection was not, for that reason.
     spared: bool,
+    /// That is for a second stop, which came before the shard had looked again after the first.
+    is_second_stop: bool,
+    /// The last turn came soon after the one before it.
+    is_quick: bool,
 }
 
 /// Calls that have been told not to wait for heavy jobs.
@@ -112,6 +116,8 @@ impl Gateway {
                 turned_at: Instant(0),
                 looks_again_at: Instant(0),
                 spared: false,
+                is_second_stop: false,
+                is_quick: false,
             },
             calls: BTreeMap::new(),
             call_deadlines: Timers::default(),

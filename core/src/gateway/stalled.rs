@@ -41,17 +41,24 @@ impl Gateway {
 
     /// A turn begins. If it is late, the shard was away, and clients are spared until their sockets have
     /// been looked at. One whose every turn comes so late is only slow: it spares them in every second one.
+    /// With quick turns between them two such are two stops, and both spare. A third does not: else slow and quick
+    /// turns in alternation would keep a stalled client for ever.
     pub fn begin_turn(&mut self, turn: &Turn) {
         self.allow_large();
         let turned_at = std::mem::replace(&mut self.patience.turned_at, turn.now.mono);
         let away = turn.now.mono > turned_at.plus_millis(AWAY_MS);
         let spared = std::mem::take(&mut self.patience.spared);
+        let may_be_second_stop = self.patience.is_quick && !self.patience.is_second_stop;
+        if turn.now.mono > turned_at {
+            self.patience.is_quick = !away;
+        }
         let due = self.patience.awaited.take();
         let late = due.is_some_and(|due| turn.now.mono > due.plus_millis(LATE_MS));
         if late && turn.now.mono >= self.patience.sparing_until.plus_millis(SPARED_AGAIN_MS) {
             self.patience.sparing_until = turn.now.mono.plus_millis(SPARED_MS);
             self.patience.spared = true;
-        } else if away && !spared {
+        } else if away && (!spared || may_be_second_stop) {
+            self.patience.is_second_stop = spared;
             self.patience.looks_again_at = turn.now.mono.plus_millis(AWAKE_MS);
         }
     }

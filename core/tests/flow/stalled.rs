@@ -159,6 +159,26 @@ fn begins_a_request(world: &mut World, conn: u64, bytes: u64) -> ConnId {
     conn
 }
 
+#[test]
+fn two_stops_in_a_row_spare_a_client_and_a_third_does_not() {
+    let mut world = World::start(1);
+    for conn in [1, 2] {
+        let conn = begins_a_request(&mut world, conn, 5);
+        world.run();
+        world.pass(LIMITS.stalled_request_ms - 100);
+        for _ in 0..2 {
+            world.stop_for(200);
+            world.stop_for(3);
+            assert_eq!(world.closes, []);
+        }
+        world.stop_for(200);
+        assert_eq!(
+            world.closes.pop(),
+            Some((conn, CloseReason::StalledRequest))
+        );
+    }
+}
+
 /// A shard that is only slow is late again and again.
 #[test]
 fn a_shard_whose_turns_are_always_late_gives_up_who_stalls() {
