@@ -6,13 +6,16 @@
 //!
 //! Segments may go several times as fast as the journals, and as fast as they can once those are idle. So write-behind catches up with
 //! any load, and producers that all wait for it end the pacing.
+//!
+//! Not paced: appends that are small or that a consumer follows, which reach the device only with their sync; and all appends on a
+//! device so slow that blocks are more than [`IDLE_AFTER`] apart.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::handle::ALIGNED;
 
-/// Bytes a second that segments always get, compaction's among them.
+/// Bytes a second that segments may take beside any load, all shards and their compaction together.
 const RATE_MIN: f64 = 200e6;
 /// Or so many times the rate of the journals.
 const RATE_FACTOR: f64 = 8.0;

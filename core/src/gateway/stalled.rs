@@ -47,7 +47,8 @@ impl Gateway {
         self.allow_large();
         let turned_at = std::mem::replace(&mut self.patience.turned_at, turn.now.mono);
         let away = turn.now.mono > turned_at.plus_millis(AWAY_MS);
-        let spared = std::mem::take(&mut self.patience.spared);
+        let spared = self.patience.spared;
+        self.patience.spared &= turn.now.mono < self.patience.looks_again_at;
         let may_be_second_stop = self.patience.is_quick && !self.patience.is_second_stop;
         if turn.now.mono > turned_at {
             self.patience.is_quick = !away;

@@ -179,6 +179,22 @@ fn two_stops_in_a_row_spare_a_client_and_a_third_does_not() {
     }
 }
 
+#[test]
+fn slow_turns_do_not_keep_a_pool_used_up_with_or_without_quick_ones_between_them() {
+    for (quick_ms, slow_turns) in [(0, 2), (3, 3)] {
+        let mut world = World::start(1);
+        let conn = begins_a_request(&mut world, 1, LIMITS.frame_bytes);
+        world.run();
+        world.pass(LIMITS.pressed_stall_ms - 100);
+        for _ in 0..slow_turns {
+            assert_eq!(world.closes, []);
+            world.stop_for(200);
+            world.stop_for(quick_ms);
+        }
+        assert_eq!(world.closes, [(conn, CloseReason::StalledRequest)]);
+    }
+}
+
 /// A shard that is only slow is late again and again.
 #[test]
 fn a_shard_whose_turns_are_always_late_gives_up_who_stalls() {

@@ -292,3 +292,31 @@ fn a_thread_without_jobs_looks_after_its_windows() {
     drop(send);
     assert!(waiting.join().expect("ended").is_none() && is_given_back);
 }
+
+#[test]
+fn a_block_on_one_thread_paces_the_appends_of_others() {
+    let path = std::env::temp_dir().join(format!("seedlog-paced-{}.ring", std::process::id()));
+    let ((send, jobs), (done, _events)) = (channel(), tokio::sync::mpsc::unbounded_channel());
+    let request = DiskRequest::Write {
+        file: path.to_str().expect("text").into(),
+        offset: 0,
+        pieces: vec![vec![1; ALIGNED].into()],
+        sync: true,
+    };
+    send.send(Job::Op(DiskOp {
+        op: OpId(0),
+        request,
+    }))
+    .expect("sent");
+    drop(send);
+    let (pace, before) = (Pace::default(), Instant::now());
+    worker().run(
+        Throttle::default(),
+        pace.clone(),
+        Recent::default(),
+        &jobs,
+        &done,
+    );
+    fs::remove_file(&path).expect("removed");
+    assert!(pace.next_slice(MIB, before).0 < MIB);
+}
