@@ -24,6 +24,7 @@ use tracing::Level;
 
 use crate::acceptor::{Acceptor, Place};
 use crate::chosen::Chosen;
+use crate::disk::Device;
 use crate::event::Event;
 use crate::executor::Executor;
 use crate::folder::{Folder, Seen};
@@ -31,7 +32,6 @@ use crate::limits::{raise_open_files, Descriptors};
 use crate::memory;
 use crate::metrics::{self, Health};
 use crate::operator::{log, Once};
-use crate::pace::Pace;
 use crate::peers::{self, Identity, Peers};
 use crate::shard_loop::{self, Lanes};
 use crate::signals::{survive_file_size_limit, Signals};
@@ -302,8 +302,10 @@ impl Shards {
         if let Some(peers) = &peers {
             peers.deliver_to(&sends);
         }
-        let throttle = Throttle::new(options.disk_bytes_per_second);
-        let pace = Pace::default();
+        let device = Device {
+            throttle: Throttle::new(options.disk_bytes_per_second),
+            ..Device::default()
+        };
         let work = crate::work::start(&sends).map_err(|e| format!("no thread: {e}"))?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
@@ -314,8 +316,7 @@ impl Shards {
                 (shard, config.is_quorum()),
                 files.per_thread,
                 &sends[usize::from(shard)],
-                &throttle,
-                &pace,
+                &device,
             )
             .map_err(|e| format!("no thread: {e}"))?;
             let lanes = Lanes {

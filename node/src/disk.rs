@@ -17,7 +17,8 @@ use tokio::sync::mpsc::UnboundedSender;
 use tracing::Level;
 
 use crate::event::Event;
-use crate::handle::{no_file, open_to_read, read_exact, Failure, Handle, WriteBuffer, ALIGNED};
+use crate::handle::{no_file, open_to_read, read_exact, Failure, Handle, WriteBuffer};
+use crate::huge_pages::ALIGNED;
 use crate::memory::check_fits;
 use crate::open_files::OpenFiles;
 use crate::operator::Rarely;
@@ -72,6 +73,13 @@ pub enum Job {
     Await(Receiver<()>),
 }
 
+/// What the threads of all shards share, since they write to one device.
+#[derive(Clone, Debug, Default)]
+pub struct Device {
+    pub throttle: Throttle,
+    pub pace: Pace,
+}
+
 /// One thread's part.
 pub struct Worker {
     root: PathBuf,
@@ -80,8 +88,7 @@ pub struct Worker {
     /// A failed growth of the journal was told that something written before is lost: nobody else will be.
     lost: bool,
     buffer: WriteBuffer,
-    throttle: Throttle,
-    pace: Pace,
+    device: Device,
     reader: Reader,
     unwritten: Unwritten,
     /// A disk that fails fails many operations.
@@ -172,8 +179,7 @@ impl Worker {
             open: OpenFiles::new(files),
             lost: false,
             buffer: WriteBuffer::default(),
-            throttle: Throttle::default(),
-            pace: Pace::default(),
+            device: Device::default(),
             reader: Reader::default(),
             unwritten: Unwritten::default(),
             told: Rarely::every(TELL_EVERY),
@@ -183,13 +189,12 @@ impl Worker {
     /// Carry out operations in the order in which they come, until the shard is gone.
     pub fn run(
         mut self,
-        throttle: Throttle,
-        pace: Pace,
+        device: Device,
         recent: Recent,
         receive: &Receiver<Job>,
         done: &UnboundedSender<Event>,
     ) {
-        (self.throttle, self.pace, self.reader) = (throttle, pace, Reader::new(recent));
+        (self.device, self.reader) = (device, Reader::new(recent));
         while let Some(job) = self.next_job(receive) {
             let goes_on = match job {
                 Job::Op(DiskOp { op, request }) => {
@@ -334,13 +339,13 @@ impl Worker {
 
     fn write(&mut self, name: &str, offset: u64, pieces: &[Bytes], sync: bool) -> Outcome {
         let size: usize = pieces.iter().map(Bytes::len).sum();
-        self.throttle.wait(size as u64);
+        self.device.throttle.wait(size as u64);
         if sync && self.lost {
             let text = "what was written before is lost";
             return Err(io::Error::other(text).into());
         }
         if name.ends_with(".ring") {
-            self.pace.note_block(size, Instant::now());
+            self.device.pace.note_block(size, Instant::now());
         }
         let whole = size.is_multiple_of(ALIGNED) && offset.is_multiple_of(ALIGNED as u64);
         let handle = open(&mut self.open, &self.root, name, true)?;
@@ -353,7 +358,7 @@ impl Worker {
                 pieces,
                 &mut self.buffer,
                 self.reader.recent().is_followed(name, Instant::now()),
-                &self.pace,
+                &self.device.pace,
             )?;
         } else if whole && sync && name.ends_with(".ring") {
             let zeroes = self
@@ -639,15 +644,9 @@ mod tests {
         let _ = fs::remove_dir_all(&root);
         fs::create_dir_all(&root).expect("made");
         let (send, mut receive) = tokio::sync::mpsc::unbounded_channel();
-        let executor = crate::executor::Executor::start(
-            &root,
-            (0, false),
-            1,
-            &send,
-            &Throttle::default(),
-            &Pace::default(),
-        )
-        .expect("started");
+        let executor =
+            crate::executor::Executor::start(&root, (0, false), 1, &send, &Device::default())
+                .expect("started");
         let file: seedlog_core::disk::Path = "topics/a-0/x".into();
         let pieces = vec![Bytes::from_static(b"hello "), Bytes::from_static(b"world")];
         let requests = [

@@ -14,11 +14,9 @@ use std::thread;
 use seedlog_core::disk::{DiskOp, DiskRequest};
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::disk::{path_of, Job, Worker};
+use crate::disk::{path_of, Device, Job, Worker};
 use crate::event::Event;
-use crate::pace::Pace;
 use crate::reads::Recent;
-use crate::throttle::Throttle;
 
 /// Threads beside the journal's that open segments and keep them open.
 pub const BACKGROUND: usize = 2;
@@ -42,8 +40,7 @@ struct Shared {
     root: PathBuf,
     shard: u16,
     done: UnboundedSender<Event>,
-    throttle: Throttle,
-    pace: Pace,
+    device: Device,
     recent: Recent,
 }
 
@@ -52,7 +49,7 @@ impl Shared {
     fn spawn(&self, name: String, files: usize) -> io::Result<Sender<Job>> {
         let (send, receive) = channel();
         let (worker, it) = (Worker::new(&self.root, files)?, self.clone());
-        let run = move || worker.run(it.throttle, it.pace, it.recent, &receive, &it.done);
+        let run = move || worker.run(it.device, it.recent, &receive, &it.done);
         thread::Builder::new().name(name).spawn(run)?;
         Ok(send)
     }
@@ -66,15 +63,13 @@ impl Executor {
         (shard, is_quorum): (u16, bool),
         files: usize,
         done: &UnboundedSender<Event>,
-        throttle: &Throttle,
-        pace: &Pace,
+        device: &Device,
     ) -> io::Result<Executor> {
         let shared = Shared {
             root: root.into(),
             shard,
             done: done.clone(),
-            throttle: throttle.clone(),
-            pace: pace.clone(),
+            device: device.clone(),
             recent: Recent::default(),
         };
         let journal = shared.spawn(format!("journal-{shard}"), JOURNAL_FILES)?;
@@ -175,8 +170,10 @@ mod tests {
             (0, false),
             1,
             &done,
-            &Throttle::new(Some(1)),
-            &Pace::default(),
+            &Device {
+                throttle: crate::throttle::Throttle::new(Some(1)),
+                ..Device::default()
+            },
         )
         .expect("started");
         let submit = |op, request| {

@@ -20,12 +20,10 @@ use rustix::buffer::spare_capacity;
 use rustix::fs::{fcntl_setfl, OFlags};
 use rustix::io::Errno;
 
-use crate::huge_pages::{HugePages, HUGE_PAGE};
+use crate::huge_pages::{HugePages, ALIGNED, HUGE_PAGE};
 use crate::pace::Pace;
 use crate::planted::has_bug;
 
-/// What direct I/O wants file offsets, lengths and memory to be a multiple of.
-pub const ALIGNED: usize = 4096;
 /// Slices in one system call (IOV_MAX).
 const SLICES_MAX: usize = 1024;
 /// Direct writes up to this size take no huge page: an idle broker would hold one for each ring.

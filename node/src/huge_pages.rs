@@ -9,7 +9,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use memmap2::{Advice, MmapMut};
 
-/// The size of one on x86-64, and on AArch64 with pages of 4 KiB.
+/// What direct I/O wants file offsets, lengths and memory to be a multiple of.
+pub const ALIGNED: usize = 4096;
+/// The size of a huge page on x86-64, and on AArch64 with pages of 4 KiB.
 pub const HUGE_PAGE: usize = 2 << 20;
 
 /// Whole huge pages, or as many small ones. They go back to the system when this is dropped.

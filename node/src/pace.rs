@@ -13,7 +13,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::handle::ALIGNED;
+use crate::huge_pages::ALIGNED;
 
 /// Bytes a second that segments may take beside any load, all shards and their compaction together.
 const RATE_MIN: f64 = 200e6;

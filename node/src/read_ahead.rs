@@ -15,8 +15,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use seedlog_core::disk::{DiskRequest, Path as Name};
 
-use crate::handle::ALIGNED;
-use crate::huge_pages::{Buffer, Pool};
+use crate::huge_pages::{Buffer, Pool, ALIGNED};
 use crate::planted::has_bug;
 
 /// For the direct reads of all shards. While it is used up, reads go through the page cache.

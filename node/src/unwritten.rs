@@ -13,7 +13,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use seedlog_core::disk::{DiskRequest, Path};
 
-use crate::handle::ALIGNED;
+use crate::huge_pages::ALIGNED;
 use crate::planted::has_bug;
 
 /// A start writes less than this, and is not to wait for zeroes.

@@ -274,7 +274,7 @@ fn a_change_on_another_thread_ends_a_window_even_if_it_fails() {
     .expect("sent");
     drop(send);
     let recent = consumer.worker.reader.recent().clone();
-    worker().run(Throttle::default(), Pace::default(), recent, &jobs, &done);
+    worker().run(Device::default(), recent, &jobs, &done);
     consumer.segment.held.fill(254);
     fs::write(&consumer.segment.path, &consumer.segment.held).expect("written");
     consumer.read(2 * PIECE..3 * PIECE);
@@ -309,14 +309,8 @@ fn a_block_on_one_thread_paces_the_appends_of_others() {
     }))
     .expect("sent");
     drop(send);
-    let (pace, before) = (Pace::default(), Instant::now());
-    worker().run(
-        Throttle::default(),
-        pace.clone(),
-        Recent::default(),
-        &jobs,
-        &done,
-    );
+    let (device, before) = (Device::default(), Instant::now());
+    worker().run(device.clone(), Recent::default(), &jobs, &done);
     fs::remove_file(&path).expect("removed");
-    assert!(pace.next_slice(MIB, before).0 < MIB);
+    assert!(device.pace.next_slice(MIB, before).0 < MIB);
 }
