@@ -44,7 +44,7 @@ fn batch() -> Bytes {
     build_batch(spec, &[(Some(b"key"), b"value"), (None, b"w")])
 }
 
-fn frames() -> [(&'static str, Frame); 10] {
+fn frames() -> [(&'static str, Frame); 11] {
     let dir = "topics/a-0";
     let facts = [
         (
@@ -61,6 +61,15 @@ fn frames() -> [(&'static str, Frame); 10] {
                 committed: 2,
                 seal: 9,
                 batch: batch(),
+            },
+        ),
+        (
+            "extent",
+            Fact::Extent {
+                after: 0,
+                committed: 2,
+                seal: 9,
+                head: batch().slice(..seedlog_core::batch::HEAD_LEN),
             },
         ),
         ("log-start", Fact::LogStart(5)),

@@ -3,6 +3,8 @@
 //! Paths are relative to the broker's data folder, `/`-separated. Mutations of one file complete in
 //! the order they were asked for; reads complete in any order. Nothing completes inline. A driver
 //! never retries: the first error is the answer, and it is the core that decides what it means.
+//!
+//! The core relies on no order for a write that [`DiskRequest::is_write_through`]: it is the only mutation of its file under way.
 
 use bytes::Bytes;
 use std::sync::Arc;
@@ -108,6 +110,14 @@ pub enum DiskRequest {
         /// Folder.
         dir: Path,
     },
+}
+
+impl DiskRequest {
+    /// It appends to a segment or to its side file, and syncs that. Acknowledgements wait for it.
+    pub fn is_write_through(&self) -> bool {
+        matches!(self, DiskRequest::Write { file, sync: true, .. }
+            if file.ends_with(".log") || file.ends_with(".seal"))
+    }
 }
 
 /// What a finished operation brings.

@@ -33,7 +33,8 @@
 //! 2. There it waits for its turn (`asks/turns.rs`). `asks/produces.rs` has a job look into a compressed batch
 //!    first, and `shard/asking.rs` lets it wait for room in the journal.
 //! 3. `storage/producing.rs` appends it (`log/append.rs`: bytes, times, the producer's sequence) and
-//!    stages its frame (`storage/journal.rs`).
+//!    stages its frame (`storage/journal.rs`). Where much of one partition is staged, it is synced in its segment
+//!    first, and its frames shrink to its heads (`storage/write_through.rs`).
 //! 4. The turn's frames go out as one block with one sync (`storage/blocks.rs`). When that is done the high
 //!    watermark moves (`partition/role.rs`), which ends its wait (`partition/waiters.rs`), and
 //!    `gateway/calls.rs` joins the answers of all shards.

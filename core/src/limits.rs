@@ -81,6 +81,9 @@ pub struct Limits {
     /// Their bytes. From half as many on they are written behind. While that goes on, large requests wait from so many on, and
     /// all from twice as many. Small tails, and those that cannot be written, do not count. 48 MiB for the broker.
     pub tail_bytes: u64,
+    /// Once so many bytes of one partition wait for the journal they are written through to its segment, and the journal takes only
+    /// their heads; 0 for never.
+    pub through_bytes: u64,
     /// Groups, their members and their offsets, in bytes; beyond that nothing is added to them. 512 MiB for the broker:
     /// 2.5 million offsets. Kafka has no such bound.
     pub group_bytes: u64,
@@ -150,6 +153,7 @@ impl Limits {
         producers: 750_000,
         tail_batches: 200_000,
         tail_bytes: 48 << 20,
+        through_bytes: 512 << 10,
         group_bytes: 512 << 20,
         session_partitions: 400_000,
         key_bytes: 256 << 20,
@@ -166,7 +170,7 @@ impl Limits {
     };
 
     /// Every bound by name, as an operator reads it: Kafka's name where Kafka has it, and the value.
-    pub fn list(&self) -> [(&'static str, u64); 33] {
+    pub fn list(&self) -> [(&'static str, u64); 34] {
         [
             ("socket.request.max.bytes", self.request_max_bytes as u64),
             ("queued.max.request.bytes", self.produce_bytes),
@@ -196,6 +200,7 @@ impl Limits {
             ("max.producers", self.producers),
             ("journal.batches", self.tail_batches),
             ("journal.memory.bytes", self.tail_bytes),
+            ("journal.bypass.bytes", self.through_bytes),
             ("max.group.bytes", self.group_bytes),
             ("max.fetch.session.partitions", self.session_partitions),
             ("log.cleaner.dedupe.buffer.size", self.key_bytes),

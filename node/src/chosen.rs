@@ -12,6 +12,7 @@ const AUTO_CREATE: &str = "auto.create.topics.enable";
 const PARTITIONS: &str = "num.partitions";
 const FETCH_MAX: &str = "fetch.max.bytes";
 const JOURNAL_MEMORY: &str = "journal.memory.bytes";
+const JOURNAL_BYPASS: &str = "journal.bypass.bytes";
 
 /// Bytes of an answer to a Fetch unless the operator says otherwise. Kafka allows 55 MiB, but librdkafka takes one
 /// buffer for an answer, and pauses for a second once it holds 100,000 records: it reads smaller answers faster (BENCHMARKS.md).
@@ -28,6 +29,7 @@ pub struct Chosen {
     default_partitions: u32,
     fetch_max_bytes: Option<usize>,
     tail_bytes: u64,
+    through_bytes: u64,
     settings: Settings,
 }
 
@@ -50,6 +52,7 @@ impl Chosen {
             default_partitions: 1,
             fetch_max_bytes: None,
             tail_bytes: Limits::DEFAULT.tail_bytes,
+            through_bytes: Limits::DEFAULT.through_bytes,
             settings: Settings::DEFAULT,
         };
         for text in texts {
@@ -69,6 +72,9 @@ impl Chosen {
                 }
                 (JOURNAL_MEMORY, value) => {
                     chosen.tail_bytes = number(JOURNAL_MEMORY, value, 1 << 20..=1 << 40)?
+                }
+                (JOURNAL_BYPASS, value) => {
+                    chosen.through_bytes = number(JOURNAL_BYPASS, value, 0..=1 << 30)?
                 }
                 (name, value) => {
                     let known = chosen.settings.with(name, value);
@@ -91,6 +97,7 @@ impl Chosen {
             default_partitions,
             fetch_max_bytes,
             tail_bytes,
+            through_bytes,
             settings,
         } = *self;
         let by_shards = (FETCH_MAX_PER_SHARD * usize::from(config.shards))
@@ -98,6 +105,7 @@ impl Chosen {
         let limits = Limits {
             fetch_max_bytes: fetch_max_bytes.unwrap_or(by_shards),
             tail_bytes,
+            through_bytes,
             ..Limits::DEFAULT
         };
         Config {
@@ -131,6 +139,11 @@ impl Chosen {
                 JOURNAL_MEMORY,
                 Limits::DEFAULT.tail_bytes.to_string(),
                 "Memory for the newest batches, which are in the journal and not yet in segments.",
+            ),
+            (
+                JOURNAL_BYPASS,
+                Limits::DEFAULT.through_bytes.to_string(),
+                "Once so much of one partition waits for the disk it is synced in its segment, and not written to the journal too. 0 for never.",
             ),
         ];
         let settings = Settings::DEFAULT

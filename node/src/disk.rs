@@ -23,6 +23,7 @@ use crate::memory::check_fits;
 use crate::open_files::OpenFiles;
 use crate::operator::Rarely;
 use crate::pace::Pace;
+use crate::planted::has_bug;
 use crate::reads::{Reader, Recent};
 use crate::syncs::Syncs;
 use crate::throttle::Throttle;
@@ -30,6 +31,8 @@ use crate::unwritten::Unwritten;
 
 /// One line at most in so long about what a thread's operations met.
 const TELL_EVERY: Duration = Duration::from_secs(10);
+/// A shard has six threads that take a huge page for their writes, and a load that has ended needs none of them.
+const BUFFER_KEPT_FOR: Duration = Duration::from_millis(500);
 /// Zeroes of one write where a file system takes no room otherwise.
 const ZEROES_AT_ONCE: usize = 1 << 20;
 
@@ -210,11 +213,17 @@ impl Worker {
         }
     }
 
-    /// Read ahead until there is one.
+    /// Read ahead until there is one. A thread that stays without any gives its buffer back.
     fn next_job(&mut self, receive: &Receiver<Job>) -> Option<Job> {
         while let Some(wait) = self.reader.idle_after() {
             match receive.recv_timeout(wait) {
                 Err(RecvTimeoutError::Timeout) => self.reader.idle(&self.root, Instant::now()),
+                other => return other.ok(),
+            }
+        }
+        if self.buffer.is_large() {
+            match receive.recv_timeout(BUFFER_KEPT_FOR) {
+                Err(RecvTimeoutError::Timeout) => self.buffer = WriteBuffer::default(),
                 other => return other.ok(),
             }
         }
@@ -261,7 +270,14 @@ impl Worker {
                 offset,
                 pieces,
                 sync,
-            } => return self.write(file, *offset, pieces, *sync),
+            } => {
+                let done = self.write(file, *offset, pieces, *sync);
+                // This thread does not hear when another unlinks the file.
+                if request.is_write_through() && !has_bug("through-file-kept") {
+                    self.open.remove(file);
+                }
+                return done;
+            }
             DiskRequest::Sync { file } => self
                 .handle(file, false)
                 .and_then(|it| it.file().sync_data()),
@@ -344,7 +360,9 @@ impl Worker {
             let text = "what was written before is lost";
             return Err(io::Error::other(text).into());
         }
-        if name.ends_with(".ring") {
+        // Acknowledgements wait for batches that are written through as they do for blocks.
+        let is_through = sync && name.ends_with(".log");
+        if is_through || name.ends_with(".ring") {
             self.device.pace.note_block(size, Instant::now());
         }
         let whole = size.is_multiple_of(ALIGNED) && offset.is_multiple_of(ALIGNED as u64);
@@ -358,7 +376,7 @@ impl Worker {
                 pieces,
                 &mut self.buffer,
                 self.reader.recent().is_followed(name, Instant::now()),
-                &self.device.pace,
+                Some(&self.device.pace).filter(|_| !is_through),
             )?;
         } else if whole && sync && name.ends_with(".ring") {
             let zeroes = self

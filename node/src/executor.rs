@@ -4,8 +4,11 @@
 //! checkpoints; others share the rest by file, so that one file's mutations complete in issue order. Segments are read
 //! by threads that do nothing else (`reads.rs`). Such a read may overtake appends, of whose bytes it wants none. It is never overtaken
 //! by the end of its file: the core knows files by name, and a replica that comes back has the same names.
+//!
+//! What is written through has threads of its own, too. Acknowledgements wait for it, so it must not stand behind a paced append or
+//! the unlink of a gigabyte; and syncs that run at once share a flush of the device.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{channel, Sender};
@@ -16,10 +19,13 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use crate::disk::{path_of, Device, Job, Worker};
 use crate::event::Event;
+use crate::planted::has_bug;
 use crate::reads::Recent;
 
 /// Threads beside the journal's that open segments and keep them open.
 pub const BACKGROUND: usize = 2;
+/// Threads that write through: the batches and the rows of three logs at once (BENCHMARKS.md).
+const THROUGH: usize = 6;
 /// The journal's thread keeps its file open, and one that is being made; the one that syncs keeps the checkpoints.
 const JOURNAL_FILES: usize = 2;
 
@@ -31,6 +37,10 @@ pub struct Executor {
     background: Vec<Sender<Job>>,
     /// One beside each of those, begun at its first read, since threads are a third of a start. If it cannot be, that one reads.
     readers: [OnceCell<Option<Sender<Job>>>; BACKGROUND],
+    /// Begun in the same way. They take turns, so that batches and rows, which come in pairs, keep to their own: only the
+    /// first need a large buffer.
+    through: [OnceCell<Option<Sender<Job>>>; THROUGH],
+    next_through: Cell<usize>,
     shared: Shared,
 }
 
@@ -86,6 +96,8 @@ impl Executor {
             syncs,
             background,
             readers: Default::default(),
+            through: Default::default(),
+            next_through: Cell::new(0),
             shared,
         })
     }
@@ -126,6 +138,15 @@ impl Executor {
         }
     }
 
+    /// The next of the threads that write through, or else the one that syncs.
+    fn lane_to_write_through(&self) -> &Sender<Job> {
+        let nth = self.next_through.get();
+        self.next_through.set((nth + 1) % THROUGH);
+        let name = || format!("through-{}-{nth}", self.shared.shard);
+        let lane = self.through[nth].get_or_init(|| self.shared.spawn(name(), 1).ok());
+        lane.as_ref().unwrap_or(&self.syncs)
+    }
+
     /// Hand out one operation.
     pub fn submit(&self, op: DiskOp) {
         let path = path_of(&op.request);
@@ -134,6 +155,9 @@ impl Executor {
             || (path.starts_with("journal/") && path.contains(".ring"))
         {
             true => &self.journal,
+            false if op.request.is_write_through() && !has_bug("through-behind-others") => {
+                self.lane_to_write_through()
+            }
             // A checkpoint follows the sync of its segments, and must not wait behind the next ones' writes.
             false if many || (path.starts_with("journal/") && path.contains(".checkpoints")) => {
                 &self.syncs
@@ -216,6 +240,48 @@ mod tests {
         );
         submit(1, read());
         assert_eq!(next(), 1);
+        std::fs::remove_dir_all(&root).expect("removed");
+    }
+
+    #[test]
+    fn what_is_written_through_waits_for_no_other_thread_and_keeps_no_file_open() {
+        let root = std::env::temp_dir().join(format!("seedlog-through-{}", std::process::id()));
+        std::fs::create_dir_all(&root).expect("made");
+        let (done, mut events) = tokio::sync::mpsc::unbounded_channel();
+        let executor =
+            Executor::start(&root, (0, false), 1, &done, &Device::default()).expect("started");
+        // These threads stand still to the end.
+        let others = executor.background.iter().chain([&executor.syncs]);
+        let held = Vec::from_iter(others.map(|lane| {
+            let (signal, awaited) = channel();
+            lane.send(Job::Await(awaited)).expect("it runs");
+            signal
+        }));
+        for round in 0..=THROUGH as u8 {
+            // Another thread has unlinked it, and a replica that came back has begun it anew.
+            let _ = std::fs::remove_file(root.join("0.log"));
+            std::fs::write(root.join("0.log"), "four").expect("written");
+            let request = DiskRequest::Write {
+                file: "0.log".into(),
+                offset: 4,
+                pieces: vec![vec![b'0' + round].into()],
+                sync: true,
+            };
+            executor.submit(DiskOp {
+                op: OpId(0),
+                request,
+            });
+            assert!(
+                executor.through[0].get().is_some(),
+                "it would wait for ever"
+            );
+            let event = events.blocking_recv();
+            let is_done = matches!(event, Some(Event::Input(Input::Disk { result: Ok(_), .. })));
+            assert!(is_done, "{event:?}");
+            let text = std::fs::read_to_string(root.join("0.log")).expect("read");
+            assert_eq!(text, format!("four{round}"));
+        }
+        drop(held);
         std::fs::remove_dir_all(&root).expect("removed");
     }
 }

@@ -13,7 +13,7 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rustix::buffer::spare_capacity;
@@ -55,6 +55,11 @@ pub struct WriteBuffer {
 }
 
 impl WriteBuffer {
+    /// It holds a huge page.
+    pub fn is_large(&self) -> bool {
+        self.large.is_some()
+    }
+
     /// For a write of so many bytes, which may have to go through it in parts.
     fn aligned(&mut self, bytes: usize) -> &mut [u8] {
         if self.large.is_none() && bytes > SMALL_BYTES {
@@ -178,14 +183,14 @@ impl Handle {
 
     /// Write at the end of a segment. The parts of blocks at both ends always go through the page cache, so that the
     /// file has its exact length and no byte is written twice. So does all of it if the file `is_followed` by a consumer.
-    /// The rest goes to the device at this `pace`.
+    /// The rest goes to the device at this `pace`, or at once.
     pub fn append(
         &mut self,
         offset: u64,
         pieces: &[Bytes],
         buffer: &mut WriteBuffer,
         is_followed: bool,
-        pace: &Pace,
+        pace: Option<&Pace>,
     ) -> Result<(), Failure> {
         let end = offset + pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
         let from = offset.next_multiple_of(ALIGNED as u64);
@@ -205,7 +210,10 @@ impl Handle {
         }
         let mut at = from;
         while at < to {
-            let (bytes, pause) = pace.next_slice(to - at, Instant::now());
+            let (bytes, pause) = match pace {
+                Some(pace) => pace.next_slice(to - at, Instant::now()),
+                None => (to - at, Duration::ZERO),
+            };
             std::thread::sleep(pause);
             let place = if has_bug("slices-in-one-place") {
                 from
@@ -336,9 +344,13 @@ mod tests {
                 Bytes::copy_from_slice(&self.held[from..])
             });
             let pieces: Vec<_> = pieces.collect();
-            let done =
-                self.handle
-                    .append(offset, &pieces, &mut self.buffer, is_followed, &self.pace);
+            let done = self.handle.append(
+                offset,
+                &pieces,
+                &mut self.buffer,
+                is_followed,
+                Some(&self.pace),
+            );
             done.expect("written");
         }
 
@@ -414,7 +426,7 @@ mod tests {
         let mut segment = Segment::new("failed");
         let mut read_only = Handle::new(File::open(&segment.path).expect("open"));
         let pieces = [Bytes::from(vec![1; DIRECT_FROM as usize])];
-        let done = read_only.append(0, &pieces, &mut segment.buffer, false, &segment.pace);
+        let done = read_only.append(0, &pieces, &mut segment.buffer, false, None);
         assert!(matches!(done, Err(Failure::System(_))), "{done:?}");
     }
 

@@ -17,8 +17,9 @@ use crate::executor::BACKGROUND;
 /// Descriptors of the process itself.
 const PROCESS: u64 = 32;
 /// Descriptors of a shard: 3 of its runtime, 5 of its disk threads and the job that syncs, 2 of the
-/// journal, 2 of its checkpoints, 3 by which those files are watched, 4 of the threads that read, and one to spare.
-const PER_SHARD: u64 = 20;
+/// journal, 2 of its checkpoints, 3 by which those files are watched, 4 of the threads that read, 12 of those that
+/// write through, and one to spare.
+const PER_SHARD: u64 = 32;
 /// More segments kept open than this save no time that was ever measured.
 const SEGMENTS_MAX: u64 = 8_192;
 /// The limit is raised no further: every descriptor has a price in the kernel, and no broker has a
@@ -81,9 +82,9 @@ mod tests {
     #[test]
     fn descriptors_are_divided_without_one_left_over() {
         for (limit, shards, per_thread, sockets) in [
-            (1 << 20, 2, 2_048, 1_040_312),
-            (1_024, 2, 59, 716),
-            (256, 2, 11, 140),
+            (1 << 20, 2, 2_048, 1_040_288),
+            (1_024, 2, 58, 696),
+            (256, 2, 10, 120),
             (256, 14, 1, 0),
             (10, 2, 1, 0),
         ] {

@@ -46,6 +46,7 @@ pub fn level(note: &Note) -> Level {
         | Note::DuplicateSequence
         | Note::SegmentRolled
         | Note::Carried
+        | Note::WrittenThrough { .. }
         | Note::Compacted
         | Note::Retained { .. }
         | Note::Resharding
@@ -119,6 +120,7 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         | Note::DuplicateSequence
         | Note::SegmentRolled
         | Note::Carried
+        | Note::WrittenThrough { .. }
         | Note::Compacted
         | Note::Scrubbed { .. }
         | Note::PeerAddress { .. }

@@ -71,7 +71,8 @@ const DISK_FLOORS: [(&str, u64); 18] = [
 
 /// The same for the ring, for time that passes, and for what only some plans have: at most a third of what 1,000
 /// seeds showed on 2026-12-25.
-const RING_AND_TIME_FLOORS: [(&str, u64); 13] = [
+const RING_AND_TIME_FLOORS: [(&str, u64); 14] = [
+    ("written-through", 50_000),
     ("ring-wrapped", 27_000),
     ("ring-grown", 2_200),
     ("ring-stalled", 1_700),

@@ -39,6 +39,10 @@ impl Asks {
             .is_unfit(log.id())
             .then(|| match log.faulty().first() {
                 Some(it) => format!("{UNFIT}cannot read offsets {} to {}", it.from, it.to - 1),
+                // Its journal has had no room to say where.
+                None if storage.is_faulty(log.id()) => {
+                    format!("{UNFIT}cannot read offsets that it holds")
+                }
                 None => format!("{UNFIT}cannot write: its disk is full, or fails"),
             });
         let reasons = (replica.leader_epoch() >= 0)

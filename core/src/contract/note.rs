@@ -36,6 +36,11 @@ pub enum Note {
     },
     /// A partition's tail was carried forward in the journal.
     Carried,
+    /// Batches were written through to their segment.
+    WrittenThrough {
+        /// Of their records, which the journal is spared.
+        bytes: u64,
+    },
     /// Retention removed segments.
     Retained {
         /// How many.

@@ -224,6 +224,20 @@ fn frame(script: &mut Script) -> Bytes {
         7 => Fact::Roll(script.signed()),
         8 => Fact::Faulty(script.signed(), script.signed()),
         9 => Fact::Readable(script.signed(), script.signed()),
+        10 => match batch(script, partition, generation) {
+            Fact::Batch {
+                after,
+                committed,
+                seal,
+                batch,
+            } => Fact::Extent {
+                after,
+                committed,
+                seal,
+                head: batch.slice(..crate::batch::HEAD_LEN),
+            },
+            other => other,
+        },
         _ => {
             let len = script.byte();
             return Bytes::copy_from_slice(script.take(usize::from(len)));

@@ -374,6 +374,7 @@ impl Log {
         let base = std::mem::replace(&mut self.log_end, head.next_offset());
         self.note_epoch(head.leader_epoch, base);
         self.tail_bytes += head.size as u64;
+        self.through.appended(head.size as u64);
         let row = Row {
             base,
             next: head.next_offset(),

@@ -40,7 +40,8 @@ impl Log {
         let overdue_ms = |it: &Segment| it.begun_ms.saturating_add(config.max_lag_ms);
         let ripe_ms = |it: &Segment| it.last_ms.min(now_ms).saturating_add(config.min_lag_ms);
         // The last one is closed for a pass that cannot wait, and was by one that has made it.
-        let is_closed = |it: &Segment| it.cleaning > 0 || overdue_ms(it) <= now_ms;
+        let is_closed =
+            |it: &Segment| it.cleaning > 0 || (overdue_ms(it) <= now_ms && !self.is_pinned());
         let closed = self.segments.len()
             - usize::from(self.segments.last().is_some_and(|it| !is_closed(it)));
         let is_ripe = |it: &&Segment| ripe_ms(it) <= now_ms || self.knobs.has(530);

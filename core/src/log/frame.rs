@@ -19,6 +19,8 @@ const BATCH_FRONT_LEN: usize = HEADER_LEN + 20 + HEAD_LEN;
 const COMBINED_FROM: usize = 4 << 10;
 /// A frame of another version, or of an unknown kind, refuses the start.
 const VERSION: u8 = 1;
+/// The kind of [`Fact::Extent`].
+const EXTENT: u8 = 11;
 /// Folder of all partitions' folders, below the data folder.
 pub const TOPICS: &str = "topics";
 /// Folder of the metadata log's segments.
@@ -58,6 +60,18 @@ pub enum Fact {
         seal: u32,
         /// The whole batch.
         batch: Bytes,
+    },
+    /// A record batch was appended, and only its head is here. It stands in the files of the last segment, and so do all
+    /// batches between that segment's listed end and this one (`write_through.rs`). Since feature level 3.
+    Extent {
+        /// As of a batch.
+        after: i64,
+        /// As of a batch.
+        committed: i64,
+        /// As of a batch.
+        seal: u32,
+        /// Its first [`HEAD_LEN`] bytes.
+        head: Bytes,
     },
     /// The log starts at this offset.
     LogStart(i64),
@@ -131,6 +145,11 @@ pub fn batch_pieces(
     ]
 }
 
+/// This piece of a block is the frame of an extent, or a client's records that look like one.
+pub fn may_be_extent(piece: &[u8]) -> bool {
+    piece.len() == BATCH_FRONT_LEN && piece[0] == EXTENT
+}
+
 /// The CRC-32C of frames, each of which is one piece or [`batch_pieces`]. What large records add to it follows from their
 /// batch's own CRC, which was verified when it came.
 pub fn checksum(frames: &[Bytes]) -> u32 {
@@ -194,6 +213,15 @@ impl Frame {
                 2,
                 &[&long(after), &long(committed), &seal.to_be_bytes(), batch],
             ),
+            Fact::Extent {
+                after,
+                committed,
+                seal,
+                head,
+            } => of(
+                EXTENT,
+                &[&long(after), &long(committed), &seal.to_be_bytes(), head],
+            ),
             Fact::LogStart(offset) => of(3, &[&long(offset)]),
             Fact::EpochStart(epoch, offset) => of(4, &[&epoch.to_be_bytes(), &long(offset)]),
             Fact::Truncate(offset) => of(5, &[&long(offset)]),
@@ -237,6 +265,12 @@ impl Frame {
             9 => Fact::Carried(offset(body)?),
             10 if len == 0 => Fact::Drop(String::new()),
             10 => Fact::Drop(folder(body)?),
+            EXTENT => Fact::Extent {
+                after: offset(body)?,
+                committed: offset(body)?,
+                seal: u32::read(body)?,
+                head: body.raw(HEAD_LEN)?,
+            },
             _ => return Err(Malformed("its kind is unknown")),
         };
         let partition = PartitionId { topic, index };
@@ -278,7 +312,7 @@ mod tests {
     fn frames_that_are_on_disks_keep_their_meaning() {
         let ([one, two], nine) = ([1, 2].map(i64::to_be_bytes), 9u32.to_be_bytes());
         let (dir, batch) = ("topics/a-3", Bytes::from_static(b"batch"));
-        let stored: [(u8, Fact, &[&[u8]]); 11] = [
+        let stored: [(u8, Fact, &[&[u8]]); 12] = [
             (
                 1,
                 Fact::Create {
@@ -306,6 +340,16 @@ mod tests {
             (9, Fact::Carried(1), &[&one]),
             (10, Fact::Drop(dir.into()), &[dir.as_bytes()]),
             (10, Fact::Drop(String::new()), &[]),
+            (
+                11,
+                Fact::Extent {
+                    after: 1,
+                    committed: 2,
+                    seal: 9,
+                    head: vec![7; 61].into(),
+                },
+                &[&one, &two, &nine, &[7; 61]],
+            ),
         ];
         for (kind, fact, body) in stored {
             let (frame, body) = (frame(fact), body.concat());

@@ -60,7 +60,28 @@ impl Log {
         } else {
             self.committed.min(batch.row.next)
         };
-        batch_pieces(self.id, &batch.row, committed, &batch.pieces)
+        if batch.row.next > self.through_end() {
+            return batch_pieces(self.id, &batch.row, committed, &batch.pieces);
+        }
+        let extent = Frame {
+            partition: self.id,
+            generation: batch.row.generation,
+            fact: Fact::Extent {
+                after: batch.row.base,
+                committed,
+                seal: batch.row.seal,
+                head: batch.pieces[0].clone(),
+            },
+        };
+        [extent.encode(), Bytes::new()]
+    }
+
+    /// The frame of the batch that it ended with then, if that is still there and is written through.
+    pub(crate) fn extent_of(&self, then: Position) -> Option<[Bytes; 2]> {
+        let at = self.tail.binary_search_by_key(&then.end, |it| it.row.next);
+        let batch = &self.tail[at.ok()?];
+        (batch.row.generation == then.generation && then.end <= self.through_end())
+            .then(|| self.frame_of(batch))
     }
 
     /// The frames that repeat its tail.

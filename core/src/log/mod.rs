@@ -12,7 +12,7 @@
 //! - `read.rs`, `youngest.rs` reads by offset and by time; `state.rs` what others may look at
 //! - `journaled.rs`, `manifest.rs` what it tells the journal and the checkpoint log; `replay.rs` the way back
 //! - `truncate.rs` what is cut off its end; `retain.rs` what goes at its start; `compaction.rs` what goes by key
-//! - `segment.rs`, `write_behind.rs`, `job.rs` segments; `strays.rs`, `look.rs` files that nobody lists
+//! - `segment.rs`, `write_behind.rs`, `job.rs`, `write_through.rs` segments; `strays.rs`, `look.rs` files that nobody lists
 //! - `walk.rs` segments are verified; `damage.rs` what is suspected, and repaired
 //! - `journal.rs`, `frame.rs`, `checkpoint.rs`, `rows.rs` the formats; `recovery.rs`, `pieces.rs` a journal's whole blocks
 
@@ -42,6 +42,7 @@ mod strays;
 mod truncate;
 mod walk;
 mod write_behind;
+mod write_through;
 mod youngest;
 
 pub use append::{
@@ -71,16 +72,17 @@ use crate::log::rows::Row;
 use crate::metadata::TopicConfig;
 use crate::time::Instant;
 use segment::LoadedRows;
+use write_through::Through;
 
-/// A batch that is in memory and in the journal, and not yet known to be in a segment.
+/// A batch that the journal has, whole or as an extent, and that no segment lists yet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TailBatch {
-    /// Where it will stand and its seal; `position` is set when it is written behind.
+    /// Where it will stand and its seal; `position` is set when it is written behind or through.
     pub row: Row,
 
     /// Journal block that holds it; 0 while it is only staged.
     pub seq: u64,
-    /// Whole batch in two pieces: patched head, untouched records.
+    /// Whole batch in two pieces: patched head, untouched records. The second is empty if it [`Log::is_cold`].
     pub pieces: [Bytes; 2],
 }
 
@@ -155,6 +157,8 @@ pub struct Log {
     job: Option<Job>,
     /// The last segment as it was when that began.
     before_job: Option<Segment>,
+    /// What of the tail stands in that segment's files already.
+    through: Through,
     /// Rows of segments that are in memory.
     rows: LoadedRows,
     /// When some were last read.
@@ -218,8 +222,12 @@ impl Log {
         }
     }
 
-    /// Batches at the front of the tail that the log start has passed: they go with the next manifest.
+    /// Batches at the front of the tail that the log start has passed: they go with the next manifest. None does while the
+    /// last segment is pinned, which would leave a gap behind that.
     pub fn passed(&self) -> usize {
+        if self.is_pinned() {
+            return 0;
+        }
         let start = self.log_start - i64::from(self.knobs.has(90));
         self.tail.partition_point(|batch| batch.row.next <= start)
     }
@@ -358,6 +366,9 @@ impl Log {
             if !follows {
                 return Some("tail does not follow the segments".into());
             }
+        }
+        if self.through_count() > 0 && self.segments.last().is_none_or(|it| it.cleaning > 0) {
+            return Some("extents are in no segment".into());
         }
         // A block is freed with the oldest batch in it: later ones must not stand before it.
         let placed = self.tail.iter().map(|batch| batch.seq);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Log, OffsetRange, Page, Segment, SegmentName};
+use super::{Log, OffsetRange, Page, Segment, SegmentName, TailBatch};
 use crate::batch::{header_alone, verify, BatchHeader, HEAD_LEN};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;
@@ -117,6 +117,16 @@ pub enum ReadPlan {
     Cold(ColdRead),
 }
 
+impl ReadPlan {
+    /// This read, if it is of any batch.
+    fn of(read: ColdRead) -> ReadPlan {
+        match read {
+            ColdRead::Data { rows, .. } if rows.is_empty() => ReadPlan::Empty,
+            read => ReadPlan::Cold(read),
+        }
+    }
+}
+
 /// Where a timestamp leads.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Place {
@@ -225,7 +235,16 @@ impl Log {
         Self::inside(batch, batch.slice(HEAD_LEN.min(batch.len())..))
     }
 
-    pub(super) fn inside(front: &[u8], records: Bytes) -> Place {
+    /// A batch of the tail.
+    pub(super) fn inside_tail(&self, batch: &TailBatch) -> Place {
+        let [front, records] = &batch.pieces;
+        match self.cold_tail(batch.row.base, |row| *row == batch.row) {
+            Some(read) => Place::Cold(read),
+            None => Log::inside(front, records.clone()),
+        }
+    }
+
+    fn inside(front: &[u8], records: Bytes) -> Place {
         // It was verified when it came in, or when it was read.
         header_alone(front).map_or(Place::Nowhere, |head| Place::Inside(head, records))
     }
@@ -248,6 +267,9 @@ impl Prefix<'_> {
         }
         if offset >= self.end {
             return Ok(ReadPlan::Empty);
+        }
+        if let Some(read) = self.log.cold_tail(offset, self.takes(max_bytes, whole)) {
+            return Ok(ReadPlan::of(read));
         }
         if self
             .log
@@ -303,20 +325,18 @@ impl Prefix<'_> {
             return ReadPlan::Cold(self.log.rows_first(page, wanted));
         };
         let from = all.partition_point(|row| row.next <= offset);
-        let mut size = 0;
-        let mut rows = Vec::new();
-        for row in &all[from..] {
+        let rows = all[from..].iter().copied();
+        let rows = rows.take_while(self.takes(max_bytes, whole));
+        ReadPlan::of(self.log.batches_of(&page, rows.collect()))
+    }
+
+    /// Says of one row after the other whether a read goes that far.
+    pub(super) fn takes(&self, max_bytes: usize, mut whole: bool) -> impl FnMut(&Row) -> bool {
+        let (end, mut size) = (self.end, 0);
+        move |row| {
             size += row.size as usize;
-            let over = size > max_bytes && !(whole && rows.is_empty());
-            if over || row.next > self.end {
-                break;
-            }
-            rows.push(*row);
+            (std::mem::take(&mut whole) || size <= max_bytes) && row.next <= end
         }
-        if rows.is_empty() {
-            return ReadPlan::Empty;
-        }
-        ReadPlan::Cold(self.log.batches_of(&page, rows))
     }
 
     /// What can be read goes on behind these rows of a segment.
@@ -368,10 +388,7 @@ impl Prefix<'_> {
             let row = &batch.row;
             row.max_timestamp >= timestamp && row.next > *from && row.next <= self.end
         });
-        batch.map_or(Place::Nowhere, |batch| {
-            let [front, records] = &batch.pieces;
-            Log::inside(front, records.clone())
-        })
+        batch.map_or(Place::Nowhere, |batch| self.log.inside_tail(batch))
     }
 
     /// Bytes of batches that were appended and cannot be seen yet.

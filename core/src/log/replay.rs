@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::frame::{seal, Fact, OFFSET_MAX};
 use super::{Log, OffsetRange};
-use crate::batch::{crc_holds, parse_header, HEAD_LEN};
+use crate::batch::{crc_holds, header_alone, parse_header, HEAD_LEN};
 
 impl Log {
     /// A frame of this generation in block `seq`. Whether the log exists is not its own matter.
@@ -29,7 +29,16 @@ impl Log {
                 batch,
             } => {
                 self.note_committed(committed);
-                return self.replay_batch((seq, generation), after, seal, &batch);
+                return self.replay_batch((seq, generation), after, seal, (&batch, true));
+            }
+            Fact::Extent {
+                after,
+                committed,
+                seal,
+                head,
+            } => {
+                self.note_committed(committed);
+                return self.replay_batch((seq, generation), after, seal, (&head, false));
             }
             Fact::LogStart(offset) => self.log_start = self.log_start.max(offset),
             Fact::EpochStart(epoch, offset) => {
@@ -38,9 +47,14 @@ impl Log {
                 }
             }
             Fact::Truncate(_) if self.knobs.has(400) => {}
-            Fact::Truncate(end) | Fact::Carried(end) if end > self.log_end => self.hole = Some(end),
+            Fact::Truncate(end) if end > self.log_end => {
+                self.forget_marks_from(end);
+                self.hole = Some(end);
+            }
+            Fact::Carried(end) if end > self.log_end => self.hole = Some(end),
             Fact::Truncate(end) => {
                 self.cut_tail(end);
+                self.forget_marks_from(self.log_end);
                 self.epochs.retain(|(_, start)| *start < self.log_end);
                 self.hole = None;
             }
@@ -61,9 +75,10 @@ impl Log {
         (seq, generation): (u64, u32),
         after: i64,
         stored: u32,
-        batch: &[u8],
+        (batch, is_whole): (&[u8], bool),
     ) -> Result<(), String> {
-        let head = parse_header(batch).map_err(|error| format!("a batch is bad: {error:?}"))?;
+        let parse = if is_whole { parse_header } else { header_alone };
+        let head = parse(batch).map_err(|error| format!("a batch is bad: {error:?}"))?;
         if head.next_offset() > OFFSET_MAX || head.base_offset < after {
             return Err(format!("a batch stands at offset {}", head.base_offset));
         }
@@ -80,7 +95,9 @@ impl Log {
             self.hole = Some(after);
             return Ok(());
         }
-        if head.size != batch.len() || !crc_holds(batch, head.size) {
+        if !is_whole {
+            self.through.replayed(head.next_offset());
+        } else if head.size != batch.len() || !crc_holds(batch, head.size) {
             return Err("a batch is bad: BadCrc".into());
         }
         // A slice would keep the frames of other partitions in memory.
@@ -102,6 +119,7 @@ impl Log {
         if self.knobs.forget_producers {
             self.producers = Default::default();
         }
+        self.open_through();
         self.note_committed(self.log_start.max(self.tail_start()));
         self.read_back();
         self.start_at(self.log_start);

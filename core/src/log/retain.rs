@@ -90,6 +90,8 @@ impl Log {
         if newest.any(|at| at > ages.now_ms) || !self.refused.is_empty() {
             due.again_by(Some(ages.now_ms));
         }
+        // Compaction leaves a pinned segment alone.
+        due.write_behind |= self.config.compacts && self.has_to_list();
         due.start = due.start.filter(moves);
         due
     }
@@ -99,7 +101,7 @@ impl Log {
         let count = self.segments.len();
         match self.tail.front() {
             Some(front) if self.job.is_none() => {
-                let joins = !self.must_roll(&front.row, written(front.seq));
+                let joins = self.is_pinned() || !self.must_roll(&front.row, written(front.seq), 0);
                 count - usize::from(joins)
             }
             _ => count.saturating_sub(1),
@@ -245,10 +247,8 @@ impl Log {
     /// Drop the segments that the log start has passed.
     pub(super) fn drop_passed(&mut self) -> u64 {
         // The newest segment stays while a write-behind may be using it.
-        let most = self
-            .segments
-            .len()
-            .saturating_sub(usize::from(self.job.is_some()));
+        let is_used = self.job.is_some() || (self.is_pinned() && !self.knobs.has(563));
+        let most = self.segments.len().saturating_sub(usize::from(is_used));
         let passed = |segment: &Segment| segment.end <= self.log_start;
         let dropped = self.segments[..most].partition_point(passed);
         let gone = self.segments.drain(..dropped);

@@ -163,7 +163,10 @@ impl Log {
                 continue;
             }
             match bases.binary_search(&stray.name.base) {
-                Ok(index) if !is_compacted => (stray.first, stray.place.index) = (index, index),
+                // No segment is ever begun with a batch that was written through.
+                Ok(index) if !is_compacted && index >= self.through_count() => {
+                    (stray.first, stray.place.index) = (index, index)
+                }
                 _ => stray.verdict = Verdict::Unknown,
             }
         }

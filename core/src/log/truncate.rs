@@ -1,12 +1,13 @@
 //! Truncation: a follower cuts off what its leader does not have (KIP-101).
 //!
-//! Only committed batches are written behind, so all that may be cut off is in the tail: no file changes, and epochs
+//! Only committed batches are written behind, so all that may be cut off is in the tail: no file changes (what was written through
+//! stays where no manifest will list it), and epochs
 //! and producers are rebuilt from the last checkpoint and what is left of the tail. design.md would write everything
 //! behind and keep older producer tables; then a truncation would have to read segments, and to cut and rename files
 //! in steps that survive a crash. The price here is that an uncommitted tail stays in the journal.
 
 use super::frame::Fact;
-use super::Log;
+use super::{Log, OffsetRange};
 
 /// The offset is among the committed records, which end at this one. Nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +41,7 @@ impl Log {
         self.cut_seq = Some(needed);
         self.generation += 1;
         self.cut_tail(end);
+        self.forget_marks_from(end);
         if !self.knobs.has(404) {
             self.epochs.retain(|(_, start)| *start < end);
         }
@@ -53,7 +55,16 @@ impl Log {
 
     /// The frame that began this generation is durable.
     pub(crate) fn truncation_durable(&mut self, generation: u32) {
+        let was_pinned = self.is_pinned();
         self.cut_seq.take_if(|_| generation == self.generation);
+        if was_pinned {
+            self.drop_passed();
+        }
+    }
+
+    /// A batch that was written through may have been found damaged before it was cut off.
+    pub(super) fn forget_marks_from(&mut self, from: i64) {
+        self.note_range(OffsetRange { from, to: i64::MAX }, false);
     }
 
     /// Take the batches that end after `end` out of the tail.
@@ -63,6 +74,7 @@ impl Log {
             self.tail_bytes -= u64::from(batch.row.size);
             self.log_end = batch.row.base;
         }
+        self.cut_through();
     }
 
     /// The producers are those of the last checkpoint and of the tail, where they count as seen now.

@@ -53,10 +53,13 @@ impl Walk {
         (self.offset, self.halvings, self.failures) = (offset, 0, 0);
     }
 
-    /// The next read, or `None` behind the last segment. What the log start has passed is left out.
+    /// The next read, or `None` where the rest of the log is in memory. What the log start has passed is left out.
     pub fn next_read(&mut self, log: &Log) -> Option<ColdRead> {
         self.offset = self.offset.max(log.start());
-        let page = log.page_at(self.offset)?;
+        let Some(page) = log.page_at(self.offset) else {
+            let bytes = (self.piece_bytes >> self.halvings) as usize;
+            return log.cold_tail(self.offset, log.below(log.end()).takes(bytes, true));
+        };
         let rows = &self.rows[self.rows.partition_point(|it| it.next <= self.offset)..];
         let is_here = |it: &&Row| it.base <= self.offset && self.segment == page.segment;
         let Some(first) = rows.first().filter(is_here) else {
@@ -69,8 +72,12 @@ impl Walk {
 
     /// That read has ended.
     pub fn read_done(&mut self, log: &Log, read: &ColdRead, result: DiskResult) -> Found {
+        // No later batch of those offsets goes into the same file.
+        let last = read.range(usize::MAX).to - 1;
+        let is_cut_off = matches!(read, ColdRead::Data { file, .. }
+            if log.file_of(last).is_none_or(|it| log.segment_path(it) != *file));
         let bytes = match result {
-            _ if !log.lists(read.file()) => return Found::Nothing,
+            _ if !log.lists(read.file()) || is_cut_off => return Found::Nothing,
             Ok(DiskDone::Data(bytes)) => bytes,
             _ => Bytes::new(),
         };

@@ -28,6 +28,7 @@ impl Log {
         rolled: &mut u64,
     ) -> Vec<DiskRequest> {
         if self.job.is_some()
+            || self.is_pinned()
             || self.passed() > 0
             || self
                 .tail
@@ -56,7 +57,7 @@ impl Log {
             }
             let at_ms = known.1;
             self.rolls = *rolled < most;
-            if self.must_roll(&batch.row, at_ms) {
+            if self.must_roll(&batch.row, at_ms, 0) {
                 if one_segment && !pieces.0.is_empty() {
                     break;
                 }
@@ -91,12 +92,12 @@ impl Log {
         requests
     }
 
-    /// This batch, appended at this wall time, begins a new segment.
-    pub(super) fn must_roll(&self, row: &Row, at_ms: i64) -> bool {
+    /// This batch, appended at this wall time, begins a new segment. So many bytes stand `between` the last one and it.
+    pub(super) fn must_roll(&self, row: &Row, at_ms: i64, between: u64) -> bool {
         let Some(segment) = self.segments.last() else {
             return true;
         };
-        let full = segment.size + u64::from(row.size) > self.config.segment_bytes as u64;
+        let full = segment.size + between + u64::from(row.size) > self.config.segment_bytes as u64;
         // One that was begun while the wall clock was far ahead is as good as old.
         let age = at_ms.saturating_sub(segment.begun_ms).saturating_abs();
         let old = age >= self.config.segment_ms;
@@ -300,7 +301,7 @@ impl Log {
         self.drop_passed();
     }
 
-    /// The requests of a write-behind go out now.
+    /// The requests of a write-behind or a write-through go out now.
     pub(crate) fn job_began(&mut self, now: Instant) {
         self.written_behind_at = now;
     }

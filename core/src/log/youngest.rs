@@ -4,7 +4,7 @@
 //! start stands inside a batch or a segment, that record may be before it: what such a one bears says
 //! nothing of the records that are left, so it is looked into.
 
-use super::{Log, Page, Place, Prefix, TailBatch};
+use super::{Page, Place, Prefix, TailBatch};
 use crate::log::rows::Row;
 
 /// What stands on both sides of an offset.
@@ -41,10 +41,7 @@ impl Prefix<'_> {
         let place = match cut.filter(|cut| cut.bears() >= at_least) {
             Some(Cut::Page(page)) => Place::Cold(self.log.rows_first(page, page.range())),
             Some(Cut::Row(page, row)) => Place::Cold(self.log.batches_of(&page, vec![*row])),
-            Some(Cut::Tail(batch)) => {
-                let [front, records] = &batch.pieces;
-                Log::inside(front, records.clone())
-            }
+            Some(Cut::Tail(batch)) => self.log.inside_tail(batch),
             None if youngest.is_none() => Place::Nowhere,
             None => self.locate_time(at_least, from),
         };

@@ -11,7 +11,7 @@ use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 /// The highest level of the feature `seedlog.version` that this build has. docs/formats.md says what each brings.
-pub const LEVEL: i16 = 2;
+pub const LEVEL: i16 = 3;
 /// That feature's name.
 pub const FEATURE: &str = "seedlog.version";
 

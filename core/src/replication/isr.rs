@@ -216,16 +216,17 @@ impl InSync {
             }
             self.to_send.extend(watch.proposal);
         }
-        self.keep(turn, id, watch);
+        self.keep(turn, replica, watch);
         counts.filter(|_| !turn.has_bug(621))
     }
 
     /// Keep it, if it waits for something. A leader that has been in the way for long leaves the ISR.
-    fn keep(&mut self, turn: &Turn, id: PartitionId, mut watch: Watch) {
+    fn keep(&mut self, turn: &Turn, replica: &Replica, mut watch: Watch) {
+        let id = replica.log().id();
         let state = turn
             .image
             .partition(id)
-            .filter(|it| is_in_the_way(turn, id, it));
+            .filter(|it| is_in_the_way(turn, replica, it));
         let since = watch.in_the_way_since.unwrap_or(self.sweeps);
         watch.in_the_way_since = state.map(|_| since);
         if watch.proposal.is_none() && self.sweeps > since + LAG_SWEEPS {
@@ -273,11 +274,14 @@ impl InSync {
 }
 
 /// Too few are in sync, though enough others reach the controller and one of them may lead. If that lasts, it may be
-/// this leader that nobody reaches.
-fn is_in_the_way(turn: &Turn, id: PartitionId, state: &PartitionState) -> bool {
+/// this leader that nobody reaches. One that cannot read what it has not committed is in the way of any other: nobody can catch up
+/// with it, or repair it, and only as a follower can it cut that off.
+fn is_in_the_way(turn: &Turn, replica: &Replica, state: &PartitionState) -> bool {
+    let (id, last) = (replica.log().id(), replica.log().faulty().last());
+    let is_stuck = last.is_some_and(|it| it.to > replica.high_watermark()) && !turn.has_bug(745);
     let lives = |node: &&NodeId| **node != state.leader && turn.image.unfenced(**node).is_some();
-    let is_between =
-        |least| state.isr.len() < least && least <= state.replicas.iter().filter(lives).count();
+    let others = || state.replicas.iter().filter(lives).count();
+    let is_between = |least| state.isr.len() < least && (is_stuck || least <= others());
     state.elr.iter().any(|it| lives(&it))
         && turn
             .image

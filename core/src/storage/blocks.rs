@@ -41,12 +41,12 @@ impl Storage {
             }
         }
         // With nothing to write, a block of its own tells that room is free: who waits needs it.
-        let wanted = self.waited_for || self.journal.is_pressed();
+        let wanted = self.waited_for || self.journal.is_pressed() || self.sheds_extents(turn);
         let needed = (wanted && self.journal.owes_tail())
             || self.wants_flush(turn)
             || (wanted && turn.has_bug(100));
         let tells = needed || self.checkpoints.owes_proof();
-        if let Some(frames) = self.journal.take_frames() {
+        if let Some(frames) = self.journal.take_frames(self.frames_ready()) {
             let sync = self.must_sync(turn, frames.changes()) || tells;
             return self.put_block(turn, frames, sync);
         }
@@ -205,7 +205,11 @@ impl Storage {
             (Change::Created, Some(log)) => log.begins_in(seq),
             (Change::Truncated(generation), Some(log)) => {
                 log.needs_block(seq);
+                let was_pinned = log.is_pinned();
                 log.truncation_durable(generation);
+                if was_pinned {
+                    self.let_go(id);
+                }
             }
             (Change::Noted, Some(log)) => log.needs_block(seq),
             (Change::Carried(_), _)

@@ -81,7 +81,8 @@ impl Storage {
             return false;
         }
         // It is asked for in every turn: frames are made only where there may be room.
-        if log.passed() > 0 || !journal.has_room_to_carry(log.tail_bytes(), frees) {
+        let whole = log.tail_bytes() - log.through_bytes();
+        if log.passed() > 0 || !journal.has_room_to_carry(whole, frees) {
             return false;
         }
         let frames = log.carried_frames();

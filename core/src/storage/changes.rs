@@ -42,6 +42,7 @@ impl Storage {
         self.unreplicated.staged(id);
         self.stage_create(id);
         self.journal.stage(id, frames, change);
+        self.consider_through(id);
     }
 
     /// Stage what `act` has changed of a log, if anything.

@@ -33,8 +33,12 @@ impl Storage {
         if pressed && !self.holds_enough_batches(turn) {
             self.grow(turn);
         }
-        if pressed || (crowded && !self.stopping) {
-            self.free_ring(turn);
+        let is_tidied = (crowded || self.sheds_extents(turn)) && !self.stopping;
+        if pressed || is_tidied {
+            // Producers also wait for the disk, or for followers. What is written through takes next to no room, and is wanted in memory.
+            let largest = turn.config.batch_bytes_max() as usize;
+            let is_short = self.journal.is_pressed() || !self.has_room_for(largest, true);
+            self.free_ring(turn, is_short || is_tidied || self.disk_full);
         }
         self.compact(turn);
         if self.checkpoints.is_refused() && turn.now.mono < self.no_jobs_until {
@@ -55,7 +59,8 @@ impl Storage {
             && bytes / batches * most < self.journal.ring().capacity() * PAGE / 2
     }
 
-    fn free_ring(&mut self, turn: &mut Turn) {
+    /// With `of_extents` logs that are written through give up their blocks too.
+    fn free_ring(&mut self, turn: &mut Turn, of_extents: bool) {
         if self.growing
             && !self.waited_for
             && self.journal.used() * 8 < self.journal.ring().capacity() * 5
@@ -68,7 +73,7 @@ impl Storage {
             let first = live.front().map_or(0, |block| block.seq);
             self.horizon = first + (live.len() as u64 / 2).max(1);
         }
-        self.write_oldest(turn);
+        self.write_oldest(turn, of_extents);
         self.carry_oldest(turn);
         let horizon = self.horizon;
         while !self.checkpoints.has_enough_staged(turn.config) {
@@ -83,7 +88,7 @@ impl Storage {
     }
 
     /// The oldest tails are written behind, as far as they are committed.
-    fn write_oldest(&mut self, turn: &mut Turn) {
+    fn write_oldest(&mut self, turn: &mut Turn, of_extents: bool) {
         let (horizon, mut after) = (self.horizon, Unbounded);
         while self.may_start_job(turn) && self.written.is_empty() {
             let next = self.replicas.unwritten().range((after, Unbounded)).next();
@@ -91,6 +96,9 @@ impl Storage {
                 return;
             };
             after = Excluded((seq, id));
+            if !of_extents && self.replicas.log(&id).is_some_and(Log::has_to_list) {
+                continue;
+            }
             // Of an uncommitted tail only the folder is looked through, which a cut may wait for.
             if !self.replicas.uncommitted().contains(&(seq, id)) || self.must_look_first(id) {
                 self.start_job(turn, id);
@@ -109,7 +117,8 @@ impl Storage {
     /// What a log has dropped goes: files, and batches of its tail that the log start has passed.
     pub(super) fn let_go(&mut self, id: PartitionId) {
         if let Some(log) = self.replicas.log_mut(&id) {
-            self.owed.extend((log.passed() > 0).then_some(id));
+            let is_passed = log.passed() > 0 || log.starts_in_extents();
+            self.owed.extend(is_passed.then_some(id));
             self.unlinking.go_again(id, &log.release_dropped());
             self.wants_unlinking(id);
         }
@@ -117,9 +126,20 @@ impl Storage {
 
     /// Manifests that are owed though the ring has room.
     fn owed_manifests(&mut self, turn: &mut Turn) {
+        // On a full disk manifests wait, and it may be a pinned segment that has to go first.
+        if self.checkpoints.is_refused() {
+            let is_passed =
+                |id: &&PartitionId| self.replicas.log(id).is_some_and(Log::starts_in_extents);
+            for id in Vec::from_iter(self.owed.iter().filter(is_passed).copied()) {
+                self.list_through(turn, id, i64::MAX);
+            }
+        }
         let mut after = Unbounded;
         while let Some(id) = self.owed.range((after, Unbounded)).next().copied() {
             after = Excluded(id);
+            if !self.checkpoints.has_enough_staged(turn.config) {
+                self.list_through(turn, id, i64::MAX);
+            }
             let must_look = self.must_look_first(id);
             match self.replicas.log_mut(&id) {
                 _ if self.checkpoints.has_enough_staged(turn.config) => return,

@@ -93,6 +93,10 @@ impl Storage {
     }
 
     fn write_behind(&mut self, turn: &mut Turn, id: PartitionId) {
+        // What follows those may yet be written through, which a job would keep from it.
+        if self.list_through(turn, id, i64::MAX) {
+            return;
+        }
         let bounds = (self.rolls_left(turn), turn.config.limits.rows_per_page);
         // While its folder is looked through a second look would lose count of the first.
         let idle = |log: &&mut Log| log.is_idle();
@@ -211,7 +215,7 @@ impl Storage {
         (id, number): (PartitionId, u64),
         result: DiskResult,
     ) {
-        let knobs = turn.config.knobs;
+        let (knobs, place) = (turn.config.knobs, self.checkpoints.next_place());
         let Some(log) = self.working((id, number)) else {
             return;
         };
@@ -225,6 +229,7 @@ impl Storage {
         match log.job() {
             Some(&Job::Synced { end }) => {
                 log.job_done(end);
+                log.listed_at(place);
                 // A segment may have been closed: a fast writer would be seconds ahead of retention's next look.
                 if log.config().compacts {
                     self.cleaner.push(id, turn.now.mono);
@@ -233,6 +238,7 @@ impl Storage {
                 self.set_failing(id, false);
                 self.set_disk_full(turn, false);
                 self.stage_manifest(id);
+                self.consider_through(id);
                 self.let_go(id);
             }
             Some(Job::Written { .. }) => self.written.push(id),

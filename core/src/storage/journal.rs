@@ -14,6 +14,7 @@ use bytes::Bytes;
 
 use crate::disk::{DiskRequest, Path};
 use crate::ids::PartitionId;
+use crate::log::frame::may_be_extent;
 use crate::log::journal::{pages_for, BlockSpec, Proof, Ring, BLOCK_HEADER, PAGE};
 use crate::log::Position;
 
@@ -93,6 +94,8 @@ pub struct Journal {
     attested: u64,
     /// The next block says that later ones may be acknowledged without a sync.
     unsynced_acks: bool,
+    /// No later block has an extent.
+    extents_to: u64,
 }
 
 impl Journal {
@@ -109,6 +112,7 @@ impl Journal {
             in_flight: None,
             attested: 0,
             unsynced_acks: false,
+            extents_to: 0,
         }
     }
 
@@ -152,6 +156,43 @@ impl Journal {
 
     pub fn has_staged(&self) -> bool {
         !self.changes.is_empty()
+    }
+
+    /// What the staged frames change, in order.
+    pub fn staged(&self) -> impl Iterator<Item = (PartitionId, Change)> + '_ {
+        self.changes.iter().map(|it| it.0)
+    }
+
+    /// Staged batches of this partition become the extents that are given for them. Returns the bytes that this saves.
+    pub fn shrink(
+        &mut self,
+        id: PartitionId,
+        extent_of: impl Fn(Position) -> Option<[Bytes; 2]>,
+    ) -> u64 {
+        let (mut at, before) = (0, self.staged_bytes);
+        for (change, pieces, bytes) in &mut self.changes {
+            let extent = match *change {
+                (of, Change::Batches(to)) if of == id && *pieces == 2 => extent_of(to),
+                _ => None,
+            };
+            if let Some(extent) = extent {
+                self.staged_bytes -= std::mem::replace(bytes, extent[0].len()) - extent[0].len();
+                self.staged[at..at + 2].clone_from_slice(&extent);
+            }
+            at += *pieces;
+        }
+        (before - self.staged_bytes) as u64
+    }
+
+    /// This block has an extent.
+    pub fn note_extent(&mut self, seq: u64) {
+        self.extents_to = seq;
+    }
+
+    /// A start may find one.
+    pub fn has_extents(&self) -> bool {
+        let oldest = self.ring.live().front();
+        oldest.is_some_and(|it| it.seq <= self.extents_to)
     }
 
     /// The block that is on its way to the disk.
@@ -199,14 +240,14 @@ impl Journal {
         self.has_staged() && self.pages_to_take(LAST_PAGES) == 0
     }
 
-    /// The staged frames that the next block has room for, if there are any.
-    pub fn take_frames(&mut self) -> Option<Frames> {
+    /// Those of the first so many staged changes that the next block has room for, if there are any.
+    pub fn take_frames(&mut self, most: usize) -> Option<Frames> {
         let pages = self.pages_to_take(LAST_PAGES);
         let page = self
             .ring
             .room_for(pages)
-            .filter(|_| pages > 0 && self.has_staged())?;
-        Some(self.take_staged(page, (pages * PAGE) as usize - BLOCK_HEADER))
+            .filter(|_| pages > 0 && most > 0 && self.has_staged())?;
+        Some(self.take_staged(page, (pages * PAGE) as usize - BLOCK_HEADER, most))
     }
 
     /// A block without frames, if there is a page. Only one that is `needed` gets the last eighth of the ring.
@@ -222,10 +263,10 @@ impl Journal {
         })
     }
 
-    fn take_staged(&mut self, page: u64, limit: usize) -> Frames {
+    fn take_staged(&mut self, page: u64, limit: usize, most: usize) -> Frames {
         let (mut count, mut size, mut changes) = (0, 0, Vec::new());
         while let Some((change, pieces, bytes)) = self.changes.front() {
-            if size + bytes > limit {
+            if size + bytes > limit || changes.len() == most {
                 break;
             }
             count += pieces;
@@ -281,6 +322,9 @@ impl Journal {
             incarnation: self.incarnation,
             written_ms,
         };
+        if pieces.iter().any(|it| may_be_extent(it)) {
+            self.note_extent(self.ring.next_seq());
+        }
         let (seq, pieces) = self.ring.next_block(page, pieces, spec);
         self.in_flight = Some(Block {
             seq,
@@ -471,7 +515,7 @@ mod tests {
         journal.block_durable(20, 20);
         journal.stage(id, [Bytes::from("d")], carried);
         assert_eq!(journal.take_back_carry(), None, "there is room");
-        let frames = journal.take_frames().expect("there is room");
+        let frames = journal.take_frames(usize::MAX).expect("there is room");
         assert_eq!(frames.pieces.concat(), b"abbcd");
         assert_eq!(
             frames.changes,
@@ -495,7 +539,7 @@ mod tests {
                 (0..count).for_each(|_| journal.stage(id, [vec![0; bytes].into()], Change::Noted));
                 if journal.is_sure_to_write(38) {
                     journal.stage(id, [vec![0; 38].into()], Change::Noted);
-                    while let Some(frames) = journal.take_frames() {
+                    while let Some(frames) = journal.take_frames(usize::MAX) {
                         write(&mut journal, frames);
                     }
                     assert!(
@@ -521,7 +565,7 @@ mod tests {
                     [vec![0; bytes].into()],
                     Change::Noted,
                 );
-                if let Some(frames) = journal.take_frames() {
+                if let Some(frames) = journal.take_frames(usize::MAX) {
                     write(&mut journal, frames);
                 }
             }
@@ -531,7 +575,10 @@ mod tests {
                 let frames = journal.no_frames(true).expect("a page is left");
                 write(&mut journal, frames);
             }
-            assert!(journal.take_frames().is_some(), "{oldest}, {bytes}");
+            assert!(
+                journal.take_frames(usize::MAX).is_some(),
+                "{oldest}, {bytes}"
+            );
         }
     }
 }

@@ -9,7 +9,7 @@
 //! - `checkpoints.rs`, `jobs.rs`, `checkpoint_log.rs`, `carry_forward.rs` what frees the ring; `tail_memory.rs` and memory
 //! - `hosting.rs`, `hosted.rs` partitions come and go with the metadata; `changes.rs` roles, truncation, log start
 //! - `replicated.rs`, `unreplicated.rs`, `continuing.rs` what replication needs beside that
-//! - `producing.rs` a batch goes into its log; `flushing.rs` topics that opt out of syncing
+//! - `producing.rs` a batch goes into its log; `write_through.rs` large ones pass the journal by; `flushing.rs` topics that opt out of syncing
 //! - `retention.rs`, `steady.rs` what may go, and when; `unlinked.rs`, `unlinking.rs` its files
 //! - `cleaner.rs`, `cleaning.rs`, `pass.rs` compaction; `scrubber.rs`, `scrubbing.rs`, `repair.rs` damage, in a cluster
 //! - `dropped.rs`, `removal.rs` partitions that are gone, and their folders
@@ -47,6 +47,7 @@ mod tasks;
 mod unlinked;
 mod unlinking;
 mod unreplicated;
+mod write_through;
 
 pub(crate) use continuing::{Continuing, Stop};
 pub use producing::{Appended, Appending};
@@ -68,6 +69,7 @@ use steady::SteadyClock;
 use tasks::DiskTask;
 use unlinked::Unlinking;
 use unreplicated::Unreplicated;
+use write_through::WritingThrough;
 
 use crate::config::Config;
 use crate::contract::{Halt, Note};
@@ -156,6 +158,7 @@ pub struct Storage {
     waited_for: bool,
     disk_full: bool,
 
+    through: WritingThrough,
     checkpoints: CheckpointLog,
     /// Blocks before this one are being freed.
     horizon: u64,
@@ -217,6 +220,7 @@ impl Storage {
             no_growth_until: Instant(0),
             waited_for: false,
             disk_full: false,
+            through: WritingThrough::new(config),
             checkpoints: CheckpointLog::new(Proof::default()),
             horizon: 0,
             tail_bytes: 0,
@@ -304,6 +308,7 @@ impl Storage {
             DiskTask::Grow(pages) => self.grown(turn, pages, result),
             DiskTask::Header { left, pages } => self.header_written(turn, left, pages, result),
             DiskTask::Job(id, number) => self.job_step(turn, (id, number), result),
+            DiskTask::Through(id) => self.through_step(turn, id, result),
             DiskTask::Strays(id, number) => self.look_step(turn, (id, number), result),
             DiskTask::Leftover(file) => self.leftovers.extend(result.is_err().then_some(file)),
             DiskTask::SyncJobs(jobs) => {
@@ -373,6 +378,7 @@ impl Storage {
         if forgot && !std::mem::replace(&mut self.forgot_producers, true) {
             turn.out.notes.push(Note::ProducersForgotten);
         }
+        self.write_through(turn);
         let between_rounds = self.jobs == 0;
         self.checkpoint(turn);
         self.free_memory(turn, between_rounds);
@@ -411,7 +417,7 @@ impl Storage {
         // Manifests only spare the next start some work.
         let listed =
             self.checkpoints.is_idle() || self.checkpoints.is_refused() || !self.is_ready();
-        let quiet = journal.unfinished() == 0 && self.jobs == 0 && listed;
+        let quiet = journal.unfinished() == 0 && self.jobs == 0 && self.through.is_idle() && listed;
         quiet && !journal.owes_attestation() && !journal.unsynced_acks() && self.unsynced.is_empty()
     }
 
@@ -510,6 +516,7 @@ impl Storage {
             growing: _,
             no_growth_until: _,
             disk_full: _,
+            through: _,
             horizon: _,
             tail_bytes: _,
             left_out_bytes: _,
@@ -520,12 +527,10 @@ impl Storage {
             segments_grow: _,
             forgot_producers: _,
         } = self;
+        // The scrubber reads also at rest.
+        let at_disk = ops.len() - usize::from(scrubber.waits);
         [
-            // The scrubber reads also at rest.
-            (
-                "disk operations",
-                ops.len() - usize::from(scrubber.waits) + written.len(),
-            ),
+            ("disk operations", at_disk + written.len()),
             (
                 "frames for the journal",
                 journal.unfinished() + to_create.len(),

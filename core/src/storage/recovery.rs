@@ -240,6 +240,9 @@ impl Storage {
         orphans: &mut BTreeSet<PartitionId>,
     ) -> Result<(), String> {
         let id = frame.partition;
+        if matches!(frame.fact, Fact::Extent { .. }) {
+            self.journal.note_extent(seq);
+        }
         let dropped = self
             .dropping
             .rows
@@ -299,6 +302,7 @@ impl Storage {
             if let Some(replica) = self.replicas.get_mut(&id) {
                 replica.log_mut().open(turn.now.wall_ms);
                 replica.made_durable(replica.log().position());
+                self.owed.extend(replica.log().has_to_list().then_some(id));
             }
             if !turn.has_bug(160) {
                 self.let_go(id);

@@ -107,8 +107,8 @@ impl Storage {
             {
                 continue;
             }
-            // A write-behind, compaction or repair that was given to the disk may yet write, and would make the folder anew.
-            let writes = |task: &DiskTask| matches!(task, DiskTask::Job(of, _) | DiskTask::Clean(of, ..) | DiskTask::Scrub(of) if *of == id);
+            // A write-behind, write-through, compaction or repair that was given to the disk may yet write, and would make the folder anew.
+            let writes = |task: &DiskTask| matches!(task, DiskTask::Job(of, _) | DiskTask::Through(of) | DiskTask::Clean(of, ..) | DiskTask::Scrub(of) if *of == id);
             if self.ops.values().any(writes) || (!turn.config.is_alone() && self.is_worked_on(id)) {
                 self.removal_waits(turn, id);
                 continue;

@@ -92,6 +92,9 @@ impl Repair {
             if log.job().is_some() || !log.listed() {
                 return Need::Quiet;
             }
+            if !log.unpin(self.walk.offset()) {
+                return Need::Overtaken;
+            }
             let Some((segment, old, end)) = log.begin_repair(self.walk.offset()) else {
                 return Need::Overtaken;
             };

@@ -40,11 +40,6 @@ impl Storage {
         })
     }
 
-    /// The journal's block that is on its way to the disk.
-    pub fn writing(&self) -> Option<u64> {
-        self.journal.writing()
-    }
-
     /// Act on it.
     pub(crate) fn learn(&mut self, id: PartitionId, learned: Learned) {
         match learned {

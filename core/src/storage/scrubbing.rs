@@ -203,6 +203,7 @@ impl Storage {
     }
 
     fn go_on_repairing(&mut self, turn: &mut Turn, id: PartitionId, mut repair: Repair) {
+        self.list_through(turn, id, i64::MAX);
         let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };

@@ -43,6 +43,13 @@ impl Storage {
             else {
                 continue;
             };
+            // That takes no time, so the younger half stays for consumers that are a little behind.
+            if log.has_to_list() {
+                self.list_through(turn, id, log.tail_middle());
+                self.left_out_bytes += self.replicas.log(&id).map_or(0, Log::tail_bytes);
+                self.tail_bytes = self.replicas.tails().1;
+                continue;
+            }
             let (bytes, jobs) = (log.tail_bytes(), self.jobs);
             let [stable, durable] = [log.stable_end(), log.durable_end()]
                 .map(|end| bytes - log.below(end).hidden_bytes());

@@ -26,6 +26,8 @@ pub enum DiskTask {
         pages: u64,
     },
     Job(PartitionId, u64),
+    /// Batches or rows that are written through.
+    Through(PartitionId),
     /// A folder that may hold files nobody lists.
     Strays(PartitionId, u64),
     /// A file of a shard that does not run.

@@ -1,5 +1,5 @@
 //! The folder of a cluster's broker. Without its peers that serves no client, so its segments are walked as its scrubber
-//! would. Recovery has verified what is in the journals.
+//! would. Recovery has verified what the journals have whole.
 
 use bytes::Bytes;
 use seedlog_core::batch::header_alone;
@@ -37,6 +37,7 @@ pub fn read(log: &Log, disk: &mut Overlay) -> Contents {
     log.tail()
         .iter()
         .skip(log.passed())
+        .filter(|it| !log.is_cold(it))
         .for_each(|it| count(&it.pieces[0]));
     Contents {
         range: (log.start(), log.end()),

@@ -122,6 +122,12 @@ fn show_frames(out: &mut impl Write, payload: Vec<u8>) -> io::Result<bool> {
                 Ok(head) => format!("Batch {} committed={committed}", told(&head)),
                 Err(why) => return writeln!(out, "  DAMAGED batch: {why:?}").map(|()| false),
             },
+            Fact::Extent {
+                committed, head, ..
+            } => match batch::header_alone(&head) {
+                Ok(head) => format!("Extent {} committed={committed}", told(&head)),
+                Err(why) => return writeln!(out, "  DAMAGED extent: {why:?}").map(|()| false),
+            },
             other => format!("{other:?}"),
         };
         let (topic, index) = (partition.topic.to_base64(), partition.index);

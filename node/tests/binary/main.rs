@@ -13,6 +13,7 @@ mod mistakes;
 mod operate;
 mod process;
 mod repair;
+mod write_through;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};

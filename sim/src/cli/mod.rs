@@ -135,7 +135,10 @@ fn each_file(files: &[PathBuf], act: impl Fn(&Path) -> Result<(), String>) -> Ex
 fn replicas(first: u64, count: u64) -> ExitCode {
     let mut failed = 0;
     for seed in first..first.saturating_add(count) {
-        let ran = std::panic::catch_unwind(|| seedlog_sim::replicas::run(seed, Default::default()));
+        let through_bytes = seedlog_sim::plan::Plan::of(seed).through_bytes();
+        let ran = std::panic::catch_unwind(|| {
+            seedlog_sim::replicas::run(seed, Default::default(), through_bytes)
+        });
         if let Err((rule, text)) = ran.unwrap_or(Err(("invariant", "see above".into()))) {
             say(&format!("seed {seed} fails {rule}: {text}\n"));
             failed += 1;

@@ -90,15 +90,7 @@ impl World<'_> {
     }
 
     fn audit_log(&self, log: &Log, disk: &SimDisk) -> Verdict {
-        let mut pieces: Vec<Bytes> = Vec::new();
-        for segment in log.segments() {
-            let mut file = disk
-                .bytes(&log.segment_path(segment.name()))
-                .unwrap_or_default();
-            file.truncate(segment.size as usize);
-            pieces.push(file);
-        }
-        pieces.extend(log.tail().iter().flat_map(|it| it.pieces.clone()));
+        let pieces = stored_bytes(log, disk);
         let is_kept = |record: &Record| record.offset >= log.start();
         let mut stored = records_of(&pieces)?
             .0
@@ -157,4 +149,24 @@ impl World<'_> {
         );
         Ok(())
     }
+}
+
+/// All batches of a log: from its files as far as they hold them, and the others from memory.
+fn stored_bytes(log: &Log, disk: &SimDisk) -> Vec<Bytes> {
+    let mut pieces: Vec<Bytes> = Vec::new();
+    for segment in log.segments() {
+        let mut file = disk
+            .bytes(&log.segment_path(segment.name()))
+            .unwrap_or_default();
+        let is_last = log.segments().last() == Some(segment);
+        let through = if is_last { log.through_bytes() } else { 0 };
+        file.truncate((segment.size + through) as usize);
+        pieces.push(file);
+    }
+    let unwritten = log
+        .tail()
+        .iter()
+        .filter(|it| it.row.next > log.through_end());
+    pieces.extend(unwritten.flat_map(|it| it.pieces.clone()));
+    pieces
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use seedlog_core::batch::{header_alone, BatchHeader};
+use seedlog_core::log::Log;
 use seedlog_core::partition::Replica;
 
 use super::findings::{require, Verdict};
@@ -62,6 +63,9 @@ pub struct Commits {
     binds_from: i32,
     /// Committed batches by base offset, as they were before any compaction.
     pub batches: BTreeMap<i64, (BatchHeader, Bytes)>,
+    /// Batches that some replica has had and that are not committed yet, by base offset and epoch. One that is written through
+    /// may leave its tail in the turn that commits it, and after a start the tail has only its head.
+    uncommitted: BTreeMap<(i64, i32), (BatchHeader, Bytes)>,
     /// Node and life by epoch.
     pub leaders: BTreeMap<i32, (usize, u64)>,
     /// When the last of them began.
@@ -92,6 +96,14 @@ impl Commits {
             "{last:?} in a log that ends at {}",
             log.end()
         );
+        self.note_uncommitted(log)?;
+        let listed_to = log.tail_start().min(replica.high_watermark());
+        for (&(base, epoch), batch) in self.uncommitted.range(..(listed_to, i32::MIN)) {
+            let own = log.epochs().iter().rfind(|it| it.1 <= base);
+            if base >= log.start() && own.is_some_and(|it| it.0 == epoch) {
+                self.batches.insert(base, batch.clone());
+            }
+        }
         // The log start may pass a batch in the very turn that commits it.
         let (tail, from) = (replica.log().tail(), from.min(self.end));
         let fresh = tail.range(tail.partition_point(|it| it.row.next <= from)..);
@@ -99,8 +111,14 @@ impl Commits {
             let head =
                 header_alone(&batch.pieces[0]).map_err(|bad| ("diverged", format!("{bad:?}")))?;
             if head.base_offset >= self.end {
+                let seen = self.uncommitted.get(&(head.base_offset, head.leader_epoch));
+                require!(
+                    seen.is_some_and(|it| it.0 == head),
+                    "diverged",
+                    "{head:?}, and appended was {seen:?}"
+                );
                 self.batches
-                    .insert(head.base_offset, (head, batch.pieces[1].clone()));
+                    .extend(seen.map(|it| (head.base_offset, it.clone())));
                 continue;
             }
             let known = self.batches.get(&head.base_offset).map(|it| it.0);
@@ -115,6 +133,19 @@ impl Commits {
                 "diverged",
                 "{head:?}, and committed is {known:?}"
             );
+        }
+        Ok(())
+    }
+
+    fn note_uncommitted(&mut self, log: &Log) -> Verdict {
+        self.uncommitted = self.uncommitted.split_off(&(self.end, i32::MIN));
+        let newest = log.tail().iter().rev();
+        for batch in newest.take_while(|it| it.row.next > self.end && !log.is_cold(it)) {
+            let head =
+                header_alone(&batch.pieces[0]).map_err(|bad| ("diverged", format!("{bad:?}")))?;
+            let key = (head.base_offset, head.leader_epoch);
+            self.uncommitted
+                .insert(key, (head, batch.pieces[1].clone()));
         }
         Ok(())
     }

@@ -46,6 +46,7 @@ const FLOORS: &[(&str, u64)] = &[
     ("truncated", 50),
     ("voter-added", 50),
     ("voter-removed", 50),
+    ("written-through", 1_000),
 ];
 
 /// What so many seeds have counted less often than they must.

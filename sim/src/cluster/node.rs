@@ -176,6 +176,7 @@ impl Node {
             limits: Limits {
                 rows_per_page: 12,
                 tail_bytes: plan.tail_kib << 10,
+                through_bytes: plan.through_bytes,
                 key_bytes: 2 << 10,
                 producer_id_block: 3,
                 ..Limits::DEFAULT

@@ -189,6 +189,8 @@ header! {
     journal_kib = 1024, 256..=65_536;
     /// Memory for a shard's tails.
     tail_kib = 65_536, 8..=65_536;
+    /// Batches are written through from so many bytes on; 0 for never.
+    through_bytes = 0, 0..=65_536;
     /// No topic has a lower replication factor or `min.insync.replicas`.
     least_copies = 1, 1..=2;
     /// Of a hundred deaths of a process, a peer is told of so many.

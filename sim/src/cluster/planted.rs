@@ -89,6 +89,7 @@ const PLANTED: &[u16] = &[
     721, // what a leader cannot read is asked for again at once
     725, // a leader whose folder cannot be written leads on
     729, // a deposed controller refuses requests by its old metadata
+    743, // a segment is repaired while batches of the tail stand in its file
 ];
 
 /// Without the white box, which else speaks first.

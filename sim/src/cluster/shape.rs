@@ -13,6 +13,7 @@ impl Plan {
             shards: draw.pick(&[1, 1, 2, 3]),
             journal_kib: draw.pick(&[256, 256, 1024]),
             tail_kib: if seed % 100 >= 80 { 16 } else { 65_536 },
+            through_bytes: Choices::new(seed, "cluster-through", 0).pick(&[0, 0, 0, 0, 1, 400]),
             least_copies: draw.between(1, 2).min(brokers),
             hints_percent: draw.pick(&[0, 50, 100, 100]),
             latency_us: draw.pick(&[200, 1_000, 5_000, 20_000]),

@@ -5,6 +5,7 @@
 //! `heal`; half a second passes after each, and six after `wait`.
 
 mod full_disks;
+mod write_through;
 
 use seedlog_core::api::*;
 use seedlog_core::contract::Input;
@@ -110,38 +111,52 @@ fn of_operator(verb: &str, nodes: &[NodeId]) -> Request {
             node: nodes[0],
             ..Default::default()
         }),
-        _ => {
-            let (name, value) = match verb {
-                "retain-briefly" => ("retention.ms", "10000"),
-                "retain-for-good" => ("retention.ms", "-1"),
-                "retain-little" => ("retention.bytes", "20000"),
-                "roll-often" => ("internal.segment.bytes", "20000"),
-                "need-one" => ("min.insync.replicas", "1"),
-                "need-three" => ("min.insync.replicas", "3"),
-                "throttle-followers" => ("follower.replication.throttled.replicas", "*"),
-                "throttle-rate" => ("follower.replication.throttled.rate", "100"),
-                other => panic!("no such verb: {other}"),
-            };
-            let (resource_type, resource_name) = match verb {
-                "throttle-rate" => (RESOURCE_BROKER, String::new()),
-                _ => (RESOURCE_TOPIC, TOPIC.into()),
-            };
-            let configs = vec![ConfigChange {
-                name: name.into(),
-                operation: OPERATION_SET,
-                value: Some(value.into()),
-            }];
-            let resources = vec![ConfigChanges {
-                resource_type,
-                resource_name,
-                configs,
-            }];
-            Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
-                resources,
-                validate_only: false,
-            })
-        }
+        "downgrade" => Request::UpdateFeatures(UpdateFeaturesRequest {
+            timeout_ms: TIMEOUT_MS,
+            updates: vec![FeatureUpdate {
+                feature: seedlog_core::metadata::FEATURE.into(),
+                level: 2,
+                upgrade_type: 2,
+                ..Default::default()
+            }],
+            validate_only: false,
+        }),
+        _ => of_config(verb),
     }
+}
+
+fn of_config(verb: &str) -> Request {
+    let (name, value) = match verb {
+        "compact" => ("cleanup.policy", "compact"),
+        "compact-soon" => ("max.compaction.lag.ms", "1"),
+        "retain-briefly" => ("retention.ms", "10000"),
+        "retain-for-good" => ("retention.ms", "-1"),
+        "retain-little" => ("retention.bytes", "20000"),
+        "roll-often" => ("internal.segment.bytes", "20000"),
+        "need-one" => ("min.insync.replicas", "1"),
+        "need-three" => ("min.insync.replicas", "3"),
+        "throttle-followers" => ("follower.replication.throttled.replicas", "*"),
+        "throttle-rate" => ("follower.replication.throttled.rate", "100"),
+        other => panic!("no such verb: {other}"),
+    };
+    let (resource_type, resource_name) = match verb {
+        "throttle-rate" => (RESOURCE_BROKER, String::new()),
+        _ => (RESOURCE_TOPIC, TOPIC.into()),
+    };
+    let configs = vec![ConfigChange {
+        name: name.into(),
+        operation: OPERATION_SET,
+        value: Some(value.into()),
+    }];
+    let resources = vec![ConfigChanges {
+        resource_type,
+        resource_name,
+        configs,
+    }];
+    Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
+        resources,
+        validate_only: false,
+    })
 }
 
 fn answer(response: &Response) -> String {
@@ -162,6 +177,7 @@ fn answer(response: &Response) -> String {
         Response::ListGroups(it) => return format!("the group is {}", it.groups[0].state),
         Response::AddRaftVoter(it) => it.error,
         Response::RemoveRaftVoter(it) => it.error,
+        Response::UpdateFeatures(it) => it.error,
         other => panic!("nobody asked for {other:?}"),
     };
     format!("answered {}", error.name())

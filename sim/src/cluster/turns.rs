@@ -292,6 +292,7 @@ impl World<'_> {
                     "{place:?} writes its tails again and again"
                 );
             }
+            Note::WrittenThrough { .. } => self.findings.count("written-through"),
             Note::DuplicateSequence => self.findings.count("duplicate-sequence"),
             Note::TornTail { .. } => self.findings.count("torn-tail"),
             Note::CannotWrite { .. } | Note::CannotCompact { .. } if has_failed => {}

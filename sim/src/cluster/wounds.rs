@@ -7,7 +7,7 @@ use bytes::Bytes;
 use seedlog_core::disk::Path;
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::log::rows::{decode_rows, Owner, Row, ROW_LEN};
-use seedlog_core::log::{Log, SET_ASIDE};
+use seedlog_core::log::{Log, Segment, SET_ASIDE};
 
 use super::node::Node;
 use crate::choices::Choices;
@@ -72,7 +72,7 @@ pub fn has_recovered(node: &Node) -> bool {
 }
 
 impl Wound {
-    /// One that is not inflicted yet, at the batch of this offset if that is in a segment.
+    /// One that is not inflicted yet, at the batch of this offset if that is in a segment. It may reach on into what is written through.
     pub fn at(
         node: &Node,
         (id, offset): (PartitionId, i64),
@@ -90,14 +90,21 @@ impl Wound {
             &node.disk.bytes(&side)?,
             false,
         );
+        let is_last = log.segments().last().map(Segment::name) == Some(segment.name());
+        let through = log.tail().iter().map(|it| it.row);
+        let through = through.take_while(|it| is_last && it.next <= log.through_end());
         let rows: Vec<Row> = rows
             .into_iter()
             .take(segment.row_count as usize)
+            .chain(through.map(Some))
             .collect::<Option<_>>()?;
         let span = |it: &Row| it.position as usize..(it.position + u64::from(it.size)) as usize;
         let index = rows.iter().position(|it| it.next > offset)?;
-        let (row, size) = (rows[index], segment.size as usize);
-        let (one, all) = (row.base..row.next, segment.base..segment.end);
+        let (row, last) = (rows[index], rows.last()?);
+        let size = span(last).end;
+        let (one, all) = (row.base..row.next, segment.base..last.next);
+        // How far it would reach is not known yet.
+        let is_growing = is_last && log.is_writing_through();
         let (any, byte) = (
             span(&row).start + draw.below(row.size.into()) as usize,
             |at| at..at + 1,
@@ -106,13 +113,14 @@ impl Wound {
             Harm::FlipPlace => (data, byte(span(&row).start + draw.pick(&[7, 15])), one),
             Harm::FlipBatch => (data, byte(any), one),
             Harm::FlipRow => (side, byte(index * ROW_LEN + any % ROW_LEN), one),
+            Harm::LoseSegment | Harm::LoseRows if is_growing => return None,
             Harm::LoseSegment => (data, 0..size, all),
             Harm::LoseRows => (side, 0..rows.len() * ROW_LEN, all),
             Harm::BadSector => {
                 // A read that ends where the sector begins touches it.
                 let sector = (any / SECTOR * SECTOR).saturating_sub(1)..(any / SECTOR + 1) * SECTOR;
                 let hit = Vec::from_iter(rows.iter().filter(|it| overlap(&span(it), &sector)));
-                let is_listed = sector.end <= size || log.job().is_none();
+                let is_listed = sector.end <= size || (log.job().is_none() && !is_growing);
                 (
                     data,
                     byte(any),
@@ -145,10 +153,9 @@ impl Wound {
 
     /// Its file counts, and is not as it was. A start may have gone back to the journal's copy, and written that anew.
     pub fn is_in(&self, log: &Log, node: &Node) -> bool {
-        let segment = log.segment_at(self.offsets.start);
-        let is_listed = segment.is_some_and(|it| {
-            [log.segment_path(it.name()), log.rows_path(it.name())].contains(&self.file)
-        });
+        let segment = log.file_of(self.offsets.start);
+        let is_listed = segment
+            .is_some_and(|it| [log.segment_path(it), log.rows_path(it)].contains(&self.file));
         let found = node
             .disk
             .peek(&self.file, self.at..self.at + self.before.len());

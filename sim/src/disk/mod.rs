@@ -2,6 +2,8 @@
 //! what is asked; here faults get in its way.
 
 mod damage;
+#[cfg(test)]
+mod extents;
 mod file;
 mod pages;
 mod store;

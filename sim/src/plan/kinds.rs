@@ -130,5 +130,7 @@ kinds! {
     Compaction = "compaction";
     /// A consumer with a fetch session.
     Sessions = "sessions";
+    /// Batches are written through to their segments, from a size on that many have.
+    WriteThrough = "write-through";
     }
 }

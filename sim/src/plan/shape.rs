@@ -54,6 +54,14 @@ impl Plan {
             expect: Vec::new(),
         }
     }
+
+    /// The broker's `Limits::through_bytes`.
+    pub fn through_bytes(&self) -> u64 {
+        match self.features.contains(&Feature::WriteThrough) {
+            true => draw(self.seed, "through-bytes").pick(&[1, 300, 1_000]),
+            false => 0,
+        }
+    }
 }
 
 /// Half of the machines have been up for up to a year, half are up to two seconds off, and half drift by as much

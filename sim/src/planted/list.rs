@@ -355,4 +355,12 @@ pub(super) const NUMBERED: &[(u16, &str)] = &[
     (552, "a fetch session tells an error once"),
     (553, "a partition that had records keeps its place in a session"),
     (554, "a fetch session forgets no partition"),
+    (560, "batches that are written through are not synced"),
+    (561, "nor are their rows"),
+    (562, "a write-through that has failed counts as done"),
+    (563, "retention drops a segment in whose file batches of the tail stand"),
+    (564, "a segment that no start would find is written through to"),
+    (565, "a start takes the head of an extent for the whole batch"),
+    (566, "what is cut off while it is written through counts as written"),
+    (567, "what was written through counts as such after it is cut off"),
 ];

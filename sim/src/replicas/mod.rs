@@ -53,12 +53,16 @@ struct Run {
     marks: BTreeMap<&'static str, u64>,
 }
 
-/// The run of this seed: what happened in it, by name.
+/// The run of this seed, with this `Limits::through_bytes`: what happened in it, by name.
 ///
 /// # Errors
 /// The first rule that broke, and how.
-pub fn run(seed: u64, knobs: Knobs) -> Result<BTreeMap<&'static str, u64>, Broken> {
-    let mut run = Run::new(seed, knobs);
+pub fn run(
+    seed: u64,
+    knobs: Knobs,
+    through_bytes: u64,
+) -> Result<BTreeMap<&'static str, u64>, Broken> {
+    let mut run = Run::new(seed, knobs, through_bytes);
     for step in 0..=STEPS {
         let done = if step < STEPS {
             run.step()
@@ -71,11 +75,11 @@ pub fn run(seed: u64, knobs: Knobs) -> Result<BTreeMap<&'static str, u64>, Broke
 }
 
 impl Run {
-    fn new(seed: u64, knobs: Knobs) -> Run {
+    fn new(seed: u64, knobs: Knobs, through_bytes: u64) -> Run {
         let mut choices = Choices::new(seed, "replicas", 0);
         let rules = [CommitRule::InSync, CommitRule::Majority];
         Run {
-            process: Process::boot(Seed(choices.seed()), Now::default(), knobs),
+            process: Process::boot(Seed(choices.seed()), Now::default(), knobs, through_bytes),
             models: [choices.below(2) as usize, 0, 1].map(|rule| Model::new(rules[rule])),
             choices,
             knobs,
@@ -146,6 +150,7 @@ impl Run {
             Seed(self.choices.seed()),
             self.process.lanes.now,
             self.knobs,
+            self.process.lanes.config.limits.through_bytes,
         );
     }
 
@@ -159,7 +164,11 @@ impl Run {
         *open = true;
         for (index, model) in self.models.iter_mut().enumerate() {
             let config = TopicConfig {
-                segment_bytes: 3_000,
+                // Only a segment that has room left is written through to.
+                segment_bytes: match lanes.config.limits.through_bytes {
+                    0 | 1_000 => 3_000,
+                    _ => 30_000,
+                },
                 internal_segment: true,
                 ..TopicConfig::default()
             };
@@ -254,8 +263,15 @@ impl Run {
         if storage.is_ready() {
             storage.check();
         }
-        if lanes.out.notes.drain(..).any(|note| note == Note::Carried) {
+        let notes = std::mem::take(&mut lanes.out.notes);
+        if notes.contains(&Note::Carried) {
             self.mark("replica-carried");
+        }
+        if notes
+            .iter()
+            .any(|it| matches!(it, Note::WrittenThrough { .. }))
+        {
+            self.mark("replica-written-through");
         }
         self.deliver()
     }
@@ -270,8 +286,21 @@ mod tests {
         // A truncation and a carry once waited for room in the ring, and kept the block that would have made it. With
         // the last seed a block that one start had cut off as torn was whole at the next.
         for seed in (0..300).chain([10219701923504, 921347668660, 612271408617]) {
-            assert_eq!(run(seed, Knobs::default()).err(), None, "seed {seed}");
+            assert_eq!(run(seed, Knobs::default(), 0).err(), None, "seed {seed}");
         }
-        assert_eq!(run(7, Knobs::default()), run(7, Knobs::default()));
+        assert_eq!(run(7, Knobs::default(), 0), run(7, Knobs::default(), 0));
+    }
+
+    #[test]
+    fn they_hold_where_batches_are_written_through() {
+        let mut count = 0;
+        for seed in 0..200 {
+            let marks = run(seed, Knobs::default(), 1 + seed % 2 * 300);
+            assert_eq!(marks.as_ref().err(), None, "seed {seed}");
+            count += marks.map_or(0, |it| {
+                it.get("replica-written-through").copied().unwrap_or(0)
+            });
+        }
+        assert!(count > 2_000, "{count}");
     }
 }

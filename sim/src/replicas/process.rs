@@ -21,7 +21,7 @@ pub struct Lanes {
     /// Disk operations stay here until they are done.
     pub out: Effects,
     pub config: Config,
-    image: Image,
+    pub image: Image,
     mailbox: VecDeque<NeighbourMessage>,
     next_op: u64,
 }
@@ -62,7 +62,7 @@ pub struct Process {
 }
 
 impl Process {
-    pub fn boot(seed: Seed, now: Now, knobs: Knobs) -> Process {
+    pub fn boot(seed: Seed, now: Now, knobs: Knobs, through_bytes: u64) -> Process {
         let config = Config {
             node: NodeId(0),
             cluster_id: Uuid([1; 16]),
@@ -78,6 +78,7 @@ impl Process {
             limits: Limits {
                 rows_per_page: 3,
                 row_bytes: 1 << 10,
+                through_bytes,
                 ..Limits::DEFAULT
             },
             voters: Vec::new(),

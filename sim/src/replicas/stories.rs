@@ -3,6 +3,8 @@
 //!
 //! No time passes, so a pause never ends: as with a broken folder that fails again whenever it is tried.
 
+mod write_through;
+
 use super::acts::placed;
 use super::*;
 use bytes::Bytes;
@@ -20,11 +22,15 @@ fn batch() -> Bytes {
 impl Run {
     /// A follower of three partitions, with a ring of 64 pages.
     fn following(bug: u16) -> Run {
+        Run::following_with(bug, 0)
+    }
+
+    fn following_with(bug: u16, through_bytes: u64) -> Run {
         let knobs = Knobs {
             number: bug,
             ..Knobs::default()
         };
-        let mut run = Run::new(0, knobs);
+        let mut run = Run::new(0, knobs, through_bytes);
         let config = &mut run.process.lanes.config;
         (config.journal_initial_bytes, config.journal_max_bytes) = (256 << 10, 256 << 10);
         run.work();
@@ -148,4 +154,27 @@ fn a_leader_leaves_room_for_other_leaders_in_a_ring_that_has_not_grown_yet() {
         run.process.storage.has_room_for(3 * own, false)
     };
     assert_eq!([0, 736].map(leaves_room), [true, false]);
+}
+
+/// Seed 1592 with a draft: retention counted on the segment that a truncation had pinned, and there was none.
+#[test]
+fn a_log_without_a_segment_is_cut_after_it_was_written_through() {
+    let mut run = Run::following_with(0, 1);
+    while run.replica(1).log().through_bytes() == 0 {
+        run.fetch(1, 1);
+        run.work();
+        run.commit(1);
+    }
+    let end = run.models[1].end();
+    run.process.storage.stage_log_start(id(1), end, None);
+    run.work();
+    assert!(run.replica(1).log().segments().is_empty());
+    run.fetch(1, 2);
+    run.work();
+    let Process { lanes, storage, .. } = &mut run.process;
+    assert_eq!(storage.truncate(&lanes.turn(), id(1), end + 1), Ok(()));
+    run.models[1].truncate(end + 1);
+    run.pass(5_000);
+    run.work();
+    assert_eq!(run.replica(1).log().end(), end + 1);
 }

@@ -187,7 +187,7 @@ impl View<'_> {
         let knobs = Some(self.settings.knobs)
             .filter(|it| it.number >= 400)
             .unwrap_or_default();
-        match replicas::run(self.plan.seed, knobs) {
+        match replicas::run(self.plan.seed, knobs, self.node.through_bytes) {
             Ok(marks) => self.report.marks.extend(marks),
             Err((rule, text)) => self.history.violate(rule, text),
         }

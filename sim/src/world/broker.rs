@@ -182,6 +182,7 @@ pub fn config(node: &Node, running: u16, shard: u16, knobs: Knobs) -> Config {
             } else {
                 LIMITS.tail_bytes
             },
+            through_bytes: node.through_bytes,
             ..LIMITS
         },
         voters: Vec::new(),

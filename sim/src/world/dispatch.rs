@@ -220,6 +220,7 @@ impl View<'_> {
             Note::CannotCompact { .. } => self.mark("cannot-compact"),
             Note::CannotLoad { .. } => self.mark("cannot-load"),
             Note::Carried => self.mark("carried"),
+            Note::WrittenThrough { .. } => self.mark("written-through"),
             Note::Controller { .. }
             | Note::Scrubbed { .. }
             | Note::FaultyLogs(_)

@@ -65,6 +65,8 @@ pub struct Node {
     pub settings: seedlog_core::config::Settings,
     /// Its tails are written behind for their memory, long before the ring needs it.
     pub has_little_memory: bool,
+    /// See `Limits::through_bytes`.
+    pub through_bytes: u64,
     pub broker: Option<Broker>,
     /// Shards that the next start, and this one, is told to have.
     pub wanted: u16,
@@ -120,6 +122,7 @@ impl Node {
             clock: plan.clock,
             settings: crate::load::script::settings(plan),
             has_little_memory: plan.seed % 100 >= 80,
+            through_bytes: plan.through_bytes(),
             troubles: Troubles::new(plan.clock),
             wanted: plan.shards,
             wanted_before: plan.shards,

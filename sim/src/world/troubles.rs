@@ -63,13 +63,15 @@ impl View<'_> {
         let shards = self.node.broker.iter().flat_map(|broker| &broker.shards);
         for replica in shards.flat_map(Shard::replicas) {
             let part = part_of(replica.log().dir()).filter(|part| open.contains(part));
+            let log = replica.log();
             let end = |base| {
-                replica
-                    .log()
-                    .segments()
-                    .iter()
-                    .find(|it| it.base == base)
-                    .map(|it| it.end)
+                let segment = log.segments().iter().find(|it| it.base == base)?;
+                let goes_on = log.file_of(segment.end) == Some(segment.name());
+                Some(if goes_on {
+                    log.through_end()
+                } else {
+                    segment.end
+                })
             };
             if let Some(part) = part {
                 self.node.troubles.settle(part, end);

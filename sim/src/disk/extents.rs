@@ -1,0 +1,29 @@
+//! What a journal on the disk holds, for stories.
+
+use seedlog_core::config::Config;
+use seedlog_core::log::frame::Fact;
+use seedlog_core::log::journal::Owner;
+use seedlog_core::log::pieces::Pieces;
+use seedlog_core::log::recovery::{recover, Recovery};
+
+use super::SimDisk;
+
+impl SimDisk {
+    /// A start would find an extent in the first journal of this broker.
+    pub(crate) fn has_an_extent(&self, config: &Config) -> bool {
+        let mut file = Pieces::default();
+        file.push(self.bytes("journal/shard-0.ring").expect("a ring"));
+        let owner = Owner {
+            cluster: config.cluster_id,
+            directory: config.directory_id,
+            shard: 0,
+        };
+        let Recovery::Journal(found) = recover(&file, owner, Default::default()) else {
+            panic!("it is damaged");
+        };
+        let frames = found.frames();
+        frames
+            .iter()
+            .any(|it| matches!(it.1.fact, Fact::Extent { .. }))
+    }
+}
