@@ -41,7 +41,7 @@ def rolling(brokers, traffic):
     for broker in brokers:
         assert cluster(brokers[0], "upgrade").returncode != 0, "the level rose above an old build"
         replace(broker, NEW, traffic, lambda: settled_leaders(brokers))
-    wait_until("level 2", lambda: cluster(brokers[0], "upgrade").returncode == 0)
+    wait_until("the newest level", lambda: cluster(brokers[0], "upgrade").returncode == 0)
     replace(brokers[1], NEW, traffic, lambda: settled_leaders(brokers))
     wait_until("level 1", lambda: cluster(brokers[0], "downgrade --to 1").returncode == 0)
     for broker in brokers:

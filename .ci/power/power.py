@@ -5,7 +5,7 @@ power.py BROKER [--images N] [--seed N]
 Records every file system call of a broker under load, builds the disks that a power cut at the very
 moment of an answer may leave, starts the broker on each, and looks for everything that had been
 promised by then. The same at every moment of a start that moves partitions to another number of
-shards, and while large appends to segments go past the page cache. And on a topic that opted out of
+shards, while large appends to segments go past the page cache, and while batches are written through. And on a topic that opted out of
 syncing it must lose records: else this harness sees nothing.
 """
 import argparse
@@ -240,6 +240,25 @@ class DirectAppends(Cuts):
         print(f"   {self.topic}: {len(self.model.direct_appends)} direct appends; without their syncs: {missing}")
 
 
+class WrittenThrough(Cuts):
+    """Cuts where most batches stand in their segments alone when they are acknowledged."""
+
+    ring = [*LARGE_RING, "--config", "journal.bypass.bytes=4096"]
+
+    def check_model(self):
+        """And segments are synced with every few answers, and records are missed without the syncs of either file."""
+        super().check_model()
+        syncs = [it for it in self.events if it.name == "fdatasync" and it.path.endswith(".log")]
+        assert len(syncs) >= 300, f"only {len(syncs)} syncs of segments: little was written through"
+        owed = promises.Owed(self.promised, self.promised)
+        for ending in ".log", ".seal":
+            events = [it for it in self.events if not (it.name == "fdatasync" and it.path.endswith(ending))]
+            image, _ = disk.Model(events, self.root).cut(1 << 61, None, "nothing")
+            missing, _ = judge(self.binary, image, self.root, self.topic, owed, with_shards(SHARDS, self.ring))
+            assert missing, f"{ending} files that were never synced lost nothing: the harness is wrong"
+        print(f"   {self.topic}: {len(syncs)} syncs of segments; without those of their rows: {missing}")
+
+
 def follow(events, later):
     """One trace after the other; what a killed process left in the page cache is still there."""
     last = max(event.end for event in events) + 1
@@ -286,6 +305,7 @@ def main():
     lost = campaign(args.binary, "synced", SMALL_SEGMENTS, args.images, args.seed, 500)
     lost += campaign(args.binary, "moving", SMALL_SEGMENTS, args.images // 5, args.seed, 100, moves=[SHARDS + 1, 1])
     lost += campaign(args.binary, "direct", LARGE_SEGMENTS, args.images // 5, args.seed, 1200, kind=DirectAppends)
+    lost += campaign(args.binary, "through", LARGE_SEGMENTS, args.images // 2, args.seed, 800, kind=WrittenThrough)
     for number, style, missing, _ in lost[:10]:
         print(f"   image {number} ({style}): {missing}")
     opted_out = [*SMALL_SEGMENTS, ("flush.messages", "1000000")]
