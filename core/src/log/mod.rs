@@ -12,7 +12,7 @@
 //! - `read.rs`, `youngest.rs` reads by offset and by time; `state.rs` what others may look at
 //! - `journaled.rs`, `manifest.rs` what it tells the journal and the checkpoint log; `replay.rs` the way back
 //! - `truncate.rs` what is cut off its end; `retain.rs` what goes at its start; `compaction.rs` what goes by key
-//! - `segment.rs`, `write_behind.rs`, `job.rs`, `write_through.rs` segments; `strays.rs`, `look.rs` files that nobody lists
+//! - `segment.rs`, `write_behind.rs`, `job.rs`, `write_through.rs`, `through.rs` segments; `strays.rs`, `look.rs` files that nobody lists
 //! - `walk.rs` segments are verified; `damage.rs` what is suspected, and repaired
 //! - `journal.rs`, `frame.rs`, `checkpoint.rs`, `rows.rs` the formats; `recovery.rs`, `pieces.rs` a journal's whole blocks
 
@@ -39,6 +39,7 @@ mod segment;
 mod state;
 mod strays;
 
+mod through;
 mod truncate;
 mod walk;
 mod write_behind;
@@ -72,7 +73,7 @@ use crate::log::rows::Row;
 use crate::metadata::TopicConfig;
 use crate::time::Instant;
 use segment::LoadedRows;
-use write_through::Through;
+use through::Through;
 
 /// A batch that the journal has, whole or as an extent, and that no segment lists yet.
 #[derive(Clone, Debug, PartialEq)]

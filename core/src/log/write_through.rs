@@ -17,46 +17,13 @@
 use bytes::{Bytes, BytesMut};
 
 use super::rows::{Owner, Row, ROW_LEN};
+use super::through::Writing;
 use super::{ColdRead, Log, SegmentName, TailBatch};
 use crate::disk::DiskRequest;
 
 /// Batches that the journal has already go along only up to so many times the bytes of those that wait: one large batch among
 /// small ones would wait for the whole tail.
 const CATCH_UP_FACTOR: u64 = 8;
-
-/// How far a log is written through.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Through {
-    /// The batches of the tail below this offset are durable in the files of the last segment, behind what that lists.
-    end: i64,
-    /// Of those below this one only the heads are in memory: a start has found them.
-    cold_end: i64,
-    writing: Option<Writing>,
-    /// No more bytes than these are staged and neither written through nor being so.
-    fresh_bytes: u64,
-    /// The base of the last segment that a write-behind has begun, and where in the checkpoint log it is first listed.
-    listed_at: Option<(i64, (u32, u64))>,
-}
-
-/// Writes that are under way.
-#[derive(Clone, Copy, Debug)]
-struct Writing {
-    /// Offset after their last batch; `None` once one has failed, or a batch of theirs is cut off.
-    end: Option<i64>,
-    pending: usize,
-}
-
-impl Through {
-    /// A batch of so many bytes has come.
-    pub fn appended(&mut self, bytes: u64) {
-        self.fresh_bytes += bytes;
-    }
-
-    /// A frame that is replayed says so of the batches below this offset.
-    pub fn replayed(&mut self, end: i64) {
-        self.end = end;
-    }
-}
 
 impl Log {
     /// The batches of the tail below this offset stand in the files of the last segment.

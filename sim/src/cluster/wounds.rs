@@ -71,6 +71,15 @@ pub fn has_recovered(node: &Node) -> bool {
     node.is_up() && node.shards.iter().all(|it| it.has_recovered())
 }
 
+/// The rows of a segment with this side file, unless one is damaged; if it `is_last`, with those that are written through.
+fn rows_in(log: &Log, segment: &Segment, is_last: bool, side: &[u8]) -> Option<Vec<Row>> {
+    let listed = decode_rows(Owner::of(log.cluster(), log.id()), side, false);
+    let through = log.tail().iter().map(|it| it.row);
+    let through = through.take_while(|it| is_last && it.next <= log.through_end());
+    let listed = listed.into_iter().take(segment.row_count as usize);
+    listed.chain(through.map(Some)).collect()
+}
+
 impl Wound {
     /// One that is not inflicted yet, at the batch of this offset if that is in a segment. It may reach on into what is written through.
     pub fn at(
@@ -85,19 +94,8 @@ impl Wound {
             log.segment_path(segment.name()),
             log.rows_path(segment.name()),
         );
-        let rows = decode_rows(
-            Owner::of(log.cluster(), id),
-            &node.disk.bytes(&side)?,
-            false,
-        );
         let is_last = log.segments().last().map(Segment::name) == Some(segment.name());
-        let through = log.tail().iter().map(|it| it.row);
-        let through = through.take_while(|it| is_last && it.next <= log.through_end());
-        let rows: Vec<Row> = rows
-            .into_iter()
-            .take(segment.row_count as usize)
-            .chain(through.map(Some))
-            .collect::<Option<_>>()?;
+        let rows = rows_in(log, segment, is_last, &node.disk.bytes(&side)?)?;
         let span = |it: &Row| it.position as usize..(it.position + u64::from(it.size)) as usize;
         let index = rows.iter().position(|it| it.next > offset)?;
         let (row, last) = (rows[index], rows.last()?);
