@@ -9,7 +9,7 @@
 //! - `checkpoints.rs`, `jobs.rs`, `checkpoint_log.rs`, `carry_forward.rs` what frees the ring; `tail_memory.rs` and memory
 //! - `hosting.rs`, `hosted.rs` partitions come and go with the metadata; `changes.rs` roles, truncation, log start
 //! - `replicated.rs`, `unreplicated.rs`, `continuing.rs` what replication needs beside that
-//! - `producing.rs` a batch goes into its log; `write_through.rs` large ones pass the journal by; `flushing.rs` topics that opt out of syncing
+//! - `producing.rs` a batch goes into its log; `write_through.rs`, `through.rs` large ones pass the journal by; `flushing.rs` topics that opt out of syncing
 //! - `retention.rs`, `steady.rs` what may go, and when; `unlinked.rs`, `unlinking.rs` its files
 //! - `cleaner.rs`, `cleaning.rs`, `pass.rs` compaction; `scrubber.rs`, `scrubbing.rs`, `repair.rs` damage, in a cluster
 //! - `dropped.rs`, `removal.rs` partitions that are gone, and their folders
@@ -44,6 +44,7 @@ mod scrubbing;
 mod steady;
 mod tail_memory;
 mod tasks;
+mod through;
 mod unlinked;
 mod unlinking;
 mod unreplicated;
@@ -67,9 +68,9 @@ use moves::{Leaving, Rehoming};
 use scrubber::Scrubber;
 use steady::SteadyClock;
 use tasks::DiskTask;
+use through::WritingThrough;
 use unlinked::Unlinking;
 use unreplicated::Unreplicated;
-use write_through::WritingThrough;
 
 use crate::config::Config;
 use crate::contract::{Halt, Note};

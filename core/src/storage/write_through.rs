@@ -7,11 +7,8 @@
 //! That takes three syncs where a block takes one, and two more for each further log. So it pays only from
 //! `Limits::through_bytes` on (node/BENCHMARKS.md).
 
-use std::collections::BTreeSet;
-
 use super::journal::Change;
 use super::{DiskTask, Storage};
-use crate::config::Config;
 use crate::contract::Note;
 use crate::disk::DiskResult;
 use crate::ids::PartitionId;
@@ -20,34 +17,6 @@ use crate::turn::Turn;
 
 /// The feature level whose builds read extents.
 const EXTENTS_SINCE: i16 = 3;
-
-/// A shard's part.
-#[derive(Clone, Debug)]
-pub struct WritingThrough {
-    /// See `Limits::through_bytes`; `u64::MAX` for never.
-    least: u64,
-    /// Logs of which that much may be staged.
-    due: BTreeSet<PartitionId>,
-    /// Operations under way, also those of logs that are gone.
-    ops: usize,
-}
-
-impl WritingThrough {
-    /// The metadata log never is.
-    pub fn new(config: &Config) -> WritingThrough {
-        let least = Some(config.limits.through_bytes).filter(|it| *it > 0 && !config.is_quorum());
-        WritingThrough {
-            least: least.unwrap_or(u64::MAX),
-            due: BTreeSet::new(),
-            ops: 0,
-        }
-    }
-
-    /// Nothing is on its way to the disk.
-    pub fn is_idle(&self) -> bool {
-        self.ops == 0
-    }
-}
 
 impl Storage {
     /// Neither the operator nor the feature level forbids extents.
