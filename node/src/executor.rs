@@ -25,7 +25,7 @@ use crate::reads::Recent;
 /// Threads beside the journal's that open segments and keep them open.
 pub const BACKGROUND: usize = 2;
 /// Threads that write through: the batches and the rows of three logs at once (BENCHMARKS.md).
-const THROUGH: usize = 6;
+pub const THROUGH: usize = 6;
 /// The journal's thread keeps its file open, and one that is being made; the one that syncs keeps the checkpoints.
 const JOURNAL_FILES: usize = 2;
 

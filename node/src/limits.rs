@@ -7,19 +7,21 @@
 //! |---|---|
 //! | [`PROCESS`] | stamps, lock, listener, standard streams, the runtime that accepts |
 //! | [`PER_SHARD`] for each shard | its runtime, a handle on the data folder for each disk thread, the journal and one that is being made, the file that is being synced |
+//! | [`TO_WRITE_THROUGH`] for each shard of partitions | the threads that write through |
 //! | a quarter of the rest, [`SEGMENTS_MAX`] at most | segments and side files kept open, an even share for each thread that opens them |
 //! | what is left | clients' sockets |
 
 use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
 
-use crate::executor::BACKGROUND;
+use crate::executor::{BACKGROUND, THROUGH};
 
 /// Descriptors of the process itself.
 const PROCESS: u64 = 32;
 /// Descriptors of a shard: 3 of its runtime, 5 of its disk threads and the job that syncs, 2 of the
-/// journal, 2 of its checkpoints, 3 by which those files are watched, 4 of the threads that read, 12 of those that
-/// write through, and one to spare.
-const PER_SHARD: u64 = 32;
+/// journal, 2 of its checkpoints, 3 by which those files are watched, 4 of the threads that read, and one to spare.
+const PER_SHARD: u64 = 20;
+/// And of the threads that write through, which the quorum's shard has not: the data folder and a file each.
+const TO_WRITE_THROUGH: u64 = 2 * THROUGH as u64;
 /// More segments kept open than this save no time that was ever measured.
 const SEGMENTS_MAX: u64 = 8_192;
 /// The limit is raised no further: every descriptor has a price in the kernel, and no broker has a
@@ -38,11 +40,12 @@ pub struct Descriptors {
 }
 
 impl Descriptors {
-    /// Divide `limit` descriptors for so many shards. A thread keeps one file open at least, even if no
+    /// Divide `limit` descriptors for so many shards, the quorum's among them. A thread keeps one file open at least, even if no
     /// socket is left then.
     pub fn divide(limit: u64, shards: u16) -> Descriptors {
         let shards = u64::from(shards);
-        let rest = limit.saturating_sub(PROCESS + PER_SHARD * shards);
+        let fixed = PROCESS + PER_SHARD * shards + TO_WRITE_THROUGH * shards.saturating_sub(1);
+        let rest = limit.saturating_sub(fixed);
         let threads = shards * BACKGROUND as u64;
         let per_thread = ((rest / 4).min(SEGMENTS_MAX) / threads.max(1)).max(1);
         Descriptors {
@@ -82,9 +85,9 @@ mod tests {
     #[test]
     fn descriptors_are_divided_without_one_left_over() {
         for (limit, shards, per_thread, sockets) in [
-            (1 << 20, 2, 2_048, 1_040_288),
-            (1_024, 2, 58, 696),
-            (256, 2, 10, 120),
+            (1 << 20, 2, 2_048, 1_040_300),
+            (1_024, 2, 58, 708),
+            (256, 2, 10, 132),
             (256, 14, 1, 0),
             (10, 2, 1, 0),
         ] {
