@@ -25,6 +25,8 @@ MIB = 1 << 20
 ORDINARY = dict(options=(), files=None, produces=True, crowded=0)
 # The most that an operator may allow, which is more than the default.
 LARGEST_ANSWERS = ("--config", "fetch.max.bytes=57671680")
+# Batches that are written through leave the tail early.
+ALL_IN_THE_TAIL = ("--journal-initial-bytes", "134217728", "--config", "journal.bypass.bytes=0")
 CASES = {
     "pipelined": (cases.pipelined, 64, ORDINARY),
     "behind-for-ever": (cases.behind_for_ever, 64, ORDINARY),
@@ -40,7 +42,7 @@ CASES = {
     "wide": (cases.wide, 1024, dict(ORDINARY, crowded=60_000)),
     "slow-lookups": (cases.slow_lookups, 192, ORDINARY),
     # 200,000 batches of 69 bytes take some hundreds each in memory.
-    "future-lookups": (cases.future_lookups, 256, dict(ORDINARY, options=("--journal-initial-bytes", "134217728"))),
+    "future-lookups": (cases.future_lookups, 256, dict(ORDINARY, options=ALL_IN_THE_TAIL)),
     # Two requests of 99 MiB.
     "greedy": (cases.greedy, 384, ORDINARY),
     "unread-one": (cases.unread(1, 100), 256, ORDINARY),

@@ -18,16 +18,16 @@ from concurrent.futures import ThreadPoolExecutor
 import crc32c
 from bench import Broker, create, wire
 
-BATCHES, RECORDS, IN_FLIGHT = 8_192, 64, 16
+BATCHES, RECORDS, IN_FLIGHT, ANSWER_BYTES = 8_192, 64, 16, 45
 IDLE, PAIRS = 10_000, 7
 
 
-def pump(link, frame, answer_bytes):
+def pump(link, frame):
     """MB/s at which this frame is answered, again and again; and the last answer."""
     answers, began = link.makefile("rb"), time.monotonic()
     for nth in range(BATCHES + IN_FLIGHT):
         if nth >= IN_FLIGHT:
-            last = answers.read(answer_bytes)
+            last = answers.read(ANSWER_BYTES)
         if nth < BATCHES:
             link.sendall(frame)
     return BATCHES * len(frame) / 1e6 / (time.monotonic() - began), last
@@ -36,10 +36,13 @@ def pump(link, frame, answer_bytes):
 def produce(broker, bound, folder):
     key, version, body = wire.produce("t", [os.urandom(1024) for _ in range(RECORDS)], [0], time_ms=int(time.time() * 1000))
     body = struct.pack(">hhih", key, version, 0, -1) + body
-    with subprocess.Popen([bound, f"{folder}/bound"], stdout=subprocess.PIPE) as least:
-        with wire.Client(int(least.stdout.readline())).socket as link:
-            most, _ = pump(link, struct.pack(">II", len(body), crc32c.crc32c(body)) + body, 1)
-    ours, last = pump(wire.Client(broker.port).socket, struct.pack(">I", len(body)) + body, 45)
+    frame = struct.pack(">I", len(body)) + body
+    with subprocess.Popen([bound, "dev", "--port", "0", "--data", f"{folder}/bound"], stdout=subprocess.PIPE) as least:
+        try:
+            most, _ = pump(wire.Client(int(least.stdout.readline())).socket, frame)
+        finally:
+            least.kill()
+    ours, last = pump(wire.Client(broker.port).socket, frame)
     assert wire.produced(wire.Reader(last[8:])) == [(0, 0, (BATCHES - 1) * RECORDS)]
     return {"64 KiB batches, the bound, MB/s": most, "the broker, MB/s": ours, "ratio": ours / most}
 
