@@ -302,18 +302,14 @@ impl Prefix<'_> {
             .log
             .tail
             .partition_point(|batch| batch.row.next <= offset);
-        let mut records = Vec::new();
-        let mut size = 0;
-        for batch in self.log.tail.range(from..) {
-            size += batch.row.size as usize;
-            let over = size > max_bytes && !(whole && records.is_empty());
-            let hidden = batch.row.next > self.end && !self.log.knobs.has(94);
-            if over || hidden {
-                break;
-            }
-            records.extend(batch.pieces.iter().cloned());
-        }
-        records
+        let end = if self.log.knobs.has(94) {
+            i64::MAX
+        } else {
+            self.end
+        };
+        let mut takes = self.log.below(end).takes(max_bytes, whole);
+        let batches = self.log.tail.range(from..).take_while(|it| takes(&it.row));
+        batches.flat_map(|it| it.pieces.clone()).collect()
     }
 
     fn plan(&self, page: Page, offset: i64, max_bytes: usize, whole: bool) -> ReadPlan {

@@ -221,16 +221,20 @@ impl Log {
         };
     }
 
-    /// The first batch of the tail is written through, and the last segment may list it.
-    pub(crate) fn has_to_list(&self) -> bool {
-        let end = self.through.end.min(self.stable_end());
+    /// The first batch of the tail is written through, and stands below this offset.
+    fn has_extent_below(&self, end: i64) -> bool {
+        let end = end.min(self.through.end);
         self.tail.front().is_some_and(|it| it.row.next <= end)
+    }
+
+    /// The last segment may list that batch.
+    pub(crate) fn has_to_list(&self) -> bool {
+        self.has_extent_below(self.stable_end())
     }
 
     /// The log start has passed that batch.
     pub(crate) fn starts_in_extents(&self) -> bool {
-        let end = self.through.end.min(self.log_start);
-        self.tail.front().is_some_and(|it| it.row.next <= end)
+        self.has_extent_below(self.log_start)
     }
 
     /// The last segment lists the batches below `end` that are written through, durable and committed; they leave the tail. `written`
