@@ -144,8 +144,9 @@ impl Commits {
             let head =
                 header_alone(&batch.pieces[0]).map_err(|bad| ("diverged", format!("{bad:?}")))?;
             let key = (head.base_offset, head.leader_epoch);
-            self.uncommitted
-                .insert(key, (head, batch.pieces[1].clone()));
+            // The first that was seen stays: no replica is compared with itself.
+            let first = || (head, batch.pieces[1].clone());
+            self.uncommitted.entry(key).or_insert_with(first);
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Stories of batches that are written through, in which something happens that no seed's clients do.
 
 use super::*;
+use crate::cluster::commits::Commits;
 
 const PLAN: &str = "journal_kib 256\nthrough_bytes 1";
 
@@ -92,4 +93,22 @@ fn a_leader_that_cannot_read_what_only_it_has_gives_way_and_cuts_that_off() {
         answers.concat().contains(&"acknowledged at 30".into()) && world.is_whole().is_ok()
     };
     assert_eq!([0, 745].map(takes_writes), [true, false]);
+}
+
+#[test]
+fn the_judge_rejects_a_commit_of_another_batch_than_was_appended_there() {
+    let plan = plan_of(PLAN);
+    let worlds = ["produce n0", "produce-much n0"].map(|verb| {
+        let mut world = without_clients(&plan, 0);
+        world.verbs(&["wait", "create n0 n1 n2", verb], 2_000);
+        world
+    });
+    let verdict = |second: &World| {
+        let mut commits = Commits::default();
+        assert_eq!(commits.compare(worlds[0].replica_at(0), 0, false), Ok(()));
+        commits.compare(second.replica_at(1), 0, false).err()
+    };
+    assert_eq!(verdict(&worlds[0]), None);
+    let (_, why) = verdict(&worlds[1]).expect("they differ");
+    assert!(why.contains("appended was Some"), "{why}");
 }

@@ -2,8 +2,10 @@
 //! left on the disk. Seeds come there seldom or never.
 
 use super::*;
+use crate::disk::FileSystem;
 use seedlog_core::contract::peer::Copied;
 use seedlog_core::disk::{DiskError, DiskRequest};
+use seedlog_core::log::frame::Fact;
 use seedlog_core::log::{Found, Log, Looked, OffsetRange, Place, Walk};
 use seedlog_core::metadata::{Image, LevelRecord, Record, RemoveTopicRecord, LEVEL};
 
@@ -425,4 +427,54 @@ fn a_stray_file_that_is_named_after_an_extent_is_set_aside_unread() {
         matches!(&next, Looked::Ask(DiskRequest::Rename { from, .. }) if *from == stray),
         "{next:?}"
     );
+}
+
+/// The journal may begin behind the frames of the batches, with their mark and their cut still in it.
+#[test]
+fn a_cut_that_is_replayed_without_its_batches_takes_their_mark_all_the_same() {
+    let mut log = Run::with_a_segment().log().clone();
+    assert_eq!(log.replay(1, 0, Fact::Faulty(2, 3)), Ok(()));
+    assert_eq!(log.faulty(), [OffsetRange { from: 2, to: 3 }]);
+    assert_eq!(log.replay(2, 1, Fact::Truncate(2)), Ok(()));
+    assert_eq!(log.faulty(), []);
+}
+
+/// No start will find them as extents, so there is nothing that they could wait for.
+#[test]
+fn frames_that_are_cut_off_hold_up_no_others_while_they_are_written_through() {
+    let mut run = Run::with_a_segment();
+    run.send(b'a');
+    run.fetch(0, 1);
+    run.work_but(DiskRequest::is_write_through);
+    assert_eq!(run.replica(0).log().durable_end(), 0);
+    run.cut(1);
+    run.work_but(DiskRequest::is_write_through);
+    assert!(run.log().is_writing_through());
+    assert_eq!(run.replica(0).log().durable_end(), 1);
+}
+
+/// Manifests wait for room then, and that segment may be all that can give some.
+#[test]
+fn a_segment_with_passed_extents_goes_though_no_manifest_can_be_written() {
+    let mut run = Run::with_an_extent();
+    run.commit(IT);
+    (run.disk.room, run.disk.full) = (Some(0), FileSystem::Journals);
+    // Another partition's first manifest is refused, and its second waits.
+    for end in 1..=2 {
+        run.fetch(0, 1);
+        run.work();
+        run.commit(0);
+        run.models[0].start = end;
+        run.process.storage.stage_log_start(id(0), end, None);
+        run.work();
+    }
+    // So few manifests may wait then that there is no place for another.
+    run.process.lanes.config.journal_max_bytes = 128;
+    assert_eq!((run.log().tail_start(), run.log().through_end()), (1, 2));
+    run.start_at(2);
+    run.work();
+    // The timer for the unlinks is due at once.
+    run.work();
+    let left = Vec::from_iter(run.disk.paths().filter(|it| it.starts_with("topics/a-1/")));
+    assert!(left.is_empty(), "{left:?}");
 }
