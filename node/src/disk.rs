@@ -213,8 +213,12 @@ impl Worker {
         }
     }
 
-    /// Read ahead until there is one. A thread that stays without any gives its buffer back.
     fn next_job(&mut self, receive: &Receiver<Job>) -> Option<Job> {
+        self.wind_down(receive).or_else(|| receive.recv().ok())
+    }
+
+    /// Read ahead, and later give the buffer back, unless a job comes first.
+    fn wind_down(&mut self, receive: &Receiver<Job>) -> Option<Job> {
         while let Some(wait) = self.reader.idle_after() {
             match receive.recv_timeout(wait) {
                 Err(RecvTimeoutError::Timeout) => self.reader.idle(&self.root, Instant::now()),
@@ -227,7 +231,7 @@ impl Worker {
                 other => return other.ok(),
             }
         }
-        receive.recv().ok()
+        None
     }
 
     /// Carry it out, and tell the operator why it failed.
@@ -519,6 +523,17 @@ mod tests {
             assert!(held == page(byte), "{name} holds {:?}", held.first());
         }
         fs::remove_dir_all(&root).expect("removed");
+    }
+
+    #[test]
+    fn a_huge_page_is_kept_while_jobs_come_and_no_longer() {
+        let mut worker = Worker::new(&std::env::temp_dir(), 1).expect("open");
+        worker.buffer = WriteBuffer::large();
+        let (send, receive) = std::sync::mpsc::channel();
+        let job = Job::Signal(std::sync::mpsc::channel().0);
+        send.send(job).expect("sent");
+        assert!(worker.wind_down(&receive).is_some() && worker.buffer.is_large());
+        assert!(worker.wind_down(&receive).is_none() && !worker.buffer.is_large());
     }
 
     #[test]

@@ -294,6 +294,15 @@ mod tests {
 
     pub const MIB: u64 = 1 << 20;
 
+    impl WriteBuffer {
+        /// As a large write leaves it.
+        pub fn large() -> WriteBuffer {
+            let mut buffer = WriteBuffer::default();
+            buffer.aligned(HUGE_PAGE);
+            buffer
+        }
+    }
+
     /// A segment, and what it must hold.
     pub struct Segment {
         pub path: std::path::PathBuf,
