@@ -101,6 +101,9 @@ impl Failure {
         };
         let advice = match code {
             ErrorCode::UnknownTopicOrPartition => "; `seedlog topic ls` lists those there are",
+            ErrorCode::InvalidTopic if message.is_none() => {
+                "; a name has 1 to 249 ASCII letters, digits, '.', '_' or '-'"
+            }
             ErrorCode::MessageTooLarge => {
                 "; `seedlog topic alter TOPIC --config max.message.bytes=N` allows more"
             }
@@ -192,7 +195,7 @@ fn unanswered(error: &io::Error, waited: Duration) -> String {
     match error.kind() {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => {
             format!(
-                "no answer within {} s; it may still be starting",
+                "no answer within {} s; it may still be starting, or be no broker",
                 waited.as_secs()
             )
         }
@@ -252,7 +255,11 @@ impl Line {
             .stream
             .set_read_timeout(Some(patience))
             .and(self.stream.set_write_timeout(Some(patience)));
-        set.map_err(|e| Failure::unreachable(format!("{}: {e}", self.address)))
+        set.map_err(|e| self.lost(&e.to_string()))
+    }
+
+    fn lost(&self, why: &str) -> Failure {
+        Failure::unreachable(format!("{}: {why}", self.address))
     }
 
     /// Read or write something, for as long as the broker lives, up to [`PATIENCE`].
@@ -263,7 +270,7 @@ impl Line {
         let mut waited = Duration::ZERO;
         loop {
             let error = match act(self) {
-                Ok(0) => return Err(Failure::unreachable("the broker closed the connection")),
+                Ok(0) => return Err(self.lost("the broker closed the connection")),
                 Ok(size) => return Ok(size),
                 // A process that was stopped and goes on (Ctrl-Z, `fg`) hears of it here: signal(7).
                 Err(e) if e.kind() == ErrorKind::Interrupted => continue,
@@ -273,7 +280,7 @@ impl Line {
             if waited >= PATIENCE
                 || !matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
             {
-                return Err(Failure::unreachable(unanswered(&error, waited)));
+                return Err(self.lost(&unanswered(&error, waited)));
             }
             Line::connect(&self.address, self.patience)?;
         }
@@ -369,7 +376,8 @@ impl Line {
     pub fn send(&mut self, request: &Request) -> Result<i32, Failure> {
         if let Some(api) = self.codec.unserved(request) {
             return Err(Failure::failed(format!(
-                "the broker has no version of {api} that this build knows"
+                "{}: it serves no version of {api} that this build knows; it may be too old, or a controller's port",
+                self.address
             )));
         }
         let (correlation, frame) = self.codec.request(request);

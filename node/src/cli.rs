@@ -24,7 +24,7 @@ use crate::{broker, check, commands, config_file, consume, folder, panics, produ
 
 /// A durable log that speaks Kafka's protocol.
 #[derive(Debug, Parser)]
-#[command(name = "seedlog", version, about)]
+#[command(name = "seedlog", version)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -76,7 +76,7 @@ enum Command {
         #[command(subcommand)]
         command: Inspect,
     },
-    /// Send lines from standard input as records.
+    /// Send lines from standard input as records, without their LF or CR LF.
     Produce(Produce),
     /// Print a topic's records.
     Consume(Consume),
@@ -135,7 +135,7 @@ struct Serving {
     #[arg(long, default_value = "128MiB", value_parser = journal_bytes)]
     journal_max_bytes: u64,
     /// Seconds that a clean stop may take, on a full disk for example, before the process ends without.
-    #[arg(long, default_value_t = 25)]
+    #[arg(long, default_value_t = 25, value_parser = seconds)]
     stop_max_seconds: u32,
     /// A setting under Kafka's name, as name=value; may be repeated. For `start` also a file: see `seedlog config default`.
     #[arg(long = "config")]
@@ -285,6 +285,19 @@ fn journal_bytes(text: &str) -> Result<u64, String> {
     }
 }
 
+/// A number of them, or a time with its unit.
+fn seconds(text: &str) -> Result<u32, &'static str> {
+    let with_unit = || {
+        humantime::parse_duration(text)
+            .ok()?
+            .as_secs()
+            .try_into()
+            .ok()
+    };
+    let seconds = text.parse().ok().or_else(with_unit);
+    seconds.ok_or("it is a number of seconds, or a time such as 2m")
+}
+
 fn dev(given: Dev) -> Result<u8, String> {
     let options = given.serving.options(given.port, given.must_exist);
     if given.brokers == 1 {
@@ -350,6 +363,11 @@ fn greet(address: SocketAddr, data: &std::path::Path, table: &str) {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn seconds_may_have_a_unit() {
+        assert_eq!(["25", "2m"].map(super::seconds), [Ok(25), Ok(120)]);
+    }
+
     #[test]
     fn a_journal_has_whole_pages() {
         assert_eq!(super::journal_bytes("1MB"), Ok(244 * 4096));

@@ -49,14 +49,17 @@ pub(crate) fn topic_ref(name: &str) -> TopicRef {
     }
 }
 
-fn metadata(client: &mut Client, topic: Option<&str>) -> Result<Vec<TopicMetadata>, Failure> {
-    let topics = topic.map(|name| vec![topic_ref(name).into()]);
-    let request = MetadataRequest {
-        topics,
+/// Asks for one topic or for all, and makes none.
+pub(crate) fn metadata_request(topic: Option<&str>) -> Request {
+    Request::Metadata(MetadataRequest {
+        topics: topic.map(|name| vec![topic_ref(name).into()]),
         allow_auto_topic_creation: false,
         ..MetadataRequest::default()
-    };
-    match client.call(&Request::Metadata(request))? {
+    })
+}
+
+fn metadata(client: &mut Client, topic: Option<&str>) -> Result<Vec<TopicMetadata>, Failure> {
+    match client.call(&metadata_request(topic))? {
         Response::Metadata(response) => Ok(response.topics),
         other => unexpected(&other),
     }
@@ -70,6 +73,13 @@ pub(crate) fn one_topic(client: &mut Client, name: &str) -> Result<TopicMetadata
         ok(topic.error, &format!("topic {name}"), None)?;
         Ok(topic)
     })
+}
+
+/// The topic that was being read has gone, and another has its name.
+pub(crate) fn replaced(name: &str) -> Failure {
+    Failure::failed(format!(
+        "topic {name} was deleted and created anew; `seedlog consume {name}` reads the new one"
+    ))
 }
 
 /// A topic that must exist, with this partition alone if one is named.

@@ -11,11 +11,14 @@ use rustix::event::PollFlags;
 use seedlog_core::api::*;
 use seedlog_core::batch::{ATTRIBUTE_CONTROL, HEAD_LEN};
 use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::Uuid;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
 use crate::blocking::{ok, patiently, unexpected, Failure, Target};
-use crate::commands::{not_written, offsets, one_topic, only, topic_ref, EARLIEST, LATEST};
+use crate::commands::{
+    metadata_request, not_written, offsets, one_topic, only, replaced, topic_ref, EARLIEST, LATEST,
+};
 use crate::group::member::Member;
 use crate::operator::{is_ready, tell};
 use crate::place::Place;
@@ -94,12 +97,12 @@ impl Repairs {
 /// `consume`
 pub fn consume(options: &Consume) -> Result<(), Failure> {
     let client = &mut Client::connect(&options.target.bootstrap)?;
-    let mut topic = only(client, &options.topic, options.partition)?;
+    let topic = only(client, &options.topic, options.partition)?;
     let ends = offsets(client, &topic, LATEST)?;
     if let Some(group) = &options.group {
         client.find_coordinator(group)?;
         let mut member = Member::new(group, &topic, options.from)?;
-        return match take_part(client, options, &mut member, &ends) {
+        return match take_part(client, options, (topic.id, &mut member), &ends) {
             // There is nobody to say good-bye to.
             Err(failure) if failure.is_unreachable() => Err(failure),
             Err(failure) if failure.code != 0 => {
@@ -116,14 +119,14 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
         let all = !options.until_end && options.partition.is_none();
         if all && looked_at.elapsed() >= LOOKED_EVERY {
             looked_at = Instant::now();
-            read_new_partitions(client, &mut topic, &mut next)?;
+            read_new_partitions(client, &options.topic, &mut next)?;
         }
         keep_unread(options, &mut next, &ends);
         if next.is_empty() {
             return Ok(());
         }
         is_still_read()?;
-        print_more(client, options, &mut next, &mut repairs)?;
+        print_more(client, (options, topic.id), &mut next, &mut repairs)?;
     }
 }
 
@@ -131,7 +134,7 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
 fn take_part(
     client: &mut Client,
     options: &Consume,
-    member: &mut Member,
+    (id, member): (Uuid, &mut Member),
     ends: &BTreeMap<i32, i64>,
 ) -> Result<(), Failure> {
     let deaf = |e: io::Error| Failure::failed(format!("signals cannot be heard: {e}"));
@@ -142,7 +145,7 @@ fn take_part(
         let mut next = member.next.clone();
         keep_unread(options, &mut next, ends);
         if !next.is_empty() {
-            let printed = print_more(client, options, &mut next, &mut repairs);
+            let printed = print_more(client, (options, id), &mut next, &mut repairs);
             member.next.extend(next);
             printed?;
         } else if options.until_end && member.is_settled(client)? {
@@ -172,11 +175,14 @@ fn is_still_read() -> Result<(), Failure> {
 /// Fetch once and print it. `next` moves only over what is flushed, for a group commits it.
 fn print_more(
     client: &mut Client,
-    options: &Consume,
+    (options, id): (&Consume, Uuid),
     next: &mut BTreeMap<i32, i64>,
     repairs: &mut Repairs,
 ) -> Result<(), Failure> {
     let (fetched, gone, unreadable) = fetch(client, &options.topic, next, repairs)?;
+    if !gone.is_empty() || fetched.iter().any(|it| it.1 > 0) {
+        check_identity(client, &options.topic, id)?;
+    }
     if !gone.is_empty() {
         let topic = only(client, &options.topic, options.partition)?;
         let starts = offsets(client, &topic, EARLIEST)?;
@@ -202,18 +208,27 @@ fn print_more(
     unreadable
 }
 
+/// Fetches name the topic, so that old brokers answer them. The offsets that are held here mean nothing in another one of that name.
+fn check_identity(client: &mut Client, name: &str, id: Uuid) -> Result<(), Failure> {
+    patiently(|| match client.call_anew(&metadata_request(Some(name)))? {
+        Response::Metadata(told) => told.topics.iter().try_for_each(|topic| {
+            ok(topic.error, &format!("topic {name}"), None)?;
+            (topic.id == id).then_some(()).ok_or_else(|| replaced(name))
+        }),
+        other => unexpected(&other),
+    })
+}
+
 /// Partitions that were added since are read from their beginning. Whether the broker can be asked is found out by
 /// the next fetch.
 fn read_new_partitions(
     client: &mut Client,
-    topic: &mut TopicMetadata,
+    name: &str,
     next: &mut BTreeMap<i32, i64>,
 ) -> Result<(), Failure> {
-    if let Ok(found) = one_topic(client, topic.name()) {
-        *topic = found;
-    }
-    if topic.partitions.len() > next.len() {
-        for (index, start) in offsets(client, topic, EARLIEST)? {
+    let found = one_topic(client, name).ok();
+    if let Some(topic) = found.filter(|it| it.partitions.len() > next.len()) {
+        for (index, start) in offsets(client, &topic, EARLIEST)? {
             next.entry(index).or_insert(start);
         }
     }

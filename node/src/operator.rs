@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
@@ -39,8 +39,8 @@ pub enum Style {
     Json,
 }
 
-/// Whoever reads the log expects an object in every line, also in the last.
-static LOGS_JSON: AtomicBool = AtomicBool::new(false);
+/// That of the log, if this process is a broker.
+static STYLE: OnceLock<Style> = OnceLock::new();
 
 /// Records that are done, of so many if that is known. It shows only where standard error is a terminal, until it is dropped.
 pub fn progress(total: Option<u64>) -> ProgressBar {
@@ -57,7 +57,7 @@ pub fn progress(total: Option<u64>) -> ProgressBar {
 
 /// From now on [`log`] writes.
 pub fn start_log(style: Style) {
-    LOGS_JSON.store(style == Style::Json, Ordering::Relaxed);
+    STYLE.get_or_init(|| style);
     let log = tracing_subscriber::fmt()
         // Built together with the simulator it would have colours, in files too.
         .with_ansi(false)
@@ -79,12 +79,15 @@ pub fn log(level: Level, text: &str) {
     }
 }
 
-/// A line on standard error, if it takes one now.
+/// A line on standard error. A command waits until it is taken; a broker does not.
 pub fn tell(text: &str) {
-    if LOGS_JSON.load(Ordering::Relaxed) {
-        return log(Level::ERROR, text);
+    let line = format!("seedlog: {text}\n");
+    match STYLE.get() {
+        // Whoever reads the log expects an object in every line, also in the last.
+        Some(Style::Json) => log(Level::ERROR, text),
+        Some(Style::Text) => write_now(io::stderr().lock(), line.as_bytes()),
+        None => drop(io::stderr().write_all(line.as_bytes())),
     }
-    write_now(io::stderr().lock(), format!("seedlog: {text}\n").as_bytes());
 }
 
 /// Lines on standard output, if it takes them now.

@@ -114,13 +114,31 @@ struct Sender<'a> {
 }
 
 impl Sender<'_> {
-    /// Partitions that the topic has. If that cannot be found out now, nothing has changed.
+    /// Partitions that the topic has.
     fn partitions(&mut self) -> u32 {
-        if self.partitions.1.elapsed() >= COUNTED_EVERY {
-            let counted = count_partitions(&mut self.client, self.topic);
-            self.partitions = (counted.unwrap_or(self.partitions.0), Instant::now());
+        match self.partitions.1.elapsed() < COUNTED_EVERY {
+            true => self.partitions.0,
+            false => self.count_anew(),
         }
+    }
+
+    /// If that cannot be found out now, nothing has changed.
+    fn count_anew(&mut self) -> u32 {
+        let counted = count_partitions(&mut self.client, self.topic);
+        self.partitions = (counted.unwrap_or(self.partitions.0), Instant::now());
         self.partitions.0
+    }
+
+    /// This partition, which a line names, if the topic has it.
+    fn existing(&mut self, index: i32) -> Result<i32, String> {
+        let is_among = |count| u32::try_from(index).is_ok_and(|it| it < count);
+        if is_among(self.partitions.0) || is_among(self.count_anew()) {
+            return Ok(index);
+        }
+        let (topic, count) = (self.topic, self.partitions.0);
+        Err(format!(
+            "{topic} has no partition {index}, only {count} from 0 on; `seedlog topic alter {topic} --partitions N` adds some"
+        ))
     }
 
     fn add(&mut self, partition: i32, record: Record) -> Result<(), Failure> {
@@ -408,11 +426,11 @@ fn send_lines(sender: &mut Sender, options: &Produce, mut lines: Lines) -> Resul
             Next::Stop => return Err(Failure::stopped("stopped before the end of the input")),
         }
         count += 1;
-        let (record, partition) = record(&line, options)
-            .map_err(|why| Failure::failed(format!("line {count} of the input: {why}")))?;
+        let is_bad = |why| Failure::failed(format!("line {count} of the input: {why}"));
+        let (record, partition) = record(&line, options).map_err(is_bad)?;
         let partitions = sender.partitions();
         let partition = match (partition, &record.key) {
-            (Some(partition), _) => partition,
+            (Some(partition), _) => sender.existing(partition).map_err(is_bad)?,
             (None, Some(key)) => ((murmur2(key) & 0x7fff_ffff) % partitions) as i32,
             (None, None) => {
                 keyless = keyless.wrapping_add(1);

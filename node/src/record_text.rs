@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 /// How records stand in text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// A value in each line, as it is.
+    /// A value in each line, whatever its encoding.
     #[default]
     Lines,
     /// An object in each line, with key, value, headers, timestamp and partition; bytes that are no UTF-8 stand

@@ -1,11 +1,15 @@
 //! Signals that ask for a stop, and one that must not bring one about.
 
+use std::io::IsTerminal;
 use std::os::unix::net::UnixStream;
 use std::process::exit;
+use std::time::Duration;
 use std::{fs, io, thread};
 
 use tokio::runtime::Builder;
 use tokio::signal::unix::{signal, Signal, SignalKind};
+
+use crate::operator::tell;
 
 /// What a shell says of a process that SIGINT ended.
 const INTERRUPTED: i32 = 130;
@@ -68,6 +72,12 @@ pub fn asked_to_stop() -> io::Result<UnixStream> {
         runtime.block_on(async {
             signals.recv().await;
             drop(tells);
+            if io::stderr().is_terminal() {
+                thread::spawn(|| {
+                    thread::sleep(Duration::from_secs(1));
+                    tell("still finishing; Ctrl-C again ends it at once");
+                });
+            }
             signals.recv().await;
             exit(INTERRUPTED)
         })

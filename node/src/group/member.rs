@@ -12,7 +12,7 @@ use seedlog_core::ids::Uuid;
 
 use super::asking::{self, Offsets};
 use crate::blocking::{ok, patiently, unexpected, Failure};
-use crate::commands::{offsets, one_topic, LATEST};
+use crate::commands::{offsets, one_topic, replaced, LATEST};
 use crate::operator::tell;
 use crate::place::Place;
 use crate::routing::Client;
@@ -124,11 +124,19 @@ impl Member {
         while self.beat_at <= Instant::now() {
             let told = self.heartbeat(client)?;
             self.epoch = told.member_epoch;
-            let given = told.assignment.map(|it| {
-                let mine = it
-                    .topics
-                    .into_iter()
-                    .filter(|it| it.topic_id == self.topic.id);
+            let topics = told.assignment.map(|it| it.topics);
+            if topics
+                .iter()
+                .flatten()
+                .any(|it| it.topic_id != self.topic.id)
+            {
+                // The coordinator may not have heard yet that this one has taken the place of another.
+                if one_topic(client, &self.topic.name)?.id != self.topic.id {
+                    return Err(replaced(&self.topic.name));
+                }
+            }
+            let given = topics.map(|topics| {
+                let mine = topics.into_iter().filter(|it| it.topic_id == self.topic.id);
                 Vec::from_iter(mine.flat_map(|it| it.partitions))
             });
             let is_held = |index| self.next.contains_key(index);

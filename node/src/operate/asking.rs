@@ -33,11 +33,16 @@ pub(super) use call;
 pub struct Named(String, Option<i32>);
 
 impl FromStr for Named {
-    type Err = std::num::ParseIntError;
+    type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Named, Self::Err> {
         Ok(match text.split_once('/') {
-            Some((topic, index)) => Named(topic.into(), Some(index.parse()?)),
+            Some((topic, index)) => {
+                let index = index
+                    .parse()
+                    .or(Err("a partition is a number, as in clicks/0"))?;
+                Named(topic.into(), Some(index))
+            }
             None => Named(text.into(), None),
         })
     }

@@ -310,3 +310,21 @@ fn a_reader_goes_on_after_a_pause_and_with_the_next_broker() {
     drop((watched, broker));
     fs::remove_dir_all(&data).expect("removed");
 }
+
+/// `2>&1 | less`: a broker would leave the line out, and a command has nothing else to say.
+#[test]
+fn a_command_waits_until_its_failure_can_be_told() {
+    let (mut reader, writer) = crate::full_pipe();
+    let mut command = Command::new(SEEDLOG);
+    command.args(["topic", "ls", "-b", "127.0.0.1:1"]);
+    let process = command.stderr(writer).spawn().expect("run");
+    drop(command);
+    let _watched = watch(&process);
+    // It does nothing else that waits: a closed port refuses at once.
+    let state = || fs::read_to_string(format!("/proc/{}/stat", process.id())).expect("not reaped");
+    until(state, |it| it.contains(") S ") || it.contains(") Z "));
+    let mut told = String::new();
+    reader.read_to_string(&mut told).expect("text");
+    assert!(told.contains("Connection refused"));
+    assert_eq!(ended(process).status.code(), Some(3));
+}
