@@ -199,6 +199,11 @@ mod tests {
     }
 
     #[test]
+    fn a_tab_may_be_written_with_a_backslash() {
+        assert_eq!(separator(r"\t"), Ok("\t".into()));
+    }
+
+    #[test]
     fn a_name_that_means_nothing_is_refused() {
         let refused = parse(br#"{"vlaue": "x"}"#).expect_err("unknown");
         assert!(refused.contains("vlaue"), "{refused}");

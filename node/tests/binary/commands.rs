@@ -328,3 +328,64 @@ fn a_command_waits_until_its_failure_can_be_told() {
     assert!(told.contains("Connection refused"));
     assert_eq!(ended(process).status.code(), Some(3));
 }
+
+/// Whoever started it waits for its end, and may read only then.
+#[test]
+fn a_broker_does_not_wait_until_its_failure_can_be_told() {
+    let (_reader, writer) = crate::full_pipe();
+    let mut command = dev(&folder("absent"));
+    let process = command.arg("--must-exist").stderr(writer).spawn();
+    assert_eq!(ended(process.expect("run")).status.code(), Some(1));
+}
+
+#[test]
+fn a_connection_that_is_lost_is_told_with_its_address() {
+    let data = folder("lost");
+    let broker = start(&data);
+    let listener = TcpListener::bind("127.0.0.1:0").expect("bound");
+    let address = listener.local_addr().expect("bound").to_string();
+    let server = TcpStream::connect(&broker.address).expect("connected");
+    // Only the versions are passed on.
+    std::thread::spawn(move || {
+        let (client, _) = listener.accept().expect("a client");
+        for (mut from, mut to) in [(&client, &server), (&server, &client)] {
+            let mut size = [0; 4];
+            from.read_exact(&mut size).expect("a frame");
+            let mut frame = size.chain(from.take(u32::from_be_bytes(size).into()));
+            std::io::copy(&mut frame, &mut to).expect("passed on");
+        }
+    });
+    let out = output_of(Command::new(SEEDLOG).args(["topic", "ls", "-b", &address]));
+    let told = String::from_utf8_lossy(&out.stderr);
+    assert_eq!(out.status.code(), Some(3), "{told}");
+    let named = format!("seedlog: {address}: the ");
+    assert!(told.starts_with(&named), "{told}");
+    drop(broker);
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+/// It takes half a minute: `consume` looks for new partitions no more often.
+#[test]
+fn a_partition_that_is_added_meanwhile_is_written_and_read_and_nothing_twice() {
+    let data = folder("added");
+    let broker = start(&data);
+    client(&broker, &words("topic create t"));
+    let [mut writer, mut reader] = ["produce t -o json", "consume t"].map(|line| {
+        let mut command = Command::new(SEEDLOG);
+        command.args(words(line)).args(["-b", &broker.address]);
+        spawned(command.stdin(Stdio::piped()))
+    });
+    let mut input = writer.process.stdin.take().expect("piped");
+    let mut lines = BufReader::new(reader.process.stdout.take().expect("piped")).lines();
+    let mut passes = |partition: i32, value: &str| {
+        let line = format!(r#"{{"partition": {partition}, "value": "{value}"}}"#);
+        writeln!(input, "{line}").expect("read");
+        assert_eq!(lines.next().expect("a line").expect("text"), value);
+    };
+    passes(0, "one");
+    client(&broker, &words("topic alter t --partitions 2"));
+    passes(1, "two");
+    passes(0, "three");
+    drop((writer, reader, broker));
+    fs::remove_dir_all(&data).expect("removed");
+}
