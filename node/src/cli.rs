@@ -285,16 +285,11 @@ fn journal_bytes(text: &str) -> Result<u64, String> {
     }
 }
 
-/// A number of them, or a time with its unit.
+/// A number of them, or a time of whole ones with its unit.
 fn seconds(text: &str) -> Result<u32, &'static str> {
-    let with_unit = || {
-        humantime::parse_duration(text)
-            .ok()?
-            .as_secs()
-            .try_into()
-            .ok()
-    };
-    let seconds = text.parse().ok().or_else(with_unit);
+    let time = humantime::parse_duration(text).ok();
+    let whole = time.filter(|it| it.subsec_nanos() == 0);
+    let seconds = whole.map_or(text.parse().ok(), |it| it.as_secs().try_into().ok());
     seconds.ok_or("it is a number of seconds, or a time such as 2m")
 }
 
@@ -366,6 +361,7 @@ mod tests {
     #[test]
     fn seconds_may_have_a_unit() {
         assert_eq!(["25", "2m"].map(super::seconds), [Ok(25), Ok(120)]);
+        assert!(super::seconds("900ms").is_err());
     }
 
     #[test]

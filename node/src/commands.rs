@@ -49,17 +49,14 @@ pub(crate) fn topic_ref(name: &str) -> TopicRef {
     }
 }
 
-/// Asks for one topic or for all, and makes none.
-pub(crate) fn metadata_request(topic: Option<&str>) -> Request {
-    Request::Metadata(MetadataRequest {
-        topics: topic.map(|name| vec![topic_ref(name).into()]),
+fn metadata(client: &mut Client, topic: Option<&str>) -> Result<Vec<TopicMetadata>, Failure> {
+    let topics = topic.map(|name| vec![topic_ref(name).into()]);
+    let request = MetadataRequest {
+        topics,
         allow_auto_topic_creation: false,
         ..MetadataRequest::default()
-    })
-}
-
-fn metadata(client: &mut Client, topic: Option<&str>) -> Result<Vec<TopicMetadata>, Failure> {
-    match client.call(&metadata_request(topic))? {
+    };
+    match client.call_anew(&Request::Metadata(request))? {
         Response::Metadata(response) => Ok(response.topics),
         other => unexpected(&other),
     }
@@ -75,11 +72,15 @@ pub(crate) fn one_topic(client: &mut Client, name: &str) -> Result<TopicMetadata
     })
 }
 
-/// The topic that was being read has gone, and another has its name.
-pub(crate) fn replaced(name: &str) -> Failure {
-    Failure::failed(format!(
-        "topic {name} was deleted and created anew; `seedlog consume {name}` reads the new one"
-    ))
+/// The topic of this name still has this id. Fetches and commits name it, so that old brokers take them, and offsets of one topic
+/// mean nothing in another.
+pub(crate) fn check_identity(client: &mut Client, name: &str, id: Uuid) -> Result<(), Failure> {
+    match one_topic(client, name)?.id == id {
+        true => Ok(()),
+        false => Err(Failure::failed(format!(
+            "topic {name} was deleted and created anew; `seedlog consume {name}` reads the new one"
+        ))),
+    }
 }
 
 /// A topic that must exist, with this partition alone if one is named.

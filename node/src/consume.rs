@@ -17,7 +17,7 @@ use seedlog_net::records::{self, Record};
 
 use crate::blocking::{ok, patiently, unexpected, Failure, Target};
 use crate::commands::{
-    metadata_request, not_written, offsets, one_topic, only, replaced, topic_ref, EARLIEST, LATEST,
+    check_identity, not_written, offsets, one_topic, only, topic_ref, EARLIEST, LATEST,
 };
 use crate::group::member::Member;
 use crate::operator::{is_ready, tell};
@@ -206,17 +206,6 @@ fn print_more(
         next.insert(index, after.max(next[&index]));
     }
     unreadable
-}
-
-/// Fetches name the topic, so that old brokers answer them. The offsets that are held here mean nothing in another one of that name.
-fn check_identity(client: &mut Client, name: &str, id: Uuid) -> Result<(), Failure> {
-    patiently(|| match client.call_anew(&metadata_request(Some(name)))? {
-        Response::Metadata(told) => told.topics.iter().try_for_each(|topic| {
-            ok(topic.error, &format!("topic {name}"), None)?;
-            (topic.id == id).then_some(()).ok_or_else(|| replaced(name))
-        }),
-        other => unexpected(&other),
-    })
 }
 
 /// Partitions that were added since are read from their beginning. Whether the broker can be asked is found out by

@@ -12,7 +12,7 @@ use seedlog_core::ids::Uuid;
 
 use super::asking::{self, Offsets};
 use crate::blocking::{ok, patiently, unexpected, Failure};
-use crate::commands::{offsets, one_topic, replaced, LATEST};
+use crate::commands::{check_identity, offsets, one_topic, LATEST};
 use crate::operator::tell;
 use crate::place::Place;
 use crate::routing::Client;
@@ -114,6 +114,7 @@ impl Member {
             .map(|(index, at)| ((self.topic.name.clone(), *index), *at))
             .collect();
         if !moved.is_empty() {
+            check_identity(client, &self.topic.name, self.topic.id)?;
             asking::commit(client, &self.group, (&self.id, self.epoch), &moved)?;
             self.committed.clone_from(&self.next);
         }
@@ -131,9 +132,7 @@ impl Member {
                 .any(|it| it.topic_id != self.topic.id)
             {
                 // The coordinator may not have heard yet that this one has taken the place of another.
-                if one_topic(client, &self.topic.name)?.id != self.topic.id {
-                    return Err(replaced(&self.topic.name));
-                }
+                check_identity(client, &self.topic.name, self.topic.id)?;
             }
             let given = topics.map(|topics| {
                 let mine = topics.into_iter().filter(|it| it.topic_id == self.topic.id);

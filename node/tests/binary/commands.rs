@@ -355,7 +355,7 @@ fn a_connection_that_is_lost_is_told_with_its_address() {
             std::io::copy(&mut frame, &mut to).expect("passed on");
         }
     });
-    let out = output_of(Command::new(SEEDLOG).args(["topic", "ls", "-b", &address]));
+    let out = output_of(Command::new(SEEDLOG).args(["topic", "rm", "t", "-b", &address]));
     let told = String::from_utf8_lossy(&out.stderr);
     assert_eq!(out.status.code(), Some(3), "{told}");
     let named = format!("seedlog: {address}: the ");

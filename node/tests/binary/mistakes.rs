@@ -18,8 +18,9 @@ fn each_mistake_is_told_as_it_was_reviewed() {
     );
     let text = std::fs::read_to_string(golden).expect("it is there");
     for line in text.lines().filter_map(|it| it.strip_prefix("$ ")) {
-        let mut shell = Command::new("sh");
-        shell.args([
+        // It ends all that the line has started, which would else keep the output open.
+        let mut shell = Command::new("timeout");
+        shell.args(["--signal=KILL", "100", "sh"]).args([
             "-c",
             &format!("exec 2>&1; seedlog() {{ \"$0\" \"$@\"; }}; {line}"),
             SEEDLOG,
