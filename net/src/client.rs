@@ -28,6 +28,15 @@ fn highest(api: &Api) -> i16 {
     }
 }
 
+/// It is a Fetch or an OffsetCommit, and has the id of each of its topics.
+fn has_ids(request: &Request) -> bool {
+    match request {
+        Request::Fetch(it) => it.topics.iter().all(|it| !it.topic.id.is_zero()),
+        Request::OffsetCommit(it) => it.topics.iter().all(|it| !it.topic.id.is_zero()),
+        _ => false,
+    }
+}
+
 /// One connection, as a client sees it.
 #[derive(Clone, Debug)]
 pub struct Connection {
@@ -36,6 +45,8 @@ pub struct Connection {
     next_correlation: i32,
     pending: BTreeMap<i32, (&'static Api, i16)>,
     versions: BTreeMap<i16, i16>,
+    /// The versions above those, which have topics' ids in place of their names (KIP-516).
+    versions_with_ids: BTreeMap<i16, i16>,
     /// APIs of which the broker has no version that this build knows.
     unserved: BTreeSet<i16>,
 }
@@ -49,6 +60,7 @@ impl Connection {
             next_correlation: 0,
             pending: BTreeMap::new(),
             versions: BTreeMap::new(),
+            versions_with_ids: BTreeMap::new(),
             unserved: BTreeSet::new(),
         }
     }
@@ -79,6 +91,10 @@ impl Connection {
                 Some((min, max)) if min <= max => drop(self.versions.insert(api.key, max)),
                 _ => drop(self.unserved.insert(api.key)),
             }
+            let with_ids = theirs.map(|it| api.max.min(it.max));
+            let with_ids = with_ids.filter(|it| *it > highest(api));
+            self.versions_with_ids
+                .extend(with_ids.map(|it| (api.key, it)));
         }
         Ok(())
     }
@@ -115,6 +131,13 @@ impl Connection {
         known.unwrap_or_else(|| find(key).map_or(0, highest))
     }
 
+    /// The version at which this request is sent with its topics' ids, if it has them and the broker takes them. Then no topic
+    /// that has taken the name of one of them can be meant.
+    pub fn version_with_ids(&self, request: &Request) -> Option<i16> {
+        let version = self.versions_with_ids.get(&request.api().key);
+        version.copied().filter(|_| has_ids(request))
+    }
+
     /// Use this version of the API `key`.
     pub fn set_version(&mut self, key: i16, version: i16) {
         self.versions.insert(key, version);
@@ -123,7 +146,7 @@ impl Connection {
     /// The frame for a request and its correlation id. Produce with acks=0 expects no answer.
     pub fn request(&mut self, request: &Request) -> (i32, Bytes) {
         let api = request.api();
-        let version = self.version_of(api.key);
+        let version = (self.version_with_ids(request)).unwrap_or_else(|| self.version_of(api.key));
         let mut request = request.clone();
         compat::request_to_write(&mut request, version);
         let mut writer = Writer::new(version, api.form(version));
@@ -194,7 +217,8 @@ impl Connection {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use seedlog_core::api::{MetadataRequest, ProduceRequest};
+    use seedlog_core::api::{FetchRequest, MetadataRequest, ProduceRequest, TopicFetch, TopicRef};
+    use seedlog_core::ids::Uuid;
 
     fn answer(served: &[(i16, i16, i16)]) -> Bytes {
         let mut frame = BytesMut::new();
@@ -237,5 +261,30 @@ mod tests {
         assert_eq!(versions(&client), [12, 12]);
         let told = client.take_versions(answer(&[(0, 0, 13), (1, 4, 18)]));
         assert_eq!((told, versions(&client)), (Ok(()), [12, 12]));
+    }
+
+    #[test]
+    fn a_fetch_goes_by_ids_if_it_has_all_and_the_broker_takes_them() {
+        let version = |served, ids: &[u8]| {
+            let topic = |id: &u8| TopicFetch {
+                topic: TopicRef {
+                    name: "t".into(),
+                    id: Uuid([*id; 16]),
+                },
+                partitions: Vec::new(),
+            };
+            let request = Request::Fetch(FetchRequest {
+                topics: ids.iter().map(topic).collect(),
+                ..FetchRequest::default()
+            });
+            let mut client = Connection::new("test");
+            assert_eq!(client.take_versions(answer(&[(1, 4, served)])), Ok(()));
+            let sent = client.request(&request).1[7];
+            (sent, client.version_with_ids(&request).is_some())
+        };
+        assert_eq!(version(13, &[1]), (13, true));
+        assert_eq!(version(13, &[1, 0]), (12, false));
+        assert_eq!(version(12, &[1]), (12, false));
+        assert_eq!(version(99, &[1]), (FetchRequest::API.max as u8, true));
     }
 }

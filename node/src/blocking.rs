@@ -96,7 +96,7 @@ impl Failure {
             | ErrorCode::CoordinatorLoadInProgress
             // Codes that this build does not know.
             | ErrorCode::UnknownServerError => PASSING_MAX,
-            ErrorCode::UnknownTopicOrPartition => KNOWN_WITHIN,
+            ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => KNOWN_WITHIN,
             _ => Duration::ZERO,
         };
         let advice = match code {
@@ -110,6 +110,9 @@ impl Failure {
             ErrorCode::NotEnoughReplicas
             | ErrorCode::LeaderNotAvailable
             | ErrorCode::NotLeaderOrFollower => "; `seedlog cluster status` tells why",
+            ErrorCode::PreferredLeaderNotAvailable => {
+                "; its first replica is down or not in sync: `seedlog cluster status` tells which"
+            }
             ErrorCode::RequestTimedOut => "; it may have been done all the same",
             _ => "",
         };
@@ -220,7 +223,7 @@ impl Line {
         let unreachable = |why: String| Failure::unreachable(format!("{address}: {why}"));
         let resolved = address
             .to_socket_addrs()
-            .map_err(|e| unreachable(e.to_string()))?;
+            .map_err(|e| unreachable(format!("{e}; -b HOST:PORT names another broker")))?;
         let mut last = unreachable("no address".into());
         for target in resolved {
             match TcpStream::connect_timeout(&target, patience.min(Duration::from_secs(5))) {
@@ -333,6 +336,11 @@ impl Line {
     /// The version at which the API `key` is asked.
     pub fn version_of(&self, key: i16) -> i16 {
         self.codec.version_of(key)
+    }
+
+    /// See [`Connection::version_with_ids`].
+    pub fn sends_ids(&self, request: &Request) -> bool {
+        self.codec.version_with_ids(request).is_some()
     }
 
     /// The broker serves a version of this request that this build knows.

@@ -72,10 +72,11 @@ pub(crate) fn one_topic(client: &mut Client, name: &str) -> Result<TopicMetadata
     })
 }
 
-/// The topic of this name still has this id. Fetches and commits name it, so that old brokers take them, and offsets of one topic
-/// mean nothing in another.
-pub(crate) fn check_identity(client: &mut Client, name: &str, id: Uuid) -> Result<(), Failure> {
-    match one_topic(client, name)?.id == id {
+/// The topic of this name still has this id: offsets of one topic mean nothing in another. It is for brokers that take fetches and
+/// commits only by name, and to tell the user why an id is unknown.
+pub(crate) fn check_identity(client: &mut Client, topic: &TopicRef) -> Result<(), Failure> {
+    let name = &topic.name;
+    match one_topic(client, name)?.id == topic.id {
         true => Ok(()),
         false => Err(Failure::failed(format!(
             "topic {name} was deleted and created anew; `seedlog consume {name}` reads the new one"

@@ -11,14 +11,11 @@ use rustix::event::PollFlags;
 use seedlog_core::api::*;
 use seedlog_core::batch::{ATTRIBUTE_CONTROL, HEAD_LEN};
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::Uuid;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
 use crate::blocking::{ok, patiently, unexpected, Failure, Target};
-use crate::commands::{
-    check_identity, not_written, offsets, one_topic, only, topic_ref, EARLIEST, LATEST,
-};
+use crate::commands::{check_identity, not_written, offsets, one_topic, only, EARLIEST, LATEST};
 use crate::group::member::Member;
 use crate::operator::{is_ready, tell};
 use crate::place::Place;
@@ -99,10 +96,14 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
     let client = &mut Client::connect(&options.target.bootstrap)?;
     let topic = only(client, &options.topic, options.partition)?;
     let ends = offsets(client, &topic, LATEST)?;
+    let read = TopicRef {
+        name: options.topic.clone(),
+        id: topic.id,
+    };
     if let Some(group) = &options.group {
         client.find_coordinator(group)?;
-        let mut member = Member::new(group, &topic, options.from)?;
-        return match take_part(client, options, (topic.id, &mut member), &ends) {
+        let mut member = Member::new(group, read, options.from)?;
+        return match take_part(client, options, &mut member, &ends) {
             // There is nobody to say good-bye to.
             Err(failure) if failure.is_unreachable() => Err(failure),
             Err(failure) if failure.code != 0 => {
@@ -126,7 +127,7 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
             return Ok(());
         }
         is_still_read()?;
-        print_more(client, (options, topic.id), &mut next, &mut repairs)?;
+        print_more(client, (options, &read), &mut next, &mut repairs)?;
     }
 }
 
@@ -134,7 +135,7 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
 fn take_part(
     client: &mut Client,
     options: &Consume,
-    (id, member): (Uuid, &mut Member),
+    member: &mut Member,
     ends: &BTreeMap<i32, i64>,
 ) -> Result<(), Failure> {
     let deaf = |e: io::Error| Failure::failed(format!("signals cannot be heard: {e}"));
@@ -145,7 +146,7 @@ fn take_part(
         let mut next = member.next.clone();
         keep_unread(options, &mut next, ends);
         if !next.is_empty() {
-            let printed = print_more(client, (options, id), &mut next, &mut repairs);
+            let printed = print_more(client, (options, &member.topic), &mut next, &mut repairs);
             member.next.extend(next);
             printed?;
         } else if options.until_end && member.is_settled(client)? {
@@ -175,14 +176,11 @@ fn is_still_read() -> Result<(), Failure> {
 /// Fetch once and print it. `next` moves only over what is flushed, for a group commits it.
 fn print_more(
     client: &mut Client,
-    (options, id): (&Consume, Uuid),
+    (options, topic): (&Consume, &TopicRef),
     next: &mut BTreeMap<i32, i64>,
     repairs: &mut Repairs,
 ) -> Result<(), Failure> {
-    let (fetched, gone, unreadable) = fetch(client, &options.topic, next, repairs)?;
-    if !gone.is_empty() || fetched.iter().any(|it| it.1 > 0) {
-        check_identity(client, &options.topic, id)?;
-    }
+    let (fetched, gone, unreadable) = fetch(client, topic, next, repairs)?;
     if !gone.is_empty() {
         let topic = only(client, &options.topic, options.partition)?;
         let starts = offsets(client, &topic, EARLIEST)?;
@@ -246,7 +244,7 @@ fn skip_to(
 }
 
 /// For what follows these offsets, by partition.
-pub fn fetch_request(topic: &str, next: &BTreeMap<i32, i64>) -> Request {
+pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>) -> Request {
     let partitions = next.iter().map(|(index, offset)| PartitionFetch {
         follower: None,
         index: *index,
@@ -261,7 +259,7 @@ pub fn fetch_request(topic: &str, next: &BTreeMap<i32, i64>) -> Request {
         max_bytes: 16 << 20,
         session_epoch: -1,
         topics: vec![TopicFetch {
-            topic: topic_ref(topic),
+            topic,
             partitions: partitions.collect(),
         }],
         ..FetchRequest::default()
@@ -270,11 +268,11 @@ pub fn fetch_request(topic: &str, next: &BTreeMap<i32, i64>) -> Request {
 
 fn fetch(
     client: &mut Client,
-    topic: &str,
+    topic: &TopicRef,
     next: &BTreeMap<i32, i64>,
     repairs: &mut Repairs,
 ) -> Result<Brought, Failure> {
-    let request = fetch_request(topic, next);
+    let request = fetch_request(topic.clone(), next);
     // The offsets are held here: what is asked twice is printed once.
     patiently(|| {
         let response = match client.call_anew(&request)? {
@@ -282,6 +280,9 @@ fn fetch(
             other => return unexpected(&other),
         };
         ok(response.error, "fetch", None)?;
+        if is_in_doubt(&response) {
+            check_identity(client, topic)?;
+        }
         let parts = response
             .topics
             .into_iter()
@@ -292,7 +293,7 @@ fn fetch(
         let (mut fetched, mut unreadable) = (Vec::<Fetched>::new(), Ok(()));
         for part in &parts {
             let place = (part.index, next[&part.index]);
-            match decoded((topic, place.1), part) {
+            match decoded((&topic.name, place.1), part) {
                 Ok(part) => {
                     repairs.0.remove(&part.0);
                     fetched.push(part)
@@ -309,6 +310,15 @@ fn fetch(
             thread::sleep(IDLE);
         }
         Ok((fetched, gone, unreadable))
+    })
+}
+
+/// The topic may be gone, or this may be of another that has taken its name.
+fn is_in_doubt(response: &FetchResponse) -> bool {
+    response.topics.iter().any(|told| {
+        let is_by_name = told.topic.id.is_zero();
+        (told.partitions.iter())
+            .any(|it| it.error != ErrorCode::None || (is_by_name && it.bytes() > 0))
     })
 }
 

@@ -99,6 +99,11 @@ impl Client {
         self.home.is_served(request)
     }
 
+    /// See [`Line::sends_ids`]: it holds of all brokers that it is connected to, which may be of different builds.
+    pub fn sends_ids(&self, request: &Request) -> bool {
+        self.home.sends_ids(request) && self.lines.values().all(|it| it.sends_ids(request))
+    }
+
     /// The address of each broker of the cluster; none if the broker is alone.
     pub fn brokers(&mut self) -> Result<Vec<String>, Failure> {
         self.look_up(None)?;

@@ -13,7 +13,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 
 use crate::blocking::{ok, patiently, unexpected, Failure, Line, Target, PATIENCE};
-use crate::commands::{create_topic, offsets, one_topic, only, EARLIEST, LATEST};
+use crate::commands::{create_topic, offsets, one_topic, only, topic_ref, EARLIEST, LATEST};
 use crate::consume::fetch_request;
 use crate::operator::Style;
 use crate::routing::Client;
@@ -101,7 +101,7 @@ impl Subject {
         line: &mut Line,
         next: &mut BTreeMap<i32, i64>,
     ) -> Result<Vec<BatchHeader>, Failure> {
-        let told = match line.call(&fetch_request(&self.topic, next))? {
+        let told = match line.call(&fetch_request(topic_ref(&self.topic), next))? {
             Response::Fetch(told) => told,
             other => return unexpected(&other),
         };

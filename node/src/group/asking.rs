@@ -7,7 +7,7 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded;
 
 use crate::blocking::{ok, patiently, unexpected, Failure};
-use crate::commands::{offsets, one_topic, topic_ref, LATEST};
+use crate::commands::{check_identity, offsets, one_topic, topic_ref, LATEST};
 use crate::routing::Client;
 
 /// An offset for each of some partitions, by topic and index.
@@ -218,12 +218,14 @@ pub fn committed_by(client: &mut Client, id: &str) -> Result<Offsets, Failure> {
     Ok(found.remove(id).unwrap_or_default())
 }
 
-/// Commit, as the member with this id and epoch; `("", -1)` is nobody.
+/// Commit, as the member with this id and epoch; `("", -1)` is nobody. If all offsets are `of` one topic, no other of its name
+/// gets them.
 pub fn commit(
     client: &mut Client,
     group: &str,
     (member, epoch): (&str, i32),
     offsets: &Offsets,
+    of: Option<&TopicRef>,
 ) -> Result<(), Failure> {
     let mut topics: BTreeMap<&str, Vec<PartitionCommit>> = BTreeMap::new();
     for ((topic, index), offset) in offsets {
@@ -234,7 +236,7 @@ pub fn commit(
         });
     }
     let topics = topics.into_iter().map(|(name, partitions)| TopicCommit {
-        topic: topic_ref(name),
+        topic: of.cloned().unwrap_or_else(|| topic_ref(name)),
         partitions,
     });
     let request = Request::OffsetCommit(OffsetCommitRequest {
@@ -244,10 +246,17 @@ pub fn commit(
         topics: topics.collect(),
         ..OffsetCommitRequest::default()
     });
+    if let Some(topic) = of.filter(|_| !client.sends_ids(&request)) {
+        check_identity(client, topic)?;
+    }
     patiently(|| match client.call_anew(&request)? {
-        Response::OffsetCommit(response) => response.topics.iter().try_for_each(|topic| {
-            topic.partitions.iter().try_for_each(|part| {
-                let (name, index) = (&topic.topic.name, part.index);
+        Response::OffsetCommit(response) => response.topics.iter().try_for_each(|told| {
+            let topic = of.unwrap_or(&told.topic);
+            told.partitions.iter().try_for_each(|part| {
+                if part.error == ErrorCode::UnknownTopicId {
+                    check_identity(client, topic)?;
+                }
+                let (name, index) = (&topic.name, part.index);
                 ok(
                     part.error,
                     &format!("commit of {name}/{index} in group {group}"),

@@ -26,7 +26,8 @@ pub struct Member {
     /// The partitions that it has, and the offset after what is printed and flushed of each.
     pub next: BTreeMap<i32, i64>,
     group: String,
-    topic: TopicRef,
+    /// What it reads.
+    pub topic: TopicRef,
     /// Where a partition begins in which the group has committed nothing.
     place: Place,
     id: String,
@@ -49,16 +50,13 @@ fn is_fenced(failure: &Failure) -> bool {
 
 impl Member {
     /// One that joins with its first [`Member::keep_up`].
-    pub fn new(group: &str, topic: &TopicMetadata, place: Place) -> Result<Member, Failure> {
+    pub fn new(group: &str, topic: TopicRef, place: Place) -> Result<Member, Failure> {
         let mut id = [0; 16];
         getrandom::fill(&mut id).map_err(|e| Failure::failed(format!("no randomness: {e}")))?;
         Ok(Member {
             next: BTreeMap::new(),
             group: group.to_string(),
-            topic: TopicRef {
-                name: topic.name().to_string(),
-                id: topic.id,
-            },
+            topic,
             place,
             id: Uuid(id).to_base64(),
             epoch: 0,
@@ -114,8 +112,8 @@ impl Member {
             .map(|(index, at)| ((self.topic.name.clone(), *index), *at))
             .collect();
         if !moved.is_empty() {
-            check_identity(client, &self.topic.name, self.topic.id)?;
-            asking::commit(client, &self.group, (&self.id, self.epoch), &moved)?;
+            let me = (&self.id[..], self.epoch);
+            asking::commit(client, &self.group, me, &moved, Some(&self.topic))?;
             self.committed.clone_from(&self.next);
         }
         Ok(())
@@ -132,7 +130,7 @@ impl Member {
                 .any(|it| it.topic_id != self.topic.id)
             {
                 // The coordinator may not have heard yet that this one has taken the place of another.
-                check_identity(client, &self.topic.name, self.topic.id)?;
+                check_identity(client, &self.topic)?;
             }
             let given = topics.map(|topics| {
                 let mine = topics.into_iter().filter(|it| it.topic_id == self.topic.id);

@@ -69,7 +69,7 @@ pub fn reset(options: &Reset) -> Result<(), Failure> {
         )));
     }
     if options.execute {
-        let done = asking::commit(client, name, ("", -1), &planned);
+        let done = asking::commit(client, name, ("", -1), &planned, None);
         done.map_err(|failure| match failure.error {
             // One has joined since it was looked at.
             ErrorCode::UnknownMemberId => has_members(name),
