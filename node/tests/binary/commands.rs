@@ -99,32 +99,6 @@ fn who_has_read_enough_makes_no_error() {
 }
 
 #[test]
-fn a_broker_that_is_none_is_told_with_what_to_do() {
-    let list = |address: &str| {
-        let out = output_of(Command::new(SEEDLOG).args(["topic", "ls", "-b", address]));
-        assert_eq!(out.status.code(), Some(3), "{out:?}");
-        String::from_utf8_lossy(&out.stderr).into_owned()
-    };
-    let listener = TcpListener::bind("127.0.0.1:0").expect("bound");
-    let address = listener.local_addr().expect("bound").to_string();
-    let web = std::thread::spawn(move || {
-        let (mut stream, _) = listener.accept().expect("a client");
-        let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
-    });
-    let told = list(&address);
-    assert!(
-        told.contains("does not answer as a Kafka broker does"),
-        "{told}"
-    );
-    web.join().expect("answered");
-    let told = list(&address);
-    assert!(
-        told.contains(&address) && told.contains("seedlog dev"),
-        "{told}"
-    );
-}
-
-#[test]
 fn lines_go_into_a_topic_that_takes_little_at_once() {
     let data = folder("little");
     let broker = start(&data);
@@ -336,32 +310,6 @@ fn a_broker_does_not_wait_until_its_failure_can_be_told() {
     let mut command = dev(&folder("absent"));
     let process = command.arg("--must-exist").stderr(writer).spawn();
     assert_eq!(ended(process.expect("run")).status.code(), Some(1));
-}
-
-#[test]
-fn a_connection_that_is_lost_is_told_with_its_address() {
-    let data = folder("lost");
-    let broker = start(&data);
-    let listener = TcpListener::bind("127.0.0.1:0").expect("bound");
-    let address = listener.local_addr().expect("bound").to_string();
-    let server = TcpStream::connect(&broker.address).expect("connected");
-    // Only the versions are passed on.
-    std::thread::spawn(move || {
-        let (client, _) = listener.accept().expect("a client");
-        for (mut from, mut to) in [(&client, &server), (&server, &client)] {
-            let mut size = [0; 4];
-            from.read_exact(&mut size).expect("a frame");
-            let mut frame = size.chain(from.take(u32::from_be_bytes(size).into()));
-            std::io::copy(&mut frame, &mut to).expect("passed on");
-        }
-    });
-    let out = output_of(Command::new(SEEDLOG).args(["topic", "rm", "t", "-b", &address]));
-    let told = String::from_utf8_lossy(&out.stderr);
-    assert_eq!(out.status.code(), Some(3), "{told}");
-    let named = format!("seedlog: {address}: the ");
-    assert!(told.starts_with(&named), "{told}");
-    drop(broker);
-    fs::remove_dir_all(&data).expect("removed");
 }
 
 /// It takes half a minute: `consume` looks for new partitions no more often.

@@ -11,7 +11,9 @@ mod memory;
 mod metrics;
 mod mistakes;
 mod operate;
+mod ports;
 mod process;
+mod refusals;
 mod repair;
 mod write_through;
 

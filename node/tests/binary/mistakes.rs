@@ -1,10 +1,31 @@
 //! What a user is told who makes a mistake: `mistakes.txt`, whose lines with `$` are run beside a broker at `$B`.
-//! `SNAPSHOTS=overwrite cargo test mistakes` writes the rest anew.
+//! The other addresses: `places`. `SNAPSHOTS=overwrite cargo test mistakes` writes the rest anew.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use crate::ports;
 use crate::process::*;
+
+const FETCH: i16 = 1;
+const METADATA: i16 = 3;
+const OFFSET_COMMIT: i16 = 8;
+
+/// Variables of the shell, and the addresses in them.
+fn places(broker: &Broker) -> [(&'static str, String); 6] {
+    [
+        ("B", broker.address.clone()),
+        ("WEB", ports::saying("HTTP/1.1 400 Bad Request\r\n\r\n")),
+        ("SILENT", ports::saying("")),
+        ("CLOSING", ports::closing(broker)),
+        ("CONTROLLER", ports::limited(broker, &[(METADATA, -1)])),
+        // It takes no topic ids there.
+        (
+            "OLD",
+            ports::limited(broker, &[(FETCH, 12), (OFFSET_COMMIT, 9)]),
+        ),
+    ]
+}
 
 #[test]
 fn each_mistake_is_told_as_it_was_reviewed() {
@@ -16,6 +37,7 @@ fn each_mistake_is_told_as_it_was_reviewed() {
         started(&mut dev_for_groups(&here.join("data"))),
         String::new(),
     );
+    let places = places(&broker);
     let text = std::fs::read_to_string(golden).expect("it is there");
     for line in text.lines().filter_map(|it| it.strip_prefix("$ ")) {
         // It ends all that the line has started, which would else keep the output open.
@@ -27,12 +49,16 @@ fn each_mistake_is_told_as_it_was_reviewed() {
         ]);
         let out = output_of(
             shell
-                .env("B", &broker.address)
+                .envs(places.clone())
                 .env("NO_COLOR", "1")
+                .env("CARGO_MANIFEST_DIR", env!("CARGO_MANIFEST_DIR"))
                 .current_dir(&here)
                 .stdin(Stdio::null()),
         );
-        let said = String::from_utf8_lossy(&out.stdout).replace(&broker.address, "$B");
+        let mut said = String::from_utf8_lossy(&out.stdout).into_owned();
+        for (name, address) in &places {
+            said = said.replace(address, &format!("${name}"));
+        }
         let said = said.replace(&format!("pid {}", broker.process.id()), "pid N");
         told += &format!("$ {line}\n{said}({})\n\n", out.status);
     }

@@ -9,12 +9,12 @@ use crate::cluster::{logged, member, scraped};
 use crate::operate::{says, tried};
 use crate::process::*;
 
-const FLAGS: &str =
+pub const FLAGS: &str =
     "--cluster-id test --format-if-empty --metrics-port 0 --shards 1 --journal-max-bytes 512KiB \
                      --config log.scrubber.backoff.ms=50";
 
 /// The segments of a broker's only partition, oldest first.
-fn segments(data: &Path) -> Vec<PathBuf> {
+pub fn segments(data: &Path) -> Vec<PathBuf> {
     let entries = |dir: PathBuf| {
         fs::read_dir(dir)
             .into_iter()
@@ -29,7 +29,7 @@ fn segments(data: &Path) -> Vec<PathBuf> {
     segments
 }
 
-fn flip(file: &Path, at: usize) {
+pub fn flip(file: &Path, at: usize) {
     let byte = !fs::read(file).expect("read")[at];
     let file = fs::File::options().write(true).open(file).expect("opened");
     file.write_all_at(&[byte], at as u64).expect("written");
@@ -51,9 +51,12 @@ fn damage_beyond_repair_is_told(broker: &Broker, folders: &[PathBuf; 3]) {
         );
     }
     let refusal = failed(&tried(broker, "cluster reassign t --replicas 2"));
-    assert!(
-        refusal.contains("without a sound replica: broker 2"),
-        "{refusal}"
+    snapbox::assert_data_eq!(
+        refusal,
+        snapbox::str![[r#"
+seedlog: t/0 would be left without a sound replica: broker 2 cannot read offsets 3 to 3; nothing is changed
+
+"#]]
     );
     flip(&seconds[2], 100);
     says(broker, "cluster status", "1 of 1 are as they should be");

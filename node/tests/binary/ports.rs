@@ -1,0 +1,73 @@
+//! What a user may reach in place of a broker of this build. Each listens until the tests end.
+
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::thread;
+
+use bytes::Buf;
+
+use crate::process::Broker;
+
+/// The address at which each connection gets a thread of this.
+fn serving(serve: impl Fn(TcpStream) -> io::Result<()> + Clone + Send + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("bound");
+    let address = listener.local_addr().expect("bound").to_string();
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let serve = serve.clone();
+            thread::spawn(move || serve(client));
+        }
+    });
+    address
+}
+
+fn frame(mut from: &TcpStream) -> io::Result<Vec<u8>> {
+    let mut frame = vec![0; 4];
+    from.read_exact(&mut frame)?;
+    let size = (&frame[..]).get_u32();
+    from.take(size.into()).read_to_end(&mut frame)?;
+    Ok(frame)
+}
+
+/// It takes all, and says only this.
+pub fn saying(text: &'static str) -> String {
+    serving(move |mut client| {
+        client.write_all(text.as_bytes())?;
+        io::copy(&mut client, &mut io::sink()).map(drop)
+    })
+}
+
+/// Pass on a client's first request, ApiVersions 0, and tell these highest versions of some API keys.
+fn greet(mut client: &TcpStream, broker: &str, highest: &[(i16, i16)]) -> io::Result<TcpStream> {
+    let mut server = TcpStream::connect(broker)?;
+    server.write_all(&frame(client)?)?;
+    let mut answer = frame(&server)?;
+    // After length, correlation id, error and count: key, lowest and highest version.
+    for api in answer[14..].chunks_mut(6) {
+        if let Some((_, version)) = highest.iter().find(|it| api[..2] == it.0.to_be_bytes()) {
+            api[4..].copy_from_slice(&version.to_be_bytes());
+        }
+    }
+    client.write_all(&answer).map(|()| server)
+}
+
+/// The broker, but it seems to serve these API keys only up to these versions.
+pub fn limited(broker: &Broker, highest: &'static [(i16, i16)]) -> String {
+    let broker = broker.address.clone();
+    serving(move |client| {
+        let server = greet(&client, &broker, highest)?;
+        let pass = |mut from: &TcpStream, mut to: &TcpStream| {
+            io::copy(&mut from, &mut to).and(to.shutdown(Shutdown::Both))
+        };
+        thread::scope(|scope| {
+            scope.spawn(|| pass(&server, &client));
+            pass(&client, &server)
+        })
+    })
+}
+
+/// It tells the broker's versions, and closes the connection at the next request.
+pub fn closing(broker: &Broker) -> String {
+    let broker = broker.address.clone();
+    serving(move |client| greet(&client, &broker, &[]).and_then(|_| frame(&client).map(drop)))
+}

@@ -1,0 +1,102 @@
+//! What an operator is told whose command would harm a cluster that is in trouble. Those to a lone broker: `mistakes.rs`.
+
+use std::fs;
+use std::process::{Command, Stdio};
+
+use snapbox::{assert_data_eq, str};
+
+use crate::cluster::member;
+use crate::operate::{says, tried};
+use crate::process::*;
+use crate::repair::{flip, segments, FLAGS};
+
+fn refusal(broker: &Broker, line: &str) -> String {
+    client_refused(broker, &words(line))
+}
+
+/// Broker 3 is down, so that no move to it ends.
+fn a_move_is_cancelled_under_who_waits_for_it(any: &Broker) {
+    let mut command = Command::new(SEEDLOG);
+    let line = format!("cluster reassign t --replicas 3 --wait -b {}", any.address);
+    let command = command.args(words(&line)).stdout(Stdio::null());
+    let waiting = command.stderr(Stdio::piped()).spawn().expect("started");
+    says(any, "cluster reassign t --cancel", "t/0: cancelled");
+    assert_data_eq!(
+        refused(&ended(waiting)),
+        str![[r#"
+seedlog: t/0: somebody has changed it meanwhile
+
+"#]]
+    );
+}
+
+#[test]
+fn each_refusal_is_told_as_it_was_reviewed() {
+    let data = folder("refusals");
+    let start = |id: usize| spawned(&mut member(&data.join(id.to_string()), 7300, id, FLAGS));
+    // The first three vote, and the others have the partition.
+    let [any, two, three, four, five, six] = [1, 2, 3, 4, 5, 6].map(start).map(ready);
+    let run = |line| client(&any, &words(line));
+    run("topic create t --config internal.segment.bytes=100000 --config min.insync.replicas=1");
+    run("cluster reassign t --replicas 4,5,6 --wait");
+    drop((three, four));
+    says(&any, "cluster status", "fenced=3,4\n");
+    a_move_is_cancelled_under_who_waits_for_it(&any);
+    for n in 0..24 {
+        let line = format!("{n:030000}\n");
+        client_with(&any, &words("produce t"), line.as_bytes());
+    }
+    let closed = || (segments(&data.join("5")).len() > 1).to_string();
+    until(closed, |it| it == "true");
+    drop(five);
+    says(&any, "topic describe t", "isr=6\n");
+    run("cluster reassign t --replicas 4,5,6,3");
+    drop(six);
+    says(&any, "cluster status", "fenced=3,4,5,6\n");
+    let elect = "cluster elect t --unclean";
+    assert_data_eq!(
+        refusal(&any, elect),
+        str![[r#"
+seedlog: t/0: none of its replicas is up; start one, or name the other partitions
+
+"#]]
+    );
+
+    let back = [4, 5].map(start).map(ready);
+    says(&any, "cluster status", "fenced=3,6\n");
+    assert_data_eq!(
+        refusal(&any, "cluster elect t"),
+        str![[r#"
+seedlog: t/0 [PREFERRED_LEADER_NOT_AVAILABLE]; its first replica is down or not in sync: `seedlog cluster status` tells which
+
+"#]]
+    );
+    assert_data_eq!(
+        refusal(&any, elect),
+        str![[r#"
+seedlog: t/0 is being reassigned, so broker 4 would lead, and broker 5 has more: stop broker 4 first
+
+"#]]
+    );
+    flip(&segments(&data.join("5"))[0], 100);
+    says(&any, "cluster status", "broker 5 cannot read");
+    assert_data_eq!(
+        refusal(&any, elect),
+        str![[r#"
+seedlog: t/0: broker 5 has most, but cannot read offsets 0 to 0, and the others would delete their copies: wait for its repair, or stop it
+
+"#]]
+    );
+
+    drop(two);
+    let members = || String::from_utf8_lossy(&tried(&any, "cluster members").stderr).into();
+    assert_data_eq!(
+        until(members, |it| !it.is_empty()),
+        str![[r#"
+seedlog: no controller answers: most voters must reach each other
+
+"#]]
+    );
+    drop((any, back));
+    fs::remove_dir_all(&data).expect("removed");
+}
