@@ -23,6 +23,8 @@ from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 from crc32c import crc32c
 
+import disk
+
 HERE, NODES = os.path.dirname(os.path.abspath(__file__)), (1, 2, 3)
 CLIENT, PEER = ({node: f"127.0.0.1:{port + node}" for node in NODES} for port in (18090, 18190))
 ALL, VOTERS = ",".join(CLIENT.values()), ",".join(f"{node}@{at}" for node, at in PEER.items())
@@ -109,6 +111,7 @@ def throughput(cluster, _):
     load = f"{cluster.root}/load"
     subprocess.run(["gcc", "-O2", "-o", load, f"{HERE}/load.c", "-lrdkafka"], check=True)
     cluster.create(["warm", "measured"], 6)
+    yield "the bare disk before it, MB/s", disk.once(cluster.root, 3)
     for topic, records in ("warm", 500_000), ("measured", 1_000_000):
         before = cluster.cpu()
         seconds = subprocess.check_output([load, ALL, topic, "throughput", str(records), "1024"])

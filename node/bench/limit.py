@@ -9,13 +9,11 @@ import resource
 import socket
 import statistics
 import struct
-import subprocess
 import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import crc32c
 from bench import Broker, create, wire
 
 BATCHES, RECORDS, IN_FLIGHT, ANSWER_BYTES = 8_192, 64, 16, 45
@@ -37,11 +35,11 @@ def produce(broker, bound, folder):
     key, version, body = wire.produce("t", [os.urandom(1024) for _ in range(RECORDS)], [0], time_ms=int(time.time() * 1000))
     body = struct.pack(">hhih", key, version, 0, -1) + body
     frame = struct.pack(">I", len(body)) + body
-    with subprocess.Popen([bound, "dev", "--port", "0", "--data", f"{folder}/bound"], stdout=subprocess.PIPE) as least:
-        try:
-            most, _ = pump(wire.Client(int(least.stdout.readline())).socket, frame)
-        finally:
-            least.kill()
+    least = Broker(bound, f"{folder}/bound")
+    try:
+        most, _ = pump(wire.Client(least.port).socket, frame)
+    finally:
+        least.kill()
     ours, last = pump(wire.Client(broker.port).socket, frame)
     assert wire.produced(wire.Reader(last[8:])) == [(0, 0, (BATCHES - 1) * RECORDS)]
     return {"64 KiB batches, the bound, MB/s": most, "the broker, MB/s": ours, "ratio": ours / most}

@@ -1,13 +1,17 @@
 //! The least that a durable log has to do, as a bound for the broker: receive, check the CRC, append, sync, answer.
 //!
-//! It knows just enough of Kafka's protocol for a producer, and of the broker's command line to stand in its place in a benchmark:
-//! `bound dev --port P --data FOLDER` prints its port and serves; any other command does nothing. Every topic exists, with six
-//! partitions. It looks at no record and keeps no index, and nothing can be read back.
+//! It knows just enough of Kafka's protocol for a producer and for a consumer that begins at the start, and of the broker's command
+//! line to stand in its place in a benchmark: `bound dev --port P --data FOLDER` says that it is ready and serves; any other command
+//! does nothing. Every topic exists, with six partitions. It looks at no record, and its index is in memory alone.
 //!
 //! Requests are received straight into the huge pages from which they are written, while those before them are synced. A small one
 //! that finds the disk idle is written over old bytes by the thread that received it: no length changes, and nobody is woken.
+//! Such a one cannot be read back.
 //!
 //! With `DISCARD` set it neither checks nor writes. What is measured then is the client and the socket.
+
+mod reading;
+mod wire;
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -15,127 +19,101 @@ use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::mpsc::{channel, Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::{Buf, BufMut};
 use memmap2::{Advice, MmapMut};
+
+use reading::{Batch, Logs};
+use wire::{Partition, FETCH, PRODUCE};
 
 const BUFFER_BYTES: usize = 16 << 20;
 const BLOCK: usize = 4096;
 /// Four are a tenth faster than one with batches of 1 MB.
 const APPENDERS: usize = 4;
-const PARTITIONS: i32 = 6;
-const PRODUCE: i16 = 0;
-const METADATA: i16 = 3;
-const API_VERSIONS: i16 = 18;
-/// Keys and their one version. librdkafka writes batches of today's format only to a broker that also offers Fetch 4.
-const OFFERED: [(i16, i16); 4] = [(PRODUCE, 3), (1, 4), (METADATA, 1), (API_VERSIONS, 3)];
 
-/// Requests that are written together, and what they are answered then.
+/// What all connections share.
+#[derive(Default)]
+struct Shared {
+    logs: Logs,
+    /// It is written once the first small request is answered, which is not to wait for that.
+    ring: OnceLock<File>,
+    discards: bool,
+}
+
+fn huge_pages() -> io::Result<MmapMut> {
+    let memory = MmapMut::map_anon(BUFFER_BYTES)?;
+    memory.advise(Advice::HugePage).map(|()| memory)
+}
+
+/// Requests that are written together, their batches, and what they are answered then.
 struct Gathered {
     memory: MmapMut,
     bytes: usize,
+    batches: Vec<(Partition, Batch)>,
     answers: Vec<u8>,
 }
 
 impl Gathered {
     fn new() -> io::Result<Gathered> {
-        let memory = MmapMut::map_anon(BUFFER_BYTES)?;
-        memory.advise(Advice::HugePage)?;
         Ok(Gathered {
-            memory,
+            memory: huge_pages()?,
             bytes: 0,
+            batches: Vec::new(),
             answers: Vec::new(),
         })
     }
 
-    /// Write and sync. Returns the bytes written.
-    fn write(&mut self, file: &File, at: u64) -> io::Result<u64> {
-        let bytes = std::mem::take(&mut self.bytes).next_multiple_of(BLOCK);
-        file.write_all_at(&self.memory[..bytes], at)?;
-        file.sync_data().map(|()| bytes as u64)
+    /// Take the Produce that stands in these bytes of the memory.
+    fn take(&mut self, body: std::ops::Range<usize>, mut answer: Vec<u8>, shared: &Shared) {
+        self.bytes = body.end;
+        wire::produce(&self.memory[body], &mut answer, |partition, batch| {
+            assert!(shared.discards || wire::is_sound(batch));
+            let mut logs = shared.logs.lock().expect("unharmed");
+            let end = &mut logs.entry(partition.clone()).or_default().end;
+            let first = std::mem::replace(end, *end + wire::count(batch));
+            let batch = Batch {
+                offsets: first..*end,
+                position: batch.as_ptr().addr() - self.memory.as_ptr().addr(),
+                bytes: batch.len(),
+            };
+            self.batches.push((partition, batch));
+            first
+        });
+        self.answers.extend(answer);
     }
 
+    /// Write and sync. Returns the bytes written.
+    fn write(&mut self, file: &File, at: usize) -> io::Result<usize> {
+        let bytes = self.bytes.next_multiple_of(BLOCK);
+        self.batches.iter_mut().for_each(|it| it.1.position += at);
+        file.write_all_at(&self.memory[..bytes], at as u64)?;
+        file.sync_data().map(|()| bytes)
+    }
+
+    /// It is empty afterwards.
     fn answer(&mut self, mut client: &TcpStream) -> io::Result<()> {
+        self.bytes = 0;
+        self.batches.clear();
         client.write_all(&std::mem::take(&mut self.answers))
     }
 }
 
 fn create(path: &Path) -> io::Result<File> {
     let mut options = File::options();
-    let options = options.write(true).create_new(true);
+    let options = options.read(true).write(true).create_new(true);
     options.custom_flags(libc::O_DIRECT).open(path)
 }
 
-/// A string with its length, as it stands in the request.
-fn text<'a>(request: &mut &'a [u8]) -> &'a [u8] {
-    let length = (&request[..]).get_i16().max(0) as usize;
-    request.split_off(..2 + length).expect("whole")
+/// Make the name of this file or folder durable.
+fn sync_name(path: &Path) -> io::Result<()> {
+    File::open(std::path::absolute(path)?.parent().unwrap_or(path))?.sync_all()
 }
 
-fn api_versions(answer: &mut Vec<u8>) {
-    answer.extend([0, 0, OFFERED.len() as u8 + 1]);
-    for (key, version) in OFFERED {
-        answer.extend([key, version, version].map(i16::to_be_bytes).concat());
-        answer.push(0);
-    }
-    answer.extend([0; 5]);
-}
-
-/// Broker 0 is the only one, and leads everything.
-fn metadata(mut request: &[u8], port: u16, answer: &mut Vec<u8>) {
-    answer.extend(b"\0\0\0\x01\0\0\0\0\0\x09127.0.0.1\0\0");
-    answer.put_u16(port);
-    answer.extend([0xff, 0xff, 0, 0, 0, 0]);
-    let topics = request.get_i32().max(0);
-    answer.put_i32(topics);
-    for _ in 0..topics {
-        answer.put_i16(0);
-        answer.extend(text(&mut request));
-        answer.push(0);
-        answer.put_i32(PARTITIONS);
-        for partition in 0..PARTITIONS {
-            answer.put_i16(0);
-            answer.extend([partition, 0, 1, 0, 1, 0].map(i32::to_be_bytes).concat());
-        }
-    }
-}
-
-/// Every batch is said to be at offset 0.
-fn produce(mut request: &[u8], checks: bool, answer: &mut Vec<u8>) {
-    text(&mut request);
-    request.advance(6);
-    let topics = request.get_i32();
-    answer.put_i32(topics);
-    for _ in 0..topics {
-        answer.extend(text(&mut request));
-        let partitions = request.get_i32();
-        answer.put_i32(partitions);
-        for _ in 0..partitions {
-            answer.put_i32(request.get_i32());
-            let length = request.get_i32() as usize;
-            let mut batch = &request.split_off(..length).expect("whole")[17..];
-            assert!(!checks || batch.get_u32() == crc32c::crc32c(batch));
-            answer.extend([0; 10].into_iter().chain([0xff; 8]));
-        }
-    }
-    answer.put_i32(0);
-}
-
-/// The request's key, and its answer. Requests that are not offered get none.
-fn answer_to(mut request: &[u8], port: u16, checks: bool) -> (i16, Vec<u8>) {
-    let (key, _version, correlation) = (request.get_i16(), request.get_i16(), request.get_i32());
-    text(&mut request);
-    let mut answer = [[0; 4], correlation.to_be_bytes()].concat();
-    match key {
-        API_VERSIONS => api_versions(&mut answer),
-        METADATA => metadata(request, port, &mut answer),
-        PRODUCE => produce(request, checks, &mut answer),
-        _ => return (key, Vec::new()),
-    }
-    let length = answer.len() as u32 - 4;
-    answer[..4].copy_from_slice(&length.to_be_bytes());
-    (key, answer)
+fn ring(path: &Path) -> io::Result<File> {
+    let ring = create(path)?;
+    ring.write_all_at(&huge_pages()?, 0)?;
+    ring.sync_data().and(sync_name(path)).map(|()| ring)
 }
 
 /// Threads that append to a file each, and one that answers in the order of the requests.
@@ -147,25 +125,33 @@ struct Appenders {
 }
 
 impl Appenders {
-    fn start(name: &Path, client: TcpStream) -> io::Result<Appenders> {
+    fn start(name: &Path, client: TcpStream, shared: Arc<Shared>) -> io::Result<Appenders> {
         let (mut lanes, mut written, mut free) = (Vec::new(), Vec::new(), Vec::new());
         for nth in 0..APPENDERS {
-            let log = create(&name.with_extension(nth.to_string()))?;
+            let log = Arc::new(create(&name.with_extension(nth.to_string()))?);
             let ((lane, filled), (done, synced)) = (channel::<Gathered>(), channel());
             std::thread::spawn(move || {
                 let mut end = 0;
                 for mut gathered in filled {
                     end += gathered.write(&log, end).expect("written");
-                    let _ = done.send(gathered);
+                    let _ = done.send((log.clone(), gathered));
                 }
             });
             lanes.push(lane);
             written.push(synced);
             free.push(Gathered::new()?);
         }
+        sync_name(name)?;
         let (back, emptied) = channel();
         std::thread::spawn(move || {
-            for mut gathered in written.iter().cycle().map_while(|it| it.recv().ok()) {
+            for (file, mut gathered) in written.iter().cycle().map_while(|it| it.recv().ok()) {
+                for (partition, batch) in gathered.batches.drain(..) {
+                    let mut logs = shared.logs.lock().expect("unharmed");
+                    logs.entry(partition)
+                        .or_default()
+                        .batches
+                        .push((file.clone(), batch));
+                }
                 let _ = (gathered.answer(&client), back.send(gathered));
             }
         });
@@ -198,30 +184,58 @@ impl Appenders {
     }
 }
 
-fn serve(mut client: TcpStream, name: &Path, ring: &File, is_durable: bool) -> io::Result<()> {
+fn serve(mut client: TcpStream, name: &Path, shared: &Arc<Shared>) -> io::Result<()> {
     client.set_nodelay(true)?;
     let port = client.local_addr()?.port();
-    let mut disk = Appenders::start(name, client.try_clone()?)?;
-    let (mut open, mut in_ring, mut length) = (Gathered::new()?, 0, [0; 4]);
+    let mut disk = Appenders::start(name, client.try_clone()?, shared.clone())?;
+    let (mut open, mut read, mut in_ring, mut length) =
+        (Gathered::new()?, huge_pages()?, 0, [0; 4]);
     while client.read_exact(&mut length).is_ok() {
-        let request = &mut open.memory[open.bytes..][..u32::from_be_bytes(length) as usize];
-        client.read_exact(request)?;
-        match answer_to(request, port, is_durable) {
-            (PRODUCE, answer) if is_durable => {
-                open.bytes += request.len();
-                open.answers.extend(answer);
+        let end = open.bytes + u32::from_be_bytes(length) as usize;
+        client.read_exact(&mut open.memory[open.bytes..end])?;
+        let mut body = &open.memory[open.bytes..end];
+        match wire::header(&mut body) {
+            (PRODUCE, answer) => open.take(end - body.len()..end, answer, shared),
+            (FETCH, answer) => reading::fetch(body, answer, &shared.logs, &mut read, &client)?,
+            (key, mut answer) => {
+                if wire::other(key, body, port, &mut answer) {
+                    client.write_all(&answer)?;
+                }
             }
-            (_, answer) => client.write_all(&answer)?,
+        }
+        if shared.discards {
+            open.answer(&client)?;
         }
         if open.bytes == 0 || !disk.wait(&open, &client)? {
             continue;
         }
-        if disk.free.len() == APPENDERS && open.bytes <= BLOCK {
-            in_ring += open.write(ring, in_ring % BUFFER_BYTES as u64)?;
+        let is_small = disk.free.len() == APPENDERS && open.bytes <= BLOCK;
+        if let Some(ring) = shared.ring.get().filter(|_| is_small) {
+            in_ring += open.write(ring, in_ring % BUFFER_BYTES)?;
             open.answer(&client)?;
-        } else {
-            disk.append(&mut open);
+            continue;
         }
+        disk.append(&mut open);
+        if is_small {
+            disk.free
+                .push(disk.emptied.recv().map_err(io::Error::other)?);
+            shared
+                .ring
+                .get_or_init(|| ring(&name.with_extension("ring")).expect("written"));
+        }
+    }
+    Ok(())
+}
+
+fn run(listener: &TcpListener, folder: &Path, shared: Shared) -> io::Result<()> {
+    let shared = Arc::new(shared);
+    std::fs::create_dir(folder)?;
+    sync_name(folder)?;
+    println!("bound is ready on {}, with nothing", listener.local_addr()?);
+    for (nth, client) in listener.incoming().enumerate() {
+        let (client, name, shared) = (client?, folder.join(nth.to_string()), shared.clone());
+        // The client of a connection that fails says so.
+        std::thread::spawn(move || serve(client, &name, &shared));
     }
     Ok(())
 }
@@ -233,18 +247,99 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         [] | ["dev", ..] => return Err("usage: bound dev --port P --data FOLDER".into()),
         _ => return Ok(()),
     };
-    let is_durable = std::env::var_os("DISCARD").is_none();
-    std::fs::create_dir(folder)?;
-    let ring = create(&folder.join("ring"))?;
-    ring.write_all_at(&Gathered::new()?.memory, 0)?;
-    ring.sync_data()?;
-    let listener = TcpListener::bind(("127.0.0.1", port))?;
-    println!("{}", listener.local_addr()?.port());
-    for (nth, client) in listener.incoming().enumerate() {
-        let (client, ring) = (client?, ring.try_clone()?);
-        let name = folder.join(nth.to_string());
-        // The client of a connection that fails says so.
-        std::thread::spawn(move || serve(client, &name, &ring, is_durable));
+    let shared = Shared {
+        discards: std::env::var_os("DISCARD").is_some(),
+        ..Shared::default()
+    };
+    Ok(run(
+        &TcpListener::bind(("127.0.0.1", port))?,
+        folder,
+        shared,
+    )?)
+}
+
+#[cfg(test)]
+mod tests {
+    use seedlog_core::api::*;
+    use seedlog_core::batch::{build_batch, verify, BatchSpec};
+    use seedlog_net::client::Connection;
+
+    use super::*;
+
+    /// The answer, if one comes before the connection's end.
+    fn ask(mut server: &TcpStream, request: &Request) -> Option<Response> {
+        let (mut codec, mut chunk) = (Connection::new("test"), vec![0; 1 << 16]);
+        wire::OFFERED
+            .iter()
+            .for_each(|it| codec.set_version(it.0, it.1));
+        server.write_all(&codec.request(request).1).expect("sent");
+        loop {
+            let size = server.read(&mut chunk).ok().filter(|it| *it > 0)?;
+            if let Some(it) = codec
+                .receive(chunk[..size].to_vec().into())
+                .expect("sound")
+                .pop()
+            {
+                return Some(it.1);
+            }
+        }
     }
-    Ok(())
+
+    /// A bound that skipped part of the work would be none.
+    #[test]
+    fn batches_come_back_from_the_disk_and_only_if_they_are_sound() {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("bound");
+        let server = TcpStream::connect(listener.local_addr().expect("bound")).expect("connected");
+        // The folder for temporary files may have no direct I/O.
+        let folder = (std::env::current_exe().expect("known"))
+            .with_extension(std::process::id().to_string());
+        let own = folder.clone();
+        std::thread::spawn(move || run(&listener, &own, Shared::default()));
+        let topic = || TopicRef {
+            name: "t".into(),
+            ..Default::default()
+        };
+        let batches = [1, 2, 3]
+            .map(|byte| build_batch(BatchSpec::plain(2), &[(None, &[byte; 5_000][..]); 2]));
+        for batch in &batches {
+            let partition = PartitionProduce {
+                records: Some(batch.clone()),
+                ..Default::default()
+            };
+            let topics = vec![TopicProduce::new(topic(), vec![partition])];
+            ask(
+                &server,
+                &Request::Produce(ProduceRequest {
+                    topics,
+                    acks: -1,
+                    ..Default::default()
+                }),
+            )
+            .expect("answered");
+        }
+        let partition = PartitionFetch {
+            fetch_offset: 3,
+            ..Default::default()
+        };
+        let topics = vec![TopicFetch::new(topic(), vec![partition])];
+        let fetch = Request::Fetch(FetchRequest {
+            topics,
+            ..Default::default()
+        });
+        let Some(Response::Fetch(told)) = ask(&server, &fetch) else {
+            panic!("another answer");
+        };
+        let records = told.topics[0].partitions[0].records.concat();
+        let read = records
+            .chunks(batches[0].len())
+            .map(|it| (verify(it).expect("sound").base_offset, it[1_000]));
+        assert_eq!(Vec::from_iter(read), [(2, 2), (4, 3)]);
+        let file = File::options()
+            .write(true)
+            .open(folder.join("0.1"))
+            .expect("the second batch's");
+        file.write_all_at(&[0], 1_000).expect("written");
+        assert!(ask(&server, &fetch).is_none());
+        std::fs::remove_dir_all(&folder).expect("removed");
+    }
 }

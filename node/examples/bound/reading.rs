@@ -1,0 +1,85 @@
+//! Where batches stand, and their way back: from the device into a huge page, past their CRC, and to the socket.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Write};
+use std::net::TcpStream;
+use std::os::unix::fs::FileExt;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use crate::wire::{self, Partition};
+use crate::BLOCK;
+
+/// A partition's part of an answer, but for its first batch: six make about what the broker answers at once.
+const SHARE_BYTES: usize = 1 << 20;
+
+/// A batch that is acknowledged, or about to be.
+#[derive(Clone)]
+pub struct Batch {
+    pub offsets: std::ops::Range<i64>,
+    pub position: usize,
+    pub bytes: usize,
+}
+
+/// A partition.
+#[derive(Default)]
+pub struct Log {
+    /// The offset of the next batch.
+    pub end: i64,
+    /// Those that are durable, in order, and their files.
+    pub batches: Vec<(Arc<File>, Batch)>,
+}
+
+pub type Logs = Mutex<BTreeMap<Partition, Log>>;
+
+impl Log {
+    fn share(&self, offset: i64) -> impl Iterator<Item = &(Arc<File>, Batch)> {
+        let (first, mut bytes) = (
+            self.batches
+                .partition_point(|it| it.1.offsets.end <= offset),
+            0,
+        );
+        self.batches[first..].iter().take_while(move |(_, it)| {
+            bytes += it.bytes;
+            bytes == it.bytes || bytes <= SHARE_BYTES
+        })
+    }
+}
+
+/// Answer a Fetch. Each batch is read into this aligned `memory`, and sent while the processor's cache has it.
+pub fn fetch(
+    request: &[u8],
+    mut answer: Vec<u8>,
+    logs: &Logs,
+    memory: &mut [u8],
+    mut client: &TcpStream,
+) -> io::Result<()> {
+    let mut chosen = Vec::new();
+    let wait_ms = wire::fetch(request, &mut answer, |partition, offset, place| {
+        let logs = logs.lock().expect("unharmed");
+        let share = logs
+            .get(&partition)
+            .into_iter()
+            .flat_map(|it| it.share(offset));
+        share
+            .inspect(|it| chosen.push((place, (*it).clone())))
+            .map(|it| it.1.bytes)
+            .sum()
+    });
+    if chosen.is_empty() {
+        std::thread::sleep(Duration::from_millis(wait_ms.into()));
+    }
+    let mut sent = 0;
+    for (place, (file, batch)) in chosen {
+        client.write_all(&answer[std::mem::replace(&mut sent, place)..place])?;
+        let before = batch.position % BLOCK;
+        let blocks = &mut memory[..(before + batch.bytes).next_multiple_of(BLOCK)];
+        file.read_exact_at(blocks, (batch.position - before) as u64)?;
+        let bytes = &mut blocks[before..][..batch.bytes];
+        assert!(wire::is_sound(bytes));
+        bytes[..8].copy_from_slice(&batch.offsets.start.to_be_bytes());
+        client.write_all(bytes)?;
+    }
+    client.write_all(&answer[sent..])
+}

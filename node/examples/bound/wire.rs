@@ -1,0 +1,162 @@
+//! One version of each request that librdkafka needs to produce and to consume from the beginning.
+
+use bytes::{Buf, BufMut};
+
+const PARTITIONS: i32 = 6;
+pub const PRODUCE: i16 = 0;
+pub const FETCH: i16 = 1;
+const LIST_OFFSETS: i16 = 2;
+const METADATA: i16 = 3;
+const API_VERSIONS: i16 = 18;
+/// Keys and their one version.
+pub const OFFERED: [(i16, i16); 5] = [
+    (PRODUCE, 3),
+    (FETCH, 4),
+    (LIST_OFFSETS, 1),
+    (METADATA, 1),
+    (API_VERSIONS, 3),
+];
+/// The time by which ListOffsets knows a log's start.
+const EARLIEST: i64 = -2;
+/// What is told as the end of every log. So a consumer at the tail is sent nothing.
+const END: i64 = 1 << 60;
+
+/// A topic's name with its length, and an index.
+pub type Partition = (Vec<u8>, i32);
+
+/// A string with its length, as it stands in the request.
+fn text<'a>(request: &mut &'a [u8]) -> &'a [u8] {
+    let length = (&request[..]).get_i16().max(0) as usize;
+    request.split_off(..2 + length).expect("whole")
+}
+
+/// Take a request's header. Returns its key, and the beginning of its answer.
+pub fn header(request: &mut &[u8]) -> (i16, Vec<u8>) {
+    let (key, _version, correlation) = (request.get_i16(), request.get_i16(), request.get_i32());
+    text(request);
+    (key, [[0; 4], correlation.to_be_bytes()].concat())
+}
+
+/// Give the answer its length, with so many bytes of records that are not in it.
+pub fn finish(answer: &mut [u8], records: usize) {
+    let length = (answer.len() + records) as u32 - 4;
+    answer[..4].copy_from_slice(&length.to_be_bytes());
+}
+
+/// The answer gets the request's topics and partitions, each with error 0 and what `each` makes of the rest.
+fn partitions<'a>(
+    mut request: &'a [u8],
+    answer: &mut Vec<u8>,
+    mut each: impl FnMut(Partition, &mut &'a [u8], &mut Vec<u8>),
+) {
+    let topics = request.get_i32();
+    answer.put_i32(topics);
+    for _ in 0..topics {
+        let (name, count) = (text(&mut request), request.get_i32());
+        answer.extend(name);
+        answer.put_i32(count);
+        for _ in 0..count {
+            let index = request.get_i32();
+            answer.put_i32(index);
+            answer.put_i16(0);
+            each((name.into(), index), &mut request, answer);
+        }
+    }
+}
+
+fn api_versions(answer: &mut Vec<u8>) {
+    answer.extend([0, 0, OFFERED.len() as u8 + 1]);
+    for (key, version) in OFFERED {
+        answer.extend([key, version, version].map(i16::to_be_bytes).concat());
+        answer.push(0);
+    }
+    answer.extend([0; 5]);
+}
+
+/// Broker 0 is the only one, and leads everything.
+fn metadata(mut request: &[u8], port: u16, answer: &mut Vec<u8>) {
+    answer.extend(b"\0\0\0\x01\0\0\0\0\0\x09127.0.0.1\0\0");
+    answer.put_u16(port);
+    answer.extend([0xff, 0xff, 0, 0, 0, 0]);
+    let topics = request.get_i32().max(0);
+    answer.put_i32(topics);
+    for _ in 0..topics {
+        answer.put_i16(0);
+        answer.extend(text(&mut request));
+        answer.push(0);
+        answer.put_i32(PARTITIONS);
+        for partition in 0..PARTITIONS {
+            answer.put_i16(0);
+            answer.extend([partition, 0, 1, 0, 1, 0].map(i32::to_be_bytes).concat());
+        }
+    }
+}
+
+/// Answer a request that has nothing to do with records. False if it is not offered.
+pub fn other(key: i16, request: &[u8], port: u16, answer: &mut Vec<u8>) -> bool {
+    match key {
+        API_VERSIONS => api_versions(answer),
+        METADATA => metadata(request, port, answer),
+        LIST_OFFSETS => partitions(&request[4..], answer, |_, request, answer| {
+            answer.put_i64(-1);
+            answer.put_i64(if request.get_i64() == EARLIEST {
+                0
+            } else {
+                END
+            });
+        }),
+        _ => return false,
+    }
+    finish(answer, 0);
+    true
+}
+
+/// `append` takes a partition's one batch and returns its offset.
+pub fn produce(
+    mut request: &[u8],
+    answer: &mut Vec<u8>,
+    mut append: impl FnMut(Partition, &[u8]) -> i64,
+) {
+    text(&mut request);
+    partitions(&request[6..], answer, |partition, request, answer| {
+        let length = request.get_i32() as usize;
+        answer.put_i64(append(
+            partition,
+            request.split_off(..length).expect("whole"),
+        ));
+        answer.put_i64(-1);
+    });
+    answer.put_i32(0);
+    finish(answer, 0);
+}
+
+/// `choose` is given a partition, an offset and the place in the answer at which its records will stand. It returns their bytes.
+/// Returns how long the client would wait for records, ms.
+pub fn fetch(
+    request: &[u8],
+    answer: &mut Vec<u8>,
+    mut choose: impl FnMut(Partition, i64, usize) -> usize,
+) -> u32 {
+    let mut records = 0;
+    answer.put_i32(0);
+    partitions(&request[17..], answer, |partition, request, answer| {
+        let (offset, _max_bytes) = (request.get_i64(), request.get_i32());
+        answer.extend([END, END].map(i64::to_be_bytes).concat());
+        answer.put_i32(0);
+        let bytes = choose(partition, offset, answer.len() + 4);
+        answer.put_u32(bytes as u32);
+        records += bytes;
+    });
+    finish(answer, records);
+    (&request[4..]).get_u32()
+}
+
+/// A batch has the CRC that it says.
+pub fn is_sound(batch: &[u8]) -> bool {
+    (&batch[17..]).get_u32() == crc32c::crc32c(&batch[21..])
+}
+
+/// The offsets that a batch takes.
+pub fn count(batch: &[u8]) -> i64 {
+    i64::from((&batch[23..]).get_i32()) + 1
+}
