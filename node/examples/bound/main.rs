@@ -6,7 +6,6 @@
 //!
 //! Requests are received straight into the huge pages from which they are written, while those before them are synced. A small one
 //! that finds the disk idle is written over old bytes by the thread that received it: no length changes, and nobody is woken.
-//! Such a one cannot be read back.
 //!
 //! With `DISCARD` set it neither checks nor writes. What is measured then is the client and the socket.
 
@@ -19,7 +18,7 @@ use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::mpsc::{channel, Receiver, RecvTimeoutError, Sender};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use memmap2::{Advice, MmapMut};
@@ -28,6 +27,8 @@ use reading::{Batch, Logs};
 use wire::{Partition, FETCH, PRODUCE};
 
 const BUFFER_BYTES: usize = 16 << 20;
+/// A connection's small requests can be read back until so many bytes of them have followed.
+const RING_BYTES: usize = 4 << 20;
 const BLOCK: usize = 4096;
 /// Four are a tenth faster than one with batches of 1 MB.
 const APPENDERS: usize = 4;
@@ -36,8 +37,6 @@ const APPENDERS: usize = 4;
 #[derive(Default)]
 struct Shared {
     logs: Logs,
-    /// It is written once the first small request is answered, which is not to wait for that.
-    ring: OnceLock<File>,
     discards: bool,
 }
 
@@ -91,6 +90,17 @@ impl Gathered {
         file.sync_data().map(|()| bytes)
     }
 
+    /// It is durable in this file, and may be fetched.
+    fn publish(&mut self, file: &Arc<File>, logs: &Logs) {
+        let mut logs = logs.lock().expect("unharmed");
+        for (partition, batch) in self.batches.drain(..) {
+            logs.entry(partition)
+                .or_default()
+                .batches
+                .push((file.clone(), batch));
+        }
+    }
+
     /// It is empty afterwards.
     fn answer(&mut self, mut client: &TcpStream) -> io::Result<()> {
         self.bytes = 0;
@@ -110,10 +120,30 @@ fn sync_name(path: &Path) -> io::Result<()> {
     File::open(std::path::absolute(path)?.parent().unwrap_or(path))?.sync_all()
 }
 
-fn ring(path: &Path) -> io::Result<File> {
-    let ring = create(path)?;
-    ring.write_all_at(&huge_pages()?, 0)?;
-    ring.sync_data().and(sync_name(path)).map(|()| ring)
+/// The file of a connection's small requests, each of which takes a block.
+struct Ring {
+    file: Arc<File>,
+    written: usize,
+}
+
+impl Ring {
+    fn new(name: &Path) -> io::Result<Ring> {
+        let file = Arc::new(create(&name.with_extension("ring"))?);
+        sync_name(name).map(|()| Ring { file, written: 0 })
+    }
+
+    /// The rest of it is filled once the first request is answered, which is not to wait for that.
+    fn append(&mut self, open: &mut Gathered, client: &TcpStream, logs: &Logs) -> io::Result<()> {
+        self.written += open.write(&self.file, self.written % RING_BYTES)?;
+        open.publish(&self.file, logs);
+        open.answer(client)?;
+        if self.written == BLOCK {
+            self.file
+                .write_all_at(&open.memory[BLOCK..RING_BYTES], BLOCK as u64)?;
+            self.file.sync_data()?;
+        }
+        Ok(())
+    }
 }
 
 /// Threads that append to a file each, and one that answers in the order of the requests.
@@ -145,13 +175,7 @@ impl Appenders {
         let (back, emptied) = channel();
         std::thread::spawn(move || {
             for (file, mut gathered) in written.iter().cycle().map_while(|it| it.recv().ok()) {
-                for (partition, batch) in gathered.batches.drain(..) {
-                    let mut logs = shared.logs.lock().expect("unharmed");
-                    logs.entry(partition)
-                        .or_default()
-                        .batches
-                        .push((file.clone(), batch));
-                }
+                gathered.publish(&file, &shared.logs);
                 let _ = (gathered.answer(&client), back.send(gathered));
             }
         });
@@ -161,6 +185,11 @@ impl Appenders {
             emptied,
             free,
         })
+    }
+
+    fn is_idle(&mut self) -> bool {
+        self.free.extend(self.emptied.try_iter());
+        self.free.len() == APPENDERS
     }
 
     /// Until one of them is free, whatever else has come joins what is `open`. True once one is.
@@ -187,9 +216,8 @@ impl Appenders {
 fn serve(mut client: TcpStream, name: &Path, shared: &Arc<Shared>) -> io::Result<()> {
     client.set_nodelay(true)?;
     let port = client.local_addr()?.port();
-    let mut disk = Appenders::start(name, client.try_clone()?, shared.clone())?;
-    let (mut open, mut read, mut in_ring, mut length) =
-        (Gathered::new()?, huge_pages()?, 0, [0; 4]);
+    let (mut appenders, mut ring) = (None::<Appenders>, None);
+    let (mut open, mut read, mut length) = (Gathered::new()?, huge_pages()?, [0; 4]);
     while client.read_exact(&mut length).is_ok() {
         let end = open.bytes + u32::from_be_bytes(length) as usize;
         client.read_exact(&mut open.memory[open.bytes..end])?;
@@ -206,22 +234,19 @@ fn serve(mut client: TcpStream, name: &Path, shared: &Arc<Shared>) -> io::Result
         if shared.discards {
             open.answer(&client)?;
         }
-        if open.bytes == 0 || !disk.wait(&open, &client)? {
+        if open.bytes == 0 {
             continue;
         }
-        let is_small = disk.free.len() == APPENDERS && open.bytes <= BLOCK;
-        if let Some(ring) = shared.ring.get().filter(|_| is_small) {
-            in_ring += open.write(ring, in_ring % BUFFER_BYTES)?;
-            open.answer(&client)?;
+        if open.bytes <= BLOCK && appenders.as_mut().is_none_or(Appenders::is_idle) {
+            let own = ring.take().map_or_else(|| Ring::new(name), Ok)?;
+            ring.insert(own).append(&mut open, &client, &shared.logs)?;
             continue;
         }
-        disk.append(&mut open);
-        if is_small {
-            disk.free
-                .push(disk.emptied.recv().map_err(io::Error::other)?);
-            shared
-                .ring
-                .get_or_init(|| ring(&name.with_extension("ring")).expect("written"));
+        let start = || Appenders::start(name, client.try_clone()?, shared.clone());
+        let disk = appenders.take().map_or_else(start, Ok)?;
+        let disk = appenders.insert(disk);
+        if disk.wait(&open, &client)? {
+            disk.append(&mut open);
         }
     }
     Ok(())
@@ -259,87 +284,4 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 #[cfg(test)]
-mod tests {
-    use seedlog_core::api::*;
-    use seedlog_core::batch::{build_batch, verify, BatchSpec};
-    use seedlog_net::client::Connection;
-
-    use super::*;
-
-    /// The answer, if one comes before the connection's end.
-    fn ask(mut server: &TcpStream, request: &Request) -> Option<Response> {
-        let (mut codec, mut chunk) = (Connection::new("test"), vec![0; 1 << 16]);
-        wire::OFFERED
-            .iter()
-            .for_each(|it| codec.set_version(it.0, it.1));
-        server.write_all(&codec.request(request).1).expect("sent");
-        loop {
-            let size = server.read(&mut chunk).ok().filter(|it| *it > 0)?;
-            if let Some(it) = codec
-                .receive(chunk[..size].to_vec().into())
-                .expect("sound")
-                .pop()
-            {
-                return Some(it.1);
-            }
-        }
-    }
-
-    /// A bound that skipped part of the work would be none.
-    #[test]
-    fn batches_come_back_from_the_disk_and_only_if_they_are_sound() {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("bound");
-        let server = TcpStream::connect(listener.local_addr().expect("bound")).expect("connected");
-        // The folder for temporary files may have no direct I/O.
-        let folder = (std::env::current_exe().expect("known"))
-            .with_extension(std::process::id().to_string());
-        let own = folder.clone();
-        std::thread::spawn(move || run(&listener, &own, Shared::default()));
-        let topic = || TopicRef {
-            name: "t".into(),
-            ..Default::default()
-        };
-        let batches = [1, 2, 3]
-            .map(|byte| build_batch(BatchSpec::plain(2), &[(None, &[byte; 5_000][..]); 2]));
-        for batch in &batches {
-            let partition = PartitionProduce {
-                records: Some(batch.clone()),
-                ..Default::default()
-            };
-            let topics = vec![TopicProduce::new(topic(), vec![partition])];
-            ask(
-                &server,
-                &Request::Produce(ProduceRequest {
-                    topics,
-                    acks: -1,
-                    ..Default::default()
-                }),
-            )
-            .expect("answered");
-        }
-        let partition = PartitionFetch {
-            fetch_offset: 3,
-            ..Default::default()
-        };
-        let topics = vec![TopicFetch::new(topic(), vec![partition])];
-        let fetch = Request::Fetch(FetchRequest {
-            topics,
-            ..Default::default()
-        });
-        let Some(Response::Fetch(told)) = ask(&server, &fetch) else {
-            panic!("another answer");
-        };
-        let records = told.topics[0].partitions[0].records.concat();
-        let read = records
-            .chunks(batches[0].len())
-            .map(|it| (verify(it).expect("sound").base_offset, it[1_000]));
-        assert_eq!(Vec::from_iter(read), [(2, 2), (4, 3)]);
-        let file = File::options()
-            .write(true)
-            .open(folder.join("0.1"))
-            .expect("the second batch's");
-        file.write_all_at(&[0], 1_000).expect("written");
-        assert!(ask(&server, &fetch).is_none());
-        std::fs::remove_dir_all(&folder).expect("removed");
-    }
-}
+mod tests;

@@ -7,6 +7,7 @@ use std::process::{Child, Command, Stdio};
 use seedlog_core::api::*;
 use seedlog_core::group::embedded::{self, PartitionsByName};
 
+use crate::ports::{watched, FETCH, METADATA, OFFSET_COMMIT};
 use crate::process::*;
 
 fn run(broker: &Broker, line: &str) -> String {
@@ -87,6 +88,28 @@ fn a_group_goes_on_where_it_has_stopped_or_is_reset_to() {
     assert!(client_refused(&broker, &words("group reset g --to 3")).contains("--topic"));
     run(&broker, "group reset g --to 3 --topic t --execute");
     assert_eq!(read(), "3\n");
+    remove(broker, &data);
+}
+
+#[test]
+fn a_member_reads_and_commits_by_topic_id_and_asks_no_metadata_for_that() {
+    let data = folder("group-ids");
+    let broker = started(&mut dev_for_groups(&data));
+    client_with(&broker, &words("produce t"), b"one\n");
+    let (address, asked) = watched(&broker);
+    let line = format!("consume t -g g --until-end -b {address}");
+    assert_eq!(
+        output_of(Command::new(SEEDLOG).args(words(&line))).stdout,
+        b"one\n"
+    );
+    let later = asked.try_iter().skip_while(|it| it.0 != FETCH);
+    let later = later.filter(|it| [FETCH, METADATA, OFFSET_COMMIT].contains(&it.0));
+    // The first versions with ids are 13 and 10.
+    let later = Vec::from_iter(later);
+    assert!(
+        matches!(later[..], [(FETCH, 13..), (OFFSET_COMMIT, 10..)]),
+        "{later:?}"
+    );
     remove(broker, &data);
 }
 

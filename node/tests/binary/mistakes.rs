@@ -4,12 +4,8 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::ports;
+use crate::ports::{self, FETCH, METADATA, OFFSET_COMMIT};
 use crate::process::*;
-
-const FETCH: i16 = 1;
-const METADATA: i16 = 3;
-const OFFSET_COMMIT: i16 = 8;
 
 /// Variables of the shell, and the addresses in them.
 fn places(broker: &Broker) -> [(&'static str, String); 6] {

@@ -2,11 +2,17 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::mpsc::{channel, Receiver};
 use std::thread;
 
 use bytes::Buf;
 
 use crate::process::Broker;
+
+/// Keys of APIs.
+pub const FETCH: i16 = 1;
+pub const METADATA: i16 = 3;
+pub const OFFSET_COMMIT: i16 = 8;
 
 /// The address at which each connection gets a thread of this.
 fn serving(serve: impl Fn(TcpStream) -> io::Result<()> + Clone + Send + 'static) -> String {
@@ -64,6 +70,21 @@ pub fn limited(broker: &Broker, highest: &'static [(i16, i16)]) -> String {
             pass(&client, &server)
         })
     })
+}
+
+/// The broker, and the key and version of each request behind a connection's first. Every one must be answered.
+pub fn watched(broker: &Broker) -> (String, Receiver<(i16, i16)>) {
+    let (broker, (tell, asked)) = (broker.address.clone(), channel());
+    let address = serving(move |mut client| {
+        let mut server = greet(&client, &broker, &[])?;
+        loop {
+            let request = frame(&client)?;
+            let _ = tell.send(((&request[4..]).get_i16(), (&request[6..]).get_i16()));
+            server.write_all(&request)?;
+            client.write_all(&frame(&server)?)?;
+        }
+    });
+    (address, asked)
 }
 
 /// It tells the broker's versions, and closes the connection at the next request.

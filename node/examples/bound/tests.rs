@@ -1,0 +1,101 @@
+//! A bound that skipped part of the work would be none.
+
+use bytes::Bytes;
+use seedlog_core::api::*;
+use seedlog_core::batch::{build_batch, verify, BatchSpec};
+use seedlog_net::client::Connection;
+
+use super::*;
+
+/// The answer, if one comes before the connection's end.
+fn ask(mut server: &TcpStream, request: &Request) -> Option<Response> {
+    let (mut codec, mut chunk) = (Connection::new("test"), vec![0; 1 << 16]);
+    for (key, version) in wire::OFFERED {
+        codec.set_version(key, version);
+    }
+    server.write_all(&codec.request(request).1).expect("sent");
+    loop {
+        let size = server.read(&mut chunk).ok().filter(|it| *it > 0)?;
+        let answers = codec.receive(chunk[..size].to_vec().into());
+        if let Some((_, answer)) = answers.expect("sound").pop() {
+            return Some(answer);
+        }
+    }
+}
+
+fn topic() -> TopicRef {
+    TopicRef {
+        name: "t".into(),
+        ..Default::default()
+    }
+}
+
+fn is_taken(server: &TcpStream, batch: Bytes) -> bool {
+    let partition = PartitionProduce {
+        records: Some(batch),
+        ..Default::default()
+    };
+    let topics = vec![TopicProduce::new(topic(), vec![partition])];
+    ask(
+        server,
+        &Request::Produce(ProduceRequest {
+            topics,
+            acks: -1,
+            ..Default::default()
+        }),
+    )
+    .is_some()
+}
+
+/// The offset of each batch that a Fetch brings, and a byte of its values.
+fn fetched(server: &TcpStream, fetch_offset: i64) -> Option<Vec<(i64, u8)>> {
+    let partition = PartitionFetch {
+        fetch_offset,
+        ..Default::default()
+    };
+    let topics = vec![TopicFetch::new(topic(), vec![partition])];
+    let Response::Fetch(told) = ask(
+        server,
+        &Request::Fetch(FetchRequest {
+            topics,
+            ..Default::default()
+        }),
+    )?
+    else {
+        panic!("another answer");
+    };
+    let records = told.topics[0].partitions[0].records.concat();
+    let batches = seedlog_net::records::batches(records.into()).expect("whole");
+    Some(Vec::from_iter(batches.iter().map(|(_, it)| {
+        (verify(it).expect("sound").base_offset, it[100])
+    })))
+}
+
+#[test]
+fn batches_go_to_the_disk_and_back_only_if_they_are_sound() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("bound");
+    let connect = || TcpStream::connect(listener.local_addr().expect("bound")).expect("connected");
+    let (server, second) = (connect(), connect());
+    // The folder for temporary files may have no direct I/O.
+    let binary = std::env::current_exe().expect("known");
+    let folder = binary.with_extension(std::process::id().to_string());
+    let own = folder.clone();
+    std::thread::spawn(move || run(&listener, &own, Shared::default()));
+    let batch = |byte, size| build_batch(BatchSpec::plain(2), &[(None, &vec![byte; size][..]); 2]);
+    // Two for the ring, more than there are appenders, and one that is larger than a share.
+    for (nth, size) in (0..).zip([99, 99, 5_000, 5_000, 5_000, 5_000, 5_000, 600_000]) {
+        assert!(is_taken(&server, batch(nth, size)));
+    }
+    for (offset, wanted) in [(0, 0..7), (3, 1..7), (4, 2..7), (14, 7..8)] {
+        let wanted = Vec::from_iter(wanted.map(|nth| (2 * i64::from(nth), nth)));
+        assert_eq!(fetched(&server, offset), Some(wanted));
+    }
+    let mut damaged = batch(9, 99).to_vec();
+    damaged[100] = 0;
+    assert!(!is_taken(&second, damaged.into()));
+    let file = File::options().write(true).open(folder.join("0.0"));
+    file.and_then(|it| it.write_all_at(&[0], 1_000))
+        .expect("written");
+    assert_eq!(fetched(&server, 0), None);
+    std::fs::remove_dir_all(&folder).expect("removed");
+}
