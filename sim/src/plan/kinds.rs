@@ -132,5 +132,8 @@ kinds! {
     Sessions = "sessions";
     /// Batches are written through to their segments, from a size on that many have.
     WriteThrough = "write-through";
+    /// Where a topic opts out of syncing, a power loss waits up to 300 ms for records that are acknowledged and not durable. Any
+    /// block syncs them along, so few power losses meet some by chance.
+    AimedCuts = "aimed-cuts";
     }
 }

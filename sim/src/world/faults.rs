@@ -18,6 +18,9 @@ use crate::plan::{Choices, Fault, FaultKind, Feature};
 
 /// A broker's first look at what retention takes comes no earlier.
 const RETENTION_US: u64 = 5_000_000;
+/// How long a power loss waits with [`Feature::AimedCuts`], and how often it looks.
+const AIMED_MAX_US: u64 = 300_000;
+const AIMED_EVERY_US: u64 = 2_000;
 
 impl View<'_> {
     /// Partitions begin to move. They are interrupted as often as the fault says.
@@ -122,9 +125,23 @@ impl View<'_> {
         }
     }
 
+    /// It is a power loss that waits for its moment.
+    fn is_put_off(&mut self, fault: &Fault) -> bool {
+        let is_aimed = fault.kind == FaultKind::PowerLoss
+            && self.plan.features.contains(&Feature::AimedCuts)
+            && self.plan.opted_out_topic().is_some();
+        is_aimed
+            && self.now_us < fault.at_us + AIMED_MAX_US
+            && (self.node.monitor.opted_out(None).into_iter())
+                .all(|(part, durable)| self.history.part(part).max_acked < durable)
+    }
+
     pub(super) fn fault(&mut self, fault: Fault) {
         if self.progress.audit.is_some() || self.progress.ending.has_begun() {
             return;
+        }
+        if self.is_put_off(&fault) {
+            return self.at(self.now_us + AIMED_EVERY_US, Event::Fault(fault));
         }
         self.trace_fault(&fault);
         if fault.at_us >= RETENTION_US {
