@@ -111,7 +111,6 @@ def throughput(cluster, _):
     load = f"{cluster.root}/load"
     subprocess.run(["gcc", "-O2", "-o", load, f"{HERE}/load.c", "-lrdkafka"], check=True)
     cluster.create(["warm", "measured"], 6)
-    yield "the bare disk before it, MB/s", disk.once(cluster.root, 3)
     for topic, records in ("warm", 500_000), ("measured", 1_000_000):
         before = cluster.cpu()
         seconds = subprocess.check_output([load, ALL, topic, "throughput", str(records), "1024"])
@@ -205,11 +204,13 @@ def main():
     for run in range(runs):
         for who in whos[::-1 if run % 2 else 1]:
             with tempfile.TemporaryDirectory() as root:
+                # Before any broker runs: a JVM that warms up takes a third of it.
+                bare = [("the bare disk before it, MB/s", disk.once(root, 3))] if measure is throughput else []
                 cluster = Cluster(who, root)
                 try:
                     cluster.start(*NODES)
                     ready = until(lambda: cluster.is_settled(0))
-                    for name, value in itertools.chain([("ready, s", ready)], measure(cluster, run)):
+                    for name, value in itertools.chain(bare, [("ready, s", ready)], measure(cluster, run)):
                         figures.setdefault(name, {}).setdefault(who, []).append(round(value, 2))
                 except BaseException:
                     print(figures, subprocess.getoutput(f"tail -n 12 {root}/*.log"))
