@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{Shutdown, TcpStream};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
+use crate::ports::serving;
 use crate::process::*;
 
 #[test]
@@ -186,25 +187,19 @@ impl Proxy {
 }
 
 fn proxy(broker: &Broker) -> Proxy {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("bound");
-    let address = listener.local_addr().expect("bound").to_string();
     let target = Arc::new(Mutex::new(broker.address.clone()));
     let streams = Arc::new(Mutex::new(Vec::new()));
     let (broker, known) = (target.clone(), streams.clone());
-    std::thread::spawn(move || {
-        for client in listener.incoming().flatten() {
-            let target = broker.lock().expect("unharmed").clone();
-            // While there is no broker, who comes is closed.
-            let Ok(server) = TcpStream::connect(target) else {
-                continue;
-            };
-            for (from, to) in [(&client, &server), (&server, &client)] {
-                let copies = (from.try_clone(), to.try_clone());
-                let (mut from, mut to) = (copies.0.expect("cloned"), copies.1.expect("cloned"));
-                std::thread::spawn(move || std::io::copy(&mut from, &mut to));
-            }
-            known.lock().expect("unharmed").extend([client, server]);
+    let address = serving(move |client| {
+        let target = broker.lock().expect("unharmed").clone();
+        // While there is no broker, who comes is closed.
+        let server = TcpStream::connect(target)?;
+        for (from, to) in [(&client, &server), (&server, &client)] {
+            let (mut from, mut to) = (from.try_clone()?, to.try_clone()?);
+            std::thread::spawn(move || std::io::copy(&mut from, &mut to));
         }
+        known.lock().expect("unharmed").extend([client, server]);
+        Ok(())
     });
     Proxy {
         address,

@@ -6,16 +6,18 @@ use std::sync::mpsc::{channel, Receiver};
 use std::thread;
 
 use bytes::Buf;
+use seedlog_core::api::table::ApiRequest;
+use seedlog_core::api::{FetchRequest, MetadataRequest, OffsetCommitRequest};
 
 use crate::process::Broker;
 
 /// Keys of APIs.
-pub const FETCH: i16 = 1;
-pub const METADATA: i16 = 3;
-pub const OFFSET_COMMIT: i16 = 8;
+pub const FETCH: i16 = FetchRequest::API.key;
+pub const METADATA: i16 = MetadataRequest::API.key;
+pub const OFFSET_COMMIT: i16 = OffsetCommitRequest::API.key;
 
 /// The address at which each connection gets a thread of this.
-fn serving(serve: impl Fn(TcpStream) -> io::Result<()> + Clone + Send + 'static) -> String {
+pub fn serving(serve: impl Fn(TcpStream) -> io::Result<()> + Clone + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("bound");
     let address = listener.local_addr().expect("bound").to_string();
     thread::spawn(move || {
