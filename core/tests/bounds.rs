@@ -1,8 +1,6 @@
 //! What clients may bring about in any number, and what stays in memory and in checkpoints for it: all is bounded.
 
-mod memory_broker;
-
-use memory_broker::Broker;
+use crate::memory_broker::Broker;
 use seedlog_core::batch::{build_batch, BatchSpec};
 
 /// A batch of one record of this producer.

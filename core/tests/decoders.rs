@@ -1,10 +1,7 @@
 //! Every decoder of the core over random bytes, over the fuzzers' kept inputs, and over these inputs
 //! damaged: none panics, takes memory out of proportion, or goes on for ever.
 
-#[path = "decoders/damage.rs"]
 mod damage;
-#[path = "../fuzz/src/meter.rs"]
-mod meter;
 
 use seedlog_core::decoders::TARGETS;
 

@@ -1,12 +1,10 @@
 //! What may enter the log, bytes in and answers out: cases of the field that Apache Kafka 4.3 was
 //! asked too (their numbers stand beside them).
 
-mod memory_broker;
-
 use std::io::Write;
 
+use crate::memory_broker::Broker;
 use bytes::{BufMut, Bytes, BytesMut};
-use memory_broker::Broker;
 use seedlog_core::api::{RecordError, Response};
 use seedlog_core::batch::{build_batch, complete, put_varint, verify, BatchSpec, HEAD_LEN};
 

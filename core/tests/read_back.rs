@@ -1,15 +1,10 @@
 //! Starts from a journal that a test writes block by block: what such a start keeps in memory, and what
 //! makes it refuse before it touches anything.
 
-#[path = "memory_broker/disk.rs"]
-mod disk;
-#[path = "memory_broker/turns.rs"]
-mod turns;
-
 use std::collections::VecDeque;
 
+use crate::memory_broker::{disk::Disk, turns};
 use bytes::Bytes;
-use disk::Disk;
 use seedlog_core::batch::{build_batch, place, BatchSpec};
 use seedlog_core::contract::{Effects, Halt, Input};
 use seedlog_core::disk::{DiskDone, DiskRequest};

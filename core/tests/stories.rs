@@ -1,9 +1,7 @@
 //! Golden stories: a few verbs in a text file, the states they lead to printed below `----`.
 //! `REWRITE=1 cargo test -p seedlog-core` writes what happens now; read the diff before you keep it.
 
-mod memory_broker;
-
-use memory_broker::Broker;
+use crate::memory_broker::Broker;
 
 /// Run a story's verbs; one printed line per line of outcome.
 fn tell(script: &str) -> String {

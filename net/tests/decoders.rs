@@ -3,8 +3,6 @@
 
 #[path = "../../core/tests/decoders/damage.rs"]
 mod damage;
-#[path = "../../core/fuzz/src/meter.rs"]
-mod meter;
 
 use seedlog_net::decoders::TARGETS;
 

@@ -1,95 +1,16 @@
 //! How much memory a request takes beside its bytes, by the allocator's count: frames of the smallest
 //! elements, in every array of every API of the table.
 
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
-
 use bytes::Bytes;
 use seedlog_core::api::table::{Api, APIS};
 use seedlog_core::limits::Limits;
 use seedlog_net::server::Connection;
 
-#[allow(dead_code, reason = "tests/field.rs writes whole batches")]
-#[path = "field/batches.rs"]
-mod batches;
-#[allow(dead_code, reason = "tests/field.rs asks for more")]
-#[path = "field/broker.rs"]
-mod broker;
-#[allow(dead_code, reason = "tests/field.rs breaks it")]
-#[path = "../../core/tests/memory_broker/disk.rs"]
-mod disk;
-#[allow(dead_code, reason = "tests/field.rs reads answers")]
-#[path = "field/frames.rs"]
-mod frames;
-#[path = "memory/shapes.rs"]
 mod shapes;
-#[path = "../../core/tests/memory_broker/turns.rs"]
-mod turns;
 
+use crate::field::broker;
+use crate::meter::{measure, Counts};
 use shapes::{shapes, Form, Shape};
-
-/// What this thread has allocated since [`measure`] began: now, at most, and all together.
-#[derive(Clone, Copy, Debug, Default)]
-struct Counts {
-    live: i64,
-    peak: i64,
-    total: i64,
-}
-
-thread_local! {
-    static COUNTS: Cell<Counts> = const {
-        Cell::new(Counts {
-            live: 0,
-            peak: 0,
-            total: 0,
-        })
-    };
-}
-
-fn count(more: i64, less: i64) {
-    COUNTS.with(|cell| {
-        let mut counts = cell.get();
-        // The old room and the new one are both there while one is moved into the other.
-        counts.live += more;
-        counts.total += more;
-        counts.peak = counts.peak.max(counts.live);
-        counts.live -= less;
-        cell.set(counts);
-    });
-}
-
-struct Counting;
-
-#[allow(
-    unsafe_code,
-    reason = "an allocator is unsafe to implement, and only it sees every byte"
-)]
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        count(layout.size() as i64, 0);
-        System.alloc(layout)
-    }
-
-    unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
-        count(0, layout.size() as i64);
-        System.dealloc(at, layout);
-    }
-
-    unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        count(size as i64, layout.size() as i64);
-        System.realloc(at, layout, size)
-    }
-}
-
-#[global_allocator]
-static ALLOCATOR: Counting = Counting;
-
-/// What `run` allocates, what it returns still alive.
-fn measure<T>(run: impl FnOnce() -> T) -> (T, Counts) {
-    COUNTS.with(|cell| cell.set(Counts::default()));
-    let value = run();
-    (value, COUNTS.with(Cell::get))
-}
 
 /// The most that a frame of these sizes may make the decoder allocate, its own bytes included: at once,
 /// and one after the other. The elements are bounded by `max.request.elements`, so a larger frame costs

@@ -10,10 +10,7 @@ use seedlog_core::limits::Limits;
 use seedlog_net::client;
 use seedlog_net::server;
 
-#[path = "oracle/generated.rs"]
-mod generated;
-
-use generated::{request as frame, versions};
+use crate::oracle::generated::{self, request as frame, versions};
 
 fn server() -> server::Connection {
     server::Connection::new("h".into(), 9, Limits::default())

@@ -11,9 +11,25 @@ use seedlog_core::decoders::Target;
 /// The system's allocator, counting by thread.
 struct Counting;
 
+/// Bytes that this thread has allocated since [`measure`] began.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts {
+    /// Not freed yet.
+    pub live: i64,
+    /// The most that were live at once.
+    pub peak: i64,
+    /// All allocations together.
+    pub total: i64,
+}
+
+const NOTHING: Counts = Counts {
+    live: 0,
+    peak: 0,
+    total: 0,
+};
+
 thread_local! {
-    static HELD: Cell<isize> = const { Cell::new(0) };
-    static PEAK: Cell<isize> = const { Cell::new(0) };
+    static COUNTS: Cell<Counts> = const { Cell::new(NOTHING) };
 }
 
 #[global_allocator]
@@ -21,10 +37,20 @@ static COUNTING: Counting = Counting;
 
 fn count(change: isize) {
     // A thread that is ending is not measured any more.
-    let _ = HELD.try_with(|held| {
-        held.set(held.get() + change);
-        let _ = PEAK.try_with(|peak| peak.set(peak.get().max(held.get())));
+    let _ = COUNTS.try_with(|cell| {
+        let mut counts = cell.get();
+        counts.live += change as i64;
+        counts.total += change.max(0) as i64;
+        counts.peak = counts.peak.max(counts.live);
+        cell.set(counts);
     });
+}
+
+/// Counts what `run` allocates. Its result is still live in the counts.
+pub fn measure<T>(run: impl FnOnce() -> T) -> (T, Counts) {
+    COUNTS.set(NOTHING);
+    let value = run();
+    (value, COUNTS.get())
 }
 
 // SAFETY: every call goes to the system's allocator as it came.
@@ -54,13 +80,10 @@ unsafe impl GlobalAlloc for Counting {
 
 /// Run a target, and panic if it held more memory at once than it may.
 pub fn run(target: &Target, input: &[u8]) {
-    let before = HELD.with(Cell::get);
-    PEAK.with(|peak| peak.set(before));
-    (target.run)(input);
-    let took = PEAK.with(Cell::get) - before;
+    let took = measure(|| (target.run)(input)).1.peak;
     let may = target.memory + target.memory_per_byte * input.len();
     assert!(
-        took <= may as isize,
+        took <= may as i64,
         "{} took {took} bytes of memory for {} bytes of input, {may} are allowed",
         target.name,
         input.len()

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use seedlog_core::decoders::Target;
 
-use super::meter;
+use crate::meter;
 
 /// Cases for each target.
 const CASES: u32 = 400;

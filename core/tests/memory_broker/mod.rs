@@ -1,7 +1,7 @@
 //! A broker on a disk in memory, stepped until nothing is left to do: for stories.
 
-mod disk;
-mod turns;
+pub mod disk;
+pub mod turns;
 
 use std::collections::{BTreeMap, VecDeque};
 

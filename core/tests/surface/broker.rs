@@ -14,8 +14,8 @@ use seedlog_core::limits::Limits;
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
 
-use super::disk::Disk;
-use super::turns::{self, Host, Inputs};
+use crate::memory_broker::disk::Disk;
+use crate::memory_broker::turns::{self, Host, Inputs};
 
 const SHARDS: u16 = 2;
 

@@ -7,6 +7,7 @@ mod commands;
 mod formats;
 mod groups;
 mod inspect;
+mod limits;
 mod memory;
 mod metrics;
 mod mistakes;

@@ -1,20 +1,16 @@
 //! What clients may make a shard hold, and that nobody who holds something stops the others: floods,
 //! slow readers, a disk that does not answer. The bounds are small here, so that they are reached.
 
-#[path = "../memory_broker/disk.rs"]
-mod disk;
 mod jobs;
 mod parked;
 mod room;
 mod stalled;
-#[path = "../memory_broker/turns.rs"]
-mod turns;
 mod unread;
 
 use std::collections::{BTreeSet, VecDeque};
 
+use crate::memory_broker::{disk::Disk, turns};
 use bytes::Bytes;
-use disk::Disk;
 use seedlog_core::api::*;
 use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
 use seedlog_core::config::Config;

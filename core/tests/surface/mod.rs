@@ -5,14 +5,9 @@ mod compacted;
 mod configs;
 mod crowds;
 mod describing;
-#[allow(dead_code, reason = "the stories break it")]
-#[path = "../memory_broker/disk.rs"]
-mod disk;
 mod downgrades;
 mod expiry;
 mod joining;
 mod members;
 mod operating;
 mod sessions;
-#[path = "../memory_broker/turns.rs"]
-mod turns;

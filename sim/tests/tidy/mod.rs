@@ -282,6 +282,21 @@ fn arrows(room: &str, manifest: &str) -> Vec<String> {
     wrong.map(|other| format!("{room} -> {other}")).collect()
 }
 
+/// Entries of a crate's `tests/` that its one test binary leaves out. Cargo does not discover them.
+fn unlisted_tests(room: &str) -> Vec<String> {
+    let folder = root().join(room).join("tests");
+    let main = fs::read_to_string(folder.join("main.rs")).expect("the test binary");
+    let entries = fs::read_dir(&folder).expect("folder");
+    let modules = entries
+        .map(|entry| entry.expect("entry").path())
+        .filter(|path| {
+            path.extension().is_some_and(|ending| ending == "rs") || path.join("mod.rs").exists()
+        });
+    let names = modules.filter_map(|path| Some(path.file_stem()?.to_str()?.to_string()));
+    let unlisted = names.filter(|name| name != "main" && !main.contains(&format!("mod {name};")));
+    Vec::from_iter(unlisted.map(|name| format!("{room}/tests/main.rs lacks `mod {name};`")))
+}
+
 #[test]
 fn the_house_is_tidy() {
     let mut faults = Vec::new();
@@ -293,6 +308,7 @@ fn the_house_is_tidy() {
         faults.extend(manners(&path, &text));
     }
     faults.extend(of_the_shard(&all_sources()));
+    faults.extend(["core", "net", "sim"].into_iter().flat_map(unlisted_tests));
     faults.extend(doors::open_fields(&all_sources()));
     faults.extend(doors::two_rooms(&all_sources()));
     let docs = fs::read_to_string(root().join("core/src/lib.rs")).expect("core's docs");

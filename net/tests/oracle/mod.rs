@@ -5,7 +5,7 @@
 //! whatever a length says, so a statement with a wrong layout may abort this test rather than fail it.
 
 mod compare;
-mod generated;
+pub mod generated;
 mod handshake;
 mod newer;
 

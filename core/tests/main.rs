@@ -1,0 +1,13 @@
+//! The integration tests of `seedlog-core`.
+
+mod bounds;
+mod decoders;
+mod flow;
+mod memory_broker;
+mod produce;
+mod read_back;
+mod stories;
+mod surface;
+
+#[path = "../fuzz/src/meter.rs"]
+mod meter;

@@ -1,0 +1,6 @@
+//! The integration tests of `seedlog-sim`.
+
+mod determinism;
+mod nodes;
+mod seeds;
+mod tidy;
