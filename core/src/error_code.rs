@@ -119,6 +119,8 @@ error_codes! {
     FetchSessionIdNotFound = 70, "FETCH_SESSION_ID_NOT_FOUND";
     /// The fetch session's epoch is wrong.
     InvalidFetchSessionEpoch = 71, "INVALID_FETCH_SESSION_EPOCH";
+    /// The leader has no listener of the name that the client asked at.
+    ListenerNotFound = 72, "LISTENER_NOT_FOUND";
     /// The leader epoch is older than the broker's.
     FencedLeaderEpoch = 74, "FENCED_LEADER_EPOCH";
     /// The leader epoch is newer than the broker's.

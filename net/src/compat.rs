@@ -93,12 +93,15 @@ pub fn request_to_write(request: &mut Request, version: i16) {
 /// A broker that was reached at `address` is about to write this response.
 pub fn response_to_write(response: &mut Response, version: i16, address: &Address) {
     match (response, version) {
-        (Response::Metadata(response), _) => address.fill(
-            response
-                .brokers
-                .iter_mut()
-                .map(|it| (&mut it.host, &mut it.port)),
-        ),
+        (Response::Metadata(response), _) => {
+            let brokers = response.brokers.iter_mut();
+            address.fill(brokers.map(|it| (&mut it.host, &mut it.port)));
+            // Clients before version 6 do not know LISTENER_NOT_FOUND.
+            let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
+            for part in parts.filter(|it| version < 6 && it.error == ErrorCode::ListenerNotFound) {
+                part.error = ErrorCode::LeaderNotAvailable;
+            }
+        }
         (Response::DescribeCluster(response), _) => address.fill(
             response
                 .brokers

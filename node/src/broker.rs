@@ -10,12 +10,11 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use seedlog_core::config::{Config, Knobs, Settings};
+use seedlog_core::config::{ClientListener, Config, Knobs, Settings};
 use seedlog_core::contract::{Halt, Input, Note};
 use seedlog_core::ids::ShardId;
 use seedlog_core::limits::Limits;
 use seedlog_net::peer::frame_bytes_max;
-use tokio::net::{TcpListener, TcpSocket};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
 use tokio::task::{JoinSet, LocalSet};
@@ -29,10 +28,12 @@ use crate::event::Event;
 use crate::executor::Executor;
 use crate::folder::{Folder, Seen};
 use crate::limits::{raise_open_files, Descriptors};
+use crate::listeners::Listener;
 use crate::memory;
 use crate::metrics::{self, Health};
 use crate::operator::{log, Once};
 use crate::peers::{self, Identity, Peers};
+use crate::rings::Rings;
 use crate::shard_loop::{self, Lanes};
 use crate::signals::{survive_file_size_limit, Signals};
 use crate::space::Space;
@@ -40,8 +41,8 @@ use crate::throttle::Throttle;
 
 /// `max.connections`.
 const CONNECTIONS_MAX: usize = 20_000;
-/// Connections that may wait to be accepted; the system's own bound (`net.core.somaxconn`) is below.
-const BACKLOG: u32 = 4096;
+/// A shard's threads, write buffers and journal take up to so many bytes, beside its share of the broker's pools.
+const SHARD_MEMORY: u64 = 64 << 20;
 /// How often the data folder is looked at, and free memory is given back if that is due.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// A broker that has handed its partitions over answers for so long, so that its clients hear who leads them now. A
@@ -51,8 +52,8 @@ const LINGER: Duration = Duration::from_millis(200);
 /// What a broker is started with.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Where to listen.
-    pub listen: SocketAddr,
+    /// Where to listen for clients: at least one.
+    pub listeners: Vec<Listener>,
     /// Where to serve metrics and health, if anywhere.
     pub metrics: Option<SocketAddr>,
     /// Data folder.
@@ -78,10 +79,8 @@ pub struct Options {
 pub struct Membership {
     /// Who it is, and who the others are.
     pub me: Identity,
-    /// Where they call.
-    pub listener: Arc<std::net::TcpListener>,
-    /// Where clients are sent; port 0 is the one on which it listens.
-    pub advertised: (String, u16),
+    /// Where they call. A sole voter needs no peer port.
+    pub listener: Option<Arc<std::net::TcpListener>>,
     /// `broker.rack`.
     pub rack: Option<String>,
     /// It may hold replicas.
@@ -102,16 +101,13 @@ impl Options {
         shares.map_or(String::new(), |it| format!("broker {}: ", it.me.node.0))
     }
 
-    /// A shard's config with these, for a broker that listens on `local`.
-    fn applied_to(&self, mut config: Config, local: SocketAddr) -> Config {
+    /// A shard's config with these, for a broker with these listeners.
+    fn applied_to(&self, mut config: Config, listeners: &[ClientListener]) -> Config {
         if let Some(cluster) = &self.cluster {
             config.voters = cluster.me.ids();
             config.peer_address = cluster.me.address.clone();
             (config.rack, config.is_broker) = (cluster.rack.clone(), cluster.is_broker);
-            config.advertised = Some(match cluster.advertised.clone() {
-                (host, 0) => (host, local.port()),
-                named => named,
-            });
+            config.advertised = listeners.first().map(|it| it.advertised.clone());
         }
         self.chosen.applied_to(config)
     }
@@ -119,8 +115,9 @@ impl Options {
     fn descriptors(&self, running: u16) -> Result<Descriptors, String> {
         let (limit, cluster) = (raise_open_files(), self.cluster.as_ref());
         let share = limit / cluster.map_or(1, |it| u64::from(it.in_process));
+        let with_peers = cluster.filter(|it| it.listener.is_some());
         let apart = self.metrics.map_or(0, |_| metrics::DESCRIPTORS)
-            + cluster.map_or(0, |it| peers::descriptors(&it.me));
+            + with_peers.map_or(0, |it| peers::descriptors(&it.me));
         let files = Descriptors::divide(share.saturating_sub(apart), running + 1);
         match files.sockets {
             0 => Err(format!(
@@ -189,25 +186,9 @@ pub fn run(options: &Options, greet: impl Fn(SocketAddr)) -> Result<u8, String> 
     over
 }
 
-/// Listen at this address. So many connections wait there as the system allows: a client whose first packet
-/// finds no room comes back a second later.
-fn bind(listen: SocketAddr) -> io::Result<TcpListener> {
-    let socket = match listen {
-        SocketAddr::V4(_) => TcpSocket::new_v4()?,
-        SocketAddr::V6(_) => TcpSocket::new_v6()?,
-    };
-    socket.set_reuseaddr(true)?;
-    socket.bind(listen)?;
-    socket.listen(BACKLOG)
-}
-
-fn not_bound(listen: SocketAddr, error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::AddrInUse => {
-            format!("{listen}: {error}; stop what listens there, or choose another port")
-        }
-        _ => format!("{listen}: {error}"),
-    }
+/// One shard for each core, as far as this much memory lasts.
+fn default_shards(cores: usize, memory: u64) -> u16 {
+    (cores as u64).min(memory / SHARD_MEMORY).clamp(1, 64) as u16
 }
 
 async fn serve(
@@ -216,7 +197,8 @@ async fn serve(
     mut signals: Signals,
     greet: impl Fn(SocketAddr),
 ) -> Result<u8, String> {
-    let cores = thread::available_parallelism().map_or(1, |cores| cores.get().min(64) as u16);
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let cores = default_shards(cores, memory::limit());
     let wanted = match options.shards {
         0 if options.cluster.is_some() => Some(folder.shards_to_run(0)?)
             .filter(|it| *it > 0)
@@ -224,9 +206,7 @@ async fn serve(
         0 => cores,
         shards => shards,
     };
-    let listen = options.listen;
-    let listener = bind(listen).map_err(|e| not_bound(listen, &e))?;
-    let local = listener.local_addr().map_err(|e| e.to_string())?;
+    let mut acceptor = Acceptor::bind(&options.listeners)?;
     survive_file_size_limit().map_err(|e| e.to_string())?;
     let health = Arc::new(Health {
         cluster: options
@@ -237,20 +217,23 @@ async fn serve(
         ..Health::default()
     });
     if let Some(at) = options.metrics {
-        let started = metrics::start(at, local, health.clone());
+        let started = metrics::start(at, health.clone());
         started.map_err(|e| format!("metrics at {at}: {e}; --metrics-port names another port"))?;
     }
-    let peers = options.cluster.as_ref().map(|it| {
+    let peers = options.cluster.as_ref().and_then(|it| {
         let config = config(folder, 0, (wanted, wanted), options.journal_bytes);
-        peers::start(it.me.clone(), &it.listener, frame_bytes_max(&config))
+        Some(peers::start(
+            it.me.clone(),
+            it.listener.as_ref()?,
+            frame_bytes_max(&config),
+        ))
     });
     let peers = peers.transpose().map_err(|e| format!("peers: {e}"))?;
-    let mut acceptor = Acceptor::new(listener);
     loop {
         let shards = Shards::start(
             options,
             folder,
-            (wanted, local),
+            (wanted, &acceptor.listeners()),
             health.clone(),
             peers.clone(),
         )?;
@@ -286,7 +269,7 @@ impl Shards {
     fn start(
         options: &Options,
         folder: &Folder,
-        (wanted, local): (u16, SocketAddr),
+        (wanted, listeners): (u16, &[ClientListener]),
         health: Arc<Health>,
         peers: Option<Arc<Peers>>,
     ) -> Result<Shards, String> {
@@ -306,11 +289,13 @@ impl Shards {
             throttle: Throttle::new(options.disk_bytes_per_second),
             ..Device::default()
         };
+        let rings = Rings::within(memory::limit());
+        health.shard.send_replace(Some(sends[0].clone()));
         let work = crate::work::start(&sends).map_err(|e| format!("no thread: {e}"))?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
             let config = config(folder, shard, (wanted, running), options.journal_bytes);
-            let config = options.applied_to(config, local);
+            let config = options.applied_to(config, listeners);
             let disk = Executor::start(
                 &folder.path,
                 (shard, config.is_quorum()),
@@ -331,8 +316,9 @@ impl Shards {
                 started,
                 space: space.clone(),
                 health: health.clone(),
+                rings: rings.clone(),
             };
-            start_shard(config, lanes)?;
+            start_shard(config, listeners.to_vec(), lanes)?;
         }
         Ok(Shards {
             wanted,
@@ -373,8 +359,6 @@ impl Shards {
         (signals, stop_max): (&mut Signals, Duration),
         greet: &impl Fn(SocketAddr),
     ) -> Result<Halt, String> {
-        acceptor.allow(self.sockets.min(CONNECTIONS_MAX));
-        let local = acceptor.local_addr().map_err(|e| e.to_string())?;
         let wanted = usize::from(self.wanted);
         let (mut stopping, mut shutdown_at) = (None, None);
         let mut last = Halt::Clean;
@@ -395,8 +379,9 @@ impl Shards {
                     serving += 1;
                     if serving == wanted {
                         folder.is_still_there(&mut seen, self.wanted)?;
+                        acceptor.open(self.sockets.min(CONNECTIONS_MAX))?;
                         self.health.serves.store(true, Relaxed);
-                        greet(local);
+                        greet(acceptor.address());
                     }
                 },
                 () = over_at(shutdown_at) => {
@@ -405,6 +390,7 @@ impl Shards {
                 }
                 () = signals.recv() => {
                     self.health.stops.store(true, Relaxed);
+                    acceptor.close();
                     self.stop(stopping.is_some());
                     stopping = Some(Instant::now() + stop_max);
                 }
@@ -423,7 +409,7 @@ impl Shards {
                     "the disk, or what clients had asked for, did not let a clean stop end within {} s; what was acknowledged is kept",
                     stop_max.as_secs()
                 )),
-                (stream, place) = acceptor.accept(), if stopping.is_none() && serving == wanted => {
+                (stream, place) = acceptor.accept() => {
                     hand_over(stream, place, &self.lanes[next % wanted]);
                     next += 1;
                 }
@@ -468,7 +454,7 @@ fn shut_down(shards: &[UnboundedSender<Event>]) {
     }
 }
 
-fn start_shard(config: Config, lanes: Lanes) -> Result<(), String> {
+fn start_shard(config: Config, listeners: Vec<ClientListener>, lanes: Lanes) -> Result<(), String> {
     let name = config.shard_name();
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(|e| format!("no randomness: {e}"))?;
@@ -479,7 +465,7 @@ fn start_shard(config: Config, lanes: Lanes) -> Result<(), String> {
         match runtime {
             Ok(runtime) => {
                 let local = LocalSet::new();
-                runtime.block_on(local.run_until(shard_loop::run(config, seed, lanes)));
+                runtime.block_on(local.run_until(shard_loop::run(config, listeners, seed, lanes)));
             }
             Err(error) => panic!("no runtime: {error}"),
         }
@@ -521,5 +507,17 @@ pub fn config(
         journal_initial_bytes: journal_bytes.0,
         journal_max_bytes: journal_bytes.1,
         knobs: Knobs::default(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_memory_limit_bounds_the_default_shards() {
+        let hosts = [(2, 1 << 30), (96, 1 << 40), (64, 256 << 20), (8, 1)];
+        assert_eq!(
+            hosts.map(|(cores, memory)| super::default_shards(cores, memory)),
+            [2, 64, 4, 1]
+        );
     }
 }

@@ -17,6 +17,7 @@ use crate::cluster::{self, Format, Seat};
 use crate::consume::Consume;
 use crate::group::{self, Group};
 use crate::inspect::{self, Inspect};
+use crate::listeners::{self, HostPort, Listener};
 use crate::operate::{self, Operate};
 use crate::operator::{self, tell, Style};
 use crate::produce::Produce;
@@ -37,7 +38,7 @@ enum Command {
     /// Start one broker on this machine, or a cluster of them, the data kept in a folder.
     #[command(after_long_help = Chosen::help())]
     Dev(Dev),
-    /// Start one broker of a cluster.
+    /// Start a broker: alone, or as one node of a cluster.
     #[command(after_long_help = Chosen::help())]
     Start {
         #[command(flatten)]
@@ -121,10 +122,13 @@ struct Serving {
     /// And on this address.
     #[arg(long, default_value = "127.0.0.1")]
     metrics_host: IpAddr,
-    /// Data folder.
-    #[arg(long, default_value = "./seedlog-data")]
-    data: PathBuf,
-    /// Shards (0: one per core). Another number than at the last start moves partitions first; a cluster's
+    /// A named listener for clients, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092'; may be repeated.
+    #[arg(long = "listener", value_name = "NAME://HOST:PORT", value_parser = Listener::parse)]
+    listeners: Vec<Listener>,
+    /// Data folder. Without it, ./seedlog-data.
+    #[arg(long)]
+    data: Option<PathBuf>,
+    /// Shards (0: one per core, and per 64 MiB of memory). Another number than at the last start moves partitions first; a cluster's
     /// folder keeps its own.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=i64::from(folder::SHARDS_MAX)))]
     shards: u16,
@@ -203,7 +207,8 @@ pub fn run() -> ExitCode {
         Command::Dev(options) => return serve(options.serving.log_format, || dev(options)),
         Command::Start { seat, serving } => {
             return serve(serving.log_format, || {
-                one(&seat.take(serving.options(0, true))?)
+                let is_default_folder = serving.data.is_none();
+                one(&seat.take(serving.options(true), is_default_folder)?)
             })
         }
         Command::Bench { command } => bench::run(&command),
@@ -252,16 +257,15 @@ fn refuse(why: String) -> ! {
 }
 
 impl Serving {
-    /// Those of a lone broker on this port.
-    fn options(self, port: u16, must_exist: bool) -> broker::Options {
+    /// Those of a lone broker with the named listeners alone.
+    fn options(self, must_exist: bool) -> broker::Options {
         let chosen = Chosen::parse(&self.configs).unwrap_or_else(|why| refuse(why));
-        let loopback = |port| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
         broker::Options {
-            listen: loopback(port),
+            listeners: self.listeners,
             metrics: self
                 .metrics_port
                 .map(|port| SocketAddr::new(self.metrics_host, port)),
-            data: self.data,
+            data: self.data.unwrap_or("./seedlog-data".into()),
             must_exist,
             cluster: None,
             shards: self.shards,
@@ -294,7 +298,17 @@ fn seconds(text: &str) -> Result<u32, &'static str> {
 }
 
 fn dev(given: Dev) -> Result<u8, String> {
-    let options = given.serving.options(given.port, given.must_exist);
+    let mut options = given.serving.options(given.must_exist);
+    if let Some(it) = options.listeners.iter().find(|it| !it.listen.is_loopback()) {
+        return Err(format!(
+            "{}: `dev` listens on loopback only; `seedlog start` takes any address",
+            it.listen
+        ));
+    }
+    options
+        .listeners
+        .push(Listener::unnamed(HostPort::loopback(given.port), None));
+    options.listeners = listeners::checked(options.listeners)?;
     if given.brokers == 1 {
         let inside = (1..)
             .take_while(|id| cluster::folder_of(&options.data, *id).is_dir())

@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::Read;
-use std::net::{IpAddr, SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use sha2::{Digest, Sha256};
 
 use crate::broker::{Membership, Options};
 use crate::folder::{draw_id, stamp_of, Folder};
+use crate::listeners::{self, HostPort, Listener};
 use crate::peers::{Identity, Key};
 
 /// Voters at most: each speaks to every other one.
@@ -20,43 +21,6 @@ pub const BROKERS_MAX: u16 = 15;
 /// Bytes of a cluster key.
 const KEY_MIN: usize = 16;
 const KEY_MAX: usize = 4096;
-
-/// A name or an IP address, and a port.
-#[derive(Clone, Debug)]
-struct HostPort {
-    text: String,
-    host: String,
-    port: u16,
-}
-
-impl HostPort {
-    fn parse(text: &str) -> Result<HostPort, &'static str> {
-        let halves = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
-        let (host, port) = halves.ok_or("it must be HOST:PORT")?;
-        Ok(HostPort {
-            text: text.into(),
-            host: host.trim_matches(['[', ']']).into(),
-            port: port.parse().or(Err("a port is a number up to 65535"))?,
-        })
-    }
-
-    fn resolve(&self) -> Result<SocketAddr, String> {
-        let text = &self.text;
-        let mut found = text.to_socket_addrs().map_err(|e| format!("{text}: {e}"))?;
-        found.next().ok_or_else(|| format!("{text}: no address"))
-    }
-
-    fn is_unspecified(&self) -> bool {
-        self.host
-            .parse()
-            .is_ok_and(|ip: IpAddr| ip.is_unspecified())
-    }
-
-    /// Any other name may lead elsewhere tomorrow.
-    fn is_loopback(&self) -> bool {
-        self.host == "localhost" || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
-    }
-}
 
 fn voter(text: &str) -> Result<(NodeId, HostPort), &'static str> {
     let (id, address) = text.split_once('@').ok_or("it must be ID@HOST:PORT")?;
@@ -134,24 +98,24 @@ impl Format {
 
 #[derive(Args, Debug)]
 pub struct Seat {
-    /// This node's id. A broker that was alone has 0.
+    /// This node's id. Without --voters it is that of the data folder, and 0 in a new one.
     #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
-    node_id: i32,
-    /// Where to listen for clients.
+    node_id: Option<i32>,
+    /// Where to listen for clients. Without it and --listener, 127.0.0.1:9092.
     #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
-    listen: HostPort,
+    listen: Option<HostPort>,
     /// Where clients are told to find this broker, if not at --listen.
     #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
     advertise: Option<HostPort>,
-    /// Where to listen for the other brokers.
+    /// Where to listen for the other brokers. A cluster of one node needs no such port.
     #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
-    peer_listen: HostPort,
+    peer_listen: Option<HostPort>,
     /// Where other nodes find this one, if neither --voters nor --peer-listen says so.
-    #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
+    #[arg(long, value_name = "HOST:PORT", requires = "peer_listen", value_parser = HostPort::parse)]
     peer_advertise: Option<HostPort>,
     /// The nodes that found the cluster, and where they listen for peers; later, whom to ask first. A node that is no
-    /// voter joins as an observer.
-    #[arg(long, required = true, value_name = "ID@HOST:PORT,...", value_delimiter = ',', value_parser = voter)]
+    /// voter joins as an observer. Without --voters this node is the only voter.
+    #[arg(long, requires_all = ["node_id", "peer_listen"], value_name = "ID@HOST:PORT,...", value_delimiter = ',', value_parser = voter)]
     voters: Vec<(NodeId, HostPort)>,
     /// The same on all nodes: an id as Kafka's, or any name. A formatted folder knows it.
     #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]
@@ -165,16 +129,32 @@ pub struct Seat {
     /// A file with a secret by which brokers know each other; needed off loopback. It encrypts nothing.
     #[arg(long)]
     cluster_key_file: Option<PathBuf>,
-    /// Begin as a new replica if the data folder is empty or not there.
+    /// Begin as a new replica if the data folder is empty or not there. Without --data and --voters this is the default.
     #[arg(long)]
     format_if_empty: bool,
 }
 
+/// The port of a broker that is told no other.
+const KAFKA_PORT: u16 = 9092;
+
 impl Seat {
+    /// The secret that its peers must know. Only a cluster on loopback needs none.
+    fn key(&self) -> Result<Key, String> {
+        let mut addresses = self
+            .voters
+            .iter()
+            .map(|(_, at)| at)
+            .chain(&self.peer_listen);
+        match (&self.cluster_key_file, addresses.find(|at| !at.is_loopback())) {
+            (Some(path), _) => read_key(path),
+            (None, None) => Ok(Key::default()),
+            (None, Some(at)) => Err(format!("{at} is not on loopback: without --cluster-key-file anybody could speak as a broker")),
+        }
+    }
+
     /// Who it is among its peers.
-    fn identity(&self, cluster: Uuid) -> Result<Identity, String> {
-        let node = NodeId(self.node_id);
-        let mut voters = Vec::from_iter(self.voters.iter().map(|(id, at)| (*id, at.text.clone())));
+    fn identity(&self, cluster: Uuid, node: NodeId) -> Result<Identity, String> {
+        let mut voters = Vec::from_iter(self.voters.iter().map(|(id, at)| (*id, at.to_string())));
         voters.sort();
         if voters.windows(2).any(|pair| pair[0].0 == pair[1].0) || voters.len() > BROKERS_MAX.into()
         {
@@ -182,30 +162,19 @@ impl Seat {
                 "--voters names each broker once, and {BROKERS_MAX} at most"
             ));
         }
-        let mut addresses = self
-            .voters
-            .iter()
-            .map(|(_, at)| at)
-            .chain([&self.peer_listen]);
-        let key = match (
-            &self.cluster_key_file,
-            addresses.find(|at| !at.is_loopback()),
-        ) {
-            (Some(path), _) => read_key(path)?,
-            (None, None) => Key::default(),
-            (None, Some(HostPort { text, .. })) => {
-                return Err(format!("{text} is not on loopback: without --cluster-key-file anybody could speak as a broker"));
-            }
-        };
+        let key = self.key()?;
         let named = self.voters.iter().find(|it| it.0 == node).map(|it| &it.1);
         let own = self
             .peer_advertise
             .as_ref()
             .or(named)
-            .unwrap_or(&self.peer_listen);
-        let address = own.text.clone();
-        if own.is_unspecified() || own.port == 0 {
+            .or(self.peer_listen.as_ref());
+        let address = own.map(HostPort::to_string).unwrap_or_default();
+        if own.is_some_and(|it| it.is_unspecified() || it.port == 0) {
             return Err(format!("peers cannot be sent to {address}: --peer-advertise HOST:PORT says where they find this node"));
+        }
+        if voters.is_empty() {
+            voters.push((node, address.clone()));
         }
         Ok(Identity {
             node,
@@ -216,31 +185,61 @@ impl Seat {
         })
     }
 
-    /// The options of `start`, from those that any broker has.
-    pub fn take(self, options: Options) -> Result<Options, String> {
+    /// Why no new replica may begin in this empty folder, if none may.
+    fn refusal_to_format(&self, data: &Path, is_default_folder: bool) -> Option<String> {
+        let (data, has_peers) = (data.display(), !self.voters.is_empty());
+        match (self.format_if_empty, has_peers) {
+            (true, true) if self.cluster_id.is_none() => Some(format!(
+                "--format-if-empty needs --cluster-id, the same on all nodes, to begin a replica in {data}"
+            )),
+            (true, _) => None,
+            (false, false) if is_default_folder => None,
+            (false, _) => Some(format!(
+                "{data}: no broker's data is in it; is its disk mounted? After `seedlog format`, or with --format-if-empty{}, \
+                 a new replica begins here",
+                if has_peers { " and --cluster-id" } else { "" }
+            )),
+        }
+    }
+
+    /// The options of `start`, from those that any broker has. `is_default_folder`: no --data was given.
+    pub fn take(self, mut options: Options, is_default_folder: bool) -> Result<Options, String> {
         if self.rack.as_ref().is_some_and(|it| it.len() > 255) {
             return Err("--rack has 255 bytes at most".into());
         }
-        let stamped = stamp_of(&options.data)?.map(|it| it.cluster);
-        let me = self.identity(self.cluster_id.or(stamped).unwrap_or_default())?;
-        let advertised = self.advertise.unwrap_or(self.listen.clone());
-        if advertised.is_unspecified() {
-            return Err(format!("clients cannot be sent to {}: --advertise HOST:PORT says where they find this broker", advertised.host));
+        if self.controller_only && self.peer_listen.is_none() {
+            return Err(
+                "--controller-only needs --peer-listen, where its brokers can join it".into(),
+            );
         }
-        if stamped.is_none() && !(self.format_if_empty && self.cluster_id.is_some()) {
-            return Err(format!(
-                "{}: no broker's data is in it; is its disk mounted? After `seedlog format`, or with --format-if-empty and \
-                 --cluster-id, a new replica begins here",
-                options.data.display()
-            ));
+        let stamp = stamp_of(&options.data)?;
+        let cluster = self.cluster_id.or(stamp.map(|it| it.cluster));
+        let node = self.node_id.map(NodeId).or(stamp.map(|it| it.node));
+        let me = self.identity(cluster.map_or_else(draw_id, Ok)?, node.unwrap_or(NodeId(0)))?;
+        if self.listen.is_some() || self.advertise.is_some() || options.listeners.is_empty() {
+            let listen = self
+                .listen
+                .clone()
+                .unwrap_or(HostPort::loopback(KAFKA_PORT));
+            options
+                .listeners
+                .push(Listener::unnamed(listen, self.advertise.clone()));
         }
+        let listeners = listeners::checked(options.listeners)?;
+        let refusal = self.refusal_to_format(&options.data, is_default_folder);
+        if let (None, Some(why)) = (stamp, &refusal) {
+            return Err(why.clone());
+        }
+        let peer_port = self
+            .peer_listen
+            .map(|it| bind(it.resolve()?[0]))
+            .transpose()?;
         Ok(Options {
-            listen: self.listen.resolve()?,
-            must_exist: !self.format_if_empty,
+            listeners,
+            must_exist: refusal.is_some(),
             cluster: Some(Membership {
                 me,
-                listener: bind(self.peer_listen.resolve()?)?.0,
-                advertised: (advertised.host, advertised.port),
+                listener: peer_port.map(|it| it.0),
                 rack: self.rack,
                 is_broker: !self.controller_only,
                 in_process: 1,
@@ -251,12 +250,21 @@ impl Seat {
 }
 
 /// The port so many above, unless the system is to choose.
-fn above(address: SocketAddr, by: u16) -> Result<SocketAddr, String> {
-    match (address.port(), address.port().checked_add(by)) {
-        (0, _) => Ok(address),
-        (_, Some(port)) => Ok(SocketAddr::new(address.ip(), port)),
-        (port, None) => Err(format!("there are too few ports above {port}")),
+fn above(port: u16, by: u16) -> Result<u16, String> {
+    match port {
+        0 => Ok(0),
+        _ => port
+            .checked_add(by)
+            .ok_or(format!("there are too few ports above {port}")),
     }
+}
+
+/// The same for both addresses of a listener.
+fn listener_above(mut listener: Listener, by: u16) -> Result<Listener, String> {
+    for address in std::iter::once(&mut listener.listen).chain(&mut listener.advertise) {
+        address.port = above(address.port, by)?;
+    }
+    Ok(listener)
 }
 
 /// Where `dev --brokers` keeps this broker.
@@ -274,15 +282,22 @@ pub fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, S
     let (mut cluster, mut voters, mut listeners) = (None, Vec::new(), Vec::new());
     for id in 1..=brokers {
         cluster = cluster.or(stamp_of(&folder(id))?.map(|stamp| stamp.cluster));
-        let (listener, address) = bind(SocketAddr::new(options.listen.ip(), 0))?;
+        let (listener, address) = bind((Ipv4Addr::LOCALHOST, 0).into())?;
         voters.push((NodeId(id.into()), address.to_string()));
         listeners.push(listener);
     }
     let (cluster, key) = (cluster.map_or_else(draw_id, Ok)?, Key(draw_id()?.0.into()));
     let each = (1..=brokers).zip(listeners).map(|(id, listener)| {
+        let for_clients = options
+            .listeners
+            .iter()
+            .map(|it| listener_above(it.clone(), id - 1));
+        let metrics = options
+            .metrics
+            .map(|at| above(at.port(), id - 1).map(|port| (at.ip(), port).into()));
         Ok(Options {
-            listen: above(options.listen, id - 1)?,
-            metrics: options.metrics.map(|at| above(at, id - 1)).transpose()?,
+            listeners: for_clients.collect::<Result<_, _>>()?,
+            metrics: metrics.transpose()?,
             data: folder(id),
             cluster: Some(Membership {
                 me: Identity {
@@ -292,8 +307,7 @@ pub fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, S
                     voters: voters.clone(),
                     key: key.clone(),
                 },
-                listener,
-                advertised: (options.listen.ip().to_string(), 0),
+                listener: Some(listener),
                 rack: None,
                 is_broker: true,
                 in_process: brokers,

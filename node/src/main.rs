@@ -1,5 +1,10 @@
 //! `seedlog`: the broker and its command line.
 
+#[cfg(not(target_os = "linux"))]
+compile_error!(
+    "Seedlog runs on Linux only. On macOS and Windows use Docker: `docker build -t seedlog .`, then `docker run -p 9092:9092 seedlog`"
+);
+
 mod acceptor;
 mod alter;
 mod bench;
@@ -21,6 +26,7 @@ mod handle;
 mod huge_pages;
 mod inspect;
 mod limits;
+mod listeners;
 mod memory;
 mod metrics;
 mod notes;
@@ -36,6 +42,7 @@ mod produce;
 mod read_ahead;
 mod reads;
 mod record_text;
+mod rings;
 mod routing;
 mod shard_loop;
 mod signals;

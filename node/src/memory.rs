@@ -4,8 +4,9 @@
     reason = "glibc's options, mimalloc's purge and mincore can be reached through C interfaces only"
 )]
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use libmimalloc_sys::mi_collect;
@@ -57,16 +58,69 @@ pub fn is_cached(file: &File, offset: u64) -> bool {
     resident & 1 == 1
 }
 
+/// The smallest memory limit of a process's control groups and of those above them. `groups` is its `/proc/self/cgroup`.
+fn cgroup_limit(root: &Path, groups: &str) -> Option<u64> {
+    let files = groups.lines().filter_map(|line| {
+        let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;
+        match controllers {
+            "" => Some((root.to_path_buf(), Path::new(path), "memory.max")),
+            "memory" => Some((
+                root.join("memory"),
+                Path::new(path),
+                "memory.limit_in_bytes",
+            )),
+            _ => None,
+        }
+    });
+    let files = files
+        .flat_map(|(root, path, name)| path.ancestors().map(move |it| root.join(it).join(name)));
+    // A group without a limit says "max".
+    files
+        .filter_map(|it| fs::read_to_string(it).ok()?.trim().parse().ok())
+        .min()
+}
+
+/// Bytes of memory that this process may use: the machine's, or its container's limit.
+pub fn limit() -> u64 {
+    let machine = rustix::system::sysinfo();
+    let machine = (machine.totalram as u64).saturating_mul(machine.mem_unit.into());
+    let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    cgroup_limit(Path::new("/sys/fs/cgroup"), &groups).map_or(machine, |it| it.min(machine))
+}
+
 /// A file may say that it has any size, and to ask for more memory than there is ends the process.
 pub fn check_fits(bytes: usize) -> io::Result<()> {
-    let memory = || {
-        let machine = rustix::system::sysinfo();
-        (machine.totalram as u64).saturating_mul(machine.mem_unit.into())
-    };
-    match bytes >= 1 << 30 && bytes as u64 > memory() {
+    match bytes >= 1 << 30 && bytes as u64 > limit() {
         true => Err(io::Error::other(format!(
             "{bytes} bytes are more than the machine's memory"
         ))),
         false => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_smallest_limit_of_the_control_groups_counts() {
+        let root = std::env::temp_dir().join(format!("seedlog-cgroup-{}", std::process::id()));
+        for (file, text) in [
+            ("pod/memory.max", "300\n"),
+            ("pod/broker/memory.max", "max\n"),
+            ("memory/memory.limit_in_bytes", "200\n"),
+        ] {
+            let path = root.join(file);
+            fs::create_dir_all(path.parent().expect("a folder")).expect("made");
+            fs::write(path, text).expect("written");
+        }
+        let limits = [
+            "0::/pod/broker\n",
+            "3:cpu:/pod\n4:memory:/docker/1\n",
+            "0::/\n",
+        ]
+        .map(|it| cgroup_limit(&root, it));
+        assert_eq!(limits, [Some(300), Some(200), None]);
+        fs::remove_dir_all(&root).expect("removed");
     }
 }

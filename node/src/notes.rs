@@ -6,7 +6,7 @@ use bytesize::ByteSize;
 use seedlog_core::config::Config;
 use seedlog_core::contract::{Aside, Note};
 use seedlog_core::disk::DiskError;
-use seedlog_core::shard::LOCAL_STORE;
+use seedlog_core::ids::NodeId;
 use tokio::task::JoinHandle;
 use tracing::Level;
 
@@ -62,6 +62,7 @@ pub fn level(note: &Note) -> Level {
         | Note::DiskFullOver => Level::INFO,
         Note::LossyRestart
         | Note::Restored
+        | Note::ListenersUnregistered
         | Note::Foreign(_)
         | Note::Stalled(Some(_))
         | Note::CannotRemove { .. }
@@ -76,20 +77,26 @@ pub fn level(note: &Note) -> Level {
         | Note::CannotRepair { .. }
         | Note::CannotReplicate { .. }
         | Note::FaultyRange { .. }
+        | Note::Unrepairable
         | Note::DiskFull => Level::ERROR,
     }
 }
 
-/// Why a shard cannot go on, and what the operator of a cluster is to do where no peer can repair that.
-pub fn refusal(config: &Config, reason: String) -> String {
+/// Why a node without a peer port stops when it has to reach another.
+pub fn needs_peer_port(other: NodeId) -> String {
+    format!(
+        "this folder's cluster has a node {} too: start with --peer-listen and --voters",
+        other.0
+    )
+}
+
+/// Why a shard cannot go on, with advice. The folder `may_be_replaced` if it is damaged and peers can refill a new one.
+pub fn refusal(config: &Config, reason: String, may_be_replaced: bool) -> String {
     if reason.ends_with(&format!("{:?}", DiskError::NoSpace)) {
         let (count, each) = (config.shards + 1, ByteSize(config.journal_initial_bytes));
         return format!("{reason}. Make room on its disk: a new broker's {count} journals take {each} each (--journal-initial-bytes)");
     }
-    let is_of_file = ["journal", LOCAL_STORE]
-        .iter()
-        .any(|it| reason.starts_with(it));
-    match is_of_file && !config.is_alone() && !reason.contains("this folder") {
+    match may_be_replaced {
         false => reason,
         true => format!(
             "{reason}. Other brokers cannot repair this file. If the disk works and the next start fails too: see that \
@@ -126,7 +133,9 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         | Note::PeerAddress { .. }
         | Note::HandedOver
         | Note::FaultyLogs(_)
+        | Note::Unrepairable
         | Note::Retained { .. } => return None,
+        Note::ListenersUnregistered => "the cluster's feature level has no named listeners, so clients of all but the first find only this broker: run `seedlog cluster upgrade`".into(),
         Note::Voters(nodes) => format!("the voters are {:?}", Vec::from_iter(nodes.iter().map(|it| it.0))),
         Note::Foreign(node) => format!("node {} is of another cluster with this id, and is ignored: were all founders started on empty folders?", node.0),
         Note::Restored => "this folder is an older copy: the broker is a new replica, and votes again once the others have admitted it".into(),

@@ -7,9 +7,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant as StdInstant, SystemTime, UNIX_EPOCH};
 
-use seedlog_core::config::Config;
+use seedlog_core::config::{ClientListener, Config};
+use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Note};
-use seedlog_core::ids::{ConnId, PartitionId, ShardId};
+use seedlog_core::ids::{CallId, ConnId, PartitionId, ShardId};
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
 use seedlog_net::server::{Connection, Waiting};
@@ -19,11 +20,13 @@ use tokio::time::Sleep;
 use tracing::Level;
 
 use crate::acceptor::Place;
-use crate::event::Event;
+use crate::event::{Event, Inquiry};
 use crate::executor::Executor;
+use crate::metrics::Inquiries;
 use crate::notes;
 use crate::operator::{log, Folded, Rarely};
 use crate::peers::Peers;
+use crate::rings::Rings;
 use crate::sockets::{self, Intake, Link, Tasks};
 use crate::space::Space;
 
@@ -70,6 +73,8 @@ pub struct Lanes {
     pub space: Arc<Space>,
     /// What the metrics port tells.
     pub health: Arc<crate::metrics::Health>,
+    /// When the shard may read its journal.
+    pub rings: Rings,
 }
 
 /// A client as the loop holds it.
@@ -113,6 +118,7 @@ struct Loop {
     closing: Rarely,
     damage: Folded,
     full_disk: notes::FullDisk,
+    inquiries: Inquiries,
 }
 
 fn now(started: StdInstant) -> Now {
@@ -138,14 +144,15 @@ fn reason(why: CloseReason) -> &'static str {
 }
 
 /// Run a shard until it halts.
-pub async fn run(config: Config, seed: [u8; 32], lanes: Lanes) {
+pub async fn run(config: Config, listeners: Vec<ClientListener>, seed: [u8; 32], lanes: Lanes) {
     let started = lanes.started;
     let me = config.shard;
     if lanes.peers.is_some() {
         tokio::spawn(crate::memory::purge_this_thread());
     }
     let mut out = Effects::default();
-    let shard = Shard::boot(config.clone(), seed, now(started), &mut out);
+    let mut recovering = lanes.rings.admit(&config).await;
+    let shard = Shard::boot_with_listeners(config.clone(), listeners, seed, now(started), &mut out);
     let mut this = Loop {
         me,
         config,
@@ -163,6 +170,7 @@ pub async fn run(config: Config, seed: [u8; 32], lanes: Lanes) {
         checked: None,
         damage: Folded::default(),
         full_disk: notes::FullDisk::default(),
+        inquiries: Inquiries::default(),
         closing: Rarely::every(Duration::from_secs(5)),
     };
     let mut over = this.hand_out(&mut out);
@@ -171,6 +179,7 @@ pub async fn run(config: Config, seed: [u8; 32], lanes: Lanes) {
             Some(halt) => break halt,
             None => over = this.turn(&mut out).await,
         }
+        recovering.take_if(|_| this.shard.has_recovered());
     };
     if halt == Halt::Clean {
         // Answers that sockets have not taken go out before the process ends.
@@ -223,8 +232,10 @@ impl Loop {
         let now = now(self.started);
         for event in events.drain(..) {
             match event {
+                Event::Input(Input::Peer(datagram)) => self.hear(now, datagram, out),
                 Event::Input(input) => self.shard.handle(now, input, out),
-                Event::Peer(datagram, _room) => self.shard.handle(now, Input::Peer(datagram), out),
+                Event::Peer(datagram, _room) => self.hear(now, datagram, out),
+                Event::Inquiry(inquiry) => self.inquire(now, inquiry, out),
                 Event::Accepted(stream, place) => self.accept(now, stream, place, out),
             }
         }
@@ -247,6 +258,42 @@ impl Loop {
         over
     }
 
+    fn hear(&mut self, now: Now, datagram: Box<Datagram>, out: &mut Effects) {
+        if let Some(other) = self.inquiries.hear(&self.shard, datagram, &mut out.peers) {
+            self.shard.handle(now, Input::Peer(other), out);
+        }
+    }
+
+    fn inquire(&mut self, now: Now, inquiry: Inquiry, out: &mut Effects) {
+        match inquiry {
+            Inquiry::Call(request, caller) => {
+                let (conn, call, request) = (self.new_conn(), CallId(0), *request);
+                self.inquiries.call(conn, caller);
+                self.shard.handle(now, Input::Connect { conn }, out);
+                let held = request.heap_bytes();
+                self.shard.handle(
+                    now,
+                    Input::Client {
+                        conn,
+                        call,
+                        request,
+                        held,
+                    },
+                    out,
+                );
+            }
+            Inquiry::HighWatermarks(partitions, answers) => {
+                out.peers
+                    .extend(self.inquiries.ask(&self.shard, partitions, answers))
+            }
+        }
+    }
+
+    fn new_conn(&mut self) -> ConnId {
+        self.next_conn += 1;
+        ConnId(self.next_conn - 1)
+    }
+
     /// A request of this kind may be decoded.
     fn has_room(&self, kind: usize) -> bool {
         let Waiting { produce, small } = KINDS[kind];
@@ -263,14 +310,14 @@ impl Loop {
         };
         let _ = stream.set_nodelay(true);
         let _ = rustix::net::sockopt::set_socket_keepalive(&stream, true);
-        let conn = ConnId(self.next_conn);
-        self.next_conn += 1;
+        let (conn, listener) = (self.new_conn(), place.listener);
         let host = local.ip().to_string();
         let codec = Connection::new(host, local.port(), self.config.limits)
             .with_peer(&peer.ip().to_string());
         let (link, tasks) = sockets::serve(conn, (stream, place), codec, &self.intake);
         self.clients.insert(conn, Client { link, tasks, peer });
-        self.shard.handle(now, Input::Connect { conn }, out);
+        self.shard
+            .handle(now, Input::ConnectTo { conn, listener }, out);
     }
 
     /// Decode what has arrived, as far as there is room for it.
@@ -445,8 +492,11 @@ impl Loop {
                 }
             } else if let Some(peers) = &self.lanes.peers {
                 peers.send(datagram);
+            } else {
+                out.halt = Some(Halt::Fatal(notes::needs_peer_port(datagram.to.node)));
             }
         }
+        let is_unrepairable = out.notes.contains(&Note::Unrepairable);
         self.answer(out);
         if let (Some(seen), true) = (&self.lanes.health.cluster, self.config.is_quorum()) {
             seen.look(self.config.node, self.shard.image(), &out.notes);
@@ -473,7 +523,11 @@ impl Loop {
             }
         }
         out.halt.take().map(|halt| match halt {
-            Halt::Fatal(reason) => Halt::Fatal(notes::refusal(&self.config, reason)),
+            Halt::Fatal(reason) => Halt::Fatal(notes::refusal(
+                &self.config,
+                reason,
+                is_unrepairable && self.lanes.peers.is_some(),
+            )),
             other => other,
         })
     }
@@ -496,12 +550,18 @@ impl Loop {
                 if written.last() != Some(&conn) {
                     written.push(conn);
                 }
+            } else if let Some(caller) = self.inquiries.caller(conn) {
+                // The scrape may have given up.
+                let _ = caller.send(response);
+                let _ = self.lanes.shards[usize::from(self.me.0)]
+                    .send(Event::Input(Input::Hangup { conn }));
             }
         }
         for client in written.iter().filter_map(|conn| self.clients.get(conn)) {
             client.link.flush();
         }
         for (conn, why) in out.closes.drain(..) {
+            self.inquiries.caller(conn);
             let Some(client) = self.clients.remove(&conn) else {
                 continue;
             };

@@ -15,6 +15,7 @@ mod ask;
 mod describing;
 mod epochs;
 mod fetches;
+mod group_events;
 mod intake;
 mod interests;
 mod lookup;
@@ -27,6 +28,7 @@ mod standing;
 mod turns;
 
 pub(crate) use ask::{AwaitsMetadata, Batch, CallOf, Stalled};
+pub use group_events::tell_group_event;
 pub(crate) use intake::given_up;
 pub(crate) use lookup::Lookup;
 

@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use crate::codec::{Form, Reader, Wire, Writer};
 use crate::contract::peer::VoterSet;
+use crate::contract::Note;
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult};
 use crate::ids::{NodeId, OpId, Uuid};
 use crate::log::journal::PAGE;
@@ -179,7 +180,7 @@ impl LocalStore {
         Ok(())
     }
 
-    fn choose(&mut self, turn: &Turn) -> Result<(), String> {
+    fn choose(&mut self, turn: &mut Turn) -> Result<(), String> {
         if self
             .reads
             .iter()
@@ -195,6 +196,9 @@ impl LocalStore {
             }
         }
         let newest = copies.into_iter().max_by_key(|(stored, _)| stored.sequence);
+        turn.out
+            .notes
+            .extend(newest.is_none().then_some(Note::Unrepairable));
         self.newest = Some(newest.ok_or("neither of its two copies can be read")?);
         let (files, dirs) = (vec![LOCAL_STORE.into()], vec!["".into()]);
         self.requests

@@ -164,10 +164,12 @@ impl Startup {
     }
 
     fn all_opened(&mut self, turn: &mut Turn, log: Option<&Log>) -> Option<Step> {
-        if let Some(reason) = self
-            .what_is_lost(turn, log)
-            .filter(|_| !turn.config.knobs.lost_is_new)
-            .or_else(|| what_cannot_change(turn.config, self.store.facts()?))
+        let lost = self.what_is_lost(turn, log);
+        let lost = lost.filter(|_| !turn.config.knobs.lost_is_new);
+        turn.out
+            .notes
+            .extend(lost.as_ref().map(|_| Note::Unrepairable));
+        if let Some(reason) = lost.or_else(|| what_cannot_change(turn.config, self.store.facts()?))
         {
             return Some(Step::Halt(reason));
         }

@@ -2,8 +2,10 @@
 
 mod broker;
 mod knobs;
+mod listeners;
 mod settings;
 
 pub use broker::Config;
 pub use knobs::Knobs;
+pub use listeners::{ClientListener, DEFAULT_LISTENER, LISTENERS_SINCE};
 pub use settings::{number, Setting, Settings};

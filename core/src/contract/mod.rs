@@ -93,6 +93,14 @@ pub enum Input {
     /// For the quorum's shard: this broker's host refuses connections, so its process is most likely gone. It is only
     /// a hint that saves waiting for its silence: it may be wrong, late, or never come.
     PeerLost(NodeId),
+    /// A client connected to one of the listeners of [`crate::shard::Shard::boot_with_listeners`].
+    /// [`Input::Connect`] is the same for the first.
+    ConnectTo {
+        /// The connection.
+        conn: ConnId,
+        /// The listener's index.
+        listener: usize,
+    },
 }
 
 /// What a turn asks of the driver, one list per lane. There is no order between lanes.

@@ -142,6 +142,11 @@ pub enum Note {
         /// The partition's folder, and the reason.
         why: String,
     },
+    /// The cluster's feature level is too low for named listeners: other brokers know only this broker's first.
+    ListenersUnregistered,
+    /// The shard halts in this turn because a journal, a checkpoint log or the local store is damaged, missing or
+    /// cannot be written. No peer can repair those. A sound file of a newer build or another owner gives no such note.
+    Unrepairable,
 }
 
 /// Files that stand aside in a folder.

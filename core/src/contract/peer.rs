@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 
+use crate::api::Listener;
 use crate::codec::{Malformed, Reader, Wire, Writer};
 use crate::ids::{NodeId, PartitionId, ShardId, Uuid};
 use crate::schema;
@@ -111,6 +112,8 @@ schema! {
         is_broker: bool = true, tag(3);
         /// It is to be fenced: it stops, or a shard of it stands still (Kafka's `WantFence`).
         wants_fence: bool, tag(4);
+        /// Its advertised listeners; `host` and `port` repeat the first. Empty if it has only the default listener.
+        listeners: Vec<Listener>, tag(5);
     }
 
     /// The sender's process ends.
@@ -224,6 +227,17 @@ schema! {
         restart_at: i64 = -1;
         /// Whole batches, in pieces of any size.
         batches: Vec<Bytes>;
+        /// When the leader appended those that are old, by rising offsets. Sent from feature level 4 on.
+        ages: Vec<AppendAge>, tag(0);
+    }
+
+    /// How long ago a leader appended some batches. An age needs no agreement between the brokers' clocks.
+    #[derive(Copy)]
+    pub struct AppendAge {
+        /// The batches that begin below this offset.
+        end: i64;
+        /// They are at least this old, ms.
+        age_ms: i64;
     }
 
     /// What a leader has committed, and deleted.
@@ -260,6 +274,24 @@ schema! {
         high_watermark: i64;
         /// Its next batches, none left out, in pieces of any size. Empty if it lacks the first or cannot read it.
         batches: Vec<Bytes>;
+    }
+
+    /// A question for high watermarks, or its answer. A driver asks and answers it, for the lag of groups, from feature
+    /// level 4 on. Shards ignore it.
+    pub struct HighWatermarks {
+        /// The answer repeats it.
+        token: u64;
+        /// The partitions.
+        partitions: Vec<HighWatermark>;
+    }
+
+    /// The high watermark of one partition.
+    #[derive(Copy)]
+    pub struct HighWatermark {
+        /// The partition.
+        id: PartitionId { topic: Uuid; index: u32; }
+        /// -1 in a question, and from a shard without a replica.
+        offset: i64 = -1;
     }
 }
 
@@ -312,6 +344,8 @@ messages! {
     Pulled(Pulled) = 7;
     CopyWanted(CopyWanted) = 10;
     Copied(Copied) = 11;
+    HighWatermarksWanted(HighWatermarks) = 12;
+    HighWatermarks(HighWatermarks) = 13;
 }
 
 /// One message between two shards. They may be of one broker: the driver then hands it over itself.

@@ -41,6 +41,8 @@ impl Pace {
 /// A client connection.
 #[derive(Clone, Debug)]
 pub struct Conn {
+    /// The index of the listener that accepted it.
+    pub(super) listener: usize,
     /// Calls that have not begun, and what they hold of a pool.
     waiting: VecDeque<(CallId, Request, u64)>,
     /// How many of them produce, and what all hold.
@@ -83,8 +85,9 @@ pub struct Conn {
 }
 
 impl Conn {
-    pub fn new(now: Instant) -> Conn {
+    pub fn new(now: Instant, listener: usize) -> Conn {
         Conn {
+            listener,
             waiting: VecDeque::new(),
             waiting_produces: 0,
             waiting_held: 0,

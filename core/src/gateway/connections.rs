@@ -16,8 +16,8 @@ use crate::turn::Turn;
 const PACE_PART: u64 = 64;
 
 impl Gateway {
-    pub fn connect(&mut self, turn: &mut Turn, conn: ConnId) {
-        self.conns.insert(conn, Conn::new(turn.now.mono));
+    pub fn connect(&mut self, turn: &mut Turn, conn: ConnId, listener: usize) {
+        self.conns.insert(conn, Conn::new(turn.now.mono, listener));
         self.watch(turn, conn);
     }
 
@@ -125,7 +125,14 @@ impl Gateway {
     }
 
     /// An answer goes out.
-    pub fn hand_over(&mut self, turn: &mut Turn, conn: ConnId, call: CallId, response: Response) {
+    pub fn hand_over(
+        &mut self,
+        turn: &mut Turn,
+        conn: ConnId,
+        call: CallId,
+        mut response: Response,
+    ) {
+        self.addresses(turn, conn).rewrite(&mut response);
         let Some(row) = self.conns.get_mut(&conn).filter(|row| !row.gone) else {
             return;
         };

@@ -57,7 +57,7 @@ impl Gateway {
         let min_bytes = min_bytes.min(max_bytes);
         let rack = std::mem::take(&mut request.rack_id);
         let (partial, mut asks) = split(turn.image, Request::Fetch(request));
-        Cluster::of(turn).choose_followers(&rack, &mut asks);
+        Cluster::of(turn).choose_followers(&rack, self.addresses(turn, call.conn), &mut asks);
         let last = wait == 0 || asks.is_empty() || self.is_leaving(call.conn);
         let batches = self.largest_batches(turn, &asks);
         let fetch = Fetching {

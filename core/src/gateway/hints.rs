@@ -1,5 +1,6 @@
 //! Where a client is sent: to the leader (KIP-951), or to a replica in its rack (KIP-392).
 
+use super::listeners::Addresses;
 use super::metadata::Cluster;
 use super::partial::Asks;
 use crate::api::*;
@@ -64,7 +65,7 @@ impl Cluster<'_> {
     }
 
     /// A consumer in this rack reads from an in-sync follower there, of each partition whose leader is elsewhere.
-    pub fn choose_followers(&self, rack: &str, asks: &mut Asks) {
+    pub fn choose_followers(&self, rack: &str, addresses: Addresses, asks: &mut Asks) {
         let is_near = |node: &NodeId| {
             self.image
                 .unfenced(*node)
@@ -75,11 +76,10 @@ impl Cluster<'_> {
             {
                 // Only a leader can tell where a client's log goes another way.
                 if !is_near(&state.leader) && fetch.last_fetched_epoch < 0 {
-                    fetch.follower = state
-                        .replicas
-                        .iter()
-                        .copied()
-                        .find(|it| state.isr.contains(it) && is_near(it));
+                    fetch.follower =
+                        state.replicas.iter().copied().find(|it| {
+                            state.isr.contains(it) && is_near(it) && !addresses.lacks(*it)
+                        });
                 }
             }
         }

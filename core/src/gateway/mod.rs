@@ -10,7 +10,7 @@
 //! - `questions.rs`, `split.rs`, `partial.rs` a request over partitions, and its answer
 //! - `fetching.rs`, `fetch.rs`, `parked.rs`, `parking.rs` fetches, which may wait
 //! - `sessions.rs` fetch sessions; `groups.rs` calls about groups
-//! - `metadata.rs`, `describing.rs` what is told of topics and of the cluster
+//! - `metadata.rs`, `describing.rs` what is told of topics and of the cluster; `listeners.rs` with which addresses
 
 mod admission;
 mod call;
@@ -24,6 +24,7 @@ mod groups;
 mod hints;
 mod hurry;
 mod late;
+mod listeners;
 mod metadata;
 mod parked;
 mod parking;
@@ -42,6 +43,7 @@ use parked::Parked;
 use sessions::Sessions;
 use work_list::WorkList;
 
+use crate::config::ClientListener;
 use crate::ids::ConnId;
 use crate::limits::Limits;
 use crate::pools::Pools;
@@ -66,6 +68,8 @@ pub(crate) struct Gateway {
     hurried: Hurried,
     /// Producer ids to be given out: the next, and the end of the block.
     producer_ids: (i64, i64),
+    /// Empty if the driver names none.
+    listeners: Vec<ClientListener>,
 }
 
 /// When connections that are stalled or idle are given up.
@@ -103,7 +107,7 @@ struct Hurried {
 }
 
 impl Gateway {
-    pub fn new(limits: &Limits) -> Gateway {
+    pub fn new(limits: &Limits, listeners: Vec<ClientListener>) -> Gateway {
         Gateway {
             pools: Pools::new(limits),
             conns: BTreeMap::new(),
@@ -126,6 +130,7 @@ impl Gateway {
             sessions: Sessions::default(),
             hurried: Hurried::default(),
             producer_ids: (0, 0),
+            listeners,
         }
     }
 
@@ -202,6 +207,7 @@ impl Gateway {
             next_token: _,
             hurried: _,
             producer_ids: _,
+            listeners: _,
         } = self;
         let strays = patience.deadlines.len().saturating_sub(conns.len());
         let has_ended = |conn: &&ConnId| conns.get(conn).is_none_or(|row| row.gone);

@@ -17,6 +17,7 @@
 //! - `journal.rs`, `frame.rs`, `checkpoint.rs`, `rows.rs` the formats; `recovery.rs`, `pieces.rs` a journal's whole blocks
 
 mod append;
+mod append_times;
 pub mod checkpoint;
 mod compaction;
 mod damage;
@@ -122,6 +123,8 @@ pub struct Log {
     tail: VecDeque<TailBatch>,
     /// Bytes in `tail`.
     tail_bytes: u64,
+    /// (end, wall time) by rising offsets: the leader had appended the tail below `end` by that time.
+    backdated: Vec<(i64, i64)>,
     /// Segments, oldest first.
     segments: Vec<Segment>,
     /// (epoch, first offset), oldest first.

@@ -105,13 +105,15 @@ pub struct RecoveryKnobs {
     pub blocks_without_time: bool,
 }
 
+const HEADERS_DAMAGED: &str = "both header pages are damaged";
+
 /// The ring and how many pages it has.
 fn read_header(page: &[u8], owner: Owner, knobs: RecoveryKnobs) -> Result<(u64, u64), String> {
     let whole = |len: usize| {
         let (fields, crc) = page.split_at_checked(len).unwrap_or_default();
         crc.starts_with(&crc32c::crc32c(fields).to_be_bytes())
     };
-    let damaged = || "both header pages are damaged".to_string();
+    let damaged = || HEADERS_DAMAGED.to_string();
     if !whole(FILE_PRELUDE) {
         return Err(damaged());
     }
@@ -143,6 +145,12 @@ fn read_header(page: &[u8], owner: Owner, knobs: RecoveryKnobs) -> Result<(u64, 
         return Err(damaged());
     }
     Ok((ring, (&page[FILE_PRELUDE + 4..]).get_u64()))
+}
+
+/// A header of this file is sound, and names another format or owner.
+pub(crate) fn is_foreign(file: &Pieces, owner: Owner) -> bool {
+    let header = |page| read_header(&file.page(page), owner, RecoveryKnobs::default());
+    (0..FIRST_PAGE).any(|page| header(page).is_err_and(|why| why != HEADERS_DAMAGED))
 }
 
 /// Read a whole journal file.

@@ -92,6 +92,8 @@ impl Log {
         }
         // Compaction leaves a pinned segment alone.
         due.write_behind |= self.config.compacts && self.has_to_list();
+        // Only a manifest makes backdated times durable.
+        due.write_behind |= !self.backdated.is_empty() && self.job.is_none();
         due.start = due.start.filter(moves);
         due
     }
@@ -101,7 +103,8 @@ impl Log {
         let count = self.segments.len();
         match self.tail.front() {
             Some(front) if self.job.is_none() => {
-                let joins = self.is_pinned() || !self.must_roll(&front.row, written(front.seq), 0);
+                let at_ms = self.appended_ms(front, written(front.seq));
+                let joins = self.is_pinned() || !self.must_roll(&front.row, at_ms, 0);
                 count - usize::from(joins)
             }
             _ => count.saturating_sub(1),
@@ -119,7 +122,8 @@ impl Log {
     ) {
         let mut share = self.segments.get(closed).map(Share::of);
         if let (Some(front), Some(back)) = (self.tail.front(), self.tail.back()) {
-            let (begun_ms, last_ms) = ((ages.written)(front.seq), (ages.written)(back.seq));
+            let [begun_ms, last_ms] =
+                [front, back].map(|it| self.appended_ms(it, (ages.written)(it.seq)));
             let share = share.get_or_insert(Share {
                 size: 0,
                 max_timestamp: -1,

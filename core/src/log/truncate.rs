@@ -75,6 +75,7 @@ impl Log {
             self.log_end = batch.row.base;
         }
         self.cut_through();
+        self.trim_backdated();
     }
 
     /// The producers are those of the last checkpoint and of the tail, where they count as seen now.

@@ -55,7 +55,7 @@ impl Log {
             if known.0 != batch.seq {
                 known = (batch.seq, written(batch.seq));
             }
-            let at_ms = known.1;
+            let at_ms = self.appended_ms(batch, known.1);
             self.rolls = *rolled < most;
             if self.must_roll(&batch.row, at_ms, 0) {
                 if one_segment && !pieces.0.is_empty() {
@@ -264,6 +264,7 @@ impl Log {
             .drain(..count)
             .map(|it| u64::from(it.row.size))
             .sum::<u64>();
+        self.trim_backdated();
         if self.tail.is_empty() {
             self.tail = VecDeque::new();
         }

@@ -248,13 +248,15 @@ impl Log {
         let end = end.min(self.through.end).min(self.stable_end());
         let count = self.tail.partition_point(|it| it.row.next <= end);
         let may_list = count > 0 && self.is_idle();
-        let Some(segment) = self.segments.last_mut().filter(|_| may_list) else {
+        let Some(mut segment) = self.segments.pop_if(|_| may_list) else {
             return false;
         };
         for batch in self.tail.range(..count) {
-            segment.add(&batch.row, written(batch.seq), rows_per_page);
+            let at_ms = self.appended_ms(batch, written(batch.seq));
+            segment.add(&batch.row, at_ms, rows_per_page);
         }
         let end = segment.end;
+        self.segments.push(segment);
         self.job_done(end);
         true
     }

@@ -10,7 +10,7 @@ use super::record::*;
 use super::space::{partitions_bytes, Space};
 use super::{Image, Topic};
 use crate::api::RESOURCE_BROKER;
-use crate::config::Config;
+use crate::config::{Config, LISTENERS_SINCE};
 use crate::contract::peer::{IsrChange, Registration};
 use crate::ids::NodeId;
 use crate::turn::Turn;
@@ -78,6 +78,11 @@ pub fn at_level(level: i16, member: MemberRecord) -> MemberRecord {
             peer_address: String::new(),
             is_broker: true,
             replaced_at: 0,
+            listeners: Vec::new(),
+            ..member
+        },
+        ..LISTENERS_SINCE => MemberRecord {
+            listeners: Vec::new(),
             ..member
         },
         _ => member,
@@ -118,6 +123,7 @@ fn member_of(
                 known.map_or(0, |it| it.replaced_at)
             },
             rack: wanted.rack.clone(),
+            listeners: wanted.listeners.clone(),
             peer_address: wanted.peer_address.clone(),
             // It may hold replicas until it is unregistered.
             is_broker: wanted.is_broker || known.is_some_and(|it| it.is_broker),

@@ -6,12 +6,14 @@
 
 use bytes::Bytes;
 
+use crate::api::Listener;
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
+use crate::config::LISTENERS_SINCE;
 use crate::ids::{NodeId, Uuid};
 use crate::schema;
 
 /// The highest level of the feature `seedlog.version` that this build has. docs/formats.md says what each brings.
-pub const LEVEL: i16 = 3;
+pub const LEVEL: i16 = 4;
 /// That feature's name.
 pub const FEATURE: &str = "seedlog.version";
 
@@ -48,6 +50,8 @@ schema! {
         is_broker: bool = true, since(2);
         /// The offset at which it last came with another folder, or an older copy; else 0.
         replaced_at: i64, since(2);
+        /// See [`crate::contract::peer::Registration::listeners`].
+        listeners: Vec<Listener>, since(3);
     }
 
     /// The cluster has another feature level (KIP-584). Without this record it has level 1.
@@ -297,7 +301,7 @@ records! {
     Partitions(PartitionsRecord) = 4, version(2);
     RemoveTopic(RemoveTopicRecord) = 5, version(1);
     Configs(ConfigsRecord) = 6, version(1);
-    Member(MemberRecord) = 7, version(2);
+    Member(MemberRecord) = 7, version(3);
     Controller(ControllerRecord) = 8, version(1);
     Level(LevelRecord) = 9, version(1);
     Unregister(UnregisterRecord) = 10, version(1);
@@ -309,6 +313,7 @@ impl Record {
         let configs = match self {
             Record::Topic(it) => &it.configs[..],
             Record::Configs(it) => &it.configs,
+            Record::Member(it) if !it.listeners.is_empty() => return LISTENERS_SINCE,
             _ => &[],
         };
         match encode_records(std::slice::from_ref(self))[..] {

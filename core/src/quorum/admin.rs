@@ -2,9 +2,12 @@
 
 use super::view::View;
 use crate::api::*;
+use crate::config::LISTENERS_SINCE;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
-use crate::metadata::{brokers, LevelRecord, Record, UnregisterRecord, FEATURE, LEVEL};
+use crate::metadata::{
+    brokers, LevelRecord, MemberRecord, Record, UnregisterRecord, FEATURE, LEVEL,
+};
 
 type Outcome = Result<Vec<Record>, (ErrorCode, String)>;
 
@@ -166,6 +169,13 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
         .flatten()
     {
         return refuse(format!("level 1 has no {why}"));
+    }
+    let has_listeners = |it: &&MemberRecord| level < LISTENERS_SINCE && !it.listeners.is_empty();
+    if let Some(it) = image.members().values().find(has_listeners) {
+        return refuse(format!(
+            "level {level} has no named listeners: start broker {} without them first",
+            it.node.0
+        ));
     }
     let members = image
         .members()

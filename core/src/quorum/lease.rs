@@ -1,18 +1,19 @@
 //! What a broker's heartbeats mean to its shards (design.md sections 3 and 4).
 //!
-//! A leader that is cut off does not hear that another has taken its place. So shards serve reads only for one session
-//! after the last heartbeat that was answered, and only once they have the metadata that was committed then. Writes need
-//! no lease: they wait for the other replicas.
+//! A leader that is cut off does not hear that another has taken its place. So a shard gives an answer that claims to be
+//! the latest only for one session after the last heartbeat that was answered, and only once it has the metadata that was
+//! committed then. Committed records need no lease: they never change. Nor do writes, which wait for the other replicas.
 //!
 //! Each shard answers with what its journal does. A broker of which one does not, or does not get on, asks to be fenced.
 
 use std::collections::BTreeMap;
 
-use crate::api::Request;
+use crate::api::{PartitionFetch, Request};
 use crate::asks::CallOf;
 use crate::contract::{Answer, NeighbourMessage, Note, PartitionRequest};
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, ShardId};
+use crate::partition::Replica;
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -103,10 +104,24 @@ pub fn attest(turn: &mut Turn, writing: Option<u64>) {
     turn.tell(turn.config.quorum(), NeighbourMessage::Attested(writing));
 }
 
-/// There is no lease, and the answer to this would tell how far a log goes.
-pub fn forbids(turn: &Turn, what: &PartitionRequest) -> bool {
+/// Whether this replica answers NOT_LEADER_OR_FOLLOWER: it does not lead, or it has no lease and the answer would tell
+/// where the log ends or starts.
+pub fn forbids(turn: &Turn, what: &PartitionRequest, replica: &Replica) -> bool {
     use PartitionRequest::{Epoch, Fetch, Offset, Producers};
-    !turn.has_lease() && matches!(what, Fetch(_) | Offset(_) | Epoch(..) | Producers)
+    if replica.leader_epoch() < 0 && what.needs_leader(turn.config.node) {
+        return true;
+    }
+    !turn.has_lease()
+        && match what {
+            Fetch(fetch) => !reads_committed_records(fetch, replica),
+            other => matches!(other, Offset(_) | Epoch(..) | Producers),
+        }
+}
+
+fn reads_committed_records(fetch: &PartitionFetch, replica: &Replica) -> bool {
+    let offset = fetch.fetch_offset;
+    (replica.log().start()..replica.high_watermark()).contains(&offset)
+        && replica.diverging(fetch.last_fetched_epoch, offset) == Ok(None)
 }
 
 /// The answer to a request about the groups of this partition, while there is none.

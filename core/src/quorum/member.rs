@@ -7,9 +7,10 @@ use super::election::{within, Election, Stance, Vote, SESSION_MS, STATUS_MS};
 use super::forwarding::Outgoing;
 use super::lease::Lease;
 use super::view::View;
-use crate::api::{Request, Response};
+use crate::api::{Listener, Request, Response};
 use crate::asks::CallOf;
 use crate::broker::Facts;
+use crate::config::LISTENERS_SINCE;
 use crate::contract::peer::*;
 use crate::contract::Note;
 use crate::ids::{NodeId, ShardId, Uuid};
@@ -104,7 +105,7 @@ pub struct Member {
 
 impl Member {
     /// After a start, with what the local store holds.
-    pub fn new(turn: &Turn, facts: Facts, mut draws: Stream) -> Member {
+    pub fn new(turn: &Turn, facts: Facts, listeners: Vec<Listener>, mut draws: Stream) -> Member {
         let config = turn.config;
         let me = Address {
             node: config.node,
@@ -138,6 +139,7 @@ impl Member {
                 peer_address: config.peer_address.clone(),
                 is_broker: config.is_broker,
                 wants_fence: false,
+                listeners,
             },
             applied: 0,
             committed: 0,
@@ -197,6 +199,8 @@ impl Member {
             | PeerMessage::AlterIsr(_)
             | PeerMessage::CopyWanted(_)
             | PeerMessage::Copied(_)
+            | PeerMessage::HighWatermarksWanted(_)
+            | PeerMessage::HighWatermarks(_)
             | PeerMessage::Pull(_)
             | PeerMessage::Pulled(_) => {}
         }
@@ -550,6 +554,9 @@ impl Member {
             (false, true) => {
                 self.election.admit();
                 self.registered_at = self.applied;
+                if !self.registration.listeners.is_empty() && image.level() < LISTENERS_SINCE {
+                    turn.out.notes.push(Note::ListenersUnregistered);
+                }
                 image.fault().map_or(Ok(true), Err)
             }
             (true, false) if process == 0 => Err(format!("broker {} was unregistered", node.0)),

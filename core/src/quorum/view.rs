@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::election::Election;
 use crate::contract::peer::Registration;
 use crate::ids::NodeId;
-use crate::metadata::{brokers, Image, Record};
+use crate::metadata::{brokers, Image, LevelRecord, Record, LEVEL};
 use crate::turn::Turn;
 
 /// A node's process: its incarnation, what it says of itself, and the offset that it has applied.
@@ -90,6 +90,15 @@ impl View<'_> {
             && (has_other_folder() || image.members().keys().all(is_known))
     }
 
+    /// A cluster of one node takes the level of its build when an epoch begins: no other node can lack it. A downgrade
+    /// therefore lasts until the next start.
+    fn raise_own_level(&self) -> Option<Record> {
+        let (image, epoch) = (self.image, self.election.vote().epoch);
+        let is_due = image.level() < LEVEL && image.controller()?.epoch != epoch;
+        let is_only_node = || self.nodes().into_iter().eq([self.turn.config.node]);
+        (is_due && is_only_node()).then_some(Record::Level(LevelRecord { level: LEVEL }))
+    }
+
     /// The next change of who is the controller, fenced or registered, of so many partitions at `most`. All fences come before any
     /// ISR shrinks.
     pub fn next_of_brokers(&self, most: usize) -> Vec<Record> {
@@ -116,12 +125,13 @@ impl View<'_> {
                     .map_or(self.own.1, |it| &it.registration),
             )
         };
-        let first = brokers::begin_epoch(
+        let mut first = brokers::begin_epoch(
             turn.config,
             image,
             election.vote().epoch,
             self.voters().iter().map(founder),
         );
+        first.extend(self.raise_own_level());
         let mut each = [first].into_iter().chain(fences).chain(registrations);
         each.find(|it| !it.is_empty()).unwrap_or_default()
     }

@@ -372,6 +372,9 @@ impl Server {
             if session.wants_batches && !session.answers.is_empty() {
                 self.throttle.charge(turn, follower.node, &session.answers);
                 pulled.continuations = std::mem::take(&mut session.answers);
+                for answer in &mut pulled.continuations {
+                    answer.ages = storage.append_ages(turn, answer);
+                }
                 (session.wants_batches, session.answer_bytes) = (false, 0);
             }
             let is_owed = session.sent_at.plus_millis(KEEPALIVE_MS / 2) <= session.heard_at;

@@ -76,9 +76,7 @@ impl Shard {
         let Some(replica) = self.storage.replica(id) else {
             return self.asks.unknown(turn, at, id, &what);
         };
-        if (replica.leader_epoch() < 0 && what.needs_leader(turn.config.node))
-            || lease::forbids(turn, &what)
-        {
+        if lease::forbids(turn, &what, replica) {
             let part = what.failed(id.index as i32, ErrorCode::NotLeaderOrFollower, None);
             return self.asks.done(turn, at, part);
         }

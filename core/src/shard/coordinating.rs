@@ -1,12 +1,7 @@
 //! Groups whose partitions are hosted here: from their `ledger` to `storage`, and back to who asked.
 
 use super::{turn, Shard};
-use crate::asks::CallOf;
-use crate::contract::{Answer, Effects, NeighbourMessage, Note};
-use crate::error_code::ErrorCode;
-use crate::group::GroupCoordinator;
-use crate::ids::PartitionId;
-use crate::ledger::Event;
+use crate::contract::Effects;
 use crate::time::Now;
 
 impl Shard {
@@ -53,25 +48,5 @@ impl Shard {
             }
         }
         true
-    }
-
-    pub(super) fn groups_event(
-        &mut self,
-        now: Now,
-        id: PartitionId,
-        event: Event<GroupCoordinator, CallOf>,
-        out: &mut Effects,
-    ) {
-        let turn = turn!(self, now, out);
-        let ((to, token), outcome) = match event {
-            Event::Loaded | Event::Committed(..) | Event::Snapshot(_) => return,
-            Event::Failed(why) => return turn.out.notes.push(Note::CannotLoad { why }),
-            Event::Parked((to, token)) => return turn.tell(to, NeighbourMessage::Parked { token }),
-            Event::Reply(call, response) => (call, Ok(response)),
-            Event::Refused(call, code) => (call, Err(code)),
-            Event::Maybe(call) => (call, Err(ErrorCode::NotCoordinator)),
-        };
-        let answer = Answer::Groups(id.index, outcome);
-        turn.tell(to, NeighbourMessage::Answer { token, answer });
     }
 }

@@ -1,12 +1,10 @@
 //! Who hears what: inputs, what shards of this broker say, and what has become durable.
 
 use super::{turn, Shard};
-use crate::asks::Lookup;
-
+use crate::asks::{tell_group_event, Lookup};
 use crate::contract::{Effects, Input, NeighbourMessage, Note};
 use crate::disk::DiskResult;
 use crate::ids::{OpId, ShardId};
-
 use crate::metadata::{Record, METADATA, OFFSETS_TOPIC};
 use crate::quorum::lease;
 use crate::storage::Released;
@@ -30,7 +28,8 @@ impl Shard {
         }
         let turn = turn!(self, now, out);
         match input {
-            Input::Connect { conn } => self.gateway.connect(turn, conn),
+            Input::Connect { conn } => self.gateway.connect(turn, conn, 0),
+            Input::ConnectTo { conn, listener } => self.gateway.connect(turn, conn, listener),
             Input::Receiving { conn, bytes, whole } => {
                 self.gateway.receiving(turn, conn, bytes, whole)
             }
@@ -88,7 +87,7 @@ impl Shard {
             } else if let Some((_, event)) = self.controller.next_event() {
                 self.controller_event(now, event, out);
             } else if let Some((id, event)) = self.groups.next_event() {
-                self.groups_event(now, id, event, out);
+                tell_group_event(turn!(self, now, out), id, event);
             } else if let Some(message) = self.mailbox.pop_front() {
                 self.neighbour(now, self.config.shard, message, out);
             } else if let Some(lookup) = (batches > 0).then(|| self.next_lookup()).flatten() {

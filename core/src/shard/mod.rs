@@ -23,7 +23,7 @@ use std::collections::VecDeque;
 
 use crate::asks::{Asks, CallOf};
 use crate::broker::{Startup, Stopping};
-use crate::config::Config;
+use crate::config::{ClientListener, Config};
 use crate::contract::{Effects, NeighbourMessage};
 use crate::gateway::Gateway;
 use crate::group::GroupCoordinator;
@@ -84,12 +84,23 @@ impl Shard {
     /// Start a shard. It asks the disk for what is there; recovery is a stage of its own.
     /// `seed` is fresh for every incarnation.
     pub fn boot(config: Config, seed: [u8; 32], now: Now, out: &mut Effects) -> Shard {
+        Shard::boot_with_listeners(config, Vec::new(), seed, now, out)
+    }
+
+    /// [`Shard::boot`] for a broker that names its listeners. All its shards get the same.
+    pub fn boot_with_listeners(
+        config: Config,
+        listeners: Vec<ClientListener>,
+        seed: [u8; 32],
+        now: Now,
+        out: &mut Effects,
+    ) -> Shard {
         let seed = Seed(seed);
         let mut shard = Shard {
             next_op: 0,
             mailbox: VecDeque::new(),
             image: None,
-            gateway: Gateway::new(&config.limits),
+            gateway: Gateway::new(&config.limits, listeners),
             asks: Asks::default(),
             storage: Storage::new(&config, now, seed.stream(Key::Storage)),
             controller: Ledgers::new(seed.stream(Key::Ledger)),

@@ -32,7 +32,11 @@ impl Shard {
             Some(Step::Join(facts)) => {
                 self.storage.host_metadata(turn);
                 self.storage.unlink_leftovers(turn);
-                self.member = Some(Member::new(turn, facts, self.seed.stream(Key::Quorum)));
+                let (listeners, draws) = (
+                    self.gateway.advertised_listeners(),
+                    self.seed.stream(Key::Quorum),
+                );
+                self.member = Some(Member::new(turn, facts, listeners, draws));
             }
             Some(Step::Register(records)) => {
                 self.storage.unlink_leftovers(turn);

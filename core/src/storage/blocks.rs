@@ -139,7 +139,7 @@ impl Storage {
         if let Err(error) = result {
             let retried = knobs.trust_retried_sync && error == DiskError::Io;
             if !retried && !knobs.ignore_write_errors {
-                return self.halt(
+                return self.halt_unrepairable(
                     turn,
                     format!("{}: write failed: {error:?}", self.journal.path()),
                 );

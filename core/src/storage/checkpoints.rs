@@ -190,7 +190,7 @@ impl Storage {
             }
             Err(error) => {
                 let path = checkpoint_path(turn.config, file);
-                self.halt(turn, format!("{path}: write failed: {error:?}"));
+                self.halt_unrepairable(turn, format!("{path}: write failed: {error:?}"));
             }
         }
     }

@@ -119,7 +119,7 @@ impl Continuing {
 
     fn append(&mut self, turn: &mut Turn, storage: &mut Storage) -> Result<(), Stop> {
         let id = self.answer.position.id;
-        while let Some((_, batch)) = self.batches.front() {
+        while let Some((base, batch)) = self.batches.front() {
             if !storage.has_room_for(batch.len(), false) {
                 let fits = batch.len() as u64 <= 2 * turn.config.batch_bytes_max();
                 return Err(if fits {
@@ -133,6 +133,10 @@ impl Continuing {
                 .append_replicated(turn, id, *end, batch)
                 .map_err(|code| refusal(code, Stop::Later))?;
             *end = storage.replica(id).map_or(0, |it| it.log().end());
+            let ages = &self.answer.ages;
+            if let Some(age) = ages.get(ages.partition_point(|it| it.end <= *base)) {
+                storage.backdate(turn, id, age.age_ms);
+            }
             self.batches.pop_front();
             storage.try_folder(turn, id);
         }

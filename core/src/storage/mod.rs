@@ -348,6 +348,12 @@ impl Storage {
         turn.out.halt = Some(Halt::Fatal(reason));
     }
 
+    /// [`Storage::halt`] for a journal or a checkpoint log that is damaged or cannot be written.
+    fn halt_unrepairable(&mut self, turn: &mut Turn, reason: String) {
+        turn.out.notes.push(Note::Unrepairable);
+        self.halt(turn, reason);
+    }
+
     /// End a turn: what is due is removed, the ring is freed, and the frames of this turn go out.
     /// `waited_for`: something waits for room in the journal.
     pub fn settle(&mut self, turn: &mut Turn, waited_for: bool) {

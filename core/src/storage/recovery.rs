@@ -16,7 +16,7 @@ use crate::log::checkpoint::{Entry, Tombstone, CHECKPOINT_HEADER};
 use crate::log::frame::{Fact, Frame};
 use crate::log::journal::{Extent, Proof, PAGE};
 use crate::log::pieces::Pieces;
-use crate::log::recovery::{recover, Recovered, Recovery, RecoveryKnobs};
+use crate::log::recovery::{is_foreign, recover, Recovered, Recovery, RecoveryKnobs};
 use crate::log::Log;
 use crate::metadata::TopicConfig;
 use crate::turn::Turn;
@@ -84,7 +84,9 @@ impl Storage {
             Ok(DiskDone::Data(bytes)) => bytes,
             Ok(done) => return self.wrong_kind(turn, &done),
             Err(_) if turn.config.knobs.unreadable_is_absent => return self.format_journal(turn),
-            Err(error) => return self.halt(turn, format!("{path}: cannot be read: {error:?}")),
+            Err(error) => {
+                return self.halt_unrepairable(turn, format!("{path}: cannot be read: {error:?}"))
+            }
         };
         // After a short read the header tells that the end is missing.
         let whole = bytes.len() as u64 == piece_bytes(size);
@@ -100,10 +102,14 @@ impl Storage {
             blocks_without_time: turn.has_bug(310),
         };
         let found = recover(&read, self.owner(turn), knobs);
+        let is_foreign = is_foreign(&read, self.owner(turn));
         // Its memory is wanted for the logs.
         drop(read);
         match found {
-            Recovery::Unusable(reason) => self.halt(turn, format!("{path}: {reason}")),
+            Recovery::Unusable(reason) if is_foreign => {
+                self.halt(turn, format!("{path}: {reason}"))
+            }
+            Recovery::Unusable(reason) => self.halt_unrepairable(turn, format!("{path}: {reason}")),
             Recovery::Journal(recovered) => self.read_checkpoints(turn, recovered, 1),
         }
     }
@@ -137,23 +143,22 @@ impl Storage {
     ) {
         let is_whole =
             |bytes: &Bytes| (bytes.len() as u64, crc32c::crc32c(bytes)) == (extent.len, extent.crc);
-        let read = match result {
-            Ok(DiskDone::Data(bytes)) if is_whole(&bytes) || turn.has_bug(428) => self
-                .adopt_entries(turn, file, bytes)
-                .map_err(|why| why.0.to_string()),
-            Ok(_) => Err(format!(
+        let path = checkpoint_path(turn.config, file);
+        let damage = match result {
+            Ok(DiskDone::Data(bytes)) if is_whole(&bytes) || turn.has_bug(428) => {
+                return match self.adopt_entries(turn, file, bytes) {
+                    Ok(()) => self.read_checkpoints(turn, recovered, file + 1),
+                    // Its checksum holds, so a newer build may have written it.
+                    Err(Malformed(why)) => self.halt(turn, format!("{path}: {why}")),
+                };
+            }
+            Ok(_) => format!(
                 "it is damaged, or of another time than {}",
                 self.journal.path()
-            )),
-            Err(error) => Err(format!("cannot be read: {error:?}")),
-        };
-        match read {
-            Ok(()) => self.read_checkpoints(turn, recovered, file + 1),
-            Err(reason) => self.halt(
-                turn,
-                format!("{}: {reason}", checkpoint_path(turn.config, file)),
             ),
-        }
+            Err(error) => format!("cannot be read: {error:?}"),
+        };
+        self.halt_unrepairable(turn, format!("{path}: {damage}"));
     }
 
     fn adopt_entries(&mut self, turn: &Turn, file: u32, bytes: Bytes) -> Result<(), Malformed> {

@@ -4,11 +4,16 @@
 use super::journal::Change;
 use super::Storage;
 use crate::batch::{build_batch, place, BatchSpec};
+use crate::contract::peer::{AppendAge, Continuation};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
 use crate::log::frame::Fact;
+use crate::metadata::METADATA;
 use crate::partition::Watermark;
 use crate::turn::Turn;
+
+/// The feature level from which leaders tell the ages of batches.
+const AGES_SINCE: i16 = 4;
 
 /// What replication has learned about a replica.
 #[derive(Clone, Copy, Debug)]
@@ -54,6 +59,33 @@ impl Storage {
                 replica.count_in(node);
                 false
             }),
+        }
+    }
+
+    /// The ages of the batches that a leader sends in this answer.
+    pub(crate) fn append_ages(&self, turn: &Turn, answer: &Continuation) -> Vec<AppendAge> {
+        let id = answer.position.id;
+        let base = answer.batches.first().and_then(|it| it.first_chunk());
+        let is_wanted = id != METADATA && turn.image.level() >= AGES_SINCE;
+        let (Some(base), Some(log), true) = (base, self.replicas.log(&id), is_wanted) else {
+            return Vec::new();
+        };
+        let (clock, ring) = (self.clock.at(turn.now), self.journal.ring());
+        let written = |seq| ring.written_ms(seq).unwrap_or(clock.latest_ms());
+        let bytes = answer.batches.iter().map(|it| it.len() as u64).sum();
+        log.append_ages(
+            i64::from_be_bytes(*base),
+            bytes,
+            clock.earliest_ms(),
+            &written,
+        )
+    }
+
+    /// The leader appended the batch that this follower has just taken so long ago.
+    pub(super) fn backdate(&mut self, turn: &Turn, id: PartitionId, age_ms: i64) {
+        let at_ms = self.clock.at(turn.now).latest_ms().saturating_sub(age_ms);
+        if let Some(log) = self.replicas.log_mut(&id) {
+            log.backdate(at_ms);
         }
     }
 

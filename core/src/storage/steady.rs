@@ -48,6 +48,12 @@ impl SteadyClock {
         self.last = now;
     }
 
+    /// The clock as it would be after a look at it now.
+    pub(super) fn at(mut self, now: Now) -> SteadyClock {
+        self.read(now, false);
+        self
+    }
+
     /// It has gone evenly for a while.
     pub(super) fn is_sure(&self, now: Now) -> bool {
         now.mono >= self.doubted_until

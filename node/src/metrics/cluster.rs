@@ -27,27 +27,27 @@ const OVER_PARTITIONS: [Sum; 9] = [
     ),
     (
         "cluster_offline_partitions",
-        "Without a leader",
+        "Partitions without a leader",
         |_, it, _| it.leader == NodeId::NONE,
     ),
     (
         "cluster_under_min_isr_partitions",
-        "That take no writes",
+        "Partitions below min ISR, which take no writes",
         |topic, it, _| it.isr.len() < topic.min_isr(it),
     ),
     (
         "cluster_under_replicated_partitions",
-        "With fewer in sync than they have replicas, new ones aside",
+        "Partitions with a replica out of sync, not counting those that a reassignment adds",
         |_, it, _| it.isr.len() < it.former_replicas().len(),
     ),
     (
         "cluster_reassigning_partitions",
-        "On their way to other brokers",
+        "Partitions that are being reassigned",
         |_, it, _| !it.target.is_empty(),
     ),
     (
         "cluster_data_loss_partitions",
-        "That have had an unclean election",
+        "Partitions that have had an unclean election",
         |_, it, _| it.loss.is_some(),
     ),
     ("broker_replicas", "Replicas on this broker", |_, it, me| {
@@ -55,12 +55,14 @@ const OVER_PARTITIONS: [Sum; 9] = [
     }),
     (
         "broker_in_sync_replicas",
-        "Those that are in sync",
+        "Replicas on this broker that are in sync",
         |_, it, me| it.isr.contains(&me),
     ),
-    ("broker_leaders", "Those that lead", |_, it, me| {
-        it.leader == me
-    }),
+    (
+        "broker_leaders",
+        "Partitions that this broker leads",
+        |_, it, me| it.leader == me,
+    ),
 ];
 
 /// What counters tell the changes of.
@@ -82,12 +84,12 @@ const CHANGES: [Change; 4] = [
     ),
     (
         "cluster_isr_expands",
-        "Replicas that have joined one",
+        "Replicas that have joined an ISR",
         |was, is| is.in_sync - was.in_sync,
     ),
     (
         "cluster_leader_epochs",
-        "Leader epochs that partitions have gone on by",
+        "Increases of partitions' leader epochs",
         |was, is| is.leader_epoch - was.leader_epoch,
     ),
     (
@@ -99,11 +101,17 @@ const CHANGES: [Change; 4] = [
 
 /// Counters of what any shard notes: name and help.
 const OF_DAMAGE: [(&str, &str); 3] = [
-    ("broker_scrubbed_bytes", "That the scrubber has verified"),
-    ("broker_repaired_segments", "Written anew with peers' help"),
+    (
+        "broker_scrubbed_bytes",
+        "Bytes that the scrubber has verified",
+    ),
+    (
+        "broker_repaired_segments",
+        "Segments that were repaired from other replicas",
+    ),
     (
         "broker_failed_repairs",
-        "Replicas found beyond repair for now",
+        "Repairs of segments that have failed",
     ),
 ];
 
@@ -116,6 +124,9 @@ struct State {
     counters: [i64; CHANGES.len()],
     of_damage: [i64; OF_DAMAGE.len()],
     faulty: BTreeMap<ShardId, i64>,
+    /// This node is unfenced and in the ISR of each of its partitions, apart from those that a reassignment adds.
+    is_in_sync: bool,
+    hears_controller: bool,
 }
 
 impl State {
@@ -146,6 +157,10 @@ impl State {
             }
         }
         self.offset = image.offset();
+        let mut ranges = image.topics().values().flat_map(|it| it.ranges());
+        self.is_in_sync = image.unfenced(me).is_some()
+            && ranges
+                .all(|it| it.state.isr.contains(&me) || !it.state.former_replicas().contains(&me));
         let fenced = image
             .members()
             .values()
@@ -164,15 +179,21 @@ impl State {
             ),
             (
                 "cluster_fenced_nodes",
-                ("Those that the controller does not hear", fenced as i64),
+                ("Registered nodes that are fenced", fenced as i64),
             ),
             (
                 "cluster_feature_level",
-                ("Of seedlog.version", image.level().into()),
+                (
+                    "The cluster's level of the feature seedlog.version",
+                    image.level().into(),
+                ),
             ),
             (
                 "quorum_applied_offset",
-                ("How far this node follows the metadata", image.offset()),
+                (
+                    "The metadata offset that this node has applied",
+                    image.offset(),
+                ),
             ),
         ]);
     }
@@ -191,6 +212,7 @@ impl Seen {
         }
         for note in notes {
             if let Note::Controller { leader, epoch } = *note {
+                state.hears_controller = leader.is_some();
                 state.gauges.extend([
                     (
                         "quorum_leader",
@@ -199,10 +221,19 @@ impl Seen {
                             leader.map_or(-1, |it| it.0.into()),
                         ),
                     ),
-                    ("quorum_epoch", ("Its epoch", epoch.into())),
+                    (
+                        "quorum_epoch",
+                        ("The epoch of the metadata quorum", epoch.into()),
+                    ),
                 ]);
             }
         }
+    }
+
+    /// This node's replicas are in sync, by metadata that a controller keeps current.
+    pub fn is_in_sync(&self) -> bool {
+        let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        state.is_in_sync && state.hears_controller
     }
 
     /// Any shard has noted this.
@@ -217,7 +248,7 @@ impl Seen {
         }
     }
 
-    /// Its part of `/metrics`, which says too whether the groups' part follows.
+    /// Its part of `/metrics`, which says too whether the groups' part is complete.
     pub fn text(&self, has_groups: bool) -> String {
         let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut registry = Registry::with_prefix("seedlog");
@@ -228,12 +259,12 @@ impl Seen {
         }
         gauge(
             "group_scraped",
-            "0 if the metrics of groups could not be had",
+            "0 if some metrics of groups are missing from this scrape",
             has_groups.into(),
         );
         gauge(
             "broker_faulty_replicas",
-            "With a range that cannot be read",
+            "Replicas on this broker with a range that cannot be read",
             state.faulty.values().sum(),
         );
         let changes = CHANGES.iter().map(|it| (it.0, it.1)).zip(state.counters);

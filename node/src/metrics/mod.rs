@@ -1,7 +1,10 @@
-//! The metrics port: `/metrics`, `/livez` and `/readyz` over HTTP/1, on a thread of its own.
+//! The metrics port: `/metrics`, `/livez`, `/readyz` and `/readyz/in-sync` over HTTP/1, on a thread of its own.
 
 mod cluster;
 mod groups;
+mod inquiries;
+
+pub use inquiries::Inquiries;
 
 use std::convert::Infallible;
 use std::io;
@@ -18,14 +21,16 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::{watch, Mutex, Semaphore};
 use tracing::Level;
 
+use crate::event::Event;
 use crate::operator::log;
 
 /// Connections at a time. Others wait in the system's queue.
 const CONNECTIONS_MAX: usize = 16;
-/// Descriptors that the port takes at most: those, its runtime, its listener, and both ends of a scrape.
+/// Descriptors that the port takes at most: those, its runtime and its listener.
 pub const DESCRIPTORS: u64 = CONNECTIONS_MAX as u64 + 8;
 /// How long a request may take to come, and a connection to end: each serves one request.
 const REQUEST_WITHIN: Duration = Duration::from_secs(5);
@@ -49,17 +54,18 @@ pub struct Health {
     pub stops: AtomicBool,
     /// Only where a cluster's node serves metrics.
     pub cluster: Option<cluster::Seen>,
+    /// The shard that answers a scrape's inquiries.
+    pub shard: watch::Sender<Option<UnboundedSender<Event>>>,
 }
 
 struct Port {
-    broker: SocketAddr,
     health: Arc<Health>,
-    /// One scrape at a time: however many ask, the broker has one more client.
+    /// One scrape at a time: however many ask, the shards have one more caller.
     scraping: Arc<Mutex<()>>,
 }
 
-/// Serve at `listen`, until the process ends, what is known of the broker at `broker`.
-pub fn start(listen: SocketAddr, broker: SocketAddr, health: Arc<Health>) -> io::Result<()> {
+/// Serves the broker's metrics and health at `listen`, until the process ends.
+pub fn start(listen: SocketAddr, health: Arc<Health>) -> io::Result<()> {
     let listener = std::net::TcpListener::bind(listen)?;
     listener.set_nonblocking(true)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -71,7 +77,6 @@ pub fn start(listen: SocketAddr, broker: SocketAddr, health: Arc<Health>) -> io:
     };
     let local = listener.local_addr()?;
     let port = Arc::new(Port {
-        broker,
         health,
         scraping: Arc::default(),
     });
@@ -135,6 +140,25 @@ fn text(status: StatusCode, body: impl Into<String>) -> Response<String> {
     response
 }
 
+/// A check's name, whether it passes, and what its failure means.
+type Check = (&'static str, bool, &'static str);
+
+/// In the form of Kubernetes' own: a failure always lists the checks.
+fn verdict(checks: &[Check], verbose: bool) -> Response<String> {
+    let lines = String::from_iter(checks.iter().map(|(name, passes, why)| match passes {
+        true => format!("[+]{name} ok\n"),
+        false => format!("[-]{name} failed: {why}\n"),
+    }));
+    match (checks.iter().all(|(_, passes, _)| *passes), verbose) {
+        (true, false) => text(StatusCode::OK, "ok\n"),
+        (true, true) => text(StatusCode::OK, lines + "readyz check passed\n"),
+        (false, _) => text(
+            StatusCode::SERVICE_UNAVAILABLE,
+            lines + "readyz check failed\n",
+        ),
+    }
+}
+
 impl Port {
     async fn answer(&self, request: Request<Incoming>) -> Response<String> {
         if ![Method::GET, Method::HEAD].contains(request.method()) {
@@ -144,20 +168,24 @@ impl Port {
             );
         }
         let mut words = request.uri().query().unwrap_or_default().split(['&', '=']);
+        let verbose = words.any(|word| word == "verbose");
         match request.uri().path() {
             "/livez" => text(StatusCode::OK, "ok\n"),
-            "/readyz" => self.readiness(words.any(|word| word == "verbose")),
+            "/readyz" => verdict(&self.readiness(), verbose),
+            "/readyz/in-sync" => verdict(
+                &[&self.readiness()[..], &[self.in_sync()]].concat(),
+                verbose,
+            ),
             "/metrics" => self.scrape().await,
             _ => text(
                 StatusCode::NOT_FOUND,
-                "there are /metrics, /livez and /readyz?verbose\n",
+                "there are /metrics, /livez, /readyz/in-sync and /readyz?verbose\n",
             ),
         }
     }
 
-    /// In the form of Kubernetes' own: a failure always lists the checks.
-    fn readiness(&self, verbose: bool) -> Response<String> {
-        let checks = [
+    fn readiness(&self) -> [Check; 2] {
+        [
             (
                 "shards",
                 self.health.serves.load(Relaxed),
@@ -168,42 +196,44 @@ impl Port {
                 !self.health.stops.load(Relaxed),
                 "the broker stops",
             ),
-        ];
-        let lines = String::from_iter(checks.map(|(name, passes, why)| match passes {
-            true => format!("[+]{name} ok\n"),
-            false => format!("[-]{name} failed: {why}\n"),
-        }));
-        match (checks.iter().all(|(_, passes, _)| *passes), verbose) {
-            (true, false) => text(StatusCode::OK, "ok\n"),
-            (true, true) => text(StatusCode::OK, lines + "readyz check passed\n"),
-            (false, _) => text(
-                StatusCode::SERVICE_UNAVAILABLE,
-                lines + "readyz check failed\n",
-            ),
-        }
+        ]
     }
 
-    /// All or an error: a lag that is left out would look like one that has gone.
-    async fn groups(&self) -> Result<String, String> {
-        let (turn, broker) = (self.scraping.clone().lock_owned().await, self.broker);
+    /// A rollout may stop the next broker once this passes.
+    fn in_sync(&self) -> Check {
+        let passes = self
+            .health
+            .cluster
+            .as_ref()
+            .is_none_or(|it| it.is_in_sync());
+        (
+            "in-sync",
+            passes,
+            "a replica of this broker is not in its ISR, or no controller is heard",
+        )
+    }
+
+    async fn groups(&self) -> Result<groups::Scraped, String> {
+        let turn = self.scraping.clone().lock_owned().await;
+        let shard = self.health.shard.borrow().clone().ok_or("no shard runs")?;
         let scraped = tokio::task::spawn_blocking(move || {
             // It is held until the work is over, also where who asked has gone.
             let _turn = turn;
-            groups::scrape(broker).map_err(|failure| failure.text)
+            groups::scrape(&shard)
         });
         scraped.await.unwrap_or_else(|error| Err(error.to_string()))
     }
 
     async fn scrape(&self) -> Response<String> {
-        let ready = self.readiness(false);
+        let ready = verdict(&self.readiness(), false);
         if ready.status() != StatusCode::OK {
             return ready;
         }
         let scraped = match &self.health.cluster {
-            None => self.groups().await,
+            None => self.groups().await.map(|it| it.text),
             // They are needed most while no leader answers.
             Some(cluster) => match tokio::time::timeout(GROUPS_WITHIN, self.groups()).await {
-                Ok(Ok(groups)) => Ok(cluster.text(true) + &groups),
+                Ok(Ok(groups)) => Ok(cluster.text(groups.is_complete) + &groups.text),
                 _ => Ok(cluster.text(false) + "# EOF\n"),
             },
         };
@@ -232,7 +262,6 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let port = Arc::new(Port {
-            broker: address,
             health: Arc::default(),
             scraping: Arc::default(),
         });

@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{lookup_host, TcpSocket, TcpStream};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{timeout, Instant};
 use tracing::Level;
 
 use super::links::{Link, LinkId, Peers, Queued};
 use super::meeting::{is_refusal, MET_WITHIN};
+use super::names::Name;
 use crate::operator::{log, Once};
 
 /// The pause between two tries doubles from the one to the other.
@@ -28,9 +29,10 @@ const FRAMES_AT_ONCE: usize = 64;
 pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceiver<Queued>) {
     let (node, is_bulk) = link.id;
     let (mut pause, mut was_up, mut refusals) = (PAUSE_MIN, false, Once::default());
+    let mut names = Default::default();
     loop {
         let whom = format!("broker {} at {}", node.0, *link.address.borrow());
-        let error = match dial(&peers, &link).await {
+        let error = match dial(&peers, &link, &mut names).await {
             Ok(stream) => {
                 link.trouble.send_replace(None);
                 (was_up, refusals) = (true, Once::default());
@@ -62,7 +64,11 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceive
 }
 
 /// First where `--voters` has the peer, which may be a tunnel; then where it has said that it is.
-async fn dial(peers: &Peers, link: &Link) -> io::Result<TcpStream> {
+async fn dial(
+    peers: &Peers,
+    link: &Link,
+    [of_voters, of_peer]: &mut [Name; 2],
+) -> io::Result<TcpStream> {
     let told = link.address.borrow().clone();
     if let Some((_, named)) = peers
         .me
@@ -70,17 +76,17 @@ async fn dial(peers: &Peers, link: &Link) -> io::Result<TcpStream> {
         .iter()
         .find(|it| it.0 == link.id.0 && it.1 != told)
     {
-        if let Ok(stream) = dial_at(peers, link.id, named).await {
+        if let Ok(stream) = dial_at(peers, link.id, of_voters, named).await {
             return Ok(stream);
         }
     }
-    dial_at(peers, link.id, &told).await
+    dial_at(peers, link.id, of_peer, &told).await
 }
 
 /// The name is looked up each time: a broker may come back at another address.
-async fn dial_at(peers: &Peers, id: LinkId, name: &str) -> io::Result<TcpStream> {
+async fn dial_at(peers: &Peers, id: LinkId, name: &mut Name, text: &str) -> io::Result<TcpStream> {
     let mut connected = Err(io::Error::other("its name has no address"));
-    for address in lookup_host(name).await? {
+    for address in name.resolve(text).await? {
         connected = match (connected, connect(address).await) {
             // That says more than an address of a family that this host does not have.
             (Err(first), Err(_)) if first.kind() == ErrorKind::ConnectionRefused => Err(first),

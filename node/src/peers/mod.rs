@@ -9,6 +9,7 @@ mod dialer;
 mod links;
 mod listener;
 mod meeting;
+mod names;
 #[cfg(test)]
 mod tests;
 

@@ -230,6 +230,8 @@ impl View<'_> {
             | Note::Voters(_)
             | Note::Restored
             | Note::Foreign(_)
+            | Note::ListenersUnregistered
+            | Note::Unrepairable
             | Note::Stalled(_)
             | Note::HandedOver
             | Note::CannotReplicate { .. }

@@ -1,0 +1,23 @@
+//! Turns what a group ledger reports into messages for the shard that asked.
+
+use super::CallOf;
+use crate::contract::{Answer, NeighbourMessage, Note};
+use crate::error_code::ErrorCode;
+use crate::group::GroupCoordinator;
+use crate::ids::PartitionId;
+use crate::ledger::Event;
+use crate::turn::Turn;
+
+/// Passes on an event of this partition of `__consumer_offsets`.
+pub fn tell_group_event(turn: &mut Turn, id: PartitionId, event: Event<GroupCoordinator, CallOf>) {
+    let ((to, token), outcome) = match event {
+        Event::Loaded | Event::Committed(..) | Event::Snapshot(_) => return,
+        Event::Failed(why) => return turn.out.notes.push(Note::CannotLoad { why }),
+        Event::Parked((to, token)) => return turn.tell(to, NeighbourMessage::Parked { token }),
+        Event::Reply(call, response) => (call, Ok(response)),
+        Event::Refused(call, code) => (call, Err(code)),
+        Event::Maybe(call) => (call, Err(ErrorCode::NotCoordinator)),
+    };
+    let answer = Answer::Groups(id.index, outcome);
+    turn.tell(to, NeighbourMessage::Answer { token, answer });
+}

@@ -1,0 +1,20 @@
+//! Named listeners: one broker with several addresses for clients.
+
+/// The name of the listener that a broker without named listeners has.
+pub const DEFAULT_LISTENER: &str = "default";
+/// The feature level from which the metadata holds the brokers' listeners.
+pub const LISTENERS_SINCE: i16 = 4;
+
+/// An address at which a broker accepts clients.
+///
+/// A client learns the addresses that all brokers advertise under the name of the listener that it asked. A broker's
+/// first listener is the one in [`super::Config::advertised`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientListener {
+    /// The same on all brokers.
+    pub name: String,
+    /// The host and port that it is bound to (Kafka's `listeners`).
+    pub bound: (String, u16),
+    /// The host and port that clients are told (`advertised.listeners`).
+    pub advertised: (String, u16),
+}

@@ -1,0 +1,89 @@
+//! When a log's batches were appended, for retention, segment rolls and compaction lags.
+//!
+//! A batch has the time of its journal block. For a follower that catches up, that is the time of the copy, and the
+//! records would live a whole `retention.ms` longer. So a leader tells the age of old batches, and the follower backdates
+//! them. The earlier times are in memory until the batches are written behind, which retention asks for at its next
+//! look. A crash before that keeps those batches longer, never shorter.
+
+use super::{Log, TailBatch};
+use crate::contract::peer::AppendAge;
+
+/// Bounds of [`Log::negligible_age_ms`].
+const NEGLIGIBLE_MS: (i64, i64) = (1_000, 3_600_000);
+
+impl Log {
+    /// When this batch of the tail was appended. Its block was written at `written_ms`.
+    pub(super) fn appended_ms(&self, batch: &TailBatch, written_ms: i64) -> i64 {
+        let at = self.backdated.partition_point(|it| it.0 <= batch.row.base);
+        self.backdated
+            .get(at)
+            .map_or(written_ms, |it| it.1.min(written_ms))
+    }
+
+    /// The leader had appended all that this log holds now by this wall time.
+    pub(crate) fn backdate(&mut self, at_ms: i64) {
+        self.backdated.pop_if(|it| it.1 == at_ms);
+        self.backdated.push((self.log_end, at_ms));
+    }
+
+    /// Forgets the times of batches that have left the tail, at either end.
+    pub(super) fn trim_backdated(&mut self) {
+        let (start, end) = (self.tail_start(), self.log_end);
+        self.backdated.retain(|it| start < it.0 && it.0 <= end);
+    }
+
+    /// A hundredth of the shortest time that the topic's configs count. Younger batches are not backdated, so a follower
+    /// that was away for a moment need not write all its partitions behind.
+    fn negligible_age_ms(&self) -> i64 {
+        let config = &self.config;
+        let times = [config.retention().0, config.segment_ms, config.min_lag_ms];
+        let shortest = times.into_iter().filter(|it| *it > 0).min();
+        (shortest.unwrap_or(i64::MAX) / 100).clamp(NEGLIGIBLE_MS.0, NEGLIGIBLE_MS.1)
+    }
+
+    /// The ages of the batches of one read, which begin at offset `from` and have so many `bytes`. No age is overstated.
+    pub(crate) fn append_ages(
+        &self,
+        from: i64,
+        bytes: u64,
+        now_ms: i64,
+        written: &dyn Fn(u64) -> i64,
+    ) -> Vec<AppendAge> {
+        let negligible = self.negligible_age_ms();
+        let age = |end, at_ms| AppendAge {
+            end,
+            age_ms: now_ms.saturating_sub(at_ms),
+        };
+        if from < self.tail_start() {
+            // A read stays within one segment, which knows the times of its first and last batch alone.
+            let ages = self.segment_at(from).map(|it| {
+                [
+                    age(it.base + 1, it.begun_ms),
+                    age(it.end, it.last_ms.max(it.begun_ms)),
+                ]
+            });
+            return ages
+                .into_iter()
+                .flatten()
+                .filter(|it| it.age_ms >= negligible)
+                .collect();
+        }
+        let (mut ages, mut read, mut oldest_ms) = (Vec::new(), 0, i64::MAX);
+        let first = self.tail.partition_point(|it| it.row.next <= from);
+        for batch in self.tail.range(first..) {
+            let next = age(batch.row.next, self.appended_ms(batch, written(batch.seq)));
+            if read >= bytes || next.age_ms < negligible {
+                break;
+            }
+            read += u64::from(batch.row.size);
+            // Batches of nearly one age share that of the youngest.
+            if oldest_ms - next.age_ms < negligible {
+                ages.pop();
+            } else {
+                oldest_ms = next.age_ms;
+            }
+            ages.push(next);
+        }
+        ages
+    }
+}

@@ -1,0 +1,242 @@
+//! Addresses and listeners as the command line gives them.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
+
+use seedlog_core::config::DEFAULT_LISTENER;
+
+/// Listeners of one broker at most. Every heartbeat carries them.
+const LISTENERS_MAX: usize = 8;
+const NAME_BYTES_MAX: usize = 64;
+/// The longest name in DNS.
+const HOST_BYTES_MAX: usize = 253;
+
+/// A host name or an IP address, and a port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostPort {
+    /// Without the brackets of an IPv6 address.
+    pub host: String,
+    /// 0 lets the system choose.
+    pub port: u16,
+}
+
+impl std::fmt::Display for HostPort {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.host.contains(':') {
+            true => write!(out, "[{}]:{}", self.host, self.port),
+            false => write!(out, "{}:{}", self.host, self.port),
+        }
+    }
+}
+
+impl HostPort {
+    /// This port of 127.0.0.1.
+    pub fn loopback(port: u16) -> HostPort {
+        let host = Ipv4Addr::LOCALHOST.to_string();
+        HostPort { host, port }
+    }
+
+    /// From `HOST:PORT`.
+    pub fn parse(text: &str) -> Result<HostPort, &'static str> {
+        let halves = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
+        let (host, port) = halves.ok_or("it must be HOST:PORT")?;
+        if host.len() > HOST_BYTES_MAX
+            || host.contains(|it: char| it.is_whitespace() || it.is_control() || it == '/')
+        {
+            return Err("it must be HOST:PORT, with a host name or an IP address");
+        }
+        Ok(HostPort {
+            host: host.trim_matches(['[', ']']).into(),
+            port: port.parse().or(Err("a port is a number up to 65535"))?,
+        })
+    }
+
+    /// All its addresses, and at least one. IPv4 comes first, as Java clients try no other where a name has both.
+    pub fn resolve(&self) -> Result<Vec<SocketAddr>, String> {
+        let found = (&self.host[..], self.port).to_socket_addrs();
+        let mut found = Vec::from_iter(found.map_err(|e| format!("{self}: {e}"))?);
+        found.sort();
+        found.dedup();
+        match found.is_empty() {
+            true => Err(format!("{self}: no address")),
+            false => Ok(found),
+        }
+    }
+
+    /// It is 0.0.0.0 or `::`.
+    pub fn is_unspecified(&self) -> bool {
+        self.host
+            .parse()
+            .is_ok_and(|ip: IpAddr| ip.is_unspecified())
+    }
+
+    /// No name but `localhost` counts: any other may lead elsewhere tomorrow.
+    pub fn is_loopback(&self) -> bool {
+        self.host == "localhost" || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    }
+}
+
+/// One listener for clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listener {
+    /// In lower case, as Kafka's names ignore case.
+    pub name: String,
+    /// Where it binds.
+    pub listen: HostPort,
+    /// What clients are told, if not `listen`.
+    pub advertise: Option<HostPort>,
+    /// Its own bound on open connections, below `max.connections`.
+    pub connections_max: usize,
+}
+
+impl Listener {
+    /// The listener of `--listen` and `--advertise`.
+    pub fn unnamed(listen: HostPort, advertise: Option<HostPort>) -> Listener {
+        Listener {
+            name: DEFAULT_LISTENER.into(),
+            listen,
+            advertise,
+            connections_max: usize::MAX,
+        }
+    }
+
+    /// From `NAME://HOST:PORT?advertise=HOST:PORT&max=N`. As in Kafka, an empty host is every interface.
+    pub fn parse(text: &str) -> Result<Listener, String> {
+        let (name, rest) = text
+            .split_once("://")
+            .ok_or("it must be NAME://HOST:PORT, optionally with ?advertise=HOST:PORT")?;
+        let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_".contains(it);
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.chars().all(is_plain) {
+            return Err(format!(
+                "a listener's name has 1 to {NAME_BYTES_MAX} ASCII letters, digits, '-' or '_'"
+            ));
+        }
+        let name = name.to_ascii_lowercase();
+        if ["ssl", "sasl_ssl", "sasl_plaintext"].contains(&&name[..]) {
+            return Err("that name promises TLS or SASL, which Seedlog does not have yet".into());
+        }
+        let (address, options) = rest.split_once('?').unwrap_or((rest, ""));
+        let listen = match address.strip_prefix(':') {
+            Some(port) => HostPort::parse(&format!("0.0.0.0:{port}")),
+            None => HostPort::parse(address),
+        };
+        let mut listener = Listener {
+            name,
+            ..Listener::unnamed(listen?, None)
+        };
+        for option in options.split('&').filter(|it| !it.is_empty()) {
+            match option.split_once('=').unwrap_or((option, "")) {
+                ("advertise", _) if listener.advertise.is_some() => {
+                    return Err("advertise is given twice".into())
+                }
+                ("advertise", address) => {
+                    listener.advertise =
+                        Some(HostPort::parse(address).map_err(|why| format!("advertise: {why}"))?)
+                }
+                ("max", count) => {
+                    listener.connections_max = count
+                        .parse()
+                        .ok()
+                        .filter(|it| *it > 0)
+                        .ok_or("max is a number of connections from 1 on")?
+                }
+                ("tls" | "mtls" | "sasl" | "insecure", _) => {
+                    return Err("Seedlog has no TLS or SASL yet".into())
+                }
+                _ => return Err(
+                    "a listener's options are advertise=HOST:PORT and max=N, with & between them"
+                        .into(),
+                ),
+            }
+        }
+        Ok(listener)
+    }
+
+    /// What clients are told. Port 0 stands for the port that it is bound to.
+    pub fn advertised(&self) -> &HostPort {
+        self.advertise.as_ref().unwrap_or(&self.listen)
+    }
+}
+
+/// Checks a broker's listeners together, and puts the default listener first.
+pub fn checked(mut listeners: Vec<Listener>) -> Result<Vec<Listener>, String> {
+    if listeners.len() > LISTENERS_MAX {
+        return Err(format!("a broker has {LISTENERS_MAX} listeners at most"));
+    }
+    for (at, it) in listeners.iter().enumerate() {
+        let (name, host) = (&it.name, &it.advertised().host);
+        if listeners[..at].iter().any(|other| other.name == *name) {
+            return Err(format!("two listeners are named {name}"));
+        }
+        if let Some(other) = listeners[..at]
+            .iter()
+            .find(|other| other.listen == it.listen && it.listen.port != 0)
+        {
+            return Err(format!(
+                "the listeners {} and {name} are both at {}",
+                other.name, it.listen
+            ));
+        }
+        if it.advertised().is_unspecified() {
+            let option = match name == DEFAULT_LISTENER {
+                true => "--advertise HOST:PORT".into(),
+                false => format!("?advertise=HOST:PORT on the listener {name}"),
+            };
+            return Err(format!(
+                "clients cannot be sent to {host}: {option} says where they find this broker"
+            ));
+        }
+    }
+    listeners.sort_by_key(|it| it.name != DEFAULT_LISTENER);
+    Ok(listeners)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listener_has_a_name_an_address_and_options() {
+        let listener =
+            Listener::parse("INSIDE://:9092?advertise=[::1]:1&max=5").expect("a listener");
+        assert_eq!(
+            (&listener.name[..], listener.connections_max),
+            ("inside", 5)
+        );
+        let addresses = [&listener.listen, listener.advertised()].map(HostPort::to_string);
+        assert_eq!(addresses, ["0.0.0.0:9092", "[::1]:1"]);
+        for (text, cause) in [
+            ("localhost:9092", "NAME://HOST:PORT"),
+            ("a b://h:1", "name has 1 to 64"),
+            ("a://h", "HOST:PORT"),
+            ("a://h:1,b://h:2", "host name"),
+            ("a://h:1?tls", "no TLS"),
+            ("SASL_SSL://h:1", "promises TLS"),
+            ("a://h:1?advertize=x:1", "options are"),
+            ("a://h:1?max=0", "from 1 on"),
+        ] {
+            let refusal = Listener::parse(text).expect_err(text);
+            assert!(refusal.contains(cause), "{text}: {refusal}");
+        }
+    }
+
+    #[test]
+    fn listeners_differ_and_can_be_reached() {
+        let check =
+            |texts: [&str; 2]| checked(texts.map(|it| Listener::parse(it).expect(it)).into());
+        assert_eq!(
+            check(["a://h:1", "default://h:2"]).expect("sound")[0].name,
+            "default"
+        );
+        for (texts, cause) in [
+            (["a://h:1", "A://h:2"], "two listeners are named a"),
+            (["a://h:1", "b://h:1"], "both at h:1"),
+            (
+                ["a://h:1", "b://:2"],
+                "?advertise=HOST:PORT on the listener b",
+            ),
+        ] {
+            let refusal = check(texts).expect_err(cause);
+            assert!(refusal.contains(cause), "{refusal}");
+        }
+    }
+}
