@@ -63,6 +63,7 @@ pub fn level(note: &Note) -> Level {
         Note::LossyRestart
         | Note::Restored
         | Note::ListenersUnregistered
+        | Note::SettingOverridden { .. }
         | Note::Foreign(_)
         | Note::Stalled(Some(_))
         | Note::CannotRemove { .. }
@@ -138,6 +139,7 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         Note::ListenersUnregistered => "the cluster's feature level has no named listeners, so clients of all but the first find only this broker: run `seedlog cluster upgrade`".into(),
         Note::Voters(nodes) => format!("the voters are {:?}", Vec::from_iter(nodes.iter().map(|it| it.0))),
         Note::Foreign(node) => format!("node {} is of another cluster with this id, and is ignored: were all founders started on empty folders?", node.0),
+        Note::SettingOverridden { name, wanted, in_force } => crate::chosen::overridden(name, wanted, in_force),
         Note::Restored => "this folder is an older copy: the broker is a new replica, and votes again once the others have admitted it".into(),
         Note::Stalled(Some(shard)) => format!("shard {}, or its disk, stands still: other brokers are to lead", shard.0),
         Note::Stalled(None) => "all shards go on again".into(),

@@ -9,7 +9,7 @@ use crate::contract::{NeighbourMessage, Note};
 use crate::disk::DiskResult;
 use crate::ids::{OpId, ShardId};
 use crate::log::Log;
-use crate::metadata::{partitions_max, Image, Record, RegisterBrokerRecord};
+use crate::metadata::{partitions_max, store_settings, Image, Record, RegisterBrokerRecord};
 use crate::turn::Turn;
 
 /// How the refusal of a start ends whose config names the wrong founders.
@@ -150,13 +150,14 @@ impl Startup {
             Phase::Voting if log.is_none() => return Some(Step::Load(facts.vote_epoch)),
             Phase::Voting if image.is_some() => {
                 self.phase = Phase::Over;
-                return Some(Step::Register(vec![Record::RegisterBroker(
-                    RegisterBrokerRecord {
-                        node: config.node,
-                        directory: config.directory_id,
-                        incarnation: facts.incarnation,
-                    },
-                )]));
+                let start = Record::RegisterBroker(RegisterBrokerRecord {
+                    node: config.node,
+                    directory: config.directory_id,
+                    incarnation: facts.incarnation,
+                });
+                return Some(Step::Register(
+                    [vec![start], store_settings(config, image?)].concat(),
+                ));
             }
             Phase::Rehoming(_) | Phase::Voting | Phase::Over => {}
         }

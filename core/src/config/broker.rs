@@ -50,11 +50,30 @@ pub struct Config {
     pub knobs: Knobs,
 }
 
+/// The largest journal is at least so many times as large as the largest batch.
+const JOURNAL_PER_BATCH: u64 = 8;
+
+/// Checks that the config `name` allows no batch that a journal of `journal_max_bytes` cannot hold.
+///
+/// # Errors
+/// A text that names the flag and the size that would do.
+pub fn check_batch_size(name: &str, bytes: u64, journal_max_bytes: u64) -> Result<(), String> {
+    let most = journal_max_bytes / JOURNAL_PER_BATCH;
+    let needed = bytes.saturating_mul(JOURNAL_PER_BATCH).div_ceil(1 << 20);
+    match bytes <= most {
+        true => Ok(()),
+        false => Err(format!(
+            "{name} is at most {most} here: the journal holds no larger batch; start every broker with \
+             `--journal-max-bytes {needed}MiB` or more"
+        )),
+    }
+}
+
 impl Config {
     /// Bytes of a batch that the journal ring, once it has grown to its largest, has room for beside
     /// what it keeps back. A topic cannot ask for more (`max.message.bytes`).
     pub fn batch_bytes_max(&self) -> u64 {
-        self.journal_max_bytes / 8
+        self.journal_max_bytes / JOURNAL_PER_BATCH
     }
 
     /// It has no peers.

@@ -4,8 +4,10 @@ mod broker;
 mod knobs;
 mod listeners;
 mod settings;
+mod topic_defaults;
 
-pub use broker::Config;
+pub use broker::{check_batch_size, Config};
 pub use knobs::Knobs;
 pub use listeners::{ClientListener, DEFAULT_LISTENER, LISTENERS_SINCE};
 pub use settings::{number, Setting, Settings};
+pub use topic_defaults::TopicDefaults;

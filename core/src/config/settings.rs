@@ -1,6 +1,8 @@
 //! What an operator may set when a broker starts, under Kafka's names and with its defaults
 //! (`GroupCoordinatorConfig.java`).
 
+use super::TopicDefaults;
+
 /// One setting, as DescribeConfigs tells it.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
@@ -21,17 +23,19 @@ const LONG: u64 = i64::MAX as u64;
 
 macro_rules! settings {
     ($(#[doc = $doc:literal] $field:ident = $name:literal, $default:expr, $range:expr;)*) => {
-        /// The settings of groups, and of the scrubber.
+        /// The settings of groups, connections, the scrubber and topics.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub struct Settings {
             $(#[doc = concat!("`", $name, "`.", $doc)] pub $field: u64,)*
+            /// The defaults for topics.
+            pub topic_defaults: TopicDefaults,
         }
 
         impl Settings {
             /// Kafka's defaults.
-            pub const DEFAULT: Settings = Settings { $($field: $default,)* };
+            pub const DEFAULT: Settings = Settings { $($field: $default,)* topic_defaults: TopicDefaults::NONE };
 
-            /// All of them.
+            /// All of them but [`Settings::topic_defaults`].
             pub fn list(&self) -> Vec<Setting> {
                 vec![$(Setting {
                     name: $name,
@@ -49,7 +53,7 @@ macro_rules! settings {
             pub fn with(self, name: &str, value: &str) -> Result<Settings, String> {
                 match name {
                     $($name => Ok(Settings { $field: number(name, value, $range)?, ..self }),)*
-                    _ => Err(format!("{name} is no setting of this broker")),
+                    _ => Ok(Settings { topic_defaults: self.topic_defaults.with(name, value)?, ..self }),
                 }
             }
         }
@@ -93,6 +97,8 @@ settings! {
     scrub_bytes = "log.scrubber.bytes.per.second", 8 << 20, 1..=LONG;
     /// How long it pauses once it has read them all, ms.
     scrub_interval_ms = "log.scrubber.backoff.ms", 86_400_000, 1..=INT;
+    /// The most client connections that the broker holds. Further clients wait until one closes.
+    max_connections = "max.connections", 20_000, 1..=INT;
 }
 
 /// The value of the setting `name`, which must lie in `range`.
@@ -106,6 +112,7 @@ pub fn number(
 ) -> Result<u64, String> {
     let number = value.trim().parse().ok().filter(|it| range.contains(it));
     let (low, high) = range.into_inner();
+    let value = value.escape_debug();
     number.ok_or_else(|| format!("{name} is a number from {low} to {high}, not '{value}'"))
 }
 

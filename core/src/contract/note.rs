@@ -137,6 +137,15 @@ pub enum Note {
     Stalled(Option<crate::ids::ShardId>),
     /// After [`super::Input::HandOver`]: it leads nothing any more, or there is nobody to see to that.
     HandedOver,
+    /// This broker was started with a default for topics that differs from the cluster's value, which stays in force.
+    SettingOverridden {
+        /// The config's name in the metadata.
+        name: &'static str,
+        /// The value that the broker was started with.
+        wanted: String,
+        /// The cluster's value.
+        in_force: String,
+    },
     /// A follower cannot go on with its leader's log, or a leader cannot read what a follower lacks.
     CannotReplicate {
         /// The partition's folder, and the reason.

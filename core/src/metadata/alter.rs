@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::configs::{TopicConfig, OFFSETS_TOPIC};
+use super::defaults::{with_fallbacks, MIN_ISR};
 use super::group_config::GroupConfig;
 use super::image::Image;
 use super::keys::{Key, Kind};
@@ -14,7 +15,7 @@ use super::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
 use super::space::{doubled, Refusal, Room};
 use super::throttles::{is_rate, is_throttle, rate_of};
 use crate::api::*;
-use crate::config::Config;
+use crate::config::{check_batch_size, Config};
 use crate::error_code::ErrorCode;
 
 /// What is set, by name.
@@ -51,11 +52,11 @@ pub(super) fn check_topic(config: &Config, name: &str, set: &mut Set) -> Result<
         effective.set_new(name, value).map_err(invalid)?;
     }
     TopicConfig::fit_together(|name| set.get(name).copied()).map_err(invalid)?;
-    let (name, most) = ("max.message.bytes", config.batch_bytes_max());
-    match set.contains_key(name) && effective.max_message_bytes as u64 > most {
-        true => Err(invalid(format!(
-            "{name} is at most {most} here: the journal holds no larger batch"
-        ))),
+    match set.contains_key("max.message.bytes") {
+        true => {
+            let bytes = effective.max_message_bytes.unsigned_abs();
+            check_batch_size("max.message.bytes", bytes, config.journal_max_bytes).map_err(invalid)
+        }
         false => Ok(()),
     }
 }
@@ -149,6 +150,36 @@ fn edited(list: &str, items: &str, with: bool) -> String {
     Vec::from_iter(split(list).chain(split(items)).filter(|it| seen.insert(it))).join(",")
 }
 
+fn deletes_min_isr(change: &ConfigChange) -> bool {
+    change.operation == OPERATION_DELETE && change.name == MIN_ISR
+}
+
+/// The configs that are set on the resource which these changes are for.
+pub(super) fn configs_of<'a>(
+    image: &'a Image,
+    asked: &ConfigChanges,
+) -> Result<&'a [ConfigEntry], Refusal> {
+    let name = &asked.resource_name;
+    let refused = |text: &str| Err((ErrorCode::InvalidRequest, text.into()));
+    match asked.resource_type {
+        RESOURCE_TOPIC => match image.named(name) {
+            Some((_, topic)) => Ok(topic.configs()),
+            None => Err((ErrorCode::UnknownTopicOrPartition, "no such topic".into())),
+        },
+        RESOURCE_BROKER if name.is_empty() => Ok(image.cluster_configs()),
+        RESOURCE_BROKER if image.members().keys().any(|it| it.0.to_string() == *name) => {
+            Ok(image.broker_configs(name))
+        }
+        RESOURCE_BROKER => refused(FOR_ALL),
+        RESOURCE_GROUP if !name.is_empty() => {
+            Ok(image.group_configs().get(name).map_or(&[][..], |it| it))
+        }
+        _ => refused(
+            "topics, groups with a name, and all brokers together have configs that can be changed",
+        ),
+    }
+}
+
 /// The record that one resource's changes come to, unless they change nothing. With `replaces` nothing else stays.
 fn alter_one(
     room: &mut Room,
@@ -162,23 +193,7 @@ fn alter_one(
     let topic = image
         .named(name)
         .filter(|_| asked.resource_type == RESOURCE_TOPIC);
-    let before = match asked.resource_type {
-        RESOURCE_TOPIC => topic
-            .ok_or((ErrorCode::UnknownTopicOrPartition, "no such topic".into()))?
-            .1
-            .configs(),
-        RESOURCE_BROKER if name.is_empty() => image.cluster_configs(),
-        RESOURCE_BROKER if image.members().keys().any(|it| it.0.to_string() == *name) => {
-            image.broker_configs(name)
-        }
-        RESOURCE_BROKER => return refused(FOR_ALL),
-        RESOURCE_GROUP if !name.is_empty() => {
-            image.group_configs().get(name).map_or(&[][..], |it| it)
-        }
-        _ => return refused(
-            "topics, groups with a name, and all brokers together have configs that can be changed",
-        ),
-    };
+    let before = configs_of(image, asked)?;
     let after = changed(image, if replaces { &[] } else { before }, &asked.configs)?;
     let mut set: Set = after
         .iter()
@@ -189,11 +204,19 @@ fn alter_one(
         RESOURCE_BROKER if !name.is_empty() && !set.keys().all(|it| is_rate(it)) => {
             return refused(FOR_ALL)
         }
+        RESOURCE_BROKER if name.is_empty() && asked.configs.iter().any(deletes_min_isr) => {
+            return Err(invalid(format!(
+                "the cluster's {MIN_ISR} can be changed, but not deleted"
+            )))
+        }
         RESOURCE_BROKER => check_cluster(config, &set)?,
         _ => GroupConfig::validate(&config.settings, &set).map_err(invalid)?,
     }
     check_throttles(image, config, &set)?;
-    let configs = entries(&set);
+    let configs = match asked.resource_type {
+        RESOURCE_BROKER if name.is_empty() => with_fallbacks(config, image, entries(&set)),
+        _ => entries(&set),
+    };
     if configs == before {
         return Ok(None);
     }

@@ -9,7 +9,6 @@
 use super::record::*;
 use super::space::{partitions_bytes, Space};
 use super::{Image, Topic};
-use crate::api::RESOURCE_BROKER;
 use crate::config::{Config, LISTENERS_SINCE};
 use crate::contract::peer::{IsrChange, Registration};
 use crate::ids::NodeId;
@@ -21,7 +20,7 @@ pub fn changes_in(config: &Config, space: Space) -> usize {
     (bytes / partitions_bytes(config)).max(1) as usize
 }
 
-/// What this broker appends first as the controller of an epoch, and the default that a cluster is never without.
+/// What this broker appends first as the controller of an epoch, and the cluster's defaults for topics.
 ///
 /// The first controller of all enters its `founders`, as they were heard, so that the first topics have replicas on all.
 pub fn begin_epoch<'a>(
@@ -54,19 +53,7 @@ pub fn begin_epoch<'a>(
             ))
         }));
     }
-    let key = "min.insync.replicas";
-    if value_of(image.cluster_configs(), key).is_none() && image.default_replicas(config) >= 3 {
-        let mut configs = image.cluster_configs().to_vec();
-        configs.push(ConfigEntry {
-            key: key.into(),
-            value: "2".into(),
-        });
-        records.push(Record::Configs(ConfigsRecord {
-            resource_type: RESOURCE_BROKER,
-            name: String::new(),
-            configs,
-        }));
-    }
+    records.extend(super::store_settings(config, image));
     records
 }
 

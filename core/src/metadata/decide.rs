@@ -178,7 +178,11 @@ fn topic_record(
 
 /// Replicas that each partition of a topic is to have, if that is valid.
 fn factor_of(image: &Image, config: &Config, topic: &NewTopic) -> usize {
-    let named = usize::try_from(topic.replication_factor).unwrap_or(image.default_replicas(config));
+    let set = config.settings.topic_defaults.replication_factor();
+    // As in Kafka, a low default for topics must not cost groups their replicas.
+    let default = set.filter(|_| topic.name != OFFSETS_TOPIC);
+    let named = usize::try_from(topic.replication_factor).ok().or(default);
+    let named = named.unwrap_or(image.default_replicas(config));
     topic
         .assignments
         .first()
@@ -311,7 +315,7 @@ fn check_counts(image: &Image, config: &Config, topic: &NewTopic) -> Result<u32,
         match factor {
             -1 => format!(
                 "the default replication factor {} with {brokers}",
-                image.default_replicas(config)
+                factor_of(image, config, topic)
             ),
             _ => format!("replication factor {factor} with {brokers}"),
         },

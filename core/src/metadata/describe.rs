@@ -1,11 +1,12 @@
 //! DescribeConfigs and ListConfigResources: functions of the metadata in force and of how the broker was started
 //! (Kafka's `ConfigHelper.scala`).
 
+use super::configs::TopicConfig;
 use super::group_config::GROUP_KEYS;
 use super::image::{Image, Topic};
 use super::keys::{Key, Kind, KEYS};
 use super::quote::Quote;
-use super::record::{value_of, ConfigEntry};
+use super::record::{value_of, ConfigEntry, TopicRecord};
 use super::space::{check_name, Refusal};
 use super::throttles::is_rate;
 use crate::api::*;
@@ -132,8 +133,26 @@ fn from(value: &dyn ToString, default: &str) -> (String, i8) {
     (value, source)
 }
 
+/// The cluster's `log.retention.ms` under the name of a coarser unit, rounded up.
+fn retention_in(image: &Image, name: &'static str, unit_ms: u64) -> Fixed {
+    let in_units = |config: TopicConfig| match u64::try_from(config.retention_ms) {
+        Ok(ms) => ms.div_ceil(unit_ms).min(i32::MAX as u64).to_string(),
+        Err(_) => "-1".into(),
+    };
+    let in_force = TopicConfig::of(&TopicRecord::default(), image.cluster_configs());
+    let value = from(&in_units(in_force), &in_units(TopicConfig::default()));
+    (
+        name,
+        Kind::Int,
+        value,
+        "log.retention.ms in this unit, rounded up.",
+    )
+}
+
 /// What clients read of a broker, and is the same in all.
-fn of_every_broker(image: &Image, config: &Config) -> [Fixed; 6] {
+fn of_every_broker(image: &Image, config: &Config) -> [Fixed; 8] {
+    let set = config.settings.topic_defaults.replication_factor();
+    let factor = set.unwrap_or(image.default_replicas(config));
     [
         (
             "process.roles",
@@ -144,9 +163,11 @@ fn of_every_broker(image: &Image, config: &Config) -> [Fixed; 6] {
         (
             "default.replication.factor",
             Kind::Int,
-            from(&image.default_replicas(config), "1"),
+            from(&factor, "1"),
             "Replicas of a topic that names no number.",
         ),
+        retention_in(image, "log.retention.minutes", 60_000),
+        retention_in(image, "log.retention.hours", 3_600_000),
         (
             "offsets.topic.replication.factor",
             Kind::Int,
@@ -223,7 +244,7 @@ fn of_start(config: &Config) -> [Fixed; 8] {
         (
             "connections.max.idle.ms",
             Kind::Long,
-            from(&limits.idle_ms, "600000"),
+            from(&i64::try_from(limits.idle_ms).unwrap_or(-1), "600000"),
             "An idle connection is closed after so long.",
         ),
     ]

@@ -184,7 +184,8 @@ impl Image {
             .collect()
     }
 
-    /// `default.replication.factor`. Where three controllers wait for their brokers, topics wait too.
+    /// Replicas of `__consumer_offsets`, and of other topics unless `default.replication.factor` is set. Where three
+    /// controllers wait for their brokers, topics wait too.
     pub fn default_replicas(&self, config: &Config) -> usize {
         self.broker_ids(config)
             .len()

@@ -97,6 +97,12 @@ keys! {
 /// How many configs a topic has, with those it does not act on.
 pub const LISTED_CONFIGS: usize = KEYS.len();
 
+/// The name of the broker config that gives all topics a default for this topic or broker config, if there is one.
+pub fn broker_name_of(name: &str) -> Option<&'static str> {
+    let key = Key::of_topic(name).or(Key::of_broker(name))?;
+    Some(key.on_broker).filter(|it| !it.is_empty())
+}
+
 impl Key {
     /// The topic config of this name.
     pub fn of_topic(name: &str) -> Option<&'static Key> {

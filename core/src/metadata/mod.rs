@@ -5,7 +5,8 @@
 //! `reassign.rs` moves them and `throttles.rs` says how fast. `alone.rs` answers operators where there is no cluster.
 //!
 //! Configs: `keys.rs` lists those of topics, `configs.rs` and `group_config.rs` parse them, `alter.rs` changes them
-//! and `describe.rs` tells them. `space.rs` bounds what all decisions may add.
+//! and `describe.rs` tells them. `defaults.rs` stores a broker's settings for topics. `space.rs` bounds what all
+//! decisions may add.
 //!
 //! It holds nothing that concerns one node alone, and touches no log. What is refused, and with which error, follows
 //! Kafka's `ReplicationControlManager` and `ControllerApis`.
@@ -16,6 +17,7 @@ pub(crate) mod brokers;
 mod configs;
 mod controller;
 mod decide;
+mod defaults;
 mod describe;
 mod group_config;
 mod image;
@@ -32,11 +34,12 @@ pub use configs::{TopicConfig, OFFSETS_TOPIC};
 pub use controller::METADATA;
 pub(crate) use controller::{Command, Controller};
 pub use decide::{decide, Decision, ADDED_MAX};
+pub(crate) use defaults::{overridden_settings, store_settings};
 pub use describe::DATA_LOSS;
 pub(crate) use describe::{describe_configs, list_config_resources, DESCRIBED_BYTES};
 pub use group_config::GroupConfig;
 pub use image::{fold_name, Image, Topic};
-pub use keys::LISTED_CONFIGS;
+pub use keys::{broker_name_of, LISTED_CONFIGS};
 pub(crate) use publisher::Publisher;
 pub use record::{
     decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss,

@@ -1,20 +1,26 @@
 //! What an error text quotes of a client's words. A name or a value of a request may have 32,767 bytes,
 //! which is as many as a text of an answer may have in all.
 
-use std::fmt;
+use std::fmt::{self, Write};
 
 use crate::codec::front;
 
 /// Bytes of a client's word that an error text repeats: more than a topic's longest name.
 const QUOTED_MAX: usize = 256;
 
-/// A client's word in an error text, cut where it is too long.
+/// A client's word in an error text, cut where it is too long. Control characters are escaped, because the text
+/// ends up in logs and terminals.
 pub struct Quote<'a>(pub &'a str);
 
 impl fmt::Display for Quote<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let quoted = front(self.0, QUOTED_MAX);
-        f.write_str(quoted)?;
+        for character in quoted.chars() {
+            match character.is_control() {
+                true => write!(f, "{}", character.escape_debug())?,
+                false => f.write_char(character)?,
+            }
+        }
         match quoted.len() < self.0.len() {
             true => f.write_str("..."),
             false => Ok(()),
@@ -25,6 +31,12 @@ impl fmt::Display for Quote<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn control_characters_are_escaped() {
+        let quoted = Quote("a\u{1b}[2J\n\u{9b}é").to_string();
+        assert_eq!(quoted, r"a\u{1b}[2J\n\u{9b}é");
+    }
 
     #[test]
     fn a_long_word_is_cut_between_characters() {

@@ -5,7 +5,7 @@ use crate::asks::{tell_group_event, Lookup};
 use crate::contract::{Effects, Input, NeighbourMessage, Note};
 use crate::disk::DiskResult;
 use crate::ids::{OpId, ShardId};
-use crate::metadata::{Record, METADATA, OFFSETS_TOPIC};
+use crate::metadata::{overridden_settings, Record, METADATA, OFFSETS_TOPIC};
 use crate::quorum::lease;
 use crate::storage::Released;
 use crate::time::Now;
@@ -251,6 +251,10 @@ impl Shard {
         let turn = turn!(self, now, out);
         if !self.config.is_quorum() {
             self.storage.follow(turn, &image, (first, offset), records);
+        } else if begins {
+            turn.out
+                .notes
+                .extend(overridden_settings(turn.config, &image));
         }
         while let Some(released) = self.storage.next_released() {
             self.released(now, released, out);

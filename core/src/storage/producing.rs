@@ -65,7 +65,7 @@ impl Storage {
         let admitted = match admitted {
             Ok(_) if records.len() as u64 > largest && turn.has_bug(237) => Err(no_room(false)),
             Ok(_) if records.len() as u64 > largest => {
-                let text = "the batch is larger than the journal can hold";
+                let text = "the batch is larger than the journal can hold: an eighth of --journal-max-bytes";
                 Err(AppendError::of_request(ErrorCode::MessageTooLarge, text))
             }
             Ok(_) if log.overflows_segment(records.len()) => {

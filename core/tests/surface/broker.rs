@@ -6,7 +6,7 @@ use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::{build_batch, BatchSpec};
 use seedlog_core::config::{Config, Settings};
-use seedlog_core::contract::{Effects, Input};
+use seedlog_core::contract::{Effects, Input, Note};
 use seedlog_core::disk::{DiskOp, DiskRequest};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, Uuid};
@@ -49,6 +49,7 @@ pub struct Broker {
     calls: u64,
     starts: u8,
     started_with: (Settings, Limits),
+    overridden: Vec<&'static str>,
 }
 
 impl Host for Broker {
@@ -66,6 +67,11 @@ impl Host for Broker {
 
     fn carry_out(&mut self, shard: usize, out: Effects) {
         assert!(out.halt.is_none(), "{:?}", out.halt);
+        for note in out.notes {
+            if let Note::SettingOverridden { name, .. } = note {
+                self.overridden.push(name);
+            }
+        }
         out.disk.into_iter().for_each(|op| self.disk_op(shard, op));
         self.inputs.extend(turns::worked(shard, out.work));
         self.inputs.extend(turns::told(shard, out.neighbours));
@@ -79,17 +85,20 @@ impl Host for Broker {
     }
 }
 
+fn settings_of(settings: &[(&str, &str)]) -> Settings {
+    let few = [("offsets.topic.num.partitions", "3")];
+    let settings = few.iter().chain(settings);
+    settings.fold(Settings::DEFAULT, |all, (name, value)| {
+        all.with(name, value).expect("a setting")
+    })
+}
+
 impl Broker {
     pub fn start() -> Broker {
         Broker::with(&[], Limits::DEFAULT)
     }
 
     pub fn with(settings: &[(&str, &str)], limits: Limits) -> Broker {
-        let few = [("offsets.topic.num.partitions", "3")];
-        let settings = few.iter().chain(settings);
-        let settings = settings.fold(Settings::DEFAULT, |all, (name, value)| {
-            all.with(name, value).expect("a setting")
-        });
         let mut broker = Broker {
             shards: Vec::new(),
             inputs: Inputs::new(),
@@ -104,10 +113,19 @@ impl Broker {
             },
             calls: 0,
             starts: 0,
-            started_with: (settings, limits),
+            overridden: Vec::new(),
+            started_with: (settings_of(settings), limits),
         };
         broker.restart();
         broker
+    }
+
+    /// [`Broker::restart`] with other settings. Returns the names of those that it warns of.
+    pub fn restart_with(&mut self, settings: &[(&str, &str)]) -> Vec<&'static str> {
+        self.started_with.0 = settings_of(settings);
+        self.overridden.clear();
+        self.restart();
+        self.overridden.clone()
     }
 
     /// The power is cut, and the broker starts over what was durable.

@@ -296,3 +296,64 @@ fn a_compacted_topic_names_the_records_without_a_key_and_takes_none_of_their_bat
         assert_eq!(broker.produce("t", 0, &batch).base_offset, 0);
     }
 }
+
+#[test]
+fn a_single_broker_follows_its_settings_unless_a_request_overrides_them() {
+    let (mut broker, none): (_, [&str; 0]) = (Broker::start(), []);
+    broker.create("t", 4, &[]);
+    let retention = |broker: &mut Broker| value(broker, TOPIC, "retention.ms").0;
+    for (hours, ms) in [("1", "3600000"), ("2", "7200000")] {
+        assert_eq!(broker.restart_with(&[("log.retention.hours", hours)]), none);
+        assert_eq!(retention(&mut broker), ms);
+        let told = value(&mut broker, (RESOURCE_BROKER, "0"), "log.retention.hours");
+        assert_eq!(told, (hours.into(), SOURCE_STATIC));
+    }
+    set(&mut broker, BROKERS, "log.retention.ms", "5000");
+    assert_eq!(
+        broker.restart_with(&[("log.retention.hours", "3")]),
+        ["log.retention.ms"]
+    );
+    assert_eq!(retention(&mut broker), "5000");
+    alter(
+        &mut broker,
+        BROKERS,
+        &[(OPERATION_DELETE, "log.retention.ms", "")],
+    );
+    assert_eq!(retention(&mut broker), "10800000");
+    assert_eq!(broker.restart_with(&[("message.max.bytes", "1000")]), none);
+    assert_eq!(retention(&mut broker), "604800000");
+    assert_eq!(verdict(&mut broker), ErrorCode::MessageTooLarge);
+}
+
+#[test]
+fn the_min_isr_is_stored_at_the_first_start_and_cannot_be_deleted() {
+    let name = "min.insync.replicas";
+    let mut broker = Broker::with(&[(name, "2")], Default::default());
+    assert_eq!(broker.restart_with(&[(name, "3")]), [name]);
+    let deleted = alter(&mut broker, BROKERS, &[(OPERATION_DELETE, name, "")]);
+    assert_eq!(deleted, ErrorCode::InvalidConfig);
+    assert_eq!(
+        value(&mut broker, BROKERS, name),
+        ("2".into(), SOURCE_CLUSTER)
+    );
+}
+
+#[test]
+fn the_default_replication_factor_counts_for_topics_and_not_for_groups() {
+    let mut broker = Broker::with(&[("default.replication.factor", "3")], Default::default());
+    let topic = |name: &str| NewTopic {
+        name: name.into(),
+        partitions: 1,
+        replication_factor: -1,
+        ..Default::default()
+    };
+    let request = CreateTopicsRequest {
+        topics: vec![topic("t"), topic("__consumer_offsets")],
+        ..Default::default()
+    };
+    let told = ask!(broker, CreateTopics, request).topics;
+    assert_eq!(
+        [told[0].error, told[1].error],
+        [ErrorCode::InvalidReplicationFactor, ErrorCode::None]
+    );
+}

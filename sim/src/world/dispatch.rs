@@ -229,6 +229,7 @@ impl View<'_> {
             | Note::PeerAddress { .. }
             | Note::Voters(_)
             | Note::Restored
+            | Note::SettingOverridden { .. }
             | Note::Foreign(_)
             | Note::ListenersUnregistered
             | Note::Unrepairable

@@ -1,0 +1,188 @@
+//! Turns the defaults for topics that a broker was started with into the cluster's configs.
+//!
+//! The first controller of a cluster stores its settings. Later only AlterConfigs changes the values, and a broker
+//! whose settings differ warns. A broker that is the whole cluster has nobody to disagree with, so it follows its
+//! settings at each start. As in Kafka, a value from AlterConfigs overrides them. `min.insync.replicas` is the
+//! exception: it is stored once, because it decides what is committed after the cluster has grown.
+
+use super::keys::Key;
+use super::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
+use super::{Image, TopicConfig};
+use crate::api::RESOURCE_BROKER;
+use crate::config::Config;
+use crate::contract::Note;
+
+pub(super) const MIN_ISR: &str = "min.insync.replicas";
+
+/// The broker resource that remembers which of the cluster's configs came from settings. No request can name it, and
+/// builds of every feature level keep it without acting on it.
+const FROM_SETTINGS: &str = "static";
+
+fn is_only_node(config: &Config, image: &Image) -> bool {
+    let mut nodes = image.members().keys().chain(&config.voters);
+    nodes.all(|it| *it == config.node)
+}
+
+/// The settings that a single broker follows at each start.
+fn followed(config: &Config) -> Vec<ConfigEntry> {
+    let all = config.settings.topic_defaults.cluster_configs().into_iter();
+    all.filter(|(key, _)| *key != MIN_ISR)
+        .map(|(key, value)| ConfigEntry {
+            key: key.into(),
+            value,
+        })
+        .collect()
+}
+
+fn configs_record(name: &str, configs: Vec<ConfigEntry>) -> Record {
+    Record::Configs(ConfigsRecord {
+        resource_type: RESOURCE_BROKER,
+        name: name.into(),
+        configs,
+    })
+}
+
+/// The records that this node appends for its settings when it becomes the controller.
+pub(crate) fn store_settings(config: &Config, image: &Image) -> Vec<Record> {
+    let is_founding = match config.is_alone() {
+        true => image.brokers().is_empty(),
+        false => image.controller().is_none(),
+    };
+    let (before, stored) = (image.cluster_configs(), image.broker_configs(FROM_SETTINGS));
+    let wanted = match is_founding || is_only_node(config, image) {
+        true => followed(config),
+        false => stored.to_vec(),
+    };
+    let (mut configs, mut records) = (before.to_vec(), Vec::new());
+    if wanted != stored {
+        configs.retain(|it| !stored.contains(it));
+        add_missing(&mut configs, wanted.iter().cloned());
+        records.push(configs_record(FROM_SETTINGS, wanted));
+    }
+    let all = config.settings.topic_defaults.cluster_configs().into_iter();
+    let seeded = all
+        .filter(|(key, _)| is_founding && *key == MIN_ISR)
+        .map(|it| it.1);
+    let usual = (image.default_replicas(config) >= 3).then(|| "2".to_string());
+    let min_isr = seeded.chain(usual).map(|value| ConfigEntry {
+        key: MIN_ISR.into(),
+        value,
+    });
+    add_missing(&mut configs, min_isr);
+    records.extend((configs != before).then(|| configs_record("", configs)));
+    records
+}
+
+fn add_missing(configs: &mut Vec<ConfigEntry>, more: impl Iterator<Item = ConfigEntry>) {
+    for entry in more {
+        if value_of(configs, &entry.key).is_none() {
+            configs.push(entry);
+        }
+    }
+}
+
+/// The cluster's configs once a request has left only these. `min.insync.replicas` never goes, and a single broker
+/// falls back to its settings.
+pub(super) fn with_fallbacks(
+    config: &Config,
+    image: &Image,
+    mut configs: Vec<ConfigEntry>,
+) -> Vec<ConfigEntry> {
+    let min_isr = image
+        .cluster_configs()
+        .iter()
+        .filter(|it| it.key == MIN_ISR);
+    let settings = followed(config)
+        .into_iter()
+        .filter(|_| is_only_node(config, image));
+    add_missing(&mut configs, min_isr.cloned().chain(settings));
+    configs.sort_by(|one, other| one.key.cmp(&other.key));
+    configs
+}
+
+/// One warning for each setting of this broker that differs from the cluster's value.
+pub(crate) fn overridden_settings(config: &Config, image: &Image) -> Vec<Note> {
+    let in_force = TopicConfig::of(&TopicRecord::default(), image.cluster_configs());
+    let all = config.settings.topic_defaults.cluster_configs().into_iter();
+    all.filter_map(|(name, wanted)| {
+        let (key, mut changed) = (Key::of_broker(name)?, in_force);
+        changed.set(key.name, &wanted).ok()?;
+        let value = value_of(image.cluster_configs(), name).unwrap_or(key.default);
+        (changed != in_force).then(|| Note::SettingOverridden {
+            name,
+            wanted,
+            in_force: value.trim().into(),
+        })
+    })
+    .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::NodeId;
+    use crate::metadata::brokers::begin_epoch;
+
+    /// Elects node 0 of these voters with these settings. Returns the cluster's configs and the names that it warns of.
+    fn elect(image: &mut Image, voters: i32, settings: &str) -> (String, Vec<&'static str>) {
+        let mut config = Config {
+            voters: (0..voters).map(NodeId).collect(),
+            ..Config::of_tests()
+        };
+        for (name, value) in settings.split(' ').filter_map(|it| it.split_once('=')) {
+            config.settings = config.settings.with(name, value).expect("a setting");
+        }
+        let epoch = image.controller().map_or(1, |it| it.epoch + 1);
+        image.apply(&begin_epoch(&config, image, epoch, [].into_iter()), 1);
+        assert_eq!(begin_epoch(&config, image, epoch, [].into_iter()), []);
+        let each = image.cluster_configs().iter();
+        let mut configs = Vec::from_iter(each.map(|it| format!("{}={}", it.key, it.value)));
+        configs.sort();
+        let warned = overridden_settings(&config, image)
+            .into_iter()
+            .map(|it| match it {
+                Note::SettingOverridden { name, .. } => name,
+                other => panic!("{other:?}"),
+            });
+        (configs.join(" "), warned.collect())
+    }
+
+    #[test]
+    fn a_cluster_keeps_the_settings_of_its_first_controller() {
+        let (image, first) = (
+            &mut Image::default(),
+            "log.retention.ms=5 min.insync.replicas=3",
+        );
+        assert_eq!(elect(image, 3, first), (first.into(), vec![]));
+        assert_eq!(elect(image, 3, ""), (first.into(), vec![]));
+        assert_eq!(
+            elect(
+                image,
+                3,
+                "log.retention.hours=1 min.insync.replicas=1 log.retention.bytes=-1"
+            ),
+            (first.into(), vec!["log.retention.ms", MIN_ISR])
+        );
+        assert_eq!(
+            elect(&mut Image::default(), 3, "").0,
+            "min.insync.replicas=2"
+        );
+    }
+
+    #[test]
+    fn a_single_voter_follows_its_settings_except_for_the_min_isr() {
+        let image = &mut Image::default();
+        elect(
+            image,
+            1,
+            "log.retention.ms=5 message.max.bytes=9 min.insync.replicas=2",
+        );
+        assert_eq!(
+            elect(image, 1, "log.retention.ms=6 min.insync.replicas=3"),
+            (
+                "log.retention.ms=6 min.insync.replicas=2".into(),
+                vec![MIN_ISR]
+            )
+        );
+    }
+}
