@@ -2,34 +2,35 @@
 
 use clap::{ArgGroup, Args};
 use seedlog_core::api::*;
+use serde_json::json;
 
 use crate::blocking::{ok, unexpected, Failure, Target};
-use crate::commands::{name_and_value, say};
+use crate::commands::name_and_value;
+use crate::output::Output;
 use crate::routing::Client;
 
-/// What to change of a topic.
 #[derive(Args, Debug)]
 #[command(group(
     ArgGroup::new("change").required(true).multiple(true).args(["configs", "deleted", "partitions"])
 ))]
 pub struct Alter {
-    /// Name.
+    /// The topic.
     name: String,
     /// A config to set, such as retention.ms=7d; may be repeated.
-    #[arg(long = "config")]
+    #[arg(long = "config", short = 'c')]
     configs: Vec<String>,
     /// A config that is to have its default again; may be repeated.
     #[arg(long = "delete-config", value_name = "NAME")]
     deleted: Vec<String>,
     /// Partitions that it is to have in all. Keys then go to other partitions than before.
-    #[arg(long)]
+    #[arg(long, short = 'p')]
     partitions: Option<i32>,
     #[command(flatten)]
     target: Target,
 }
 
 /// `topic alter`
-pub fn alter(options: &Alter) -> Result<(), Failure> {
+pub fn alter(options: &Alter, output: Output) -> Result<(), Failure> {
     let change = |name: &str, operation, value: Option<&str>| ConfigChange {
         name: name.to_string(),
         operation,
@@ -60,7 +61,7 @@ pub fn alter(options: &Alter) -> Result<(), Failure> {
     if let Some(total) = options.partitions {
         grow(client, name, total, false)?;
     }
-    say(&format!("altered {name}"))
+    output.say(&format!("altered {name}"), json!({"altered": name}))
 }
 
 /// Make the same changes to the configs of these topics; `None` stands for all brokers.

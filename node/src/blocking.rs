@@ -24,11 +24,11 @@ pub const PATIENCE: Duration = Duration::from_secs(40);
 /// Where another broker may take its place, one that does not even tell its versions for so long is given up.
 pub const PULSE: Duration = Duration::from_secs(2);
 
-/// Which broker to speak to.
+// A doc comment here would become the help text of each command.
 #[derive(Args, Clone, Debug)]
 pub struct Target {
-    /// A broker's address, or several with commas between them.
-    #[arg(long, short = 'b', default_value = "127.0.0.1:9092", value_parser = addresses)]
+    /// A broker's address, or several with commas between them. SEEDLOG_BOOTSTRAP sets it too.
+    #[arg(long, short = 'b', visible_alias = "bootstrap-server", global = true, default_value = "127.0.0.1:9092", value_parser = addresses)]
     pub bootstrap: String,
 }
 
@@ -61,6 +61,24 @@ pub struct Failure {
     pub passes: Duration,
 }
 
+/// A sentence for the errors that brokers answer without a message.
+fn meaning(code: ErrorCode) -> Option<&'static str> {
+    Some(match code {
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => "it does not exist",
+        ErrorCode::InvalidTopic => "the name is not valid",
+        ErrorCode::LeaderNotAvailable => "a partition has no leader",
+        ErrorCode::NotLeaderOrFollower => "the broker does not lead the partition",
+        ErrorCode::NotEnoughReplicas => "too few replicas are in sync",
+        ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => {
+            "no coordinator is available"
+        }
+        ErrorCode::CoordinatorLoadInProgress => "the broker is not ready for this yet",
+        ErrorCode::RequestTimedOut => "the request timed out",
+        ErrorCode::KafkaStorageError => "the broker cannot read or write its disk",
+        _ => return None,
+    })
+}
+
 impl Failure {
     /// The broker, or what was asked of it, failed.
     pub fn failed(text: impl Into<String>) -> Failure {
@@ -80,11 +98,10 @@ impl Failure {
         }
     }
 
-    /// The broker answered `what` with this error.
+    /// The broker answered `what` with this error. An empty message means that `what` gives the cause.
     pub fn answered(code: ErrorCode, what: &str, message: Option<&str>) -> Failure {
-        let why = message
-            .map(|message| format!(": {message}"))
-            .unwrap_or_default();
+        let why = (message.or(meaning(code)).filter(|it| !it.is_empty()))
+            .map_or(String::new(), |it| format!(": {it}"));
         let passes = match code {
             ErrorCode::LeaderNotAvailable
             | ErrorCode::NotLeaderOrFollower
@@ -113,7 +130,9 @@ impl Failure {
             ErrorCode::PreferredLeaderNotAvailable => {
                 "; its first replica is down or not in sync: `seedlog cluster status` tells which"
             }
-            ErrorCode::RequestTimedOut => "; it may have been done all the same",
+            ErrorCode::RequestTimedOut if !why.contains("take effect") => {
+                "; it may still take effect"
+            }
             _ => "",
         };
         Failure {

@@ -7,11 +7,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use bytesize::ByteSize;
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use tracing::Level;
 
-use crate::alter::{self, Alter};
+use crate::arguments::{self, Arguments};
 use crate::bench::{self, Bench};
-use crate::blocking::{Failure, Target};
+use crate::blocking::Failure;
 use crate::chosen::Chosen;
 use crate::cluster::{self, Format, Seat};
 use crate::consume::Consume;
@@ -19,36 +20,47 @@ use crate::group::{self, Group};
 use crate::inspect::{self, Inspect};
 use crate::listeners::{self, HostPort, Listener};
 use crate::operate::{self, Operate};
-use crate::operator::{self, tell, Style};
+use crate::operator::{self, log, tell, Style};
+use crate::output::Printing;
 use crate::produce::Produce;
-use crate::{broker, check, commands, config_file, consume, folder, panics, produce};
+use crate::topic::{self, Topic};
+use crate::{broker, check, cluster_id, commands, consume, folder, panics, produce};
+
+const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or refused, 2 wrong usage, 3 no broker reachable, 130 interrupted.";
+
+/// The end of the long help of `dev` and `start`.
+fn broker_help() -> String {
+    format!(
+        "Each flag and setting has a variable: SEEDLOG_DATA for --data, SEEDLOG_NUM_PARTITIONS for num.partitions.\n\
+         A flag overrides a variable, and a variable overrides the file.\n\n{}",
+        Chosen::help()
+    )
+}
 
 /// A durable log that speaks Kafka's protocol.
 #[derive(Debug, Parser)]
-#[command(name = "seedlog", version)]
+#[command(name = "seedlog", version, after_long_help = EXIT_CODES)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
 }
 
-// Only the command that is named gets its arguments built: all of them are 0.5 ms of a start.
 #[derive(Debug, Subcommand)]
-#[command(defer = true)]
 enum Command {
     /// Start one broker on this machine, or a cluster of them, the data kept in a folder.
-    #[command(after_long_help = Chosen::help())]
+    #[command(after_long_help = broker_help())]
     Dev(Dev),
     /// Start a broker: alone, or as one node of a cluster.
-    #[command(after_long_help = Chosen::help())]
+    #[command(after_long_help = broker_help())]
     Start {
         #[command(flatten)]
         seat: Box<Seat>,
         #[command(flatten)]
         serving: Serving,
     },
-    /// Make a data folder that of a cluster's node; `--config FILE` takes the file of `start`.
+    /// Prepare the data folder of a cluster's node; `--config FILE` takes the file of `start`.
     Format(Format),
-    /// The file for `start --config FILE`.
+    /// Print a template for --config FILE.
     Config {
         #[command(subcommand)]
         command: ConfigFile,
@@ -60,19 +72,23 @@ enum Command {
         #[arg(default_value = "./seedlog-data")]
         data: PathBuf,
     },
-    /// Topics.
+    /// List, create, alter, describe and delete topics.
     Topic {
         #[command(subcommand)]
         command: Topic,
+        #[command(flatten)]
+        printing: Printing,
     },
-    /// A cluster: its health, its members, and where partitions live.
+    /// Show a cluster's health and members, and move its partitions.
     Cluster(Operate),
-    /// Consumer groups.
+    /// List, describe, reset and delete consumer groups.
     Group {
         #[command(subcommand)]
         command: Group,
+        #[command(flatten)]
+        printing: Printing,
     },
-    /// Show what stands in a file of a data folder.
+    /// Show the content of a file in a data folder.
     Inspect {
         #[command(subcommand)]
         command: Inspect,
@@ -95,7 +111,7 @@ enum Command {
 
 #[derive(Debug, Subcommand)]
 enum ConfigFile {
-    /// Print one with every key, its meaning and its default.
+    /// Print a TOML file with every key, its meaning and its default.
     Default,
 }
 
@@ -119,7 +135,7 @@ struct Serving {
     /// Serve /metrics, /livez and /readyz over HTTP on this port.
     #[arg(long)]
     metrics_port: Option<u16>,
-    /// And on this address.
+    /// The address of the metrics port.
     #[arg(long, default_value = "127.0.0.1")]
     metrics_host: IpAddr,
     /// A named listener for clients, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092'; may be repeated.
@@ -141,7 +157,8 @@ struct Serving {
     /// Seconds that a clean stop may take, on a full disk for example, before the process ends without.
     #[arg(long, default_value_t = 25, value_parser = seconds)]
     stop_max_seconds: u32,
-    /// A setting under Kafka's name, as name=value; may be repeated. For `start` also a file: see `seedlog config default`.
+    /// A setting under Kafka's name, as name=value; may be repeated. Or a file: Kafka's server.properties, or TOML as
+    /// `seedlog config default` prints it.
     #[arg(long = "config")]
     configs: Vec<String>,
     /// How the log on standard error is written: text, or json for one object a line.
@@ -152,84 +169,44 @@ struct Serving {
     disk_bytes_per_second: Option<u64>,
 }
 
-#[derive(Debug, Subcommand)]
-enum Topic {
-    /// List topics.
-    Ls {
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Create a topic.
-    Create {
-        /// Name.
-        name: String,
-        /// Partitions.
-        #[arg(long, default_value_t = 1)]
-        partitions: i32,
-        /// Brokers that hold each partition. Without it the cluster chooses: 3, or as many as it has.
-        #[arg(long, value_parser = clap::value_parser!(i16).range(1..))]
-        replication_factor: Option<i16>,
-        /// A config, such as retention.ms=7d or segment.bytes=100MiB; may be repeated.
-        #[arg(long = "config")]
-        configs: Vec<String>,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Change a topic's configs, or give it more partitions.
-    Alter(Alter),
-    /// Show a topic's partitions, and the configs that are set for it.
-    Describe {
-        /// Name.
-        name: String,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Delete a topic.
-    Rm {
-        /// Name.
-        name: String,
-        #[command(flatten)]
-        target: Target,
-    },
-}
-
 /// Parse the command line and run. Exit codes: 0 ok, and those of [`crate::blocking::Failure`].
 pub fn run() -> ExitCode {
-    let arguments = config_file::arguments(Cli::command).unwrap_or_else(|why| refuse(why));
-    let outcome = match Cli::parse_from(arguments).command {
-        Command::Format(format) => format
-            .run()
-            .map_err(Failure::failed)
-            .and_then(|it| commands::say(&it)),
+    let (mut arguments, matches) = Arguments::parse(Cli::command);
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let named = matches
+        .subcommand()
+        .and_then(|it| it.1.try_get_raw("cluster_id").ok()??.next());
+    let about_id = named.and_then(|it| cluster_id::explain(it.to_str()?));
+    let outcome = match cli.command {
+        Command::Format(format) => {
+            arguments.warnings.drain(..).for_each(|it| tell(&it));
+            let told = format.run().map_err(Failure::failed);
+            told.and_then(|it| commands::say(&it))
+                .inspect(|()| about_id.iter().for_each(|it| tell(it)))
+        }
         Command::Config {
             command: ConfigFile::Default,
-        } => commands::say(&config_file::documented(Cli::command())),
-        Command::Dev(options) => return serve(options.serving.log_format, || dev(options)),
+        } => commands::say(&arguments::documented(Cli::command())),
+        Command::Dev(options) => {
+            return serve(options.serving.log_format, &arguments, || {
+                dev(options, &arguments)
+            })
+        }
         Command::Start { seat, serving } => {
-            return serve(serving.log_format, || {
+            return serve(serving.log_format, &arguments, || {
                 let is_default_folder = serving.data.is_none();
-                one(&seat.take(serving.options(true), is_default_folder)?)
+                one(
+                    &seat.take(serving.options(&arguments, true), is_default_folder)?,
+                    about_id,
+                )
             })
         }
         Command::Bench { command } => bench::run(&command),
         Command::Cluster(options) => operate::run(&options),
-        Command::Group { command } => group::run(&command),
+        Command::Group { command, printing } => group::run(&command, printing.output()),
         Command::Inspect { command } => inspect::run(&command),
         Command::Check { data } => check::check(&data),
-        Command::Topic { command } => match command {
-            Topic::Ls { target } => commands::list(&target),
-            Topic::Create {
-                name,
-                partitions,
-                replication_factor,
-                configs,
-                target,
-            } => commands::create_topic(&target, &name, partitions, replication_factor, &configs)
-                .and_then(|made| commands::say(&format!("created {name} with {made} partitions"))),
-            Topic::Alter(options) => alter::alter(&options),
-            Topic::Describe { name, target } => commands::describe(&target, &name),
-            Topic::Rm { name, target } => commands::remove(&target, &name),
-        },
+        Command::Topic { command, printing } => topic::run(&command, printing.output()),
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "seedlog", &mut script);
@@ -250,16 +227,11 @@ pub fn run() -> ExitCode {
     }
 }
 
-fn refuse(why: String) -> ! {
-    Cli::command()
-        .error(clap::error::ErrorKind::InvalidValue, why)
-        .exit()
-}
-
 impl Serving {
     /// Those of a lone broker with the named listeners alone.
-    fn options(self, must_exist: bool) -> broker::Options {
-        let chosen = Chosen::parse(&self.configs).unwrap_or_else(|why| refuse(why));
+    fn options(self, arguments: &Arguments, must_exist: bool) -> broker::Options {
+        let chosen =
+            Chosen::parse(&self.configs).unwrap_or_else(|why| arguments.refuse_setting(&why));
         broker::Options {
             listeners: self.listeners,
             metrics: self
@@ -297,8 +269,8 @@ fn seconds(text: &str) -> Result<u32, &'static str> {
     seconds.ok_or("it is a number of seconds, or a time such as 2m")
 }
 
-fn dev(given: Dev) -> Result<u8, String> {
-    let mut options = given.serving.options(given.must_exist);
+fn dev(given: Dev, arguments: &Arguments) -> Result<u8, String> {
+    let mut options = given.serving.options(arguments, given.must_exist);
     if let Some(it) = options.listeners.iter().find(|it| !it.listen.is_loopback()) {
         return Err(format!(
             "{}: `dev` listens on loopback only; `seedlog start` takes any address",
@@ -319,7 +291,7 @@ fn dev(given: Dev) -> Result<u8, String> {
                 options.data.display()
             ));
         }
-        return one(&options);
+        return one(&options, None);
     }
     let all = cluster::in_one_process(&options, given.brokers)?;
     let folders = Vec::from_iter(all.iter().map(|it| it.data.display().to_string()));
@@ -331,21 +303,29 @@ fn dev(given: Dev) -> Result<u8, String> {
     })
 }
 
-fn one(options: &broker::Options) -> Result<u8, String> {
-    broker::run(options, |address| greet(address, &options.data, ""))
+/// Runs one broker, which logs `when_ready` once it serves.
+fn one(options: &broker::Options, when_ready: Option<String>) -> Result<u8, String> {
+    broker::run(options, |address| {
+        when_ready.iter().for_each(|it| log(Level::INFO, it));
+        greet(address, &options.data, "");
+    })
 }
 
-fn serve(style: Style, run: impl FnOnce() -> Result<u8, String>) -> ExitCode {
+fn serve(
+    style: Style,
+    arguments: &Arguments,
+    run: impl FnOnce() -> Result<u8, String>,
+) -> ExitCode {
     panics::end_the_process();
     operator::start_log(style);
-    match run() {
-        Ok(code) => ExitCode::from(code),
-        Err(reason) => {
-            tell(&reason);
-            // Other threads may still run; the process must not wait for them.
-            std::process::exit(1)
-        }
-    }
+    arguments
+        .warnings
+        .iter()
+        .for_each(|it| log(Level::WARN, it));
+    let outcome = run();
+    operator::finish(outcome.as_ref().err().map(String::as_str));
+    // After a failure other threads may still run; the process must not wait for them.
+    outcome.map_or_else(|_| std::process::exit(1), ExitCode::from)
 }
 
 fn greet(address: SocketAddr, data: &std::path::Path, table: &str) {

@@ -1,26 +1,21 @@
 //! From the command line to the brokers of a cluster: `format`, `start`, and `dev --brokers`.
 
-use std::fs::File;
-use std::io::Read;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
 use clap::Args;
 use seedlog_core::ids::{NodeId, Uuid};
-use sha2::{Digest, Sha256};
 
 use crate::broker::{Membership, Options};
+use crate::cluster_id::cluster_id;
+use crate::cluster_key::read_key;
 use crate::folder::{draw_id, stamp_of, Folder};
 use crate::listeners::{self, HostPort, Listener};
 use crate::peers::{Identity, Key};
 
 /// Voters at most: each speaks to every other one.
 pub const BROKERS_MAX: u16 = 15;
-/// Bytes of a cluster key.
-const KEY_MIN: usize = 16;
-const KEY_MAX: usize = 4096;
 
 fn voter(text: &str) -> Result<(NodeId, HostPort), &'static str> {
     let (id, address) = text.split_once('@').ok_or("it must be ID@HOST:PORT")?;
@@ -29,32 +24,6 @@ fn voter(text: &str) -> Result<(NodeId, HostPort), &'static str> {
         NodeId(id.ok_or("an id is a number from 0 on")?),
         HostPort::parse(address)?,
     ))
-}
-
-/// An id as Kafka writes them is itself, and any other name stands for its hash.
-fn cluster_id(text: &str) -> Result<Uuid, &'static str> {
-    let decoded = BASE64_URL_SAFE_NO_PAD.decode(text).ok();
-    let hash = Sha256::digest(text);
-    let id = decoded.and_then(|bytes| bytes.try_into().ok());
-    let id = Uuid(id.unwrap_or(std::array::from_fn(|at| hash[at])));
-    match text.is_empty() || id.is_zero() {
-        true => Err("that stands for no id"),
-        false => Ok(id),
-    }
-}
-
-/// White space around it does not count: editors and `echo` add some.
-fn read_key(path: &Path) -> Result<Key, String> {
-    let (name, mut bytes) = (path.display(), Vec::new());
-    File::open(path)
-        .and_then(|file| file.take(KEY_MAX as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|e| format!("{name}: {e}"))?;
-    match bytes.trim_ascii() {
-        key if key.len() >= KEY_MIN && bytes.len() <= KEY_MAX => Ok(Key(key.into())),
-        _ => Err(format!(
-            "{name}: a cluster key has {KEY_MIN} to {KEY_MAX} bytes; `head -c 32 /dev/urandom | base64` makes one"
-        )),
-    }
 }
 
 fn bind(address: SocketAddr) -> Result<(Arc<TcpListener>, SocketAddr), String> {
@@ -72,7 +41,7 @@ pub struct Format {
     /// This node's id.
     #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
     node_id: i32,
-    /// The same on all nodes: an id as Kafka's, or any name.
+    /// The same on all nodes: an id in Kafka's form, or a name from which the id is derived.
     #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]
     cluster_id: Uuid,
 }
@@ -117,7 +86,7 @@ pub struct Seat {
     /// voter joins as an observer. Without --voters this node is the only voter.
     #[arg(long, requires_all = ["node_id", "peer_listen"], value_name = "ID@HOST:PORT,...", value_delimiter = ',', value_parser = voter)]
     voters: Vec<(NodeId, HostPort)>,
-    /// The same on all nodes: an id as Kafka's, or any name. A formatted folder knows it.
+    /// The same on all nodes: an id in Kafka's form, or a name from which the id is derived. A formatted folder knows it.
     #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]
     cluster_id: Option<Uuid>,
     /// Replicas are spread over racks, and consumers may read from their own.

@@ -1,4 +1,4 @@
-//! `topic`, and what the commands that speak to a broker share.
+//! What the commands that speak to a broker share.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -8,7 +8,7 @@ use seedlog_core::ids::{NodeId, Uuid};
 
 use crate::blocking::{ok, patiently, unexpected, Failure, Target};
 use crate::routing::Client;
-use crate::units;
+use crate::{escape, units};
 
 /// CreateTopics' key, and its first version in which a broker chooses the replication factor (KIP-464).
 const CREATE_TOPICS: i16 = 19;
@@ -31,9 +31,9 @@ pub(crate) fn not_written(error: io::Error) -> Failure {
     }
 }
 
-/// A line on standard output.
+/// Prints a line. Control characters other than tabs and line ends are escaped.
 pub(crate) fn say(text: &str) -> Result<(), Failure> {
-    writeln!(io::stdout(), "{text}").map_err(not_written)
+    writeln!(io::stdout(), "{}", escape::lines(text)).map_err(not_written)
 }
 
 /// Brokers, with commas between them.
@@ -49,7 +49,11 @@ pub(crate) fn topic_ref(name: &str) -> TopicRef {
     }
 }
 
-fn metadata(client: &mut Client, topic: Option<&str>) -> Result<Vec<TopicMetadata>, Failure> {
+/// One topic or all of them. No topic is created.
+pub(crate) fn metadata(
+    client: &mut Client,
+    topic: Option<&str>,
+) -> Result<Vec<TopicMetadata>, Failure> {
     let topics = topic.map(|name| vec![topic_ref(name).into()]);
     let request = MetadataRequest {
         topics,
@@ -105,16 +109,6 @@ pub(crate) fn name_and_value(config: &str) -> Result<(&str, String), Failure> {
     units::name_and_value(config).map_err(Failure::usage)
 }
 
-/// `topic ls`
-pub fn list(target: &Target) -> Result<(), Failure> {
-    let mut client = Client::connect(&target.bootstrap)?;
-    for topic in metadata(&mut client, None)? {
-        let (name, count) = (topic.name(), topic.partitions.len());
-        say(&format!("{name}\t{count} partitions"))?;
-    }
-    Ok(())
-}
-
 /// Make a topic. Returns how many partitions it has.
 pub fn create_topic(
     target: &Target,
@@ -152,29 +146,6 @@ pub fn create_topic(
                 ..=0 => partitions,
                 made => made,
             })
-        }
-        other => unexpected(&other),
-    }
-}
-
-/// `topic rm`
-pub fn remove(target: &Target, name: &str) -> Result<(), Failure> {
-    let request = DeleteTopicsRequest {
-        topics: vec![topic_ref(name).into()],
-        topic_names: Vec::new(),
-        timeout_ms: 30_000,
-    };
-    match Client::connect(&target.bootstrap)?.call(&Request::DeleteTopics(request))? {
-        Response::DeleteTopics(response) => {
-            for told in response.topics {
-                ok(
-                    told.error,
-                    &format!("topic {name}"),
-                    told.error_message.as_deref(),
-                )?;
-                say(&format!("deleted {name}"))?;
-            }
-            Ok(())
         }
         other => unexpected(&other),
     }
@@ -222,8 +193,11 @@ pub(crate) fn offsets(
     })
 }
 
-/// The configs that are set for the topic itself.
-fn set_configs(client: &mut Client, name: &str) -> Result<Vec<DescribedConfig>, Failure> {
+/// All configs of a topic, the inherited ones too.
+pub(crate) fn topic_configs(
+    client: &mut Client,
+    name: &str,
+) -> Result<Vec<DescribedConfig>, Failure> {
     let request = DescribeConfigsRequest {
         resources: vec![ConfigQuery {
             resource_type: RESOURCE_TOPIC,
@@ -236,51 +210,11 @@ fn set_configs(client: &mut Client, name: &str) -> Result<Vec<DescribedConfig>, 
         Response::DescribeConfigs(response) => response.results,
         other => return unexpected(&other),
     };
-    let mut set = Vec::new();
+    let mut configs = Vec::new();
     for result in results {
         let what = format!("configs of {name}");
         ok(result.error, &what, result.error_message.as_deref())?;
-        set.extend(
-            result
-                .configs
-                .into_iter()
-                .filter(|it| it.source == SOURCE_TOPIC),
-        );
+        configs.extend(result.configs);
     }
-    Ok(set)
-}
-
-/// `topic describe`
-pub fn describe(target: &Target, name: &str) -> Result<(), Failure> {
-    let mut client = Client::connect(&target.bootstrap)?;
-    let topic = one_topic(&mut client, name)?;
-    // A partition without a leader is what an operator most needs to see.
-    let mut led = topic.clone();
-    led.partitions.retain(|it| it.leader.0 >= 0);
-    let starts = offsets(&mut client, &led, EARLIEST)?;
-    let ends = offsets(&mut client, &led, LATEST)?;
-    say(&format!("{name}  id={}", topic.id.to_base64()))?;
-    for partition in &topic.partitions {
-        let index = partition.index;
-        let mark = |marks: &BTreeMap<i32, i64>| marks.get(&index).copied().unwrap_or(-1);
-        let (leader, epoch) = (partition.leader.0, partition.leader_epoch);
-        let (start, end) = (mark(&starts), mark(&ends));
-
-        let copies = match partition.replicas == [partition.leader] {
-            true => String::new(),
-            false => format!(
-                " replicas={} isr={}",
-                ids(&partition.replicas),
-                ids(&partition.isr)
-            ),
-        };
-        say(&format!(
-            "  {index}  leader={leader} epoch={epoch} start={start} end={end}{copies}"
-        ))?;
-    }
-    for config in set_configs(&mut client, name)? {
-        let (name, value) = (config.name, config.value.unwrap_or_default());
-        say(&format!("  config {name}={value}"))?;
-    }
-    Ok(())
+    Ok(configs)
 }

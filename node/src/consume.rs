@@ -1,7 +1,7 @@
 //! `seedlog consume`: a topic's records, printed.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,9 +15,13 @@ use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
 use crate::blocking::{ok, patiently, unexpected, Failure, Target};
-use crate::commands::{check_identity, not_written, offsets, one_topic, only, EARLIEST, LATEST};
+use crate::commands::{
+    check_identity, not_written, offsets, one_topic, only, say, EARLIEST, LATEST,
+};
+use crate::group::asking;
 use crate::group::member::Member;
-use crate::operator::{is_ready, tell};
+use crate::operator::tell;
+use crate::outlet::is_ready;
 use crate::place::Place;
 use crate::record_text::{Format, Printer};
 use crate::routing::Client;
@@ -26,20 +30,26 @@ use crate::signals::asked_to_stop;
 /// Bytes a batch may grow to when it is decompressed.
 pub(crate) const PLAIN_BYTES_MAX: u64 = 256 << 20;
 
-/// How to consume.
 #[derive(Args, Debug)]
 pub struct Consume {
-    /// Topic.
+    /// The topic.
     pub topic: String,
-    /// start, end, an offset, how long ago (10m, 2h), or a time (2026-12-19T18:00:00Z).
-    #[arg(long, default_value = "start")]
+    /// Where to begin in each partition: start, end, an offset, -10 for the last ten, how long ago (10m, 2h), or a time
+    /// (2026-12-19T18:00:00Z).
+    #[arg(long, default_value = "start", allow_negative_numbers = true)]
     pub from: Place,
+    /// The same as --from start, which is the default.
+    #[arg(long, conflicts_with = "from")]
+    pub from_beginning: bool,
+    /// Stop after this many records.
+    #[arg(long, short = 'n', visible_alias = "max-messages", value_parser = clap::value_parser!(u64).range(1..))]
+    pub count: Option<u64>,
     /// Share the partitions with the other members of this group, go on where it has committed, and commit what is
     /// printed. --from is then for partitions in which it has committed nothing.
     #[arg(long, short = 'g', conflicts_with = "partition")]
     pub group: Option<String>,
     /// Only this partition.
-    #[arg(long)]
+    #[arg(long, short = 'p')]
     pub partition: Option<i32>,
     /// Stop at the end instead of waiting for more.
     #[arg(long)]
@@ -48,9 +58,9 @@ pub struct Consume {
     #[arg(long)]
     pub meta: bool,
     /// Print the key before the value, with this between them.
-    #[arg(long, conflicts_with_all = ["meta", "format"], value_parser = crate::record_text::separator)]
+    #[arg(long, short = 'K', conflicts_with_all = ["meta", "format"], value_parser = crate::record_text::separator)]
     pub key_separator: Option<String>,
-    /// How records are printed.
+    /// Output format. On a terminal, control characters are escaped.
     #[arg(long, short = 'o', default_value = "lines")]
     pub format: Format,
     #[command(flatten)]
@@ -91,6 +101,15 @@ impl Repairs {
     }
 }
 
+/// The state of one `consume`.
+struct Reader<'a> {
+    options: &'a Consume,
+    topic: TopicRef,
+    repairs: Repairs,
+    /// Records that may still be printed.
+    left: u64,
+}
+
 /// `consume`
 pub fn consume(options: &Consume) -> Result<(), Failure> {
     let client = &mut Client::connect(&options.target.bootstrap)?;
@@ -100,10 +119,19 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
         name: options.topic.clone(),
         id: topic.id,
     };
+    let mut reader = Reader {
+        options,
+        topic: read.clone(),
+        repairs: Repairs::default(),
+        left: options.count.unwrap_or(u64::MAX),
+    };
+    if options.meta && options.format == Format::Lines && io::stdout().is_terminal() {
+        say("PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE")?;
+    }
     if let Some(group) = &options.group {
-        client.find_coordinator(group)?;
-        let mut member = Member::new(group, read, options.from)?;
-        return match take_part(client, options, &mut member, &ends) {
+        let group = asking::find(client, group)?;
+        let mut member = Member::new(&group, read, options.from)?;
+        return match take_part(client, &mut reader, &mut member, &ends) {
             // There is nobody to say good-bye to.
             Err(failure) if failure.is_unreachable() => Err(failure),
             Err(failure) if failure.code != 0 => {
@@ -115,7 +143,7 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
         };
     }
     let mut next = options.from.offsets(client, &topic, &ends)?;
-    let (mut looked_at, mut repairs) = (Instant::now(), Repairs::default());
+    let mut looked_at = Instant::now();
     loop {
         let all = !options.until_end && options.partition.is_none();
         if all && looked_at.elapsed() >= LOOKED_EVERY {
@@ -123,30 +151,30 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
             read_new_partitions(client, &options.topic, &mut next)?;
         }
         keep_unread(options, &mut next, &ends);
-        if next.is_empty() {
+        if next.is_empty() || reader.left == 0 {
             return Ok(());
         }
         is_still_read()?;
-        print_more(client, (options, &read), &mut next, &mut repairs)?;
+        print_more(client, &mut reader, &mut next)?;
     }
 }
 
-/// Read as a member until a signal comes, nobody reads the output, or its partitions are at these ends.
+/// Read as a member until a signal comes, nobody reads the output, enough is printed, or its partitions are at these ends.
 fn take_part(
     client: &mut Client,
-    options: &Consume,
+    reader: &mut Reader,
     member: &mut Member,
     ends: &BTreeMap<i32, i64>,
 ) -> Result<(), Failure> {
     let deaf = |e: io::Error| Failure::failed(format!("signals cannot be heard: {e}"));
-    let (stop, mut repairs) = (asked_to_stop().map_err(deaf)?, Repairs::default());
-    while !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
+    let (stop, options) = (asked_to_stop().map_err(deaf)?, reader.options);
+    while reader.left > 0 && !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
         is_still_read()?;
         member.keep_up(client)?;
         let mut next = member.next.clone();
         keep_unread(options, &mut next, ends);
         if !next.is_empty() {
-            let printed = print_more(client, (options, &member.topic), &mut next, &mut repairs);
+            let printed = print_more(client, reader, &mut next);
             member.next.extend(next);
             printed?;
         } else if options.until_end && member.is_settled(client)? {
@@ -176,11 +204,11 @@ fn is_still_read() -> Result<(), Failure> {
 /// Fetch once and print it. `next` moves only over what is flushed, for a group commits it.
 fn print_more(
     client: &mut Client,
-    (options, topic): (&Consume, &TopicRef),
+    reader: &mut Reader,
     next: &mut BTreeMap<i32, i64>,
-    repairs: &mut Repairs,
 ) -> Result<(), Failure> {
-    let (fetched, gone, unreadable) = fetch(client, topic, next, repairs)?;
+    let options = reader.options;
+    let (fetched, gone, unreadable) = fetch(client, &reader.topic, next, &mut reader.repairs)?;
     if !gone.is_empty() {
         let topic = only(client, &options.topic, options.partition)?;
         let starts = offsets(client, &topic, EARLIEST)?;
@@ -192,10 +220,16 @@ fn print_more(
         format: options.format,
         meta: options.meta,
         separator: options.key_separator.as_deref(),
+        is_terminal: io::stdout().is_terminal(),
     };
     let mut out = io::BufWriter::new(io::stdout().lock());
-    for (index, after, records) in fetched {
+    for (index, mut after, records) in fetched {
         for record in records.iter().filter(|it| it.offset >= next[&index]) {
+            if reader.left == 0 {
+                after = record.offset;
+                break;
+            }
+            reader.left -= 1;
             printer
                 .print(&mut out, index, record)
                 .map_err(not_written)?;

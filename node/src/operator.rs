@@ -1,29 +1,42 @@
-//! What the operator is told. Nobody may be reading any more: that is no reason to stop, nor to wait. A
-//! pipe that is full, or a terminal that is held (Ctrl-S), gets no line; no thread of the broker stands
-//! still for it.
+//! What the operator is told.
 //!
-//! A running broker writes a log: time, level, text. A command that fails says one line without them.
+//! A running broker writes a log of time, level and text, and never waits for its reader: see [`Outlet`]. A command that
+//! fails writes one plain line, and waits until that is taken.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
-use std::os::fd::AsFd;
-use std::sync::OnceLock;
-use std::time::{Duration, Instant};
+use std::sync::{LazyLock, OnceLock};
+use std::time::{Duration, Instant, SystemTime};
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use rustix::event::{poll, PollFd, PollFlags, Timespec};
 use tracing::Level;
 
-/// A pipe that can be written to has room for so many bytes (`PIPE_BUF`).
-const AT_ONCE: usize = 4096;
+use crate::escape;
+use crate::outlet::Outlet;
 
-/// Lines of the log on standard error, as far as it takes them now.
+static STDERR: LazyLock<Outlet<io::Stderr>> = LazyLock::new(|| Outlet::new(io::stderr(), dropped));
+static STDOUT: LazyLock<Outlet<io::Stdout>> = LazyLock::new(|| Outlet::new(io::stdout(), dropped));
+
+/// The log line that stands for dropped ones. The outlet asks for it under its lock, so it cannot go through [`log`].
+fn dropped(count: u64) -> String {
+    let time = humantime::format_rfc3339_micros(SystemTime::now());
+    let text =
+        format!("{count} log lines were dropped here, because standard error did not take them");
+    match STYLE.get() {
+        Some(Style::Json) => {
+            format!("{{\"timestamp\":\"{time}\",\"level\":\"WARN\",\"message\":\"{text}\"}}\n")
+        }
+        _ => format!("{time}  WARN {text}\n"),
+    }
+}
+
+/// The log's writer. It gets each line in one call.
 #[derive(Debug)]
 struct Stderr;
 
 impl Write for Stderr {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        write_now(io::stderr().lock(), line);
+        STDERR.write(line);
         Ok(line.len())
     }
 
@@ -72,6 +85,7 @@ pub fn start_log(style: Style) {
 
 /// An event of the running broker.
 pub fn log(level: Level, text: &str) {
+    let text = escape::line(text);
     match level {
         Level::ERROR => tracing::error!("{text}"),
         Level::WARN => tracing::warn!("{text}"),
@@ -81,42 +95,23 @@ pub fn log(level: Level, text: &str) {
 
 /// A line on standard error. A command waits until it is taken; a broker does not.
 pub fn tell(text: &str) {
-    let line = format!("seedlog: {text}\n");
+    let line = format!("seedlog: {}\n", escape::line(text));
     match STYLE.get() {
         // Whoever reads the log expects an object in every line, also in the last.
         Some(Style::Json) => log(Level::ERROR, text),
-        Some(Style::Text) => write_now(io::stderr().lock(), line.as_bytes()),
+        Some(Style::Text) => STDERR.write(line.as_bytes()),
         None => drop(io::stderr().write_all(line.as_bytes())),
     }
 }
 
-/// Lines on standard output, if it takes them now.
+/// Call this before a broker's process ends. It tells the reason of a failure, and writes out the lines that wait.
+pub fn finish(reason: Option<&str>) {
+    STDERR.finish(|| reason.into_iter().for_each(tell));
+}
+
+/// A broker's lines on standard output.
 pub fn greet(lines: &str) {
-    write_now(io::stdout().lock(), format!("{lines}\n").as_bytes());
-}
-
-/// Whether that can be done now without a wait. The end of a stream can be read. Asked for nothing, it tells whether
-/// nobody reads any more what is written.
-pub fn is_ready(stream: &impl AsFd, what: PollFlags) -> io::Result<bool> {
-    let now = Timespec {
-        tv_sec: 0,
-        tv_nsec: 0,
-    };
-    Ok(poll(&mut [PollFd::new(stream, what)], Some(&now))? > 0)
-}
-
-/// Write unless that would wait. The stream is locked, so that its room is not given away meanwhile.
-fn write_now(mut stream: impl Write + AsFd, text: &[u8]) {
-    for piece in text.chunks(AT_ONCE) {
-        let written = is_ready(&stream, PollFlags::OUT).unwrap_or(false)
-            && stream
-                .write_all(piece)
-                .and_then(|()| stream.flush())
-                .is_ok();
-        if !written {
-            return;
-        }
-    }
+    STDOUT.write(format!("{}\n", escape::lines(lines)).as_bytes());
 }
 
 /// Lines that would come again at every try: each is said once.

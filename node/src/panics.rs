@@ -2,7 +2,7 @@
 
 use std::thread;
 
-use crate::operator::tell;
+use crate::operator::finish;
 
 /// From now on a panic on any thread ends the process with exit code 101 and one line that names the
 /// thread, the place and the reason.
@@ -11,7 +11,7 @@ pub fn end_the_process() {
         let text = panic.to_string().replace('\n', " ");
         let current = thread::current();
         let name = current.name().unwrap_or("without a name");
-        tell(&format!("thread {name} {text}"));
+        finish(Some(&format!("thread {name} {text}")));
         std::process::exit(101);
     }));
 }

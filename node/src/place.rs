@@ -19,6 +19,8 @@ pub enum Place {
     End,
     /// This offset.
     Offset(i64),
+    /// This many offsets before the end.
+    BeforeEnd(i64),
     /// The first record from this time on, in ms since 1970.
     Time(i64),
 }
@@ -34,11 +36,16 @@ impl Place {
         match self {
             Place::Start => offsets(client, topic, EARLIEST),
             Place::End => Ok(ends.clone()),
-            Place::Offset(offset) => {
+            Place::Offset(number) | Place::BeforeEnd(number) => {
                 // Not every partition has it: one that begins later is read from there, one that ends before waits.
                 let mut starts = offsets(client, topic, EARLIEST)?;
                 for (index, start) in &mut starts {
                     let end = ends.get(index).copied().unwrap_or(0);
+                    let offset = if self == Place::Offset(number) {
+                        number
+                    } else {
+                        end.saturating_sub(number)
+                    };
                     *start = offset.min(end).max(*start);
                 }
                 Ok(starts)
@@ -66,13 +73,13 @@ impl FromStr for Place {
             Place::Time(passed.as_millis() as i64)
         };
         if let Ok(offset) = text.parse::<i64>() {
-            return match offset {
-                0.. => Ok(Place::Offset(offset)),
-                _ => Err("an offset is 0 or more"),
-            };
+            return Ok(match text.starts_with('-') {
+                true => Place::BeforeEnd(offset.saturating_neg()),
+                false => Place::Offset(offset),
+            });
         }
         match text {
-            "start" | "earliest" => return Ok(Place::Start),
+            "start" | "earliest" | "beginning" => return Ok(Place::Start),
             "end" | "latest" => return Ok(Place::End),
             _ => {}
         }
@@ -83,7 +90,7 @@ impl FromStr for Place {
             .or(written(text))
             .or(written(&format!("{text} 00:00:00")));
         time.map(since_1970).ok_or(
-            "it is start, end, an offset, how long ago (10m, 2h, 3days) or a time in UTC (2026-12-19T18:00:00Z)",
+            "it is start, end, an offset, -N for the last N, how long ago (10m, 2h, 3days) or a time in UTC (2026-12-19T18:00:00Z)",
         )
     }
 }
@@ -98,6 +105,8 @@ mod tests {
             ("start", Place::Start),
             ("end", Place::End),
             ("0", Place::Offset(0)),
+            ("-10", Place::BeforeEnd(10)),
+            ("-0", Place::BeforeEnd(0)),
             ("9223372036854775807", Place::Offset(i64::MAX)),
             ("1970-01-02T00:00:00Z", Place::Time(86_400_000)),
             ("1970-01-02", Place::Time(86_400_000)),
@@ -113,7 +122,7 @@ mod tests {
             (3_600_000..3_660_000).contains(&(now - hour)),
             "{hour} {now}"
         );
-        for text in ["", "-1", "begin", "12 bananas", "2026-13-01T00:00:00Z"] {
+        for text in ["", "-", "begin", "12 bananas", "2026-13-01T00:00:00Z"] {
             assert!(text.parse::<Place>().is_err(), "{text}");
         }
     }

@@ -18,7 +18,6 @@ use crate::produce::produce_request;
 /// What has become due while a request was under way goes into one batch, of this size at most.
 const BATCH_BYTES: usize = 512 << 10;
 
-/// At which rate to write, and for how long.
 #[derive(Args, Debug)]
 pub struct Latency {
     #[command(flatten)]

@@ -18,20 +18,20 @@ use crate::consume::fetch_request;
 use crate::operator::Style;
 use crate::routing::Client;
 
-/// What all kinds of runs are told.
+// The flags of every run.
 #[derive(Args, Debug)]
 pub struct Subject {
     /// Topic. What is written stays there until `seedlog topic rm`.
     #[arg(default_value = "seedlog-bench")]
     pub topic: String,
-    /// How the figures are printed.
+    /// Output format.
     #[arg(long, short = 'o', default_value = "text")]
     pub format: Style,
     #[command(flatten)]
     pub target: Target,
 }
 
-/// And those that write.
+// The flags of a run that writes.
 #[derive(Args, Debug)]
 pub struct Writing {
     #[command(flatten)]
@@ -40,10 +40,10 @@ pub struct Writing {
     #[arg(long, default_value = "1KiB", value_parser = size)]
     pub record_size: usize,
     /// Partitions of the topic. Without it a new one has 6.
-    #[arg(long)]
+    #[arg(long, short = 'p')]
     pub partitions: Option<i32>,
     /// Its replication factor. Without it the cluster chooses.
-    #[arg(long, value_parser = clap::value_parser!(i16).range(1..))]
+    #[arg(long, short = 'r', value_parser = clap::value_parser!(i16).range(1..))]
     pub replication_factor: Option<i16>,
 }
 

@@ -1,6 +1,6 @@
 //! `seedlog bench`: throughput and latency of any broker that speaks Kafka's protocol.
 //!
-//! Nothing is sent twice: an error, or a leader that moves, ends the run, whose figures would not mean much after that.
+//! `produce` and `consume` follow a leader that moves, and the pause counts in their figures. `latency` ends at any error.
 
 mod latency;
 mod load;
@@ -11,7 +11,6 @@ use clap::Subcommand;
 
 use crate::blocking::Failure;
 
-/// What is measured.
 #[derive(Debug, Subcommand)]
 pub enum Bench {
     /// Write one batch of random records again and again, as fast as it is acknowledged: acks=all, no idempotence.

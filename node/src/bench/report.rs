@@ -33,6 +33,11 @@ impl Report {
         self.bytes += bytes as u64;
     }
 
+    /// The records so far.
+    pub fn records(&self) -> u64 {
+        self.records
+    }
+
     /// Something of this kind has taken so long.
     pub fn time(&mut self, what: &'static str, took: Duration) {
         *self.times_of(what) += took.as_micros() as u64;

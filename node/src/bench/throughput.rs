@@ -1,21 +1,23 @@
 //! `bench produce` and `bench consume`: one connection and one thread for each leader.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytesize::ByteSize;
 use clap::Args;
 
 use super::load::{size, Leader, Subject, Writing};
 use super::report::Report;
-use crate::blocking::Failure;
+use crate::blocking::{patiently, Failure, PASSING_MAX};
 use crate::commands::say;
-use crate::operator::progress;
+use crate::operator::{progress, tell};
 use crate::produce::produce_request;
 
-/// How much to write, and how.
+/// The pause before the leaders are looked up again.
+const PAUSE: Duration = Duration::from_millis(100);
+
 #[derive(Args, Debug)]
 pub struct Produce {
     #[command(flatten)]
@@ -31,23 +33,67 @@ pub struct Produce {
     in_flight: u16,
 }
 
-/// Do this with all leaders at once. Its flag is set when one of them has failed. Returns the figures.
+/// Works with all leaders at once, and returns the figures.
+///
+/// The flag of `work` is set when one leader has failed. If that failure may pass, the leaders are looked up again and
+/// `work` continues where it stopped.
 fn with_each(
     subject: &Subject,
-    leaders: Vec<Leader>,
-    work: impl Fn(Leader, &AtomicBool) -> Result<Report, Failure> + Sync,
+    mut leaders: Vec<Leader>,
+    work: impl Fn(Leader, &AtomicBool, &mut Report) -> Result<(), Failure> + Sync,
 ) -> Result<String, Failure> {
-    let (began, has_failed) = (Instant::now(), AtomicBool::new(false));
-    let work = &|leader| work(leader, &has_failed).inspect_err(|_| has_failed.store(true, Relaxed));
-    let all = thread::scope(|scope| {
-        let threads = Vec::from_iter(leaders.into_iter().map(|it| scope.spawn(move || work(it))));
-        let mut reports = threads.into_iter().map(|it| {
-            it.join()
-                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    let (began, mut all) = (Instant::now(), Report::default());
+    let mut progressed_at = began;
+    loop {
+        let has_failed = AtomicBool::new(false);
+        let work = &|leader| {
+            let mut report = Report::default();
+            let outcome = work(leader, &has_failed, &mut report);
+            has_failed.fetch_or(outcome.is_err(), Relaxed);
+            (report, outcome.err())
+        };
+        let ended = thread::scope(|scope| {
+            let threads =
+                Vec::from_iter(leaders.into_iter().map(|it| scope.spawn(move || work(it))));
+            let joined = threads.into_iter().map(|it| it.join());
+            Vec::from_iter(
+                joined.map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic))),
+            )
         });
-        reports.try_fold(Report::default(), |all, one| one.map(|it| all.with(it)))
-    })?;
-    Ok(all.text(began.elapsed(), subject.format))
+        let (before, mut failures) = (all.records(), Vec::new());
+        for (report, failure) in ended {
+            all = all.with(report);
+            failures.extend(failure.map(passing));
+        }
+        let Some(failure) = failures.into_iter().min_by_key(|it| it.passes) else {
+            return Ok(all.text(began.elapsed(), subject.format));
+        };
+        let has_progressed = all.records() > before;
+        if has_progressed {
+            progressed_at = Instant::now();
+        }
+        if progressed_at.elapsed() >= failure.passes {
+            return Err(failure);
+        }
+        if has_progressed {
+            tell(&format!(
+                "{}; trying again, and the pause counts in the figures",
+                failure.text
+            ));
+        }
+        thread::sleep(PAUSE);
+        leaders = patiently(|| subject.leaders(None).map_err(passing))?;
+    }
+}
+
+/// Another broker may take the place of one that is gone.
+fn passing(failure: Failure) -> Failure {
+    let passes = if failure.is_unreachable() {
+        PASSING_MAX
+    } else {
+        failure.passes
+    };
+    Failure { passes, ..failure }
 }
 
 /// `bench produce`
@@ -62,34 +108,53 @@ pub fn produce(options: &Produce) -> Result<(), Failure> {
     // One batch is sent again and again: making them would cost as much as the broker spends on them.
     let (full, bar) = (writing.batch(&noise, most), progress(Some(total)));
     let partitions = leaders.iter().map(|it| it.1.len() as u64).sum::<u64>();
-    let figures = with_each(subject, leaders, |(mut line, share), has_failed| {
+    let batches = total.div_ceil(most);
+    // The batches that each partition has acknowledged.
+    let done = Vec::from_iter((0..partitions).map(|_| AtomicU64::new(0)));
+    let figures = with_each(subject, leaders, |(mut line, share), has_failed, report| {
+        let done_before = Vec::from_iter(done.iter().map(|it| it.load(Relaxed)));
         // All partitions take turns, so a slow leader has as much to do as a fast one.
-        let all =
-            (0..total.div_ceil(most)).map(|nth| ((nth % partitions) as i32, total - nth * most));
-        let mut batches =
-            all.filter(|it| share.contains_key(&it.0))
-                .map(|(index, left)| match left < most {
-                    true => (index, left, writing.batch(&noise, left)),
-                    false => (index, most, full.clone()),
-                });
-        let (mut open, mut report) = (VecDeque::new(), Report::default());
-        while !has_failed.load(Relaxed) {
-            for (index, records, batch) in batches
-                .by_ref()
-                .take(usize::from(options.in_flight) - open.len())
-            {
-                open.push_back((Instant::now(), records, batch.len()));
-                line.send(&produce_request(&subject.topic, index, batch))?;
-            }
-            let Some((sent_at, records, bytes)) = open.pop_front() else {
-                break;
+        let mut due = (0..batches).filter(|nth| {
+            let index = nth % partitions;
+            share.contains_key(&(index as i32)) && nth / partitions >= done_before[index as usize]
+        });
+        let (mut open, mut outcome) = (VecDeque::new(), Ok(()));
+        loop {
+            // After a failure, the open requests are still awaited: an acknowledged batch must not be sent again.
+            let room = if has_failed.load(Relaxed) {
+                0
+            } else {
+                usize::from(options.in_flight) - open.len()
             };
-            subject.acknowledged(&mut line)?;
-            report.time("ack", sent_at.elapsed());
-            report.count(records, bytes);
-            bar.inc(records);
+            for nth in due.by_ref().take(room) {
+                let (index, records) = (nth % partitions, most.min(total - nth * most));
+                let batch = if records < most {
+                    writing.batch(&noise, records)
+                } else {
+                    full.clone()
+                };
+                open.push_back((Instant::now(), index as usize, records, batch.len()));
+                line.send(&produce_request(&subject.topic, index as i32, batch))?;
+            }
+            let Some((sent_at, index, records, bytes)) = open.pop_front() else {
+                return outcome;
+            };
+            match subject.acknowledged(&mut line) {
+                Ok(_) => {
+                    report.time("ack", sent_at.elapsed());
+                    report.count(records, bytes);
+                    bar.inc(records);
+                    done[index].fetch_add(1, Relaxed);
+                }
+                Err(failure) if failure.is_unreachable() || failure.passes.is_zero() => {
+                    return Err(failure)
+                }
+                Err(failure) => {
+                    has_failed.store(true, Relaxed);
+                    outcome = outcome.and(Err(failure));
+                }
+            }
         }
-        Ok(report)
     })?;
     drop(bar);
     say(&figures)
@@ -110,16 +175,22 @@ pub fn consume(subject: &Subject) -> Result<(), Failure> {
         )));
     }
     let bar = progress(Some(total as u64));
-    let figures = with_each(subject, leaders, |(mut line, share), has_failed| {
-        let mut next = BTreeMap::from_iter(share.iter().map(|(index, it)| (*index, it.start)));
-        let mut report = Report::default();
+    let ranges = leaders.iter().flat_map(|it| &it.1);
+    // Where each partition goes on, and where it ended at first.
+    let places =
+        BTreeMap::from_iter(ranges.map(|(index, it)| (*index, (AtomicI64::new(it.start), it.end))));
+    let figures = with_each(subject, leaders, |(mut line, share), has_failed, report| {
+        let own = places.iter().filter(|it| share.contains_key(it.0));
+        let mut next = BTreeMap::from_iter(own.map(|(index, it)| (*index, it.0.load(Relaxed))));
         loop {
-            next.retain(|index, offset| *offset < share[index].end);
+            next.retain(|index, offset| *offset < places[index].1);
             if next.is_empty() || has_failed.load(Relaxed) {
-                return Ok(report);
+                return Ok(());
             }
             let asked_at = Instant::now();
             let heads = subject.fetch(&mut line, &mut next)?;
+            next.iter()
+                .for_each(|(index, offset)| places[index].0.store(*offset, Relaxed));
             report.time("fetch", asked_at.elapsed());
             for head in heads {
                 report.count(head.record_count as u64, head.size);

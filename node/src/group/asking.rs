@@ -8,6 +8,7 @@ use seedlog_core::group::embedded;
 
 use crate::blocking::{ok, patiently, unexpected, Failure};
 use crate::commands::{check_identity, offsets, one_topic, topic_ref, LATEST};
+use crate::escape;
 use crate::routing::Client;
 
 /// An offset for each of some partitions, by topic and index.
@@ -161,6 +162,21 @@ fn consumer_groups(
         }
     }
     Ok(found)
+}
+
+/// Finds the coordinator of the group that the user means, and returns the group's id.
+///
+/// `typed` may be a name as `group ls` prints it. A group whose id is exactly `typed` comes first.
+pub fn find(client: &mut Client, typed: &str) -> Result<String, Failure> {
+    if let Some(unescaped) = escape::unescaped_name(typed).filter(|it| it != typed) {
+        for id in [typed, &unescaped] {
+            client.find_coordinator(id)?;
+            if describe_one(client, id, false)?.is_some() {
+                return Ok(id.into());
+            }
+        }
+    }
+    client.find_coordinator(typed).map(|()| typed.into())
 }
 
 /// The group, if there is one.

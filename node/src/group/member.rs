@@ -27,7 +27,7 @@ pub struct Member {
     pub next: BTreeMap<i32, i64>,
     group: String,
     /// What it reads.
-    pub topic: TopicRef,
+    topic: TopicRef,
     /// Where a partition begins in which the group has committed nothing.
     place: Place,
     id: String,

@@ -4,21 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{ArgGroup, Args};
 use seedlog_core::error_code::ErrorCode;
+use serde_json::{json, Value};
 
 use super::asking::{self, Offsets};
 use crate::blocking::{Failure, Target};
 use crate::commands::{offsets, only, say, EARLIEST, LATEST};
+use crate::escape;
+use crate::output::{or_dash, say_json, say_table, Output};
 use crate::place::Place;
 use crate::routing::Client;
 
-/// What to reset, and to where.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("where").required(true).args(["to", "shift"])))]
 pub struct Reset {
     /// The group.
     name: String,
-    /// earliest, latest, an offset, how long ago (10m, 2h), or a time (2026-12-19T18:00:00Z).
-    #[arg(long)]
+    /// earliest, latest, an offset, -10 for ten before the end, how long ago (10m, 2h), or a time (2026-12-19T18:00:00Z).
+    #[arg(long, allow_negative_numbers = true)]
     to: Option<Place>,
     /// So many offsets on from what is committed; back if negative.
     #[arg(long, allow_negative_numbers = true)]
@@ -27,7 +29,7 @@ pub struct Reset {
     #[arg(long = "topic")]
     topics: Vec<String>,
     /// Only this partition.
-    #[arg(long, requires = "topics")]
+    #[arg(long, short = 'p', requires = "topics")]
     partition: Option<i32>,
     /// Do it, instead of telling what would be done.
     #[arg(long)]
@@ -38,18 +40,16 @@ pub struct Reset {
 
 /// Its members would commit over whatever is changed.
 pub fn has_members(name: &str) -> Failure {
+    let name = escape::name(name);
     Failure::failed(format!(
         "group {name} has members: stop them first; `seedlog group describe {name}` shows them"
     ))
 }
 
 /// `group reset`
-pub fn reset(options: &Reset) -> Result<(), Failure> {
-    let (client, name) = (
-        &mut Client::connect(&options.target.bootstrap)?,
-        &options.name,
-    );
-    client.find_coordinator(name)?;
+pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
+    let client = &mut Client::connect(&options.target.bootstrap)?;
+    let name = &asking::find(client, &options.name)?;
     if asking::describe_one(client, name, false)?.is_some_and(|it| !it.members.is_empty()) {
         return Err(has_members(name));
     }
@@ -76,12 +76,36 @@ pub fn reset(options: &Reset) -> Result<(), Failure> {
             _ => failure,
         })?;
     }
-    for (partition @ (topic, index), offset) in &planned {
-        let before = committed.get(partition).map_or("-".into(), i64::to_string);
-        say(&format!("{topic}/{index}  {before} -> {offset}"))?;
+    let rows = (planned.iter()).map(|(it, after)| (&it.0, it.1, committed.get(it), after));
+    match output {
+        Output::Json => {
+            let rows = rows.map(|(topic, index, before, after)| {
+                json!({"topic": topic, "partition": index, "before": before, "after": after})
+            });
+            let offsets = Value::from_iter(rows);
+            return say_json(
+                &json!({"group": name, "executed": options.execute, "offsets": offsets}),
+            );
+        }
+        Output::Terminal => {
+            let rows = rows.map(|(topic, index, before, after)| {
+                [
+                    topic.clone(),
+                    index.to_string(),
+                    or_dash(before),
+                    after.to_string(),
+                ]
+            });
+            say_table(["TOPIC", "PARTITION", "BEFORE", "AFTER"], rows)?;
+        }
+        Output::Piped => {
+            for (topic, index, before, after) in rows {
+                say(&format!("{topic}/{index}  {} -> {after}", or_dash(before)))?;
+            }
+        }
     }
     match options.execute {
-        true => say(&format!("reset {name}")),
+        true => say(&format!("reset {}", escape::name(name))),
         false => say("nothing was changed; --execute does it"),
     }
 }

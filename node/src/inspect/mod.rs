@@ -12,7 +12,6 @@ use clap::Subcommand;
 use crate::blocking::Failure;
 use crate::commands::not_written;
 
-/// Files that can be looked into.
 #[derive(Debug, Subcommand)]
 pub enum Inspect {
     /// Show the batches of a segment, and whether their checksums hold. The youngest may be in the journal only.

@@ -1,28 +1,31 @@
 //! `seedlog cluster`: how a cluster is, who is in it, and where its partitions live.
 
 mod asking;
+mod members;
 mod plan;
 mod reassign;
 mod status;
+mod why;
 
 use clap::{Args, Subcommand};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::{FEATURE, LEVEL};
+use serde_json::json;
 
-use crate::blocking::{ok, unexpected, Failure};
-use crate::commands::say;
+use crate::blocking::{ok, unexpected, Failure, Target};
+use crate::output::Printing;
 use crate::routing::Client;
 use asking::{Named, TIMEOUT_MS};
 
-/// A command for a cluster.
 #[derive(Args, Debug)]
 pub struct Operate {
     #[command(subcommand)]
     command: Command,
-    /// A broker's address, or several with commas between them.
-    #[arg(long, short = 'b', default_value = "127.0.0.1:9092", global = true)]
-    bootstrap: String,
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    printing: Printing,
 }
 
 #[derive(Debug, Subcommand)]
@@ -78,36 +81,19 @@ enum Command {
 
 /// `cluster`
 pub fn run(options: &Operate) -> Result<(), Failure> {
-    let client = &mut Client::connect(&options.bootstrap)?;
+    let client = &mut Client::connect(&options.target.bootstrap)?;
+    let output = options.printing.output();
     client.brokers()?;
-    let level = |level, upgrade_type| {
-        let update = FeatureUpdate {
-            feature: FEATURE.into(),
-            level,
-            upgrade_type,
-            allow_downgrade: upgrade_type > 1,
-        };
-        let request = UpdateFeaturesRequest {
-            timeout_ms: TIMEOUT_MS,
-            updates: vec![update],
-            validate_only: false,
-        };
-        (
-            Request::UpdateFeatures(request),
-            FEATURE.to_string(),
-            format!("is {level}"),
-        )
-    };
     let of_node = |request, node, done: &str| (request, format!("node {node}"), done.to_string());
     let (request, what, done) = match &options.command {
-        Command::Status { why: None } => return status::status(client),
-        Command::Status { why: Some(named) } => return status::why(client, named),
-        Command::Members => return status::members(client),
-        Command::Reassign(options) => return reassign::reassign(client, options),
+        Command::Status { why: None } => return status::status(client, output),
+        Command::Status { why: Some(named) } => return why::why(client, named, output),
+        Command::Members => return members::members(client, output),
+        Command::Reassign(options) => return reassign::reassign(client, options, output),
         Command::Elect {
             partitions,
             unclean,
-        } => return reassign::elect(client, partitions, *unclean),
+        } => return reassign::elect(client, partitions, *unclean, output),
         Command::AddVoter { node: id } => {
             let QuorumReplica {
                 node, directory, ..
@@ -146,7 +132,24 @@ pub fn run(options: &Operate) -> Result<(), Failure> {
         Command::Downgrade { to } => level(*to, 2),
     };
     change(client, &request, &what)?;
-    say(&format!("{what} {done}"))
+    let text = format!("{what} {done}");
+    output.say(&text, json!({"message": text}))
+}
+
+/// The request for a feature level, its subject, and what to say when it is done.
+fn level(level: i16, upgrade_type: i8) -> (Request, String, String) {
+    let update = FeatureUpdate {
+        feature: FEATURE.into(),
+        level,
+        upgrade_type,
+        allow_downgrade: upgrade_type > 1,
+    };
+    let request = Request::UpdateFeatures(UpdateFeaturesRequest {
+        timeout_ms: TIMEOUT_MS,
+        updates: vec![update],
+        validate_only: false,
+    });
+    (request, FEATURE.to_string(), format!("is {level}"))
 }
 
 fn change(client: &mut Client, request: &Request, what: &str) -> Result<(), Failure> {

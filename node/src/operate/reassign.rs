@@ -9,23 +9,25 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::ThrottleKeys;
+use serde_json::json;
 
 use super::asking::{self, call, Key, Named, Partitions, AT_ONCE, TIMEOUT_MS};
 use super::plan::Plan;
 use crate::alter::configure;
 use crate::blocking::{ok, patiently, Failure};
 use crate::commands::{ids, say};
+use crate::output::{say_json, Output};
 use crate::routing::Client;
 
+const NO_ELECTION: &str = "no election is needed";
 /// How often `--wait` looks.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// Which partitions are to move, and where.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("which").required(true).args(["partitions", "all"])))]
 #[command(group(ArgGroup::new("where").required(true).multiple(true).args(["replicas", "replication_factor", "without", "cancel"])))]
 pub struct Reassign {
-    /// Which.
+    /// The topics or partitions to move.
     #[arg(value_name = "TOPIC[/PARTITION]")]
     partitions: Vec<Named>,
     /// Those of all topics, __consumer_offsets too.
@@ -56,7 +58,8 @@ pub struct Reassign {
 type Moves = BTreeMap<Key, Option<Vec<NodeId>>>;
 
 /// `cluster reassign`
-pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> {
+pub fn reassign(client: &mut Client, options: &Reassign, output: Output) -> Result<(), Failure> {
+    let say = |text: &str| output.say(text, json!({"message": text}));
     let all = asking::partitions(client)?;
     let chosen = asking::chosen(all.clone(), &options.partitions)?;
     let moves = plan(client, options, &all, &chosen)?;
@@ -64,7 +67,7 @@ pub fn reassign(client: &mut Client, options: &Reassign) -> Result<(), Failure> 
     if let Some(rate) = options.throttle {
         throttle(client, &chosen, Some(rate.as_u64()))?;
     }
-    if let Err(refusal) = begin(client, &moves) {
+    if let Err(refusal) = begin(client, &moves, output) {
         match options.throttle {
             Some(_) if asking::targets(client)?.is_empty() => throttle(client, &chosen, None)?,
             Some(_) => {
@@ -180,22 +183,29 @@ fn plan(
     Ok(moves)
 }
 
-/// Say what has come of one partition. A refusal becomes the command's `outcome`, and the others go on.
+/// Prints what has come of one partition. A refusal becomes the command's `outcome`, and the others go on.
 fn tell(
     outcome: &mut Result<(), Failure>,
     key: &Key,
-    (error, why): (ErrorCode, Option<String>),
-    done: &str,
+    result: Result<&str, Failure>,
+    output: Output,
 ) -> Result<(), Failure> {
-    match ok(error, &key.to_string(), why.as_deref()) {
-        Ok(()) => say(&format!("{key}: {done}")),
+    let json =
+        |field: &str, text: &str| json!({"topic": key.topic, "partition": key.index, field: text});
+    match result {
+        Ok(done) => output.say(&format!("{key}: {done}"), json("message", done)),
+        Err(failure) if output == Output::Json => {
+            let told = say_json(&json("error", &failure.text));
+            *outcome = Err(failure);
+            told
+        }
         Err(failure) => {
             std::mem::replace(outcome, Err(failure)).or_else(|earlier| say(&earlier.text))
         }
     }
 }
 
-fn begin(client: &mut Client, moves: &Moves) -> Result<(), Failure> {
+fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), Failure> {
     let mut outcome = Ok(());
     for some in Vec::from_iter(moves).chunks(AT_ONCE) {
         let topics = some.iter().map(|&(key, replicas)| TopicTargets {
@@ -219,7 +229,8 @@ fn begin(client: &mut Client, moves: &Moves) -> Result<(), Failure> {
             let done = target
                 .as_ref()
                 .map_or("cancelled".into(), |it| format!("to {}", ids(it)));
-            tell(&mut outcome, key, (it.error, it.error_message), &done)?;
+            let result = ok(it.error, &key.to_string(), it.error_message.as_deref());
+            tell(&mut outcome, key, result.map(|()| &done[..]), output)?;
         }
     }
     outcome
@@ -247,18 +258,23 @@ fn throttle(
 }
 
 /// `cluster elect`
-pub fn elect(client: &mut Client, named: &[Named], unclean: bool) -> Result<(), Failure> {
+pub fn elect(
+    client: &mut Client,
+    named: &[Named],
+    unclean: bool,
+    output: Output,
+) -> Result<(), Failure> {
     let mut chosen = asking::chosen(asking::partitions(client)?, named)?;
     let (election_type, done) = if unclean {
         chosen.retain(|_, it| it.leader == NodeId::NONE);
-        prefer_longest(client, &chosen)?;
+        prefer_longest(client, &chosen, output)?;
         (ELECTION_UNCLEAN, "it has a leader, and records may be lost")
     } else {
         chosen.retain(|_, it| it.replicas.first() != Some(&it.leader));
         (ELECTION_PREFERRED, "its first replica leads")
     };
     let mut outcome = if chosen.is_empty() {
-        say("no election is needed")
+        output.say(NO_ELECTION, json!({"message": NO_ELECTION}))
     } else {
         Ok(())
     };
@@ -278,10 +294,11 @@ pub fn elect(client: &mut Client, named: &[Named], unclean: bool) -> Result<(), 
             .iter()
             .zip(told.topics.into_iter().flat_map(|it| it.partitions))
         {
-            match it.error {
-                ErrorCode::ElectionNotNeeded => say(&format!("{key}: no election is needed"))?,
-                error => tell(&mut outcome, key, (error, it.error_message), done)?,
-            }
+            let result = match it.error {
+                ErrorCode::ElectionNotNeeded => Ok(NO_ELECTION),
+                error => ok(error, &key.to_string(), it.error_message.as_deref()).map(|()| done),
+            };
+            tell(&mut outcome, key, result, output)?;
         }
     }
     outcome
@@ -289,7 +306,11 @@ pub fn elect(client: &mut Client, named: &[Named], unclean: bool) -> Result<(), 
 
 /// The controller knows no logs, and elects the first replica that is up: that is to be the one with the latest
 /// epoch, and then the longest log (KIP-966). A former leader's tail may be longer, and was never acknowledged.
-fn prefer_longest(client: &mut Client, partitions: &Partitions) -> Result<(), Failure> {
+fn prefer_longest(
+    client: &mut Client,
+    partitions: &Partitions,
+    output: Output,
+) -> Result<(), Failure> {
     let (targets, mut moves) = (asking::targets(client)?, Moves::new());
     for (key, it) in partitions {
         let mut ends = Vec::new();
@@ -328,5 +349,5 @@ fn prefer_longest(client: &mut Client, partitions: &Partitions) -> Result<(), Fa
             moves.insert(key.clone(), Some(replicas));
         }
     }
-    begin(client, &moves)
+    begin(client, &moves, output)
 }

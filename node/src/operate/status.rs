@@ -1,231 +1,232 @@
-//! `cluster status` and `cluster members`. Without a controller `status` tells what the broker that it asks last knew.
+//! `cluster status`. Without a controller it tells what the broker that it asks last knew.
 
 use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::{DATA_LOSS, FEATURE};
+use serde_json::{json, Value};
 
-use super::asking::{self, Key, Named, Partitions, Target};
+use super::asking::{self, Key, Partitions, Target};
 use crate::blocking::Failure;
 use crate::commands::{ids, say};
+use crate::output::{json_ids, say_json, Output};
 use crate::routing::Client;
 
-fn line(key: &Key, it: &DescribedPartition) -> String {
-    let elr = it
-        .elr
-        .as_deref()
-        .filter(|it| !it.is_empty())
-        .map(|it| format!(" elr={}", ids(it)));
-    let (leader, epoch, replicas, isr) = (
-        it.leader.0,
-        it.leader_epoch,
-        ids(&it.replicas),
-        ids(&it.isr),
-    );
-    format!(
-        "{key}  leader={leader} epoch={epoch} replicas={replicas} isr={isr}{}",
-        elr.unwrap_or_default()
-    )
+/// A partition's leader and replicas, as text.
+pub fn partition_line(key: &Key, it: &DescribedPartition) -> String {
+    let elr = it.elr.as_deref().filter(|it| !it.is_empty());
+    let elr = elr.map_or(String::new(), |it| format!(" elr={}", ids(it)));
+    let (leader, epoch) = (it.leader.0, it.leader_epoch);
+    let (replicas, isr) = (ids(&it.replicas), ids(&it.isr));
+    format!("{key}  leader={leader} epoch={epoch} replicas={replicas} isr={isr}{elr}")
+}
+
+/// A partition's leader and replicas, as JSON.
+pub fn partition_json(key: &Key, it: &DescribedPartition) -> Value {
+    json!({
+        "topic": key.topic,
+        "partition": key.index,
+        "leader": Some(it.leader.0).filter(|it| *it >= 0),
+        "epoch": it.leader_epoch,
+        "replicas": json_ids(&it.replicas),
+        "isr": json_ids(&it.isr),
+        "elr": json_ids(it.elr.as_deref().unwrap_or_default()),
+    })
+}
+
+/// A partition that is not as it should be.
+struct Trouble {
+    kind: &'static str,
+    key: Key,
+    /// Where it is being reassigned to.
+    target: Option<Vec<NodeId>>,
+    /// Replicas with a disk fault, and the fault.
+    unfit: Vec<(NodeId, String)>,
+}
+
+/// An unclean election.
+struct Loss {
+    key: Key,
+    broker: i32,
+    epoch: i32,
+}
+
+struct Status {
+    cluster: DescribeClusterResponse,
+    level: Option<i16>,
+    quorum: Option<DescribedQuorum>,
+    all: Partitions,
+    troubles: Vec<Trouble>,
+    losses: Vec<Loss>,
 }
 
 /// `cluster status`
-pub fn status(client: &mut Client) -> Result<(), Failure> {
+pub fn status(client: &mut Client, output: Output) -> Result<(), Failure> {
     let (cluster, all) = (asking::cluster(client)?, asking::partitions(client)?);
     // A controller that has only just lost its majority still describes the quorum, and answers nothing else.
-    let quorum = asking::quorum(client).and_then(|it| Ok((it, asking::targets(client)?)));
-    if quorum.is_err() {
-        say("There is no controller. What follows is what one broker last knew.")?;
-    }
-    let level = client
-        .level_of(FEATURE)
-        .map(|it| format!("  {FEATURE}={it}"));
-    say(&format!(
-        "cluster     {}{}",
-        cluster.cluster_id,
-        level.unwrap_or_default()
-    ))?;
-    let brokers = |is_fenced| {
-        ids(&Vec::from_iter(
-            cluster
-                .brokers
-                .iter()
-                .filter(|it| it.is_fenced == is_fenced)
-                .map(|it| it.node),
-        ))
+    let (quorum, targets, outcome) =
+        match asking::quorum(client).and_then(|it| Ok((it, asking::targets(client)?))) {
+            Ok((quorum, targets)) => (Some(quorum), targets, Ok(())),
+            Err(failure) => (None, BTreeMap::new(), Err(failure)),
+        };
+    let status = Status {
+        cluster,
+        level: client.level_of(FEATURE),
+        quorum,
+        troubles: troubles(client, &all, &targets)?,
+        losses: losses(client, &all)?,
+        all,
     };
-    say(&format!(
-        "brokers     up={} fenced={}",
-        brokers(false),
-        brokers(true)
-    ))?;
-    if let Ok((it, _)) = &quorum {
-        let voters = ids(&Vec::from_iter(it.voters.iter().map(|it| it.node)));
-        say(&format!(
-            "controller  {}  epoch={} committed={} voters={voters}",
-            it.leader.0, it.leader_epoch, it.high_watermark
-        ))?;
+    match output {
+        Output::Json => say_json(&status.json())?,
+        _ => status.say(output)?,
     }
-    tell_troubles(
-        client,
-        &all,
-        quorum.as_ref().map_or(&BTreeMap::new(), |it| &it.1),
-    )?;
-    tell_losses(client, &all)?;
-    quorum.map(drop)
+    outcome
 }
 
-fn tell_troubles(
+fn troubles(
     client: &mut Client,
     all: &Partitions,
     targets: &BTreeMap<Key, Target>,
-) -> Result<(), Failure> {
+) -> Result<Vec<Trouble>, Failure> {
     let min_isrs = asking::config(client, all, "min.insync.replicas")?;
-    let unfit = asking::unfit(client, all);
-    let trouble = |key: &Key, it: &DescribedPartition| {
-        let min_isr = min_isrs
-            .get(&key.topic)
-            .and_then(|it| it.parse().ok())
-            .unwrap_or(1);
-        let replicas = it
-            .replicas
-            .len()
-            .saturating_sub(targets.get(key).map_or(0, |it| it.adding));
-        match it.isr.len() {
-            _ if it.leader == NodeId::NONE => Some("offline"),
-            isr if isr < replicas.min(min_isr) => Some("under-min-isr"),
-            isr if isr < replicas => Some("under-replicated"),
-            _ if unfit.contains_key(key) => Some("disk-trouble"),
-            _ => targets.get(key).map(|_| "reassigning"),
-        }
-    };
-    let troubled = Vec::from_iter(
-        all.iter()
-            .filter_map(|(key, it)| Some((trouble(key, it)?, key, it))),
-    );
-    say(&format!(
-        "partitions  {} of {} are as they should be",
-        all.len() - troubled.len(),
-        all.len()
-    ))?;
-    for (trouble, key, it) in troubled {
-        let target = targets
-            .get(key)
-            .map(|it| format!(" target={}", ids(&it.replicas)));
-        say(&format!(
-            "  {trouble:16}  {}{}",
-            line(key, it),
-            target.unwrap_or_default()
-        ))?;
-        for (node, why) in unfit.get(key).into_iter().flatten() {
-            say(&format!("{:20}broker {} {why}", "", node.0))?;
-        }
-    }
-    Ok(())
+    let mut unfit = asking::unfit(client, all);
+    let troubles = all.iter().filter_map(|(key, it)| {
+        let min_isr = min_isrs.get(&key.topic).and_then(|it| it.parse().ok());
+        let target = targets.get(key);
+        let replicas = (it.replicas.len()).saturating_sub(target.map_or(0, |it| it.adding));
+        let kind = match it.isr.len() {
+            _ if it.leader == NodeId::NONE => "offline",
+            isr if isr < replicas.min(min_isr.unwrap_or(1)) => "under-min-isr",
+            isr if isr < replicas => "under-replicated",
+            _ if unfit.contains_key(key) => "disk-trouble",
+            _ => target.map(|_| "reassigning")?,
+        };
+        Some(Trouble {
+            kind,
+            key: key.clone(),
+            target: target.map(|it| it.replicas.clone()),
+            unfit: unfit.remove(key).unwrap_or_default(),
+        })
+    });
+    Ok(troubles.collect())
 }
 
-fn tell_losses(client: &mut Client, all: &Partitions) -> Result<(), Failure> {
+fn losses(client: &mut Client, all: &Partitions) -> Result<Vec<Loss>, Failure> {
+    let mut found = Vec::new();
     for (topic, losses) in asking::config(client, all, DATA_LOSS)? {
         for loss in losses.split(',') {
-            if let [index, node, epoch] = Vec::from_iter(loss.split(':'))[..] {
-                say(&format!("data loss   {topic}/{index}: broker {node} was elected uncleanly, in epoch {epoch}"))?;
+            if let [Ok(index), Ok(broker), Ok(epoch)] =
+                Vec::from_iter(loss.split(':').map(str::parse))[..]
+            {
+                let key = Key::new(&topic, index);
+                found.push(Loss { key, broker, epoch });
             }
         }
     }
-    Ok(())
+    Ok(found)
 }
 
-/// `cluster status --why`
-pub fn why(client: &mut Client, named: &Named) -> Result<(), Failure> {
-    for (key, partition) in
-        &asking::chosen(asking::partitions(client)?, std::slice::from_ref(named))?
-    {
-        say(&line(key, partition))?;
-        let mut reasons = match (partition.leader.0, partition.elr.as_deref().unwrap_or_default()) {
-            (..0, []) => "no replica is sure to hold all that was committed; see `seedlog cluster elect --unclean`".into(),
-            (..0, elr) => format!("no broker is up that holds all that was committed: start one of {}", ids(elr)),
-            (leader, _) => format!("broker {leader} does not answer as the leader"),
-        };
-        for node in &partition.replicas {
-            let is_up = !partition.offline_replicas.contains(node);
-            let told = match is_up.then(|| asking::standing(client, *node, key)) {
-                None => "fenced".into(),
-                Some(Err(failure)) => failure.text,
-                Some(Ok(it)) => {
-                    reasons = it
-                        .held_back_by
-                        .filter(|_| *node == partition.leader)
-                        .unwrap_or(reasons);
-                    let unfit = it
-                        .unfit
-                        .map(|why| format!(", and {why}"))
-                        .unwrap_or_default();
-                    format!(
-                        "high-watermark={} synced={} end={}{unfit}",
-                        it.high_watermark, it.synced, it.end
-                    )
-                }
-            };
-            say(&format!("  broker {}  {told}", node.0))?;
-        }
-        if reasons.is_empty() {
-            say("  all that was appended is committed")?;
-        }
-        reasons
-            .lines()
-            .try_for_each(|it| say(&format!("  held back: {it}")))?;
+fn voters(quorum: &DescribedQuorum) -> Vec<NodeId> {
+    quorum.voters.iter().map(|it| it.node).collect()
+}
+
+impl Status {
+    fn brokers(&self, is_fenced: bool) -> Vec<NodeId> {
+        let brokers = self.cluster.brokers.iter();
+        brokers
+            .filter(|it| it.is_fenced == is_fenced)
+            .map(|it| it.node)
+            .collect()
     }
-    Ok(())
-}
 
-/// `cluster members`
-pub fn members(client: &mut Client) -> Result<(), Failure> {
-    let (quorum, brokers, all) = (
-        asking::quorum(client)?,
-        asking::cluster(client)?.brokers,
-        asking::partitions(client)?,
-    );
-    let voters = quorum.voters.iter().map(|it| {
-        (
-            it,
-            if it.node == quorum.leader {
-                "controller"
-            } else {
-                "voter"
-            },
-        )
-    });
-    for (member, role) in voters.chain(quorum.observers.iter().map(|it| (it, "observer"))) {
-        let node = member.node;
-        let lag = match member.log_end_offset {
-            ..0 => "?".into(),
-            end => (quorum.high_watermark - end).max(0).to_string(),
-        };
-        let broker = brokers.iter().find(|it| it.node == node).map(|it| {
-            let replicas = all
-                .values()
-                .filter(|it| it.replicas.contains(&node))
-                .count();
-            let leads = all.values().filter(|it| it.leader == node).count();
-            let (state, host) = (
-                if it.is_fenced { "fenced" } else { "up" },
-                it.host.as_deref().unwrap_or_default(),
-            );
-            let rack = it
-                .rack
-                .as_ref()
-                .map(|it| format!(" rack={it}"))
-                .unwrap_or_default();
+    fn say(&self, output: Output) -> Result<(), Failure> {
+        if self.quorum.is_none() {
+            say("There is no controller. What follows is what one broker last knew.")?;
+        }
+        let level = self
+            .level
+            .map_or(String::new(), |it| format!("  {FEATURE}={it}"));
+        say(&format!("cluster     {}{level}", self.cluster.cluster_id))?;
+        let (up, fenced) = (self.brokers(false), self.brokers(true));
+        let brokers = if output == Output::Terminal {
+            let listed = [("up", &up), ("fenced", &fenced)]
+                .into_iter()
+                .filter(|it| !it.1.is_empty());
+            let listed = listed.map(|(state, nodes)| format!("; {state}: broker {}", ids(nodes)));
             format!(
-                "\t{state}\t{host}:{}\treplicas={replicas} leads={leads}{rack}",
-                it.port
+                "{} of {} are up{}",
+                up.len(),
+                up.len() + fenced.len(),
+                String::from_iter(listed)
             )
-        });
+        } else {
+            format!("up={} fenced={}", ids(&up), ids(&fenced))
+        };
+        say(&format!("brokers     {brokers}"))?;
+        if let Some(it) = &self.quorum {
+            let (leader, epoch, voters) = (it.leader.0, it.leader_epoch, ids(&voters(it)));
+            let word = if output == Output::Terminal {
+                "node "
+            } else {
+                ""
+            };
+            say(&format!(
+                "controller  {word}{leader}  epoch={epoch} committed={} voters={voters}",
+                it.high_watermark
+            ))?;
+        }
+        let (count, troubled) = (self.all.len(), self.troubles.len());
         say(&format!(
-            "{}\t{role:10}\tlag={lag}{}",
-            node.0,
-            broker.unwrap_or_default()
+            "partitions  {} of {count} are as they should be",
+            count - troubled
         ))?;
+        for it in &self.troubles {
+            let target =
+                (it.target.as_ref()).map_or(String::new(), |it| format!(" target={}", ids(it)));
+            say(&format!(
+                "  {:16}  {}{target}",
+                it.kind,
+                partition_line(&it.key, &self.all[&it.key])
+            ))?;
+            for (node, why) in &it.unfit {
+                say(&format!("{:20}broker {} {why}", "", node.0))?;
+            }
+        }
+        self.losses
+            .iter()
+            .try_for_each(|Loss { key, broker, epoch }| {
+                say(&format!(
+                    "data loss   {key}: broker {broker} was elected uncleanly, in epoch {epoch}"
+                ))
+            })
     }
-    Ok(())
+
+    fn json(&self) -> Value {
+        let controller = self.quorum.as_ref().map(|it| {
+            json!({"id": it.leader.0, "epoch": it.leader_epoch, "committed": it.high_watermark, "voters": json_ids(&voters(it))})
+        });
+        let troubles = self.troubles.iter().map(|it| {
+            let mut object = partition_json(&it.key, &self.all[&it.key]);
+            object["trouble"] = it.kind.into();
+            object["target"] = it.target.as_deref().map(json_ids).into();
+            object["disk_troubles"] = (it.unfit.iter())
+                .map(|(node, why)| json!({"broker": node.0, "why": why}))
+                .collect();
+            object
+        });
+        let losses = self.losses.iter().map(|it| {
+            json!({"topic": it.key.topic, "partition": it.key.index, "broker": it.broker, "epoch": it.epoch})
+        });
+        json!({
+            "cluster_id": self.cluster.cluster_id,
+            "feature_level": self.level,
+            "brokers": {"up": json_ids(&self.brokers(false)), "fenced": json_ids(&self.brokers(true))},
+            "controller": controller,
+            "partitions": self.all.len(),
+            "troubles": Value::from_iter(troubles),
+            "data_losses": Value::from_iter(losses),
+        })
+    }
 }

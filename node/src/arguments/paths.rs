@@ -1,0 +1,64 @@
+//! Expands `~` and variables in paths. No shell does that in a file, in a variable or after `--data=`.
+
+use super::variables::Environment;
+
+/// The path with a leading `~`, any `${NAME}` and any folder called `$NAME` replaced.
+pub fn expanded(path: &str, environment: &Environment) -> Result<String, String> {
+    let value = |name: &str| {
+        let found = environment.get(name).and_then(|it| it.to_str());
+        found.ok_or_else(|| format!("the path {path} needs the variable {name}, which is not set"))
+    };
+    let is_name = |it: &str| {
+        it.starts_with(|it: char| !it.is_ascii_digit())
+            && it.chars().all(|it| it.is_ascii_alphanumeric() || it == '_')
+    };
+    let mut parts = Vec::new();
+    for (index, mut part) in path.split('/').enumerate() {
+        let mut done = String::new();
+        if index == 0 && part == "~" {
+            (done, part) = (value("HOME")?.into(), "");
+        } else if index == 0 && part.starts_with('~') {
+            return Err(format!("{part} is not expanded; write the whole path"));
+        } else if let Some(name) = part.strip_prefix('$').filter(|it| is_name(it)) {
+            (done, part) = (value(name)?.into(), "");
+        }
+        while let Some((before, after)) = part.split_once("${") {
+            let named = after.split_once('}').filter(|it| is_name(it.0));
+            let (name, after) = named
+                .ok_or_else(|| format!("the path {path} has a variable that is not ${{NAME}}"))?;
+            done += before;
+            done += value(name)?;
+            part = after;
+        }
+        parts.push(done + part);
+    }
+    Ok(parts.join("/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_is_expanded_or_refused() {
+        let environment =
+            Environment::from([("HOME".into(), "/h".into()), ("N".into(), "7".into())]);
+        for (path, wanted) in [
+            ("~", Some("/h")),
+            ("~/log", Some("/h/log")),
+            ("$HOME/log", Some("/h/log")),
+            ("${HOME}/log-${N}x", Some("/h/log-7x")),
+            ("./~/a~/b$c/$", Some("./~/a~/b$c/$")),
+            ("~kim/log", None),
+            ("$UNSET/log", None),
+            ("${N:-1}", None),
+            ("${N", None),
+        ] {
+            assert_eq!(
+                expanded(path, &environment).ok().as_deref(),
+                wanted,
+                "{path}"
+            );
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! `--cluster-id`: an id in Kafka's form, or a name from which the id is derived.
+
+use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
+use seedlog_core::ids::Uuid;
+use sha2::{Digest, Sha256};
+
+/// Takes an id in Kafka's form as it is, and hashes any other text.
+pub fn cluster_id(text: &str) -> Result<Uuid, &'static str> {
+    let decoded = BASE64_URL_SAFE_NO_PAD.decode(text).ok();
+    let hash = Sha256::digest(text);
+    let id = decoded.and_then(|bytes| bytes.try_into().ok());
+    let id = Uuid(id.unwrap_or(std::array::from_fn(|at| hash[at])));
+    match text.is_empty() || id.is_zero() {
+        true => Err("that stands for no id"),
+        false => Ok(id),
+    }
+}
+
+/// Says which id a name stands for, because only the id is stored and shown. Returns `None` for an id.
+pub fn explain(text: &str) -> Option<String> {
+    let id = cluster_id(text).ok()?.to_base64();
+    (id != text).then(|| {
+        format!("the cluster name '{text}' stands for the id {id}, which clients and commands show; --cluster-id takes either")
+    })
+}
