@@ -87,3 +87,77 @@ impl Log {
         ages
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::{build_batch, parse_header, BatchSpec, HEAD_LEN};
+    use crate::log::Segment;
+
+    const HOUR: i64 = 3_600_000;
+
+    /// One more durable and committed batch of one record, in the block of this number.
+    fn push(log: &mut Log, seq: u64) {
+        let batch = build_batch(BatchSpec::plain(0), &[(None, b"a")]);
+        let mut head = parse_header(&batch).expect("a head");
+        head.base_offset = log.log_end;
+        log.push_tail(
+            &head,
+            (0, 0),
+            [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)],
+            seq,
+        );
+        (log.durable_end, log.committed) = (log.log_end, log.log_end);
+    }
+
+    fn empty() -> Log {
+        Log::empty(Default::default(), Default::default(), "a".into())
+    }
+
+    fn pairs(ages: Vec<AppendAge>) -> Vec<(i64, i64)> {
+        Vec::from_iter(ages.iter().map(|it| (it.end, it.age_ms / HOUR)))
+    }
+
+    #[test]
+    fn a_leader_tells_the_ages_of_old_batches_and_overstates_none() {
+        let mut log = empty();
+        log.segments.push(Segment {
+            end: 10,
+            size: 1,
+            last_ms: 20 * HOUR,
+            ..Segment::empty(0, 10 * HOUR)
+        });
+        log.log_end = 10;
+        [30 * HOUR, 30 * HOUR + 5, 50 * HOUR, 100 * HOUR]
+            .into_iter()
+            .for_each(|it| push(&mut log, it as u64));
+        let ages = |from, bytes| pairs(log.append_ages(from, bytes, 100 * HOUR, &|seq| seq as i64));
+        assert_eq!(ages(3, 1), [(1, 90), (10, 80)]);
+        assert_eq!(ages(10, 1 << 20), [(12, 69), (13, 50)]);
+        assert_eq!(ages(10, 1), [(11, 70)]);
+        assert_eq!(ages(13, 1 << 20), []);
+    }
+
+    #[test]
+    fn a_follower_rolls_and_dates_segments_by_its_leaders_times() {
+        let mut log = empty();
+        log.config.segment_ms = 24 * HOUR;
+        for hour in [10, 20, 40, 40] {
+            push(&mut log, 1);
+            log.backdate(hour * HOUR);
+        }
+        // The time of a batch that is cut off does not pass to the one that replaces it.
+        push(&mut log, 1);
+        log.backdate(41 * HOUR);
+        log.cut_tail(4);
+        push(&mut log, 1);
+        log.begin_write_behind(&|_| 60 * HOUR, (9, 9), false, &mut 0);
+        let times = log
+            .segments
+            .iter()
+            .map(|it| (it.base, it.begun_ms / HOUR, it.last_ms / HOUR));
+        assert_eq!(Vec::from_iter(times), [(0, 10, 20), (2, 40, 60)]);
+        log.job_done(5);
+        assert_eq!(log.backdated, []);
+    }
+}

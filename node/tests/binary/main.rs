@@ -8,6 +8,7 @@ mod formats;
 mod groups;
 mod inspect;
 mod limits;
+mod listeners;
 mod memory;
 mod metrics;
 mod mistakes;
@@ -16,6 +17,7 @@ mod ports;
 mod process;
 mod refusals;
 mod repair;
+mod sole_voter;
 mod write_through;
 
 use std::fs;

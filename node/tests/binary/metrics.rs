@@ -9,7 +9,7 @@ use seedlog_core::api::{DescribeLogDirsRequest, Request, Response};
 
 use crate::process::*;
 
-fn get(address: &str, path: &str) -> String {
+pub fn get(address: &str, path: &str) -> String {
     let mut stream = TcpStream::connect(address).expect("connected");
     write!(stream, "GET {path} HTTP/1.1\r\nHost: test\r\n\r\n").expect("sent");
     let mut answer = String::new();

@@ -218,7 +218,11 @@ pub fn until(mut look: impl FnMut() -> String, is_right: impl Fn(&str) -> bool) 
 
 /// One request, over a connection of its own.
 pub fn ask(broker: &Broker, request: &Request) -> Response {
-    let mut stream = TcpStream::connect(&broker.address).expect("connected");
+    ask_at(&broker.address, request)
+}
+
+pub fn ask_at(address: &str, request: &Request) -> Response {
+    let mut stream = TcpStream::connect(address).expect("connected");
     let mut codec = Connection::new("test");
     stream.write_all(&codec.request(request).1).expect("sent");
     loop {

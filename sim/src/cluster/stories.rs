@@ -5,6 +5,7 @@
 //! `heal`; half a second passes after each, and six after `wait`.
 
 mod full_disks;
+mod retention;
 mod write_through;
 
 use seedlog_core::api::*;

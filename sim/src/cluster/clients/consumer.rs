@@ -50,6 +50,10 @@ impl Consumer {
         if told.error != ErrorCode::None {
             return scene.allows("Fetch", told.error, &[ELSEWHERE, NEW_LEADER]);
         }
+        // Committed records need no lease, so a former leader may serve some that were deleted since.
+        if told.bytes() > 0 && !scene.is_last_leader(id, self.route.leader) {
+            self.least_start = 0;
+        }
         self.starts_at(told.log_start_offset, scene)?;
         self.sent_on = Some(told.preferred_read_replica).filter(|it| it.0 >= 0);
         let next = scene

@@ -1,0 +1,161 @@
+//! `seedlog start` without `--voters`, and what any start does with its journals.
+
+use std::fs;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use seedlog_core::metadata::LEVEL;
+
+use crate::cluster::{address, consumed, produce};
+use crate::operate::says;
+use crate::process::*;
+
+/// A start in this working folder.
+fn start_in(cwd: &Path, more: &str) -> Command {
+    fs::create_dir_all(cwd).expect("made");
+    let mut command = Command::new(SEEDLOG);
+    let line = format!("start --listen 127.0.0.1:0 --journal-initial-bytes 128KiB --config offsets.topic.num.partitions=2{more}");
+    command
+        .args(words(&line))
+        .current_dir(cwd)
+        .stderr(Stdio::piped());
+    command
+}
+
+#[test]
+fn a_start_without_voters_serves_survives_a_kill_and_grows() {
+    let cwd = folder("sole");
+    let mut first = started(&mut start_in(&cwd, ""));
+    produce(&first, 0..20);
+    assert_eq!(consumed(&first, " -g g"), Vec::from_iter(0..20));
+    assert_eq!(stop(&mut first, "-KILL"), None);
+
+    let peer = address(7570);
+    let mut first = started(&mut start_in(&cwd, &format!(" --peer-listen {peer}")));
+    produce(&first, 20..30);
+    assert_eq!(consumed(&first, " -g g"), Vec::from_iter(20..30));
+    let status = says(&first, "cluster status", "up=0");
+    let cluster = status.split_whitespace().nth(1).expect("an id");
+    let joins = format!(" --node-id 1 --peer-listen {} --voters 0@{peer} --cluster-id {cluster} --data second --format-if-empty", address(7571));
+    let mut second = started(&mut start_in(&cwd, &joins));
+    client(&first, &words("cluster reassign t --replicas 1 --wait"));
+    assert_eq!(consumed(&second, ""), Vec::from_iter(0..30));
+    assert_eq!(
+        [&mut second, &mut first].map(|it| stop(it, "-TERM")),
+        [Some(0); 2]
+    );
+    assert!(failed(&output_of(&mut start_in(&cwd, "")))
+        .contains("has a node 1 too: start with --peer-listen"));
+    fs::remove_dir_all(&cwd).expect("removed");
+}
+
+#[test]
+fn only_the_default_folder_is_formatted_unasked() {
+    let cwd = folder("unmounted");
+    for data in ["disk", "./seedlog-data"] {
+        let told = refused(&output_of(&mut start_in(&cwd, &format!(" --data {data}"))));
+        assert!(
+            told.contains("is its disk mounted?") && told.contains("--format-if-empty"),
+            "{told}"
+        );
+    }
+    assert_eq!(fs::read_dir(&cwd).expect("a folder").count(), 0);
+    for more in [" --data disk --format-if-empty", " --data disk"] {
+        assert_eq!(
+            stop(&mut started(&mut start_in(&cwd, more)), "-TERM"),
+            Some(0)
+        );
+    }
+    fs::remove_dir_all(&cwd).expect("removed");
+}
+
+#[test]
+fn a_single_node_raises_its_level_at_a_start() {
+    let cwd = folder("own-level");
+    let mut broker = started(&mut start_in(&cwd, ""));
+    client(&broker, &words("cluster downgrade --to 3"));
+    produce(&broker, 0..1);
+    says(&broker, "cluster status", "seedlog.version=3");
+    assert_eq!(stop(&mut broker, "-TERM"), Some(0));
+    let broker = started(&mut start_in(&cwd, ""));
+    says(
+        &broker,
+        "cluster status",
+        &format!("seedlog.version={LEVEL}"),
+    );
+    drop(broker);
+    fs::remove_dir_all(&cwd).expect("removed");
+}
+
+#[test]
+fn only_a_damaged_journal_gets_the_advice_to_move_the_folder_aside() {
+    let cwd = folder("newer-journal");
+    let command = || start_in(&cwd, &format!(" --peer-listen {}", address(7580)));
+    assert_eq!(stop(&mut started(&mut command()), "-TERM"), Some(0));
+    let ring = cwd.join("seedlog-data/journal/shard-0.ring");
+    let mut bytes = fs::read(&ring).expect("read");
+    // A header has its format version at 8, and a checksum of its first 54 bytes behind them.
+    for (has_checksum, cause) in [
+        (false, "header pages are damaged"),
+        (true, "format version 99 is unknown"),
+    ] {
+        for header in bytes.chunks_mut(4096).take(2) {
+            header[11] = 99;
+            let checksum = crc32c::crc32c(&header[..54]) ^ u32::from(!has_checksum);
+            header[54..58].copy_from_slice(&checksum.to_be_bytes());
+        }
+        fs::write(&ring, &bytes).expect("written");
+        let told = failed(&output_of(&mut command()));
+        assert!(
+            told.contains(cause) && told.contains("move this folder aside") != has_checksum,
+            "{told}"
+        );
+    }
+    fs::remove_dir_all(&cwd).expect("removed");
+}
+
+#[test]
+fn a_start_reserves_the_space_of_a_sparse_journal() {
+    let data = folder("sparse");
+    let command = || dev_with_journal(&data, "8MiB");
+    assert_eq!(stop(&mut started(&mut command()), "-TERM"), Some(0));
+    let ring = data.join("journal/shard-0.ring");
+    let bytes = fs::read(&ring).expect("read");
+    let copy = fs::File::create(&ring).expect("emptied");
+    copy.set_len(bytes.len() as u64).expect("sparse");
+    for (page, at) in bytes
+        .chunks(4096)
+        .zip((0..).step_by(4096))
+        .filter(|it| it.0 != [0; 4096])
+    {
+        copy.write_all_at(page, at).expect("written");
+    }
+    let is_reserved = || copy.metadata().expect("a file").blocks() * 512 >= bytes.len() as u64;
+    assert!(!is_reserved());
+    drop(started(&mut command()));
+    assert!(is_reserved());
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn a_restart_does_not_hold_all_journals_in_memory() {
+    let data = folder("many-shards");
+    let start = || started(dev_with_journal(&data, "32MiB").args(["--shards", "16"]));
+    assert_eq!(stop(&mut start(), "-TERM"), Some(0));
+    let broker = start();
+    let status =
+        fs::read_to_string(format!("/proc/{}/status", broker.process.id())).expect("a process");
+    let peak = status
+        .lines()
+        .find_map(|it| it.strip_prefix("VmHWM:"))
+        .expect("a peak");
+    let kib: u64 = peak
+        .trim_end_matches("kB")
+        .trim()
+        .parse()
+        .expect("a number");
+    assert!(kib < 256 << 10, "{kib} KiB for 544 MiB of journals");
+    drop(broker);
+    fs::remove_dir_all(&data).expect("removed");
+}

@@ -1,0 +1,25 @@
+//! Stories in which a replica is copied while its records grow old.
+
+use super::*;
+
+#[test]
+fn a_copy_does_not_restart_retention() {
+    let plan = plan_of("");
+    // Retention is 10 s, and is looked at every 5 s. The copy is made after 9 s.
+    let start = |level: &[&str]| {
+        let mut world = without_clients(&plan, 0);
+        world.verbs(&["wait", "create n0", "retain-briefly n0"], 2_000);
+        world.verbs(level, 2_000);
+        world.verbs(&["produce n0"; 3], 10);
+        world.verbs(&["wait"], 9_000);
+        world.verbs(&["reassign n1"], 900);
+        world.verbs(&["wait"], 6_500);
+        let mut replicas = world.nodes[1].replicas();
+        let copy = replicas
+            .find(|it| it.log().id() != METADATA)
+            .expect("it was copied");
+        (copy.log().start(), copy.log().end())
+    };
+    assert_eq!(start(&[]), (3, 3));
+    assert_eq!(start(&["downgrade n0"]), (0, 3));
+}
