@@ -1,15 +1,18 @@
-# One broker. compose.yaml runs three; .ci/compose tries both where no engine runs.
+# One broker: `docker build -t seedlog .`, then `docker run -p 9092:9092 seedlog`. compose.yaml runs three.
 FROM rust:1-slim-bookworm AS build
 WORKDIR /src
 COPY . .
-RUN CARGO_PROFILE_RELEASE_DEBUG=false cargo build --release --locked -p seedlog-node
+RUN CARGO_PROFILE_DIST_DEBUG=false cargo build --profile dist --locked -p seedlog-node
 
 FROM debian:bookworm-slim
-COPY --from=build /src/target/release/seedlog /usr/local/bin/seedlog
+COPY --from=build /src/target/dist/seedlog /usr/local/bin/seedlog
 # A new volume takes the owner of the folder that it covers.
 RUN install -d -o 10001 -g 10001 -m 700 /data /keys
 USER 10001:10001
-# It wants --metrics-port 9094.
+WORKDIR /data
+VOLUME /data
+EXPOSE 9092 9094
+# Another command than the default needs --metrics-port 9094 to turn healthy.
 HEALTHCHECK --interval=2s --start-period=60s CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/9094 && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q '200 OK' <&3"]
 ENTRYPOINT ["seedlog"]
-CMD ["--help"]
+CMD ["start", "--data", "/data", "--format-if-empty", "--listen", "0.0.0.0:9092", "--advertise", "127.0.0.1:9092", "--metrics-host", "0.0.0.0", "--metrics-port", "9094"]

@@ -1,5 +1,7 @@
-# Three brokers: `docker compose up -d --wait`, then `kcat -L -b 127.0.0.1:19092` on this host.
-# Clients are sent to 127.0.0.1, so one in a container needs `network_mode: host`.
+# Three brokers: `docker compose up -d --wait`. `docker compose down -v` deletes their data.
+#   a client on this host:        127.0.0.1:19092,127.0.0.1:19093,127.0.0.1:19094
+#   a client in another service:  broker-1:9092,broker-2:9092,broker-3:9092
+#   metrics:                      http://127.0.0.1:19192/metrics, and the ports 19193 and 19194
 name: seedlog
 
 x-broker: &broker
@@ -13,7 +15,7 @@ x-broker: &broker
   entrypoint: >-
     seedlog start --data /data --format-if-empty --shards 2 --cluster-id compose --cluster-key-file /keys/cluster.key
     --voters 1@broker-1:9093,2@broker-2:9093,3@broker-3:9093
-    --listen 0.0.0.0:9092 --peer-listen 0.0.0.0:9093 --metrics-host 0.0.0.0 --metrics-port 9094
+    --peer-listen 0.0.0.0:9093 --metrics-host 0.0.0.0 --metrics-port 9094
 
 services:
   key:
@@ -23,18 +25,27 @@ services:
     volumes: ["keys:/keys"]
   broker-1:
     <<: *broker
-    command: --node-id 1 --advertise 127.0.0.1:19092
-    ports: ["127.0.0.1:19092:9092"]
+    command: >-
+      --node-id 1
+      --listener outside://0.0.0.0:19092?advertise=127.0.0.1:19092
+      --listener inside://0.0.0.0:9092?advertise=broker-1:9092
+    ports: ["127.0.0.1:19092:19092", "127.0.0.1:19192:9094"]
     volumes: ["data-1:/data", "keys:/keys:ro"]
   broker-2:
     <<: *broker
-    command: --node-id 2 --advertise 127.0.0.1:19093
-    ports: ["127.0.0.1:19093:9092"]
+    command: >-
+      --node-id 2
+      --listener outside://0.0.0.0:19092?advertise=127.0.0.1:19093
+      --listener inside://0.0.0.0:9092?advertise=broker-2:9092
+    ports: ["127.0.0.1:19093:19092", "127.0.0.1:19193:9094"]
     volumes: ["data-2:/data", "keys:/keys:ro"]
   broker-3:
     <<: *broker
-    command: --node-id 3 --advertise 127.0.0.1:19094
-    ports: ["127.0.0.1:19094:9092"]
+    command: >-
+      --node-id 3
+      --listener outside://0.0.0.0:19092?advertise=127.0.0.1:19094
+      --listener inside://0.0.0.0:9092?advertise=broker-3:9092
+    ports: ["127.0.0.1:19094:19092", "127.0.0.1:19194:9094"]
     volumes: ["data-3:/data", "keys:/keys:ro"]
 
 volumes: {keys: {}, data-1: {}, data-2: {}, data-3: {}}

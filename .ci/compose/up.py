@@ -7,6 +7,7 @@ import shlex
 import signal
 import subprocess
 import sys
+import urllib.request
 
 import yaml
 
@@ -14,9 +15,12 @@ from broker import wait_until
 
 BINARY, ROOT = map(os.path.abspath, sys.argv[1:])
 SERVICES = yaml.safe_load(open("compose.yaml"))["services"]
+# Beside them: an application's container, and `docker run -p 9092:9092` of the image.
+SERVICES["application"] = {"volumes": []}
+SERVICES["alone"] = {"volumes": ["anonymous:/data"], "ports": ["127.0.0.1:9092:9092"]}
 IMAGE = dict(it.split(" ", 1) for it in open("Dockerfile").read().split("\nFROM ")[-1].splitlines()[1:] if it[:1].isupper())
 ADDRESS = {name: f"10.9.0.{at}" for at, name in enumerate(SERVICES, 2)}
-BROKERS = [name for name, it in SERVICES.items() if "ports" in it]
+BROKERS = [name for name, it in SERVICES.items() if "depends_on" in it]
 
 
 def sh(script):
@@ -40,10 +44,11 @@ def create(name):
         subprocess.Popen(["socat", f"TCP-LISTEN:{outer},bind={host},fork", f"TCP:{ADDRESS[name]}:{inner}"], stderr=subprocess.DEVNULL)
 
 
-def inside(name, command):
+def inside(name, command, **streams):
     with open(f"{ROOT}/{name}.log", "a") as log:
-        return subprocess.Popen(["nsenter", f"--net=/run/netns/{name}", "chroot", f"--userspec={IMAGE['USER']}", f"{ROOT}/{name}", *command],
-                                env={"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/bin"}, stdout=log, stderr=log)
+        return subprocess.Popen(["nsenter", f"--net=/run/netns/{name}", "chroot", f"--userspec={IMAGE['USER']}", f"{ROOT}/{name}",
+                                 "env", f"--chdir={IMAGE['WORKDIR']}", *command],
+                                env={"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/bin"}, **{"stdout": log, "stderr": log, **streams})
 
 
 def start(name):
@@ -75,6 +80,57 @@ def serves(name, sent, what):
     print(f"   {what} | {len(sent)} records | held", flush=True)
 
 
+def in_container(name, command, text=""):
+    process = inside(name, command.split(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    printed = process.communicate(text, timeout=60)[0]
+    assert process.returncode == 0, command
+    return printed
+
+
+def serves_containers(sent):
+    new = [f"{n}" for n in range(len(sent), len(sent) + 30)]
+    in_container("application", "kcat -P -b broker-2:9092 -t t -K :", "".join(f"{it}:{it}\n" for it in new))
+    sent += new
+    assert sorted(in_container("application", "kcat -C -e -q -b broker-3:9092 -t t").split()) == sorted(sent)
+    assert sorted(in_container(BROKERS[0], "seedlog consume t --until-end").split()) == sorted(sent)
+    print(f"   a client in another container, and one in a broker's | {len(sent)} records | held", flush=True)
+
+
+def shows_lag(count):
+    wait_until("a commit", lambda: client(BROKERS[0], "group reset g --topic t --to start --execute").returncode == 0)
+    local = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+    def lag():
+        pages = (local.open(f"http://{SERVICES[it]['ports'][1].rsplit(':', 1)[0]}/metrics").read().decode() for it in BROKERS)
+        return sum(int(line.split()[-1]) for page in pages for line in page.splitlines() if line.startswith("seedlog_group_lag{"))
+    wait_until(f"a lag of {count}", lambda: lag() == count)
+    print(f"   seedlog_group_lag | {count} | held", flush=True)
+
+
+def image_alone():
+    sent = []
+    for life in "the image's default command", "the same after kill -9":
+        process = inside("alone", json.loads(IMAGE["ENTRYPOINT"]) + json.loads(IMAGE["CMD"]))
+        wait_until("health", lambda: is_healthy("alone"))
+        serves("alone", sent, life)
+        process.kill()
+        process.wait()
+    process = inside("application", [*json.loads(IMAGE["ENTRYPOINT"]), "dev", "--metrics-port", "9094"])
+    wait_until("the health of `dev`", lambda: is_healthy("application"))
+    process.kill()
+
+
+def down_with_volumes():
+    sh("for volume in volumes/*; do find $volume -mindepth 1 -delete; done")
+    assert start("key").wait() == 0
+    running = list(map(start, BROKERS))
+    wait_until("health", lambda: all(map(is_healthy, BROKERS)))
+    assert client(BROKERS[0], "topic ls").stdout == ""
+    serves(BROKERS[0], [], "down -v, and up")
+    for it in running:
+        it.kill()
+
+
 def main():
     sh("mount -t tmpfs none /run; ip link set dev lo up; ip link add name bridge0 up type bridge; ip address add 10.9.0.1/24 dev bridge0")
     for name in SERVICES:
@@ -90,6 +146,8 @@ def main():
         wait_until("the topic", lambda: "ALREADY_EXISTS" in client(BROKERS[0], "topic create t --partitions 3").stderr)
         in_sync(BROKERS[0], 3)
         serves(BROKERS[0], sent, life)
+        serves_containers(sent)
+        shows_lag(len(sent))
         sh(f"ip link set dev {BROKERS[0]} nomaster")
         in_sync(BROKERS[1], 2)
         serves(BROKERS[1], sent, "a broker's packets are lost")
@@ -98,6 +156,8 @@ def main():
         for it in running:
             it.send_signal(signal.SIGTERM)
         assert [it.wait(30) for it in running] == [0] * 3
+    down_with_volumes()
+    image_alone()
 
 
 try:
