@@ -1,6 +1,6 @@
 //! How fast a topic is compacted, and in how much memory, while it is read.
 //!
-//! `cargo run --release --example compaction -- target/release/seedlog`. The topic is filled first and then altered
+//! `cargo run --profile dist --example compaction -- target/dist/seedlog`. The topic is filled first and then altered
 //! to be compacted, so that the cleaner is timed alone. Each record that is ever read is held against its offset.
 //! The time includes the wait until the broker next looks for logs that are due: some seconds, which small runs feel.
 //! With `--kills` the keys are then written again and again, and the broker is killed while it compacts them.

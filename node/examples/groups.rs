@@ -1,6 +1,6 @@
 //! What groups cost a broker: the heartbeats of many, the rebalance of a large one, and loading their offsets.
 //!
-//! `cargo run --release --example groups -- target/release/seedlog`. Each figure is taken on a broker of its own.
+//! `cargo run --profile dist --example groups -- target/dist/seedlog`. Each figure is taken on a broker of its own.
 
 mod rig;
 
