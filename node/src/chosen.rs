@@ -6,6 +6,8 @@ use seedlog_core::config::{check_batch_size, number, Config, Settings, TopicDefa
 use seedlog_core::limits::Limits;
 use seedlog_core::metadata::{broker_name_of, ADDED_MAX};
 
+use crate::close_name::closest;
+use crate::escape;
 use crate::units::name_and_value;
 
 const AUTO_CREATE: &str = "auto.create.topics.enable";
@@ -57,29 +59,23 @@ pub fn overridden(name: &str, wanted: &str, in_force: &str) -> String {
 /// The error for a name that is no setting, with the way that works if there is one.
 fn unknown(name: &str) -> String {
     let names = Vec::from_iter(Chosen::list().into_iter().map(|it| it.0));
-    let spelled = name.trim().to_ascii_lowercase().replace(['-', '_'], ".");
-    let distances = names
-        .iter()
-        .map(|it| (strsim::osa_distance(it, &spelled), it));
-    // A name that is further away means something else, and following it could delete data.
-    let nearest = distances.min().filter(|(distance, _)| *distance <= 2);
+    let nearest = closest(name.trim(), &names);
     let hint = match (broker_name_of(name), nearest) {
         (Some(it), _) if names.contains(&it) => format!("; the default for all topics is {it}"),
         (Some(it), _) => format!(
             "; set it for all topics with {}",
             alter_command(it, "VALUE")
         ),
-        (None, Some((_, it))) => format!("; the nearest is {it}"),
+        (None, Some(it)) => format!("; the nearest is {it}"),
         (None, None) => String::new(),
     };
-    let name = name.escape_debug();
     format!("{name} is no setting of this broker{hint}; `seedlog dev --help` lists all")
 }
 
 /// Kafka reads booleans in any case.
 fn boolean(name: &str, value: &str) -> Result<bool, String> {
     let parsed = value.trim().to_ascii_lowercase().parse();
-    parsed.map_err(|_| format!("{name} is true or false, not '{}'", value.escape_debug()))
+    parsed.map_err(|_| format!("{name} is true or false, not '{}'", escape::line(value)))
 }
 
 impl Chosen {

@@ -42,7 +42,7 @@ pub struct Consume {
     #[arg(long, conflicts_with = "from")]
     pub from_beginning: bool,
     /// Stop after this many records.
-    #[arg(long, short = 'n', visible_alias = "max-messages", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, short = 'n', visible_alias = "max-messages", value_parser = count)]
     pub count: Option<u64>,
     /// Share the partitions with the other members of this group, go on where it has committed, and commit what is
     /// printed. --from is then for partitions in which it has committed nothing.
@@ -65,6 +65,11 @@ pub struct Consume {
     pub format: Format,
     #[command(flatten)]
     pub target: Target,
+}
+
+fn count(text: &str) -> Result<u64, &'static str> {
+    let count = text.parse().ok().filter(|it| *it > 0);
+    count.ok_or("it is a number from 1 on")
 }
 
 /// A topic may get more partitions: they are looked for after so long.

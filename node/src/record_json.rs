@@ -171,7 +171,7 @@ fn bytes(value: &RawValue) -> Result<Option<Bytes>, String> {
     Ok(Some(match binary.flatten() {
         Some(Binary { base64 }) => STANDARD
             .decode(base64)
-            .map_err(|e| format!("base64: {e}"))?
+            .map_err(|e| format!("base64: {}", e.to_string().trim_end_matches('.')))?
             .into(),
         None if text == "null" => return Ok(None),
         None if text.starts_with('"') => serde_json::from_str::<String>(text)

@@ -272,7 +272,7 @@ impl File<'_> {
                     _ => it.key.clone(),
                 });
         let (path, names) = (self.path, Vec::from_iter(names).join(", "));
-        let warning = format!("{path}: these keys have no meaning in Seedlog; ignored: {names}");
+        let warning = format!("{path}: Seedlog does not read these keys; ignored: {names}");
         self.source
             .warnings
             .extend((!names.is_empty()).then_some(warning));

@@ -27,6 +27,13 @@ use variables::Environment;
 /// Flags of subcommands that may also stand before them. Each takes a value.
 const ANYWHERE: [&str; 5] = ["-b", "--bootstrap", "--bootstrap-server", "-o", "--format"];
 
+/// One value in three units. Any of them overrides all three of a weaker source.
+const RETENTION: [&str; 3] = [
+    "log.retention.ms",
+    "log.retention.minutes",
+    "log.retention.hours",
+];
+
 /// A complete command line.
 #[derive(Debug, Default)]
 pub struct Arguments {
@@ -217,9 +224,14 @@ impl Arguments {
             .get_arguments()
             .any(|it| it.get_long() == Some(CONFIG));
         let mut foreign = Vec::new();
+        let is_retention =
+            |key: &Key| matches!(key, Key::Setting(name) if RETENTION.contains(&&name[..]));
+        let has_retention = self.origins.keys().any(is_retention);
         for Entry { key, value, origin } in source.entries.into_iter().rev() {
             let words = match &key {
-                _ if self.origins.contains_key(&key) => continue,
+                _ if self.origins.contains_key(&key) || (has_retention && is_retention(&key)) => {
+                    continue
+                }
                 Key::Setting(name) if takes_settings => vec![format!("--{CONFIG}={name}={value}")],
                 Key::Setting(_) => continue,
                 Key::Flag(long) => match flag(command, long) {

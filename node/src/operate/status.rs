@@ -151,16 +151,21 @@ impl Status {
         say(&format!("cluster     {}{level}", self.cluster.cluster_id))?;
         let (up, fenced) = (self.brokers(false), self.brokers(true));
         let brokers = if output == Output::Terminal {
-            let listed = [("up", &up), ("fenced", &fenced)]
-                .into_iter()
-                .filter(|it| !it.1.is_empty());
-            let listed = listed.map(|(state, nodes)| format!("; {state}: broker {}", ids(nodes)));
-            format!(
-                "{} of {} are up{}",
+            let named = |nodes: &[NodeId]| match nodes {
+                [] => String::new(),
+                [one] => format!(" (id {})", one.0),
+                _ => format!(" (ids {})", ids(nodes)),
+            };
+            let mut text = format!(
+                "{} of {} up{}",
                 up.len(),
                 up.len() + fenced.len(),
-                String::from_iter(listed)
-            )
+                named(&up)
+            );
+            if !fenced.is_empty() {
+                text += &format!(", {} fenced{}", fenced.len(), named(&fenced));
+            }
+            text
         } else {
             format!("up={} fenced={}", ids(&up), ids(&fenced))
         };

@@ -65,7 +65,8 @@ impl Rules {
             ));
         }
         if self.is_compacted && record.key.is_none() {
-            let why = format!("the record has no key, and {topic} is compacted");
+            let why =
+                format!("the record has no key, and topic {topic} has cleanup.policy=compact");
             return refused(ErrorCode::InvalidRecord, why);
         }
         // -1 stands for no timestamp.

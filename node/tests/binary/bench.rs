@@ -53,3 +53,48 @@ fn large_batches_come_back_from_their_segments() {
     drop(broker);
     std::fs::remove_dir_all(&data).expect("removed");
 }
+
+#[test]
+fn a_run_follows_a_leader_that_moves() {
+    let data = folder("bench-moved");
+    let broker = started(dev(&data).args(["--brokers", "3"]));
+    client(&broker, &words("topic create t -r 1"));
+    let partition = || {
+        let described = client(&broker, &words("topic describe t -o json"));
+        serde_json::from_str::<Value>(&described).expect("an object")["partitions"][0].take()
+    };
+    let other = partition()["leader"].as_i64().expect("a leader") % 3 + 1;
+    let mut command = std::process::Command::new(SEEDLOG);
+    let line =
+        "bench produce t --total 3000B --record-size 1B --batch-size 1B --in-flight 2 -o json";
+    command.args(words(line)).args(["-b", &broker.address]);
+    let piped = std::process::Stdio::piped;
+    let process = command
+        .stdout(piped())
+        .stderr(piped())
+        .spawn()
+        .expect("run");
+    // The run advances only in short steps, so it cannot be over before the leader moves.
+    hold_still(&process);
+    while partition()["end"] == 0 {
+        send_to(&process, "-CONT");
+        hold_still(&process);
+    }
+    client(
+        &broker,
+        &words(&format!("cluster reassign t/0 --replicas {other} --wait")),
+    );
+    send_to(&process, "-CONT");
+    let out = ended(process);
+    assert!(out.status.success(), "{out:?}");
+    assert!(
+        String::from_utf8_lossy(&out.stderr).contains("trying again"),
+        "{out:?}"
+    );
+    let figures: Value = serde_json::from_slice(&out.stdout).expect("an object");
+    assert_eq!(figures["records"], 3000);
+    // A batch that was under way during the move may be there twice.
+    assert!((3000..=3002).contains(&partition()["end"].as_i64().expect("an end")));
+    drop(broker);
+    std::fs::remove_dir_all(&data).expect("removed");
+}

@@ -19,7 +19,7 @@ pub fn member(data: &Path, ports: usize, id: usize, more: &str) -> Command {
     let voters = [1, 2, 3]
         .map(|id| format!("{id}@{}", address(ports + id)))
         .join(",");
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(words(&format!(
         "start --node-id {id} --listen 127.0.0.1:0 --peer-listen {} --voters {voters} \
          --journal-initial-bytes 128KiB --config offsets.topic.num.partitions=2 {more}",
@@ -160,7 +160,7 @@ fn a_file_formats_and_starts_a_node_and_a_flag_goes_before_it() {
     let (file, peer) = (data.join("seedlog.toml"), address(7951));
     let with_file = |text: &str, first: &str| {
         fs::write(&file, text).expect("written");
-        let mut command = Command::new(SEEDLOG);
+        let mut command = seedlog();
         command
             .args(words(first))
             .arg("--config")

@@ -117,7 +117,7 @@ fn lines_go_into_a_topic_that_takes_little_at_once() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// A topic refuses a whole batch for one record's timestamp: those before it are written all the same.
+/// A topic refuses a whole batch for one record's timestamp. In a stream, those before it are written all the same.
 #[test]
 fn a_record_from_the_future_takes_none_before_it_with_it() {
     let data = folder("future");
@@ -132,9 +132,13 @@ fn a_record_from_the_future_takes_none_before_it_with_it() {
     let input = [line("one", ""), line("two", ""), far, line("three", "")].concat();
     let mut stdin = process.stdin.take().expect("piped");
     stdin.write_all(input.as_bytes()).expect("read");
-    drop(stdin);
     let told = failed(&ended(process));
+    drop(stdin);
     assert!(told.contains("INVALID_TIMESTAMP"), "{told}");
+    assert!(
+        told.contains("line 3 of the input") && told.contains("the lines before it were sent"),
+        "{told}"
+    );
     let read = client(&broker, &["consume", "times", "--until-end"]);
     assert!(
         read.starts_with("one\ntwo\n") && !read.contains("never"),
@@ -144,24 +148,30 @@ fn a_record_from_the_future_takes_none_before_it_with_it() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// Lines before one that is none are sent all the same; if that fails too, both are told.
+/// In a stream, the lines before a bad one are sent all the same. If that fails too, both are told.
 #[test]
 fn a_bad_line_hides_no_record_that_was_refused() {
     let data = folder("hides");
     let broker = start(&data);
-    let little = ["topic", "create", "little", "--config"];
-    client(&broker, &[&little[..], &["max.message.bytes=500"]].concat());
+    client(&broker, &words("topic create little"));
     let mut command = Command::new(SEEDLOG);
     command.args(["produce", "little", "-o", "json", "-b", &broker.address]);
     let command = command.stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().expect("run");
-    let input = format!("{{\"value\": \"{}\"}}\nno json\n", "x".repeat(1000));
     let mut stdin = process.stdin.take().expect("piped");
+    stdin.write_all(b"{\"value\": \"one\"}\n").expect("read");
+    await_records(&broker, "little", "one\n");
+    // Only the broker knows of this limit.
+    client(
+        &broker,
+        &words("topic alter little --config max.message.bytes=500"),
+    );
+    let input = format!("{{\"value\": \"{}\"}}\nno json\n", "x".repeat(1000));
     stdin.write_all(input.as_bytes()).expect("read");
     drop(stdin);
     let told = failed(&ended(process));
-    assert!(told.contains("0 records acknowledged"), "{told}");
-    assert!(told.contains("line 2 of the input"), "{told}");
+    assert!(told.contains("1 records acknowledged"), "{told}");
+    assert!(told.contains("line 3 of the input"), "{told}");
     assert!(told.contains("MESSAGE_TOO_LARGE"), "{told}");
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
@@ -305,6 +315,22 @@ fn a_broker_does_not_wait_until_its_failure_can_be_told() {
     let mut command = dev(&folder("absent"));
     let process = command.arg("--must-exist").stderr(writer).spawn();
     assert_eq!(ended(process.expect("run")).status.code(), Some(1));
+}
+
+/// A supervisor may read standard error only after the end, and the reason must then be in it.
+#[test]
+fn the_reason_for_a_stop_arrives_whole_behind_a_full_pipe() {
+    let (mut reader, writer) = crate::full_pipe();
+    let long = std::env::temp_dir().join("absent/".repeat(1000));
+    let process = dev(&long).arg("--must-exist").stderr(writer).spawn();
+    assert_eq!(ended(process.expect("run")).status.code(), Some(1));
+    let mut told = String::new();
+    reader.read_to_string(&mut told).expect("text");
+    let told = told.trim_start_matches('x');
+    assert!(
+        told.contains(&format!("seedlog: {}", long.display())) && told.ends_with('\n'),
+        "{told}"
+    );
 }
 
 /// It takes half a minute: `consume` looks for new partitions no more often.

@@ -1,15 +1,35 @@
-//! What a user is told who makes a mistake: `mistakes.txt`, whose lines with `$` are run beside a broker at `$B`.
-//! The other addresses: `places`. `SNAPSHOTS=overwrite cargo test mistakes` writes the rest anew.
+//! Golden files of shell sessions. Their lines with `$` are run beside a broker at `$B`, and [`places`] has the other
+//! addresses. `SNAPSHOTS=overwrite cargo test mistakes` writes the other lines anew.
 
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use rustix::pty::{self, OpenptFlags};
+
+use crate::cluster::address;
 use crate::ports::{self, FETCH, METADATA, OFFSET_COMMIT};
 use crate::process::*;
 
+/// The shell's functions. `serving` starts a broker at `$S`, and prints what its log says of its configuration.
+const FUNCTIONS: &str = r#"exec 2>&1
+seedlog() { "$0" "$@"; }
+serving() {
+    : > ready
+    "$0" "$@" --shards 1 --journal-initial-bytes 128KiB > ready 2> log &
+    until grep -q 'ready on' ready; do kill -0 $! 2> /dev/null || { cat log; exit 1; }; sleep .05; done
+    S=$(sed -n 's/.*ready on \([^,]*\),.*/\1/p' ready)
+    grep -E 'ignored:|order mark|not expanded|cluster name' log | sed 's/^[^ ]* *//'
+}
+stop() { kill $!; wait $!; }
+records() { seedlog consume "$1" --until-end -o json -b $B | sed 's/"timestamp":[0-9]\{13\},//'; }
+"#;
+
 /// Variables of the shell, and the addresses in them.
-fn places(broker: &Broker) -> [(&'static str, String); 6] {
+fn places(broker: &Broker) -> [(&'static str, String); 7] {
     [
+        ("PEER", address(7990)),
         ("B", broker.address.clone()),
         ("WEB", ports::saying("HTTP/1.1 400 Bad Request\r\n\r\n")),
         ("SILENT", ports::saying("")),
@@ -23,45 +43,102 @@ fn places(broker: &Broker) -> [(&'static str, String); 6] {
     ]
 }
 
-#[test]
-fn each_mistake_is_told_as_it_was_reviewed() {
-    let (golden, here) = (
-        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/binary/mistakes.txt"),
-        folder("mistakes"),
-    );
+/// Runs a command with a terminal as its output. Returns what it printed, and how it ended.
+fn on_terminal(mut command: Command) -> (String, std::process::ExitStatus) {
+    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+    let master = pty::openpt(flags).expect("a terminal");
+    pty::unlockpt(&master).expect("unlocked");
+    let name = pty::ptsname(&master, Vec::new()).expect("a name");
+    let flags = rustix::fs::OFlags::from(flags);
+    let terminal = rustix::fs::open(name, flags, rustix::fs::Mode::empty()).expect("opened");
+    let process = command.stdout(terminal).spawn().expect("run");
+    drop(command);
+    let mut said = Vec::new();
+    // A terminal that its last user has closed gives an error instead of an end.
+    let _ = File::from(master).read_to_end(&mut said);
+    let said = String::from_utf8_lossy(&said).replace("\r\n", "\n");
+    (said, ended(process).status)
+}
+
+fn piped(mut command: Command) -> (String, std::process::ExitStatus) {
+    let out = output_of(&mut command);
+    (String::from_utf8_lossy(&out.stdout).into(), out.status)
+}
+
+/// Runs the session in `NAME.txt`, compares it with that file, and returns it.
+fn session(name: &str, run: fn(Command) -> (String, std::process::ExitStatus)) -> String {
+    let golden = format!("{}/tests/binary/{name}.txt", env!("CARGO_MANIFEST_DIR"));
+    let here = folder(name);
     let (broker, mut told) = (
         started(&mut dev_for_groups(&here.join("data"))),
         String::new(),
     );
     let places = places(&broker);
-    let text = std::fs::read_to_string(golden).expect("it is there");
+    let text = std::fs::read_to_string(&golden).expect("it is there");
     for line in text.lines().filter_map(|it| it.strip_prefix("$ ")) {
         // It ends all that the line has started, which would else keep the output open.
         let mut shell = Command::new("timeout");
-        shell.args(["--signal=KILL", "100", "sh"]).args([
-            "-c",
-            &format!("exec 2>&1; seedlog() {{ \"$0\" \"$@\"; }}; {line}"),
-            SEEDLOG,
-        ]);
-        let out = output_of(
-            shell
-                .envs(places.clone())
-                .env("NO_COLOR", "1")
-                .env("CARGO_MANIFEST_DIR", env!("CARGO_MANIFEST_DIR"))
-                .current_dir(&here)
-                .stdin(Stdio::null()),
-        );
-        let mut said = String::from_utf8_lossy(&out.stdout).into_owned();
+        shell
+            .args([
+                "--signal=KILL",
+                "100",
+                "sh",
+                "-c",
+                &format!("{FUNCTIONS}{line}"),
+                SEEDLOG,
+            ])
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|it| ("PATH", it)))
+            .envs(places.clone())
+            .env("NO_COLOR", "1")
+            .env("CARGO_MANIFEST_DIR", env!("CARGO_MANIFEST_DIR"))
+            .current_dir(&here)
+            .stdin(Stdio::null());
+        let (mut said, status) = run(shell);
         for (name, address) in &places {
             said = said.replace(address, &format!("${name}"));
         }
         let said = said.replace(&format!("pid {}", broker.process.id()), "pid N");
-        told += &format!("$ {line}\n{said}({})\n\n", out.status);
+        told += &format!("$ {line}\n{said}({status})\n\n");
     }
     drop(broker);
     std::fs::remove_dir_all(&here).expect("removed");
-    assert!(told.matches("(exit status: 1)").count() > 20);
-    snapbox::assert_data_eq!(told, snapbox::Data::read_from(Path::new(golden), None));
+    // By default snapbox takes every backslash for a slash.
+    let assert = snapbox::Assert::new()
+        .action_env("SNAPSHOTS")
+        .normalize_paths(false);
+    assert.eq(&told, snapbox::Data::read_from(Path::new(&golden), None));
+    told
+}
+
+#[test]
+fn each_mistake_is_told_as_it_was_reviewed() {
+    assert!(
+        session("mistakes", piped)
+            .matches("(exit status: 1)")
+            .count()
+            > 20
+    );
+}
+
+#[test]
+fn an_import_gives_the_records_of_a_clean_file_or_sends_nothing() {
+    session("imports", piped);
+}
+
+#[test]
+fn files_and_variables_configure_a_broker_or_are_refused_with_the_cause() {
+    session("configuration", piped);
+}
+
+#[test]
+fn commands_take_the_habits_of_other_tools() {
+    session("habits", piped);
+}
+
+#[test]
+fn a_terminal_gets_headings_and_no_control_characters() {
+    assert!(!session("terminal", on_terminal).contains(['\x1b', '\x07']));
 }
 
 #[test]

@@ -63,12 +63,24 @@ pub fn folder(name: &str) -> PathBuf {
     path
 }
 
+/// The binary, without the developer's own variables, which would configure a broker or make it warn.
+pub fn seedlog() -> Command {
+    let mut command = Command::new(SEEDLOG);
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("SEEDLOG_") || text.starts_with("KAFKA_") {
+            command.env_remove(name);
+        }
+    }
+    command
+}
+
 pub fn dev(data: &Path) -> Command {
     dev_with_journal(data, "131072")
 }
 
 pub fn dev_with_journal(data: &Path, bytes: &str) -> Command {
-    let mut command = Command::new(SEEDLOG);
+    let mut command = seedlog();
     command.args(["dev", "--port", "0", "--journal-initial-bytes", bytes]);
     command.arg("--data").arg(data);
     command.stdin(Stdio::null());
