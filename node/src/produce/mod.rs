@@ -73,10 +73,10 @@ pub fn produce(options: &Produce) -> Result<(), Failure> {
     let is_new = found
         .iter()
         .any(|it| it.error == ErrorCode::UnknownTopicOrPartition);
-    let input = Input::open(options.raw)?;
+    let input = Input::open(options.raw).map_err(none_sent)?;
     if is_new {
         // A bad file must not leave an empty topic behind.
-        check(&input, options, |_| Ok(())).or_else(|it| report(0, Err(it)))?;
+        check(&input, options, |_| Ok(())).map_err(none_sent)?;
         client.call(&Request::Metadata(MetadataRequest {
             topics: Some(vec![topic_ref(&options.topic).into()]),
             allow_auto_topic_creation: true,
@@ -86,13 +86,19 @@ pub fn produce(options: &Produce) -> Result<(), Failure> {
     let mut sender = Sender::new(client, &options.topic)?;
     let sent = check(&input, options, |it| sender.check(it, now()))
         .and_then(|()| send(&mut sender, options, &input));
-    report(sender.finish(), sent)
+    let told = report(sender.finish());
+    sent.and(told)
+}
+
+fn none_sent(failure: Failure) -> Failure {
+    // The first failure is the one to tell.
+    let _ = report(0);
+    failure
 }
 
 /// Says how many records are safe, however the command ended.
-fn report(acknowledged: u64, outcome: Result<(), Failure>) -> Result<(), Failure> {
-    let told = writeln!(io::stderr(), "{acknowledged} records acknowledged");
-    outcome.and(told.map_err(not_written))
+fn report(acknowledged: u64) -> Result<(), Failure> {
+    writeln!(io::stderr(), "{acknowledged} records acknowledged").map_err(not_written)
 }
 
 fn now() -> i64 {
