@@ -433,7 +433,18 @@ impl Line {
 
 #[cfg(test)]
 mod tests {
-    use super::with_port;
+    use super::{with_port, ErrorCode, Failure};
+
+    #[test]
+    fn a_timeout_says_once_that_it_may_take_effect() {
+        for message in [
+            None,
+            Some("the request timed out; it may still take effect"),
+        ] {
+            let text = Failure::answered(ErrorCode::RequestTimedOut, "topic t", message).text;
+            assert_eq!(text.matches("it may").count(), 1, "{text}");
+        }
+    }
 
     #[test]
     fn a_port_may_be_left_out() {

@@ -139,7 +139,11 @@ pub fn parse(line: &[u8]) -> Result<Parsed, String> {
             "{}; a record has key, value, headers, timestamp and partition, and --format lines sends each line as a value",
             cause.split(", expected").next().unwrap_or_default()
         ),
-        cause => format!("{cause} at column {}", error.column()),
+        cause => {
+            let cause = cause.replace("expected i64", "expected a timestamp as an integer");
+            let cause = cause.replace("expected i32", "expected a partition as an integer");
+            format!("{cause} at column {}", error.column())
+        }
     })?;
     let record = Record {
         key: object.key.map_or(Ok(None), bytes)?,

@@ -144,12 +144,9 @@ impl File<'_> {
         if let Some(it) = &node {
             self.flag("node-id", &it.value, it);
         }
-        if let Some(it) = self
-            .take_set("log.dirs")
-            .or_else(|| self.take_set("log.dir"))
-        {
+        if let Some(it) = self.take("log.dirs").or_else(|| self.take("log.dir")) {
             let [folder] = Vec::from_iter(items(&it.value))[..] else {
-                return Err(self.fault(&it, "a Seedlog broker has one data folder"));
+                return Err(self.fault(&it, "a Seedlog broker has exactly one data folder"));
             };
             self.flag("data", folder, &it);
         }
@@ -353,6 +350,7 @@ mod tests {
             "listeners=PLAINTEXT://:1\nlistener.security.protocol.map=PLAINTEXT:SSL",
             "listeners=CONTROLLER://:1\nlistener.security.protocol.map=controller:sasl_ssl",
             "log.dirs=/a,/b",
+            "log.dirs=",
             "broker.id=2",
         ] {
             let told = read("f", &format!("node.id=1\n{text}")).expect_err(text);

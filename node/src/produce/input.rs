@@ -50,6 +50,17 @@ enum Woken {
     Stopped,
 }
 
+/// What the lines hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Content {
+    /// Bytes that are not decoded.
+    Raw,
+    /// Values, which may have any byte but LF.
+    Values,
+    /// Keys and values, or JSON.
+    Fields,
+}
+
 /// The bytes of standard input.
 #[derive(Debug)]
 pub struct Input {
@@ -62,12 +73,12 @@ pub struct Input {
     held: Vec<u8>,
     /// The pipe ended after `held`.
     is_all_held: bool,
-    is_raw: bool,
+    content: Content,
 }
 
 impl Input {
-    /// Takes standard input, and waits briefly for the end of a pipe. Raw input is not decoded.
-    pub fn open(is_raw: bool) -> Result<Input, Failure> {
+    /// Takes standard input, and waits briefly for the end of a pipe.
+    pub fn open(content: Content) -> Result<Input, Failure> {
         let mut stdin = File::from(io::stdin().as_fd().try_clone_to_owned().map_err(failed)?);
         let is_file = stdin.metadata().map_err(failed)?.is_file();
         let mut input = Input {
@@ -76,7 +87,7 @@ impl Input {
             stop: asked_to_stop().map_err(|e| Failure::failed(format!("signals: {e}")))?,
             held: Vec::new(),
             is_all_held: false,
-            is_raw,
+            content,
         };
         if input.start.is_none() && !input.stdin.is_terminal() {
             input.hold()?;
@@ -86,6 +97,8 @@ impl Input {
 
     fn hold(&mut self) -> Result<(), Failure> {
         let (until, mut piece) = (Instant::now() + HOLD_FOR, vec![0; PIECE_BYTES]);
+        // Untouched pages cost nothing, and growing would leave each smaller copy resident.
+        self.held.reserve(HELD_BYTES_MAX + PIECE_BYTES);
         while !self.is_all_held && self.held.len() <= HELD_BYTES_MAX {
             let left = until.saturating_duration_since(Instant::now());
             if self.wait(Some(left))? != Woken::Readable {
@@ -128,10 +141,9 @@ impl Input {
         Ok(Lines {
             input: self,
             held: &self.held,
-            decoder: if self.is_raw {
-                Decoder::raw()
-            } else {
-                Decoder::default()
+            decoder: match self.content {
+                Content::Raw => Decoder::raw(),
+                Content::Values | Content::Fields => Decoder::default(),
             },
             piece: vec![0; PIECE_BYTES],
             text: Vec::new(),
@@ -191,7 +203,15 @@ impl Lines<'_> {
                 }
                 (None, Some(Ok(()))) => {
                     self.taken = line.end;
-                    return Ok((length > 0).then(|| &self.text[line]));
+                    let line = &self.text[line];
+                    // Such a file would become one record.
+                    let is_all = self.number == 1 && self.input.content == Content::Fields;
+                    if is_all && line.trim_ascii().contains(&b'\r') {
+                        return Err(Halt::BadLine(
+                            r"the lines end in CR alone; `tr '\r' '\n'` converts them".into(),
+                        ));
+                    }
+                    return Ok((length > 0).then_some(line));
                 }
                 (None, None) => self.read_more(&mut idle)?,
             }

@@ -21,7 +21,7 @@ use crate::encoding::UTF8_MARK;
 use crate::record_json::{self, Parsed};
 use crate::record_text::{self, Format};
 use crate::routing::Client;
-use input::{Halt, Input, Lines};
+use input::{Content, Halt, Input, Lines};
 pub use sender::produce_request;
 use sender::Sender;
 
@@ -73,7 +73,12 @@ pub fn produce(options: &Produce) -> Result<(), Failure> {
     let is_new = found
         .iter()
         .any(|it| it.error == ErrorCode::UnknownTopicOrPartition);
-    let input = Input::open(options.raw).map_err(none_sent)?;
+    let content = match (options.format, &options.key_separator) {
+        _ if options.raw => Content::Raw,
+        (Format::Lines, None) => Content::Values,
+        _ => Content::Fields,
+    };
+    let input = Input::open(content).map_err(none_sent)?;
     if is_new {
         // A bad file must not leave an empty topic behind.
         check(&input, options, |_| Ok(())).map_err(none_sent)?;
