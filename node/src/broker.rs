@@ -92,7 +92,9 @@ pub struct Membership {
 impl Options {
     fn open_folder(&self) -> Result<Folder, String> {
         let owner = self.cluster.as_ref().map(|it| (it.me.cluster, it.me.node));
-        Folder::open(&self.data, self.must_exist, owner)
+        let folder = Folder::open(&self.data, self.must_exist, owner)?;
+        crate::migration::run(&folder, self.journal_bytes.0)?;
+        Ok(folder)
     }
 
     /// What tells its lines from those of other brokers in the process.

@@ -10,7 +10,7 @@ use seedlog_core::ids::{NodeId, Uuid};
 use crate::broker::{Membership, Options};
 use crate::cluster_id::cluster_id;
 use crate::cluster_key::read_key;
-use crate::folder::{draw_id, stamp_of, Folder};
+use crate::folder::{self, draw_id, stamp_of, Folder};
 use crate::listeners::{self, HostPort, Listener};
 use crate::peers::{Identity, Key};
 
@@ -50,15 +50,15 @@ impl Format {
     /// A folder that is this node's already stays as it is. Returns what the operator is told.
     pub fn run(&self) -> Result<String, String> {
         let was = stamp_of(&self.data)?.map_or("is now", |_| "was already");
-        let stamp = Folder::open(
-            &self.data,
-            false,
-            Some((self.cluster_id, NodeId(self.node_id))),
-        )?
-        .stamp;
+        let owner = Some((self.cluster_id, NodeId(self.node_id)));
+        let Folder { stamp, format, .. } = Folder::open(&self.data, false, owner)?;
+        let older = match format {
+            folder::Format::Current => "",
+            _ => "; it has format 2, which the next start migrates",
+        };
         let [cluster, directory] = [stamp.cluster, stamp.directory].map(|it| it.to_base64());
         Ok(format!(
-            "{} {was} formatted for node {} of cluster {cluster}, with directory id {directory}",
+            "{} {was} formatted for node {} of cluster {cluster}, with directory id {directory}{older}",
             self.data.display(),
             self.node_id
         ))

@@ -19,12 +19,9 @@ use tracing::Level;
 use crate::operator::log;
 
 const MAGIC: &[u8; 8] = b"SEEDLOG\x01";
-/// Version of the folder as a whole: `docs/formats.md`.
-const VERSION: u32 = 3;
-/// The last build that reads version 2, from which there is no migration.
-const LAST_OF_2: &str = "10135f9";
 const LEN: usize = 8 + 4 + 16 + 16 + 4 + 4;
-const COPIES: [&str; 2] = ["stamp.a", "stamp.b"];
+/// The files that hold the stamp.
+pub const COPIES: [&str; 2] = ["stamp.a", "stamp.b"];
 const LOCK: &str = "lock";
 /// A new file system has this folder in it.
 const LOST_FOUND: &str = "lost+found";
@@ -32,6 +29,24 @@ const LOST_FOUND: &str = "lost+found";
 const LONE: NodeId = NodeId(0);
 /// Shards of a broker at most: each is five threads.
 pub const SHARDS_MAX: u16 = 256;
+
+/// The version of the folder as a whole: `docs/formats.md`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// A start migrates it.
+    Two = 2,
+    Current = 3,
+    /// The files of format 2 are being replaced. No older build knows this number, so none opens the folder.
+    Migrating = 2003,
+}
+
+/// What the two copies of the stamp say.
+struct Stamped {
+    stamp: Stamp,
+    format: Format,
+    /// The copy that says something else.
+    bad: Option<&'static str>,
+}
 
 /// Who a data folder belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +82,7 @@ pub fn draw_id() -> Result<Uuid, String> {
 
 /// The stamp of a folder, if it has one. Nothing is locked.
 pub fn stamp_of(path: &Path) -> Result<Option<Stamp>, String> {
-    Ok(read_stamp(path)?.map(|(stamp, _)| stamp))
+    Ok(read_stamp(path)?.map(|it| it.stamp))
 }
 
 /// An open data folder; the lock is held as long as it lives.
@@ -77,6 +92,8 @@ pub struct Folder {
     pub path: PathBuf,
     /// Who it belongs to.
     pub stamp: Stamp,
+    /// The format in which it was found.
+    pub format: Format,
     lock: File,
 }
 
@@ -196,7 +213,8 @@ impl Folder {
     /// If it is in use, or no data folder.
     pub fn look(path: &Path) -> Result<(Folder, Option<&'static str>), String> {
         let name = path.display();
-        let (stamp, bad) = read_stamp(path)?.ok_or_else(|| format!("{name}: no data folder"))?;
+        let Stamped { stamp, format, bad } =
+            read_stamp(path)?.ok_or_else(|| format!("{name}: no data folder"))?;
         let lock = match File::open(path.join(LOCK)) {
             // A copy may have been made without it.
             Err(e) if e.kind() == ErrorKind::NotFound => File::open(path),
@@ -206,7 +224,15 @@ impl Folder {
         // A file that is open for reading only cannot be locked otherwise on NFS.
         take(&mut lock, path, FlockOperation::NonBlockingLockShared)?;
         let path = path.to_path_buf();
-        Ok((Folder { path, stamp, lock }, bad))
+        Ok((
+            Folder {
+                path,
+                stamp,
+                format,
+                lock,
+            },
+            bad,
+        ))
     }
 
     /// Lock the folder and read its stamp. One that is not there is made, and an empty one formatted, unless it
@@ -225,8 +251,8 @@ impl Folder {
         }
         make(path).map_err(|e| format!("{name}: cannot be made: {e}"))?;
         let lock = lock(path)?;
-        let stamp = match read_stamp(path)? {
-            Some((stamp, bad)) => {
+        let (stamp, format) = match read_stamp(path)? {
+            Some(Stamped { stamp, format, bad }) => {
                 // A lone broker may go on as node 0 of a cluster.
                 if stamp.owner() != owner && owner != Some((stamp.cluster, stamp.node)) {
                     let (found, wanted) = (named(stamp.owner()), named(owner));
@@ -239,15 +265,16 @@ impl Folder {
                         Level::WARN,
                         &format!("{name}: one copy of the stamp was bad and is written anew"),
                     );
-                    write_stamp(path, &stamp, &[bad])?;
+                    write_stamp(path, &encode(&stamp, format), &[bad])?;
                 }
-                stamp
+                (stamp, format)
             }
-            None => format(path, owner)?,
+            None => (format(path, owner)?, Format::Current),
         };
         Ok(Folder {
             path: path.to_path_buf(),
             stamp,
+            format,
             lock,
         })
     }
@@ -310,16 +337,21 @@ fn take(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(), S
     }
 }
 
-/// The stamp, and the copy that does not hold it; none where there is no copy at all.
-fn read_stamp(path: &Path) -> Result<Option<(Stamp, Option<&'static str>)>, String> {
+/// The stamp; none where there is no copy at all.
+fn read_stamp(path: &Path) -> Result<Option<Stamped>, String> {
     let name = path.display();
+    let found = |(stamp, format), bad| Ok(Some(Stamped { stamp, format, bad }));
     match COPIES.map(|copy| read_copy(&path.join(copy))) {
-        [Ok(Some(a)), Ok(Some(b))] if a != b => Err(format!(
+        [Ok(Some(a)), Ok(Some(b))] if a.0 != b.0 => Err(format!(
             "{name}: stamp.a and stamp.b disagree; neither is trusted"
         )),
-        [Ok(Some(stamp)), Ok(Some(_))] => Ok(Some((stamp, None))),
-        [Ok(Some(stamp)), _] => Ok(Some((stamp, Some(COPIES[1])))),
-        [_, Ok(Some(stamp))] => Ok(Some((stamp, Some(COPIES[0])))),
+        [Ok(Some(a)), Ok(Some(b))] if a == b => found(a, None),
+        // A migration replaces no file before both copies say `Migrating`, and every file before one says `Current`.
+        [Ok(Some(a)), Ok(Some(b))] if a.1 == Format::Migrating || b.1 == Format::Current => {
+            found(b, Some(COPIES[0]))
+        }
+        [Ok(Some(a)), _] => found(a, Some(COPIES[1])),
+        [_, Ok(Some(b))] => found(b, Some(COPIES[0])),
         [Ok(None), Ok(None)] => Ok(None),
         [Err(reason), _] | [_, Err(reason)] => {
             Err(format!("{name}: {reason}; it is left untouched"))
@@ -327,7 +359,7 @@ fn read_stamp(path: &Path) -> Result<Option<(Stamp, Option<&'static str>)>, Stri
     }
 }
 
-fn read_copy(path: &Path) -> Result<Option<Stamp>, String> {
+fn read_copy(path: &Path) -> Result<Option<(Stamp, Format)>, String> {
     // What is no file may have no end, or nobody who writes into it.
     let kind = match fs::metadata(path) {
         Ok(metadata) => metadata.file_type(),
@@ -346,17 +378,12 @@ fn read_copy(path: &Path) -> Result<Option<Stamp>, String> {
     }
     let word =
         |at: usize| u32::from_be_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
-    if word(8) == 2 {
-        return Err(format!(
-            "format version 2 is too old: the last build that reads it is commit {LAST_OF_2}"
-        ));
-    }
-    if word(8) != VERSION {
-        return Err(format!(
-            "format version {} is unknown to this build",
-            word(8)
-        ));
-    }
+    let known = [Format::Two, Format::Current, Format::Migrating];
+    let format = known.into_iter().find(|it| *it as u32 == word(8));
+    let format = format.ok_or(format!(
+        "format version {} is unknown to this build",
+        word(8)
+    ))?;
     if bytes.len() != LEN || word(LEN - 4) != crc32c::crc32c(&bytes[..LEN - 4]) {
         return Err("the stamp is damaged".into());
     }
@@ -365,17 +392,19 @@ fn read_copy(path: &Path) -> Result<Option<Stamp>, String> {
         id.copy_from_slice(&bytes[at..at + 16]);
         Uuid(id)
     };
-    Ok(Some(Stamp {
+    let stamp = Stamp {
         cluster: id(12),
         directory: id(28),
         node: NodeId(word(44) as i32),
-    }))
+    };
+    Ok(Some((stamp, format)))
 }
 
-fn encode(stamp: &Stamp) -> Vec<u8> {
+/// The bytes of one copy of the stamp.
+pub fn encode(stamp: &Stamp, format: Format) -> Vec<u8> {
     let mut out = Vec::with_capacity(LEN);
     out.extend_from_slice(MAGIC);
-    out.extend_from_slice(&VERSION.to_be_bytes());
+    out.extend_from_slice(&(format as u32).to_be_bytes());
     out.extend_from_slice(&stamp.cluster.0);
     out.extend_from_slice(&stamp.directory.0);
     out.extend_from_slice(&stamp.node.0.to_be_bytes());
@@ -427,12 +456,12 @@ fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
         directory: draw_id()?,
         node,
     };
-    write_stamp(path, &stamp, &COPIES)?;
+    write_stamp(path, &encode(&stamp, Format::Current), &COPIES)?;
     Ok(stamp)
 }
 
 /// Write these copies. Each gets its name only once its bytes are durable, so a power cut leaves it whole or as it was.
-fn write_stamp(path: &Path, stamp: &Stamp, copies: &[&str]) -> Result<(), String> {
+fn write_stamp(path: &Path, stamp: &[u8], copies: &[&str]) -> Result<(), String> {
     for copy in copies {
         let (file, fresh) = (path.join(copy), path.join(format!("{copy}.new")));
         let write = || -> std::io::Result<()> {
@@ -442,7 +471,7 @@ fn write_stamp(path: &Path, stamp: &Stamp, copies: &[&str]) -> Result<(), String
                 _ => {}
             }
             let mut out = File::create_new(&fresh)?;
-            out.write_all(&encode(stamp))?;
+            out.write_all(stamp)?;
             out.sync_all()?;
             fs::rename(&fresh, &file)
         };
@@ -497,7 +526,7 @@ mod tests {
     fn what_is_not_understood_is_refused_and_left_alone() {
         let path = folder("refused");
         let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
-        let mut newer = encode(&stamp);
+        let mut newer = encode(&stamp, Format::Current);
         newer[11] = 9;
         for copy in COPIES {
             fs::write(path.join(copy), &newer).expect("written");

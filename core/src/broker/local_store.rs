@@ -85,6 +85,25 @@ impl Stored {
     }
 }
 
+/// The file of a lone broker that has started so often, and has every partition at home in one of so many journals.
+/// A migration writes it.
+pub fn lone_local_store(node: NodeId, directory: Uuid, shards: u16, starts: i32) -> Bytes {
+    let facts = Facts {
+        incarnation: starts,
+        journals: shards,
+        home: shards,
+        vote_epoch: starts,
+        voted_for: node,
+        ..Facts::default()
+    };
+    let stored = Stored {
+        directory,
+        sequence: 0,
+        facts,
+    };
+    stored.encode().repeat(2).into()
+}
+
 /// The store, and what is being done to its file.
 #[derive(Clone, Debug, Default)]
 pub struct LocalStore {

@@ -9,7 +9,7 @@ mod startup;
 mod stopping;
 
 pub(crate) use local_store::Facts;
-pub use local_store::LOCAL_STORE;
+pub use local_store::{lone_local_store, LOCAL_STORE};
 pub use startup::OTHER_VOTERS;
 pub(crate) use startup::{Startup, Step};
 pub(crate) use stopping::Stopping;

@@ -72,7 +72,8 @@ impl Wire for Producer {
 }
 
 impl Producer {
-    fn record(&mut self, head: &BatchHeader, now_ms: i64) {
+    /// It has appended this batch at this wall time.
+    pub fn record(&mut self, head: &BatchHeader, now_ms: i64) {
         if self.epoch != head.producer_epoch {
             self.window.clear();
         }

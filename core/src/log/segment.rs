@@ -175,7 +175,7 @@ fn holds(rows: &[Row], wanted: OffsetRange) -> bool {
 
 impl Segment {
     /// One that begins at this offset and wall time.
-    pub(super) fn empty(base: i64, at_ms: i64) -> Segment {
+    pub fn empty(base: i64, at_ms: i64) -> Segment {
         Segment {
             base,
             end: base,
@@ -203,7 +203,7 @@ impl Segment {
     }
 
     /// One more batch, appended at this wall time, is written to its end.
-    pub(super) fn add(&mut self, row: &Row, at_ms: i64, rows_per_page: u64) {
+    pub fn add(&mut self, row: &Row, at_ms: i64, rows_per_page: u64) {
         if self
             .index
             .last()

@@ -16,7 +16,7 @@ mod peers;
 mod quorum;
 mod settle;
 
-pub use crate::broker::{LOCAL_STORE, OTHER_VOTERS};
+pub use crate::broker::{lone_local_store, LOCAL_STORE, OTHER_VOTERS};
 pub use crate::storage::shards_to_run;
 
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! Data folders that earlier builds wrote (`../folders`): this one opens each, or names the last build that can.
+//! Data folders that earlier builds wrote (`../folders`): this one opens each.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,13 +7,12 @@ use std::process::Command;
 use crate::process::*;
 
 const KEPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/folders");
-/// Each with the last commit that opens it.
-const TOO_OLD: [(&str, &str); 1] = [("2", "10135f9")];
 
-fn copy_of(name: &str) -> PathBuf {
+/// A copy of a kept folder, for this test alone.
+pub fn copy_of(name: &str, test: &str) -> PathBuf {
     let (kept, data) = (
         Path::new(KEPT).join(name),
-        folder(&format!("format-{name}")),
+        folder(&format!("format-{name}-{test}")),
     );
     for (path, bytes) in contents(&kept) {
         let path = data.join(path.strip_prefix(&kept).expect("below it"));
@@ -30,12 +29,11 @@ fn every_kept_folder_is_checked_read_and_written_to() {
         .flatten()
         .filter(|it| it.path().is_dir());
     let names = entries.map(|it| it.file_name().to_string_lossy().into_owned());
-    let names: Vec<String> = names
-        .filter(|name| TOO_OLD.iter().all(|it| it.0 != name))
-        .collect();
-    assert!(!names.is_empty());
+    // That one has other contents, and its tests in `migration.rs`.
+    let names = Vec::from_iter(names.filter(|name| name != "2-killed"));
+    assert!(names.contains(&"2".to_string()));
     for name in names {
-        let data = copy_of(&name);
+        let data = copy_of(&name, "opened");
         let out = output_of(Command::new(SEEDLOG).arg("check").arg(&data));
         let whole =
             String::from_utf8_lossy(&out.stdout).contains("partitions=21 damaged=0 records=201 ");
@@ -55,27 +53,6 @@ fn every_kept_folder_is_checked_read_and_written_to() {
                 "{name}: {topics}"
             );
         }
-        fs::remove_dir_all(&data).expect("removed");
-    }
-}
-
-#[test]
-fn a_folder_that_is_too_old_is_left_as_it_is_for_the_build_that_is_named() {
-    for (name, commit) in TOO_OLD {
-        let data = copy_of(name);
-        let mut before = contents(&data);
-        for command in [
-            &mut dev(&data),
-            Command::new(SEEDLOG).arg("check").arg(&data),
-        ] {
-            let told = refused(&output_of(command));
-            assert!(told.contains(commit), "{told}");
-        }
-        let mut after = contents(&data);
-        for files in [&mut before, &mut after] {
-            files.remove(&data.join("lock"));
-        }
-        assert!(before == after, "something was written");
         fs::remove_dir_all(&data).expect("removed");
     }
 }

@@ -11,6 +11,7 @@ mod limits;
 mod listeners;
 mod memory;
 mod metrics;
+mod migration;
 mod mistakes;
 mod operate;
 mod ports;

@@ -1,0 +1,61 @@
+//! The fields of format 2. The codec of the running broker is not used, so that it is free to change.
+
+use bytes::{Buf, Bytes, TryGetError};
+use seedlog_core::ids::Uuid;
+use seedlog_core::log::frame::{is_folder, METADATA_DIR, OFFSET_MAX};
+
+/// Bytes that no broker has written.
+#[derive(Debug)]
+pub struct Malformed;
+
+impl From<TryGetError> for Malformed {
+    fn from(_: TryGetError) -> Malformed {
+        Malformed
+    }
+}
+
+pub fn take(bytes: &mut Bytes, len: usize) -> Result<Bytes, Malformed> {
+    match len <= bytes.len() {
+        true => Ok(bytes.split_to(len)),
+        false => Err(Malformed),
+    }
+}
+
+pub fn uuid(bytes: &mut Bytes) -> Result<Uuid, Malformed> {
+    Ok(Uuid(bytes.try_get_u128()?.to_be_bytes()))
+}
+
+pub fn offset(bytes: &mut Bytes) -> Result<i64, Malformed> {
+    match bytes.try_get_i64()? {
+        offset @ 0..=OFFSET_MAX => Ok(offset),
+        _ => Err(Malformed),
+    }
+}
+
+/// A string behind a length of 32 bits.
+pub fn text(bytes: &mut Bytes) -> Result<String, Malformed> {
+    let len = bytes.try_get_u32()? as usize;
+    String::from_utf8(take(bytes, len)?.into()).map_err(|_| Malformed)
+}
+
+/// A partition's folder. The migration writes there, so it must lie in `topics/`.
+pub fn dir(bytes: Bytes) -> Result<String, Malformed> {
+    let dir = String::from_utf8(bytes.into()).ok();
+    dir.filter(|it| is_folder(it) && it != METADATA_DIR)
+        .ok_or(Malformed)
+}
+
+/// Elements behind a count of 32 bits.
+pub fn array<T>(
+    bytes: &mut Bytes,
+    element: impl Fn(&mut Bytes) -> Result<T, Malformed>,
+) -> Result<Vec<T>, Malformed> {
+    (0..bytes.try_get_u32()?).map(|_| element(bytes)).collect()
+}
+
+/// The first `len` bytes, if their CRC-32C follows them.
+pub fn checked(bytes: &[u8], len: usize) -> Option<&[u8]> {
+    let (fields, crc) = bytes.split_at_checked(len)?;
+    crc.starts_with(&crc32c::crc32c(fields).to_be_bytes())
+        .then_some(fields)
+}
