@@ -14,9 +14,10 @@ use crate::turn::Turn;
 /// beyond the partition's own limit.
 pub fn fetched(
     replica: &Replica,
-    records: Vec<bytes::Bytes>,
+    mut records: Vec<bytes::Bytes>,
     (more, limit): (bool, Limit),
 ) -> PartitionResult {
+    replica.log().drop_adjacent_empty_batches(&mut records);
     let mut part = PartitionFetched {
         index: replica.log().id().index as i32,
         error: ErrorCode::None,
@@ -97,7 +98,8 @@ impl Asks {
             true => Limit::OfAll,
             false => Limit::Own(wanted),
         };
-        match replica.committed().fetch(fetch.fetch_offset, limit, whole) {
+        let from = replica.committed().skip_empty(fetch.fetch_offset);
+        match replica.committed().read(from, limit, whole) {
             Err(code) => self.done(turn, at, failed(code)),
             Ok(ReadPlan::Empty) => {
                 let more = fetch.fetch_offset < replica.high_watermark();
@@ -105,7 +107,7 @@ impl Asks {
             }
             Ok(ReadPlan::Records(records)) => {
                 let size: usize = records.iter().map(bytes::Bytes::len).sum();
-                let more = replica.committed().follows(fetch.fetch_offset, &records);
+                let more = replica.committed().follows(from, &records);
                 row.budget = row.budget.saturating_sub(size);
                 row.served |= size > 0 && !turn.has_bug(119);
                 self.done(turn, at, fetched(replica, records, (more, by)));

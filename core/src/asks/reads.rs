@@ -139,8 +139,14 @@ impl Asks {
                 whole,
                 by,
             } => {
-                let found = replica.committed().fetch(offset, limit, whole);
-                ((ask, slot), offset, by, found)
+                // Starting over could need rows again that have made room for these.
+                let reached = match &row.read {
+                    ColdRead::Rows { wanted, .. } if offset >= replica.log().start() => wanted.from,
+                    ColdRead::Rows { .. } | ColdRead::Data { .. } => offset,
+                };
+                let from = replica.committed().skip_empty(reached);
+                let found = replica.committed().read(from, limit, whole);
+                ((ask, slot), from, by, found)
             }
         };
         match found {

@@ -9,7 +9,7 @@
 //! is to be read or written, and is told the outcome.
 //!
 //! - `append.rs`, `producers.rs`, `refused.rs`, `epochs.rs` what enters it, and what follows from its batches
-//! - `read.rs`, `youngest.rs` reads by offset and by time; `state.rs` what others may look at
+//! - `read.rs`, `youngest.rs` reads by offset and by time; `empty_batches.rs` what consumers are spared; `state.rs` what others may look at
 //! - `journaled.rs`, `manifest.rs` what it tells the journal and the checkpoint log; `replay.rs` the way back
 //! - `truncate.rs` what is cut off its end; `retain.rs` what goes at its start; `compaction.rs` what goes by key
 //! - `segment.rs`, `write_behind.rs`, `job.rs`, `write_through.rs`, `through.rs` segments; `strays.rs`, `look.rs` files that nobody lists
@@ -21,6 +21,7 @@ mod append_times;
 pub mod checkpoint;
 mod compaction;
 mod damage;
+mod empty_batches;
 mod epochs;
 pub mod frame;
 mod job;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Log, OffsetRange, Page, Segment, SegmentName, TailBatch};
+use super::{Log, OffsetRange, Page, SegmentName, TailBatch};
 use crate::batch::{header_alone, verify, BatchHeader, HEAD_LEN};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;
@@ -287,14 +287,9 @@ impl Prefix<'_> {
         Ok(self.plan(page, offset, max_bytes, whole))
     }
 
-    /// The same for a consumer. It begins behind segments in which compaction has left only heads, if a batch follows them: librdkafka
-    /// takes an answer without a record for a batch that is too large, and gives up at the eleventh in a row.
+    /// The same for a consumer, from [`Prefix::skip_empty`] on.
     pub fn fetch(&self, offset: i64, max_bytes: usize, whole: bool) -> Result<ReadPlan, ErrorCode> {
-        let is_emptied =
-            |it: &&Segment| it.size == it.row_count * HEAD_LEN as u64 && it.end < self.end;
-        let emptied = self.log.stored_from(offset).take_while(is_emptied);
-        let behind = emptied.last().filter(|_| offset >= self.log.log_start);
-        self.read(behind.map_or(offset, |it| it.end), max_bytes, whole)
+        self.read(self.skip_empty(offset), max_bytes, whole)
     }
 
     fn read_tail(&self, offset: i64, max_bytes: usize, whole: bool) -> Vec<Bytes> {

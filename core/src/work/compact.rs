@@ -144,7 +144,11 @@ impl Filter {
         kept: &[Kept],
         horizon: Option<i64>,
     ) -> Option<Bytes> {
-        let base_timestamp = horizon.unwrap_or(head.base_timestamp);
+        let base_timestamp = match kept {
+            // As Kafka's `DefaultRecordBatch.writeEmptyHeader`.
+            [] => -1,
+            _ => horizon.unwrap_or(head.base_timestamp),
+        };
         let mut records = BytesMut::new();
         for record in kept {
             let delta = record.time.wrapping_sub(base_timestamp);
@@ -311,6 +315,25 @@ mod tests {
         let (once, _) = passed(build_batch(BatchSpec::plain(NOW_MS), &records));
         assert_eq!(verify(&once).expect("a batch").record_count, 2);
         assert_eq!(passed(once.clone()), (once, None));
+    }
+
+    #[test]
+    fn a_batch_that_is_kept_empty_has_no_base_timestamp() {
+        let batch = build_batch(BatchSpec::plain(NOW_MS), &[(Some(b"k"), b"v")]);
+        let (_, front, rest) = place(&batch, 1, 0, None);
+        let mut job = filter(
+            vec![batch, [front, rest].concat().into()],
+            Compression::DEFAULT,
+        );
+        job.batches[0].1 = true;
+        let Some(WorkResult::Filtered { batches, .. }) = job.run() else {
+            panic!("the job has failed");
+        };
+        let head = verify(&batches[0]).expect("a batch");
+        assert_eq!(
+            (head.record_count, head.base_timestamp, head.max_timestamp),
+            (0, -1, NOW_MS)
+        );
     }
 
     #[test]

@@ -47,6 +47,69 @@ fn a_fetch_begins_behind_segments_that_hold_only_emptied_batches() {
     }
 }
 
+/// The answers that a consumer gets on its way to this end: the offset and the count of records of each batch.
+fn all_answers(broker: &mut Broker, end: i64) -> Vec<Vec<(i64, i32)>> {
+    let (mut answers, mut next) = (Vec::new(), 0);
+    while next < end {
+        let told = ask!(broker, Fetch, fetch_of("t", &[(0, next)]));
+        let records = told.topics[0].partitions[0].records.concat();
+        assert!(!records.is_empty(), "nothing at {next}");
+        let (mut rest, mut batches) = (&records[..], Vec::new());
+        while let Ok(head) = parse_header(rest) {
+            batches.push((head.base_offset, head.record_count));
+            (rest, next) = (&rest[head.size..], head.next_offset());
+        }
+        answers.push(batches);
+    }
+    answers
+}
+
+#[test]
+fn no_answer_begins_with_an_empty_batch_or_has_two_in_a_row() {
+    let limits = Limits {
+        rows_per_page: 4,
+        ..Limits::DEFAULT
+    };
+    let mut broker = Broker::with(&[], limits);
+    let configs = [
+        ("cleanup.policy", "compact"),
+        ("max.compaction.lag.ms", "1000"),
+        ("internal.segment.bytes", "8000"),
+    ];
+    broker.create("t", 1, &configs);
+    // Each batch is its producer's last, so that its head stays: between records, for many pages, and where a segment ends.
+    let kept = [1, 4, 7, 90, 130, 249];
+    for offset in 0..250 {
+        let spec = BatchSpec {
+            producer_id: offset,
+            producer_epoch: 0,
+            base_sequence: 0,
+            ..BatchSpec::plain(1_700_000_000_000)
+        };
+        let key = if kept.contains(&offset) { offset } else { 249 };
+        let batch = build_batch(spec, &[(Some(&[key as u8]), b"v")]);
+        assert_eq!(broker.produce("t", 0, &batch).error, ErrorCode::None);
+    }
+    broker.pass(120_000);
+    for _ in 0..2 {
+        let answers = all_answers(&mut broker, 250);
+        for batches in &answers {
+            let is_apart = batches.windows(2).all(|it| it[0].1 + it[1].1 > 0);
+            assert!(batches[0].1 > 0 && is_apart, "{answers:?}");
+        }
+        let with_records = answers.concat().into_iter().filter(|it| it.1 > 0);
+        assert_eq!(Vec::from_iter(with_records.map(|it| it.0)), kept);
+        broker.restart();
+    }
+}
+
+#[test]
+fn the_last_batch_of_a_log_leads_a_consumer_to_the_end_though_it_is_empty() {
+    let mut broker = cramped(&[batch_of(b"k", Some(b"v")), batch_of(b"l", None)]);
+    broker.pass(600_000);
+    assert_eq!(all_answers(&mut broker, 2).concat(), [(0, 1), (1, 0)]);
+}
+
 /// A broker whose passes hold eight keys and read one batch at once. Its topic `t` has these batches, is compacted
 /// at the next look, and keeps tombstones for five minutes.
 fn cramped(batches: &[Bytes]) -> Broker {

@@ -101,13 +101,13 @@ impl Reader {
             if is_one_life { scene.at.sent_us } else { 0 },
             scene.at.now_us,
         );
-        let asked = self.scan.next;
+        let mut follows_records = false;
         for (head, batch) in records::batches(bytes).map_err(|it| wrong(format!("{it:?}")))? {
             let found = records::read(&head, batch.slice(HEAD_LEN..))
                 .map_err(|it| wrong(format!("{it:?}")))?;
             let keyed = &scene.history.keyed;
-            // An answer may begin behind batches without records, and leaves out none after that.
-            let is_left_out = |last: &i64| *last < head.base_offset && self.scan.next > asked;
+            // An answer leaves out empty batches only at its beginning, and behind another empty one.
+            let is_left_out = |last: &i64| *last < head.base_offset && follows_records;
             let owed = keyed.next_producer_head(self.scan.next, scene.at.now_us);
             if let Some(last) = owed.filter(is_left_out) {
                 return Err((
@@ -115,6 +115,7 @@ impl Reader {
                     format!("the batch that ends at {last} is its producer's last, and is gone"),
                 ));
             }
+            follows_records = head.record_count > 0;
             let mut gone = false;
             while self.scan.next < head.next_offset() {
                 let record = found.iter().find(|it| it.offset == self.scan.next);

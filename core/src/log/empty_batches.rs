@@ -1,0 +1,68 @@
+//! Spares consumers the batches that compaction has emptied.
+//!
+//! A segment always ends with a batch, so a log has more empty batches than Kafka's would, and clients fail on them.
+//! After an answer without a record kafka-go goes back to offset 1, and librdkafka gives up at the eleventh in a row.
+//! An answer therefore begins with an empty batch only if that is the last of the log, where it leads the consumer to
+//! the end. kafka-go also misreads two empty batches in a row, so an answer has only the first of them.
+
+use bytes::Bytes;
+
+use super::rows::Row;
+use super::{Log, OffsetRange, Page, Prefix};
+use crate::batch::{header_alone, HEAD_LEN};
+
+impl Log {
+    /// Only a log that is or was compacted has empty batches.
+    fn may_have_empty_batches(&self) -> bool {
+        self.config.compacts || self.cleanings > 0
+    }
+
+    /// Takes each empty batch out of an answer that directly follows another one. A batch may come in several `pieces`.
+    pub(crate) fn drop_adjacent_empty_batches(&self, pieces: &mut Vec<Bytes>) {
+        if !self.may_have_empty_batches() {
+            return;
+        }
+        let (mut left, mut follows_empty) = (0, false);
+        pieces.retain(|piece| {
+            if left == 0 && !piece.is_empty() {
+                left = header_alone(piece).map_or(piece.len(), |head| head.size);
+                if std::mem::replace(&mut follows_empty, left == HEAD_LEN) && left == HEAD_LEN {
+                    left = 0;
+                    return false;
+                }
+            }
+            left = left.saturating_sub(piece.len());
+            true
+        });
+    }
+}
+
+impl Prefix<'_> {
+    /// The offset behind the empty batches at `offset`, short of the last batch. It stops early at a page whose rows are
+    /// needed and not loaded; the caller loads them, and asks again from there.
+    pub fn skip_empty(&self, mut offset: i64) -> i64 {
+        let log = self.log;
+        if offset < log.log_start {
+            return offset;
+        }
+        let is_skipped = |row: &&Row| row.size as usize == HEAD_LEN && row.next < self.end;
+        let is_empty =
+            |page: &Page| page.to.position - page.from.position == page.count() * HEAD_LEN as u64;
+        while let Some(page) = log.page_at(offset) {
+            if is_empty(&page) && page.to.base < self.end {
+                offset = page.to.base;
+                continue;
+            }
+            let rows = log.rows.of(OffsetRange::at(offset)).unwrap_or_default();
+            let later = rows[rows.partition_point(|row| row.next <= offset)..].iter();
+            match later.take_while(is_skipped).last() {
+                Some(row) => offset = row.next,
+                None => return offset,
+            }
+        }
+        let from = log.tail.partition_point(|it| it.row.next <= offset);
+        let later = log.tail.range(from..).map(|it| &it.row);
+        let skipped = later.take_while(is_skipped).last();
+        skipped.map_or(offset, |row| row.next)
+    }
+}
