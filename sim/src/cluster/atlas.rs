@@ -22,6 +22,16 @@ impl World<'_> {
         }
     }
 
+    /// The node is being added as a replica, and may still have its log from before it was removed. It discards that
+    /// log once it reads the metadata, so that the log is no copy to count on.
+    fn may_discard(&self, node: usize, id: PartitionId) -> bool {
+        let node = &self.nodes[node];
+        self.monitor.newest().partition(id).is_some_and(|state| {
+            state.added_replicas().contains(&node.id)
+                && log_of(node, id).is_none_or(|log| log.seen() <= state.added_at)
+        })
+    }
+
     fn has_good_copy(&self, wound: &Wound, without: Option<usize>) -> bool {
         let is_good = |node: usize| {
             let held = self
@@ -36,6 +46,7 @@ impl World<'_> {
                 .filter(|it| (it.node, it.id) == (node, wound.id) && !it.is_passing);
             held.is_some_and(|it| it.marks.durable.min(it.marks.watermark) >= wound.reach.end)
                 && !own.any(|it| overlap(&it.reach, &wound.reach))
+                && !self.may_discard(node, wound.id)
         };
         self.holders(wound.id)
             .iter()
