@@ -12,10 +12,41 @@ pub fn plan_of(what: &str) -> Result<Plan, String> {
     }
 }
 
+/// The text of a file as an editor may have saved it: UTF-8 or UTF-16, with or without a byte order mark or CR LF.
+pub fn read_text(file: &Path) -> Result<String, String> {
+    let bytes = std::fs::read(file).map_err(|error| error.to_string());
+    let text = bytes.and_then(|bytes| decode(&bytes));
+    text.map_err(|why| format!("{}: {why}", file.display()))
+}
+
+fn decode(bytes: &[u8]) -> Result<String, String> {
+    let text = match bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
+        _ => String::from_utf8(bytes.to_vec()).map_err(|error| {
+            let good = &bytes[..error.utf8_error().valid_up_to()];
+            let line = 1 + good.iter().filter(|byte| **byte == b'\n').count();
+            format!("line {line} is not UTF-8; save the file as UTF-8")
+        })?,
+    };
+    if text.contains('\0') {
+        return Err(
+            "it has zero bytes, as UTF-16 without a byte order mark does; save it as UTF-8".into(),
+        );
+    }
+    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
+}
+
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
+    let (pairs, odd) = bytes.as_chunks();
+    let units = Vec::from_iter(pairs.iter().copied().map(unit));
+    let text = String::from_utf16(&units).ok().filter(|_| odd.is_empty());
+    text.ok_or("it begins as UTF-16, but is cut short or damaged".into())
+}
+
 fn read(file: &Path) -> Result<(Plan, String), String> {
-    let place = file.display();
-    let text = std::fs::read_to_string(file).map_err(|error| format!("{place}: {error}"))?;
-    let plan = Plan::from_text(&text).map_err(|error| format!("{place}: {error}"))?;
+    let text = read_text(file)?;
+    let plan = Plan::from_text(&text).map_err(|error| format!("{}: {error}", file.display()))?;
     Ok((plan, text))
 }
 
@@ -23,18 +54,19 @@ fn read(file: &Path) -> Result<(Plan, String), String> {
 pub fn format(file: &Path) -> Result<bool, String> {
     let (_, text) = read(file)?;
     let canonical = Plan::format(&text).map_err(|error| format!("{}: {error}", file.display()))?;
-    if canonical == text {
+    if std::fs::read(file).is_ok_and(|stored| stored == canonical.as_bytes()) {
         return Ok(false);
     }
     std::fs::write(file, canonical).map_err(|error| format!("{}: {error}", file.display()))?;
     Ok(true)
 }
 
-/// A file must be a plan, in canonical form, and say what is expected of its run.
+/// A file must be a plan, in canonical form but for blank lines, and say what is expected of its run.
 pub fn check(file: &Path) -> Result<(), String> {
     let (plan, text) = read(file)?;
     let place = file.display();
-    if Plan::format(&text).ok().as_ref() != Some(&text) {
+    let lines = text.lines().filter(|line| !line.trim().is_empty());
+    if !Plan::format(&text).is_ok_and(|canonical| canonical.lines().eq(lines)) {
         return Err(format!(
             "{place}: not in canonical form: seedlog-sim fmt {place}"
         ));

@@ -2,5 +2,6 @@
 
 mod determinism;
 mod nodes;
+mod scenario_files;
 mod seeds;
 mod tidy;

@@ -19,6 +19,7 @@ use super::shared::Shared;
 use super::wall_clock::WallClock;
 use crate::load::records::{ReadBefore, Seen};
 use crate::plan::Kept;
+use crate::report::Records;
 
 pub use super::part::Part;
 
@@ -59,6 +60,10 @@ pub struct Partition {
     in_order: BTreeMap<ConnId, Vec<u64>>,
     /// What nobody waited for an answer to.
     pub unanswered: BTreeSet<u64>,
+    /// Acknowledged records that a loss of power took before their sync, as their topic allows.
+    rewound: u64,
+    /// What the last reader found.
+    audited: Option<Records>,
 }
 
 impl Partition {
@@ -324,6 +329,7 @@ impl History {
         {
             partition.offset_of.remove(&value);
         }
+        partition.rewound += partition.acked_from(durable).count() as u64;
         partition.offsets.cut(durable);
         partition.epochs.split_off(&durable);
         partition.sizes.split_off(&durable);

@@ -8,7 +8,8 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use seedlog_sim::campaign::{cpu_seconds, side_by_side, JUDGED_FROM};
-use seedlog_sim::cluster::{self, planted, Findings, Options, Plan};
+use seedlog_sim::cluster::{self, planted, Findings, Options, Plan, TRACE_KINDS};
+use seedlog_sim::scenario::read_text;
 
 use super::campaign::range;
 use super::say::say;
@@ -43,7 +44,7 @@ pub struct Asked {
     #[arg(long, default_value_t = 20)]
     failures: u64,
     /// Plant the bug of this number.
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, default_value_t = 0, value_parser = known_bug)]
     bug: u16,
     /// Leave the white box out.
     #[arg(long)]
@@ -56,7 +57,7 @@ pub struct Asked {
     shrink: bool,
     /// Print these kinds of events: phase, fault, life, note, role, image (the default); log, status, control, bulk,
     /// client, disk; or all.
-    #[arg(long, num_args = 0..=1, default_missing_value = "phase,fault,life,note,role,image")]
+    #[arg(long, num_args = 0..=1, default_missing_value = "phase,fault,life,note,role,image", value_parser = trace_kinds)]
     trace: Option<String>,
     /// Of those, only lines with this text, beside phases, faults and lives.
     #[arg(long, default_value = "")]
@@ -72,13 +73,28 @@ impl Asked {
     }
 }
 
-fn read(file: &Path) -> Result<String, String> {
-    fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))
+fn known_bug(text: &str) -> Result<u16, String> {
+    let number = text.parse().ok();
+    let known = number.filter(|it| *it == 0 || planted::is_known(*it));
+    known.ok_or("no bug has this number; sim/CLUSTERS.md lists those of clusters".into())
+}
+
+fn trace_kinds(text: &str) -> Result<String, String> {
+    match text
+        .split(',')
+        .find(|it| *it != "all" && !TRACE_KINDS.contains(it))
+    {
+        Some(kind) => Err(format!(
+            "'{kind}' is no kind of event: one of {}, all",
+            TRACE_KINDS.join(", ")
+        )),
+        None => Ok(text.into()),
+    }
 }
 
 /// `seedlog-sim judge`.
 pub fn judge(file: &Path) -> Result<ExitCode, String> {
-    let found = cluster::judge_history(&read(file)?);
+    let found = cluster::judge_history(&read_text(file)?);
     say(&match &found.violation {
         Some((rule, text)) => format!("fails {rule}: {text:.400}\n"),
         None => format!("holds: {:?}\n", found.counters),
@@ -100,7 +116,9 @@ pub fn run(asked: &Asked) -> Result<ExitCode, String> {
     };
     let plan = match what.parse() {
         Ok(seed) => Plan::of_seed(seed),
-        Err(_) => read(what.as_ref())?.parse()?,
+        Err(_) => read_text(what.as_ref())?
+            .parse()
+            .map_err(|why| format!("{what}: {why}"))?,
     };
     if asked.plan {
         say(&plan.to_string());
@@ -123,7 +141,11 @@ pub fn run(asked: &Asked) -> Result<ExitCode, String> {
             say(line);
         }
     }
-    say(&format!("{}{}\n", found.dump, outcome(&found)));
+    say(&found.dump);
+    for fault in &found.not_as_planned {
+        say(&format!("NOT AS PLANNED {fault}\n"));
+    }
+    say(&format!("{}\n{}\n", found.records, outcome(&found)));
     Ok(ExitCode::from(u8::from(found.violation.is_some())))
 }
 
@@ -201,7 +223,7 @@ fn campaign(asked: &Asked, (first, end): (u64, u64), options: Options) -> Result
         .map(|it| resume(it, options))
         .transpose()
         .map_err(unwritable)?;
-    let expected = asked.expect.as_deref().map(read).transpose()?;
+    let expected = asked.expect.as_deref().map(read_text).transpose()?;
     let (before, expected) = (
         by_seed(kept.as_ref().map_or("", |it| &it.1)),
         expected.as_deref().map(by_seed),

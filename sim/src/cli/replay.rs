@@ -25,6 +25,15 @@ pub fn replay(which: &Which) -> Result<ExitCode, String> {
     for (name, count) in &report.marks {
         say(&format!("  {name:<22} {count}\n"));
     }
+    for fault in &plan.faults {
+        if let Some(end_us) = report.faults_ended_us.filter(|it| *it < fault.at_us) {
+            let (at_us, kind, value) = (fault.at_us, fault.kind.name(), fault.value);
+            say(&format!(
+                "NOT AS PLANNED at {at_us}us {kind} {value}: the clients were done at {end_us}us, which ends all faults\n"
+            ));
+        }
+    }
+    say(&format!("{}\n", report.records));
     if !plan.expect.is_empty() {
         let unmet = unmet(&plan.expect, &report);
         unmet

@@ -9,6 +9,7 @@ use super::clients::{Client, Scene};
 use super::findings::Verdict;
 use super::history::Phase;
 use super::world::{Event, World};
+use crate::trace::words;
 
 /// A connection's number ends in that of its client.
 const CLIENTS_MAX: u64 = 100;
@@ -48,8 +49,11 @@ impl World<'_> {
         let mut delay_us = 0;
         for ((after_us, request), call) in [(100, request)].into_iter().chain(behind).zip(0..) {
             delay_us += after_us;
-            self.findings
-                .tell("client", format_args!("c{index}>{node:?} {request:?}"));
+            if self.options.trace {
+                let asked = words::asked(&request);
+                self.findings
+                    .tell("client", format_args!("c{index}>{node:?} {asked}"));
+            }
             self.after(
                 delay_us,
                 Event::Request(conn, CallId(call), node.0 as usize, request),
@@ -93,8 +97,13 @@ impl World<'_> {
         if self.clients[index].conn != Some(conn) {
             return Ok(());
         }
-        self.findings
-            .tell("client", format_args!("c{index}< {answer:?}"));
+        if self.options.trace {
+            let told = answer
+                .as_ref()
+                .map_or("no answer".into(), |it| words::told(&it.1));
+            self.findings
+                .tell("client", format_args!("c{index}< {told}"));
+        }
         let (client, mut scene) = self.scene(index);
         if let Some(pause_us) = client.take(answer, &mut scene)? {
             client.conn = None;

@@ -1,6 +1,6 @@
 //! The state of a cluster, for whoever has to find out what went wrong.
 
-use seedlog_core::metadata::{Image, Topic, METADATA};
+use seedlog_core::metadata::{Image, METADATA};
 
 use super::monitor::min_isr;
 use super::world::World;
@@ -40,17 +40,12 @@ impl World<'_> {
             }
         }
         for (&id, commits) in &self.monitor.commits {
-            let (name, state) = (
-                image.topic_of(id).map_or("", Topic::name),
-                image.partition(id),
-            );
+            let state = image.partition(id);
             if state.is_none() && id != METADATA {
                 continue;
             }
             let (end, least) = (commits.end, min_isr(image, id));
-            lines.push(format!(
-                "{id:?} {name} committed {end}, min {least}, {state:?}"
-            ));
+            lines.push(format!("{id:?} committed {end}, min {least}, {state:?}"));
             for (node, held) in &commits.held {
                 let is_past = held.marks.life != self.nodes[*node].life;
                 let past = if is_past { " (when it died)" } else { "" };

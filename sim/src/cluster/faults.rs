@@ -45,8 +45,21 @@ impl World<'_> {
         };
         let node = aimed.unwrap_or(any) % self.nodes.len();
         if fault.kind == Kind::Wipe && !self.can_spare(node) {
-            return;
+            return self.not_as_planned(fault, "the cluster could not spare that folder");
         }
+        if aimed.is_none() {
+            self.not_as_planned(
+                fault,
+                &format!("no node was found in that role, so it struck n{node}"),
+            );
+        }
+        if fault.kind == Kind::Restore && self.plan.has_rot() {
+            self.not_as_planned(
+                fault,
+                "no folder is restored in a plan that damages segments",
+            );
+        }
+        let wounds = self.findings.counters.get("wound").copied();
         self.last_struck = node;
         self.findings.count(fault.kind.name());
         self.findings
@@ -57,6 +70,14 @@ impl World<'_> {
             end_us.min(self.now_us + fault.for_ms * 1_000),
             draw,
         );
+        let damages = matches!(fault.kind, Kind::Rot | Kind::StuckRot | Kind::Ruin);
+        if damages && self.findings.counters.get("wound").copied() == wounds {
+            self.not_as_planned(fault, "it found no segment that it was allowed to damage");
+        }
+    }
+
+    pub fn not_as_planned(&mut self, fault: Fault, why: &str) {
+        self.findings.not_as_planned.push(format!("{fault}: {why}"));
     }
 
     /// For each cue that this node has just given, one fault that waits for it strikes: at once, or a disk write or a
@@ -68,11 +89,15 @@ impl World<'_> {
                 .iter()
                 .position(|it| it.target == Target::Next(cue))
             {
+                let planned = self.lurking.remove(at);
                 let fault = Fault {
                     target: Target::Node(node),
-                    ..self.lurking.remove(at)
+                    ..planned
                 };
                 let delay_us = [0, 0, 1, 5][fault.value as usize % 4] * (fault.value % 10_000);
+                if self.now_us + delay_us >= self.plan.chaos_ms * 1_000 {
+                    self.not_as_planned(planned, "its cue came only after chaos_ms");
+                }
                 self.findings.count(cue.name());
                 self.after(delay_us, Event::Fault(fault));
             }

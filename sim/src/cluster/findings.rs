@@ -3,6 +3,16 @@
 use std::collections::BTreeMap;
 use std::fmt::{Arguments, Write as _};
 
+use seedlog_core::ids::Uuid;
+
+use crate::report::Records;
+
+/// The kinds of events in a trace. The second word of each line is one of them.
+pub const TRACE_KINDS: [&str; 12] = [
+    "phase", "fault", "life", "note", "role", "image", "log", "status", "control", "bulk",
+    "client", "disk",
+];
+
 /// A rule that is broken, and how.
 pub type Violation = (&'static str, String);
 
@@ -35,6 +45,10 @@ pub struct Findings {
     pub trace: Option<String>,
     /// The state of every replica when the rule was broken.
     pub dump: String,
+    /// What has become of the acknowledged records.
+    pub records: Records,
+    /// Each fault that did not strike as its line says, and why.
+    pub not_as_planned: Vec<String>,
 }
 
 impl Findings {
@@ -47,8 +61,22 @@ impl Findings {
         *self.counters.entry(name).or_default() += 1;
     }
 
+    /// Puts the name of each topic where a partition is named by its id, or by the four letters that [`readable`] leaves.
+    pub(super) fn name_topics(&mut self, names: &BTreeMap<Uuid, String>) {
+        let violation = self.violation.iter_mut().map(|it| &mut it.1);
+        for text in violation.chain(&mut self.trace).chain([&mut self.dump]) {
+            for (id, name) in names {
+                let id = id.to_base64();
+                for told in [&id[..], &id[..4]] {
+                    *text = text.replace(&format!("{told}/"), &format!("{name}/"));
+                }
+            }
+        }
+    }
+
     pub(super) fn tell(&mut self, kind: &str, text: Arguments) {
         if let Some(trace) = &mut self.trace {
+            assert!(TRACE_KINDS.contains(&kind), "{kind} is no kind of event");
             let (seconds, us) = (self.now_us / 1_000_000, self.now_us % 1_000_000);
             let _ = writeln!(
                 trace,

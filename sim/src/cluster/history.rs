@@ -9,6 +9,7 @@ use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::records::{self, Record};
 
 use super::findings::{require, Verdict, Violation};
+use crate::report::Records;
 
 /// A topic of three replicas from which nothing is deleted.
 pub const PLAIN: &str = "plain";
@@ -44,6 +45,9 @@ struct Sent {
     not_before: i64,
     offset: Option<i64>,
     is_refused: bool,
+    is_acknowledged: bool,
+    /// A reader got it in [`Phase::Reading`].
+    is_read_back: bool,
     /// Its producer, if that keeps an order among the records that it has under way.
     producer: Option<i64>,
 }
@@ -152,6 +156,8 @@ impl History {
             not_before,
             offset: None,
             is_refused: false,
+            is_acknowledged: false,
+            is_read_back: false,
             producer: None,
         });
         record
@@ -177,6 +183,41 @@ impl History {
         sent.is_refused = true;
         require!(sent.offset.is_none(), "refused-is-there", "{sent:?}");
         Ok(())
+    }
+
+    /// A broker has acknowledged this record at its offset.
+    pub fn acknowledged(&mut self, id: PartitionId, record: &Record) -> Verdict {
+        self.stands(id, record)?;
+        self.sent[number_of(record).expect("it was made here")].is_acknowledged = true;
+        Ok(())
+    }
+
+    /// What has become of the acknowledged records. A partition that no longer `exists` was deleted with its records.
+    pub fn records(&self, exists: impl Fn(PartitionId) -> bool) -> Records {
+        let acknowledged = || self.sent.iter().filter(|it| it.is_acknowledged);
+        let mut last_of_key = BTreeMap::new();
+        for sent in &self.sent {
+            let last = last_of_key
+                .entry((sent.id, &sent.record.key))
+                .or_insert(None);
+            *last = sent.offset.max(*last);
+        }
+        let mut records = Records::default();
+        for sent in acknowledged() {
+            let (log, offset) = (&self.logs[&sent.id], sent.offset.unwrap_or_default());
+            let is_skipped = log.skipped.contains(&offset);
+            let is_compacted =
+                is_skipped && last_of_key[&(sent.id, &sent.record.key)] > sent.offset;
+            records.acknowledged += 1;
+            if sent.is_read_back {
+                records.read_back += 1;
+            } else if is_compacted || offset < log.start_asked || !exists(sent.id) {
+                records.deleted += 1;
+            } else if is_skipped || matches!(self.phase, Phase::Resting | Phase::Over) {
+                records.lost += 1;
+            }
+        }
+        records
     }
 
     /// A broker has said that this record stands at its offset.
@@ -254,6 +295,8 @@ impl History {
         for record in records.iter().filter(|it| it.offset >= from) {
             self.stands(id, record)?;
             skipped.remove(&record.offset);
+            let sent = &mut self.sent[number_of(record).expect("it was sent")];
+            sent.is_read_back |= self.phase == Phase::Reading;
         }
         require!(
             compacts || skipped.is_empty(),

@@ -1,6 +1,6 @@
 //! Whole clusters of real shards under faults: seed -> [`Plan`] -> [`run`] -> [`Findings`].
 //!
-//! - `plan.rs`, `shape.rs`, `shrink.rs`: a run as data, how a seed draws one, and how it is made small
+//! - `plan.rs`, `text.rs`, `shape.rs`, `shrink.rs`: a run as data and as text, how a seed draws one, and how it is made small
 //! - `world.rs`, `node.rs`, `links.rs`: what there is; `turns.rs`, `lives.rs`, `calls.rs`: how it works
 //! - `faults.rs`, `ordeals.rs`: what goes wrong; `phases.rs`: what must come right again, and by when
 //! - `wounds.rs`, `atlas.rs`, `damage.rs`: damaged disks, and their repair; `hostile.rs`: peers that lie
@@ -31,12 +31,13 @@ mod shape;
 mod shrink;
 #[cfg(test)]
 mod stories;
+mod text;
 mod turns;
 mod voters;
 mod world;
 mod wounds;
 
-pub use findings::Findings;
+pub use findings::{Findings, TRACE_KINDS};
 pub use floors::too_few;
 pub use ndjson::judge_history;
 pub use plan::Plan;

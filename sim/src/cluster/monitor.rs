@@ -32,6 +32,8 @@ pub struct Monitor {
     pub changed_us: u64,
     pub voters: Voters,
     pub images: BTreeMap<i64, Image>,
+    /// The name of every topic that there has been.
+    pub names: BTreeMap<Uuid, String>,
     /// The offset of each shard's image, by node, life and shard.
     applied: BTreeMap<(usize, u64, usize), i64>,
     /// The folder that each node has now.
@@ -421,7 +423,10 @@ impl Monitor {
         Ok(())
     }
 
-    fn tell_changes(&self, image: &Image, findings: &mut Findings) {
+    fn tell_changes(&mut self, image: &Image, findings: &mut Findings) {
+        for (name, id) in image.names() {
+            self.names.entry(*id).or_insert_with(|| name.clone());
+        }
         let (old, offset) = (self.newest(), image.offset());
         for (node, broker) in image.brokers() {
             if old.brokers().get(node) != Some(broker) {
@@ -431,10 +436,9 @@ impl Monitor {
         for (id, state) in partitions_of(image) {
             let (before, least) = (old.partition(id), min_isr(image, id));
             if before != Some(state) || least != min_isr(old, id) {
-                let name = image.topic_of(id).map_or("", Topic::name);
                 findings.tell(
                     "image",
-                    format_args!("@{offset} {name} {id:?} min {least} {state:?}"),
+                    format_args!("@{offset} {id:?} min {least} {state:?}"),
                 );
             }
             match before {

@@ -129,7 +129,7 @@ impl Judge {
     }
 
     fn take_all(&mut self, text: &str) -> Verdict {
-        for (line, number) in text.lines().zip(1..) {
+        for (line, number) in text.lines().zip(1..).filter(|it| !it.0.trim().is_empty()) {
             let parsed = serde_json::from_str(line).map_err(|it| ("malformed", it.to_string()));
             parsed
                 .and_then(|it| self.take(it))

@@ -7,7 +7,7 @@
 //! ```
 
 use std::fmt;
-use std::str::FromStr;
+use std::ops::RangeInclusive;
 
 macro_rules! named {
     ($(#[$doc:meta])* $kind:ident { $($(#[$says:meta])* $variant:ident = $name:literal,)* }) => {
@@ -26,7 +26,7 @@ macro_rules! named {
                 }
             }
 
-            fn named(name: &str) -> Option<$kind> {
+            pub(super) fn named(name: &str) -> Option<$kind> {
                 $kind::ALL.iter().copied().find(|it| it.name() == name)
             }
         }
@@ -155,9 +155,13 @@ macro_rules! header {
         }
 
         impl Plan {
-            fn set(&mut self, name: &str, value: u64) -> Option<()> {
-                match name {
-                    $(stringify!($field) => ($range).contains(&value).then(|| self.$field = value),)*
+            /// The keys of the header.
+            pub(super) const KEYS: &[&str] = &[$(stringify!($field)),*];
+
+            /// The field of this key, and the values that it may have.
+            pub(super) fn setting(&mut self, key: &str) -> Option<(&mut u64, RangeInclusive<u64>)> {
+                match key {
+                    $(stringify!($field) => Some((&mut self.$field, $range)),)*
                     _ => None,
                 }
             }
@@ -242,17 +246,6 @@ impl fmt::Display for Fault {
     }
 }
 
-fn target_named(name: &str) -> Option<Target> {
-    Some(match (name, Cue::named(name)) {
-        (_, Some(cue)) => Target::Next(cue),
-        ("controller", _) => Target::Controller,
-        ("leader", _) => Target::Leader,
-        ("follower", _) => Target::Follower,
-        ("same", _) => Target::Same,
-        _ => Target::Node(name.strip_prefix('n')?.parse().ok()?),
-    })
-}
-
 impl Plan {
     /// How many faults it has.
     pub fn fault_lines(&self) -> usize {
@@ -286,38 +279,5 @@ impl Plan {
         self.faults
             .iter()
             .any(|it| matches!(it.kind, Kind::Wipe | Kind::Restore))
-    }
-
-    fn take_line(&mut self, line: &str) -> Option<()> {
-        let words: Vec<&str> = line.split('#').next()?.split_whitespace().collect();
-        match words[..] {
-            [] => {}
-            [name, value] => self.set(name, value.parse().ok()?)?,
-            ["at", at, kind, target, "for", time, "value", value] => self.faults.push(Fault {
-                at_ms: at.parse::<u32>().ok()?.into(),
-                kind: Kind::named(kind)?,
-                target: target_named(target)?,
-                for_ms: time.parse::<u32>().ok()?.into(),
-                value: value.parse().ok()?,
-            }),
-            _ => return None,
-        }
-        Some(())
-    }
-}
-
-impl FromStr for Plan {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Plan, String> {
-        let mut plan = Plan::default();
-        for (index, line) in text.lines().enumerate() {
-            let wrong = || format!("line {} is no setting and no fault: {line}", index + 1);
-            plan.take_line(line).ok_or_else(wrong)?;
-        }
-        match plan.observers.max(plan.controllers) < plan.brokers {
-            true => Ok(plan),
-            false => Err("no founder, or no broker".into()),
-        }
     }
 }

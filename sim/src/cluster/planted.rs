@@ -92,6 +92,14 @@ const PLANTED: &[u16] = &[
     743, // a segment is repaired while batches of the tail stand in its file
 ];
 
+/// The first and last number of each run of bugs that can be planted, whether or not a cluster's seeds show them.
+#[rustfmt::skip]
+const KNOWN: &[(u16, u16)] = &[
+    (45, 45), (51, 52), (68, 69), (71, 74), (81, 108), (110, 128), (140, 150), (152, 153),
+    (155, 163), (201, 244), (301, 310), (400, 432), (500, 526), (530, 545), (550, 554), (560, 567),
+    (600, 623), (630, 641), (660, 663), (665, 666), (680, 681), (683, 696), (700, 745),
+];
+
 /// Without the white box, which else speaks first.
 const SEEN_BY_CLIENTS: &[u16] = &[602, 611, 623, 637, 704, 711];
 
@@ -121,4 +129,47 @@ pub fn search(options: Options) -> Option<(Plan, &'static str)> {
             .is_none()
             .then_some((plan, rule))
     })
+}
+
+/// A bug has this number.
+pub fn is_known(bug: u16) -> bool {
+    KNOWN
+        .iter()
+        .any(|(first, last)| (first..=last).contains(&&bug))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::path::Path;
+
+    use super::*;
+
+    /// The numbers in `has(N)` and `has_bug(N)` in the sources below this path.
+    fn numbers_in(path: &Path) -> Vec<u16> {
+        if let Ok(entries) = path.read_dir() {
+            return entries
+                .flatten()
+                .flat_map(|it| numbers_in(&it.path()))
+                .collect();
+        }
+        let text = std::fs::read_to_string(path).expect("it is text");
+        let calls = text
+            .split(".has(")
+            .skip(1)
+            .chain(text.split(".has_bug(").skip(1));
+        calls
+            .filter_map(|it| it.split_once(')')?.0.parse().ok())
+            .collect()
+    }
+
+    #[test]
+    fn the_known_bugs_are_those_in_the_sources() {
+        let core = concat!(env!("CARGO_MANIFEST_DIR"), "/../core/src");
+        let mut numbers = BTreeSet::from_iter(numbers_in(core.as_ref()));
+        // The simulator's clock has this one.
+        numbers.insert(701);
+        let wrong = (1..=u16::MAX).filter(|it| is_known(*it) != numbers.contains(it));
+        assert_eq!(Vec::from_iter(wrong), [0; 0], "KNOWN is out of date");
+    }
 }

@@ -11,7 +11,12 @@ use super::world::{Event, Options, World};
 
 /// The rule that a run without faults breaks if this is done to it before each step of that phase.
 fn rule(header: &str, phase: Phase, doctor: impl Fn(&mut World)) -> &'static str {
-    let plan: Plan = format!("chaos_ms 1500\npace_ms 50\n{header}")
+    let pace = if header.contains("pace_ms") {
+        ""
+    } else {
+        "pace_ms 50"
+    };
+    let plan: Plan = format!("chaos_ms 1500\n{pace}\n{header}")
         .parse()
         .expect("it is a plan");
     let mut world = World::new(&plan, Options::default());

@@ -46,7 +46,10 @@ pub fn shrink(mut plan: Plan, fails: impl Fn(&Plan) -> bool) -> Plan {
             (it.pipeliners, it.members, it.classic_members) = (0, 0, 0)
         });
         attempt(&mut plan, &|it| it.shards = 1);
-        attempt(&mut plan, &|it| it.chaos_ms = it.chaos_ms / 1_500 * 1_000);
+        attempt(&mut plan, &|it| {
+            it.chaos_ms = it.chaos_ms / 1_500 * 1_000;
+            it.faults.retain(|fault| fault.at_ms < it.chaos_ms);
+        });
         if plan == before && plan.faults.len() > FAULTS_MAX {
             plan = (0..VARIANTS)
                 .map(|nth| variant(&before, nth))

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use seedlog_core::contract::Halt;
-use seedlog_core::ids::PartitionId;
+use seedlog_core::ids::{NodeId, PartitionId};
+use seedlog_core::metadata::{self, PartitionState, PartitionsRecord};
 use seedlog_net::records::{self, Record};
 
 use super::commits::Commits;
@@ -14,6 +15,7 @@ use super::links::Trouble;
 use super::plan::{Kind, Plan};
 use super::shrink::shrink;
 use super::world::{run, Options, World};
+use super::wounds::{Harm, Wound};
 
 fn rule<T>(verdict: Result<T, Violation>) -> &'static str {
     verdict.err().map_or("none", |(rule, _)| rule)
@@ -101,6 +103,45 @@ fn a_cluster_that_differs_from_what_was_told_is_rejected() {
             Halt::Fatal("journal/shard-0.ring: no reason".into()),
         ] {
             assert_eq!(rule(world.halted(place, &halt)), "halt");
+        }
+        world.history.phase = Phase::Over;
+    });
+}
+
+#[test]
+fn the_old_log_of_a_replica_that_is_added_again_is_no_good_copy() {
+    doctored(Phase::Resting, |world| {
+        let id = first_of(world, PLAIN);
+        world.damage.wounds.push(Wound {
+            node: 0,
+            id,
+            file: "".into(),
+            harm: Harm::FlipBatch,
+            before: Default::default(),
+            at: 0,
+            offsets: 0..1,
+            reach: 0..1,
+            replicas: Vec::new(),
+            metadata_offset: 0,
+            is_passing: false,
+        });
+        for (adding, has_copy) in [(0, true), (1, false)] {
+            let mut image = world.monitor.newest().clone();
+            let offset = image.offset();
+            let range = PartitionsRecord {
+                topic: id.topic,
+                first: 0,
+                count: 1,
+                state: PartitionState {
+                    replicas: vec![NodeId(0), NodeId(1)],
+                    adding,
+                    added_at: offset,
+                    ..PartitionState::default()
+                },
+            };
+            image.apply(&[metadata::Record::Partitions(range)], offset + 1);
+            world.monitor.images.insert(offset + 1, image);
+            assert_eq!(world.is_within_budget(None), has_copy);
         }
         world.history.phase = Phase::Over;
     });
@@ -195,6 +236,9 @@ fn an_epoch_is_neither_shared_nor_resumed() {
 fn holds(plan: &Plan) -> Findings {
     let found = run(plan, Options::default());
     assert_eq!(found.violation, None, "\n{plan}{}", found.dump);
+    let records = found.records;
+    let counted = (records.read_back + records.deleted, records.lost);
+    assert_eq!(counted, (records.acknowledged, 0), "\n{plan}");
     found
 }
 

@@ -11,7 +11,7 @@ use seedlog_core::ids::{CallId, ConnId};
 
 use super::clients::Client;
 use super::findings::{readable, Findings, Verdict};
-use super::history::History;
+use super::history::{History, Phase};
 use super::links::Links;
 use super::monitor::Monitor;
 use super::node::{Node, Place};
@@ -116,6 +116,14 @@ pub fn judge<'a>(mut world: World<'a>, steps: impl FnOnce(&mut World<'a>) -> Ver
             world.findings.dump = readable(&world.dump());
         }
     }
+    if world.history.phase != Phase::Chaos {
+        for fault in std::mem::take(&mut world.lurking) {
+            world.not_as_planned(fault, "its cue never came");
+        }
+    }
+    let image = world.monitor.newest();
+    world.findings.records = world.history.records(|id| image.partition(id).is_some());
+    world.findings.name_topics(&world.monitor.names);
     world.findings.hash = world.hash.0;
     world.findings
 }

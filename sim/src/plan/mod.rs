@@ -7,6 +7,7 @@
 mod clock;
 mod expect;
 mod kinds;
+pub(crate) mod line;
 mod shape;
 mod text;
 
@@ -15,7 +16,8 @@ use std::collections::BTreeSet;
 pub use clock::Clock;
 pub use expect::{unmet, Expectation, Verdict};
 pub use kinds::{Ending, FaultKind, Feature};
-pub use text::{TextError, VERSION};
+pub use line::TextError;
+pub use text::VERSION;
 
 pub use crate::choices::Choices;
 

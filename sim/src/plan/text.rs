@@ -4,6 +4,9 @@
 
 use std::collections::BTreeSet;
 
+use seedlog_core::metadata::TopicConfig;
+
+use super::line::{Line, TextError};
 use super::{Clock, Ending, Expectation, Fault, FaultKind, Feature, Plan, Topic, Verdict};
 
 /// The version of the format, in a file's first line.
@@ -28,145 +31,6 @@ const WORDS: [&str; 15] = [
 ];
 /// Values of faults and endings are drawn below this.
 const VALUE_MAX: u64 = 1 << 32;
-
-/// What is wrong with a scenario's text, and where.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TextError {
-    /// Line, from 1 on.
-    pub line: usize,
-    /// Column in characters, from 1 on.
-    pub column: usize,
-    /// What is wrong.
-    pub what: String,
-}
-
-impl std::fmt::Display for TextError {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            out,
-            "line {}, column {}: {}",
-            self.line, self.column, self.what
-        )
-    }
-}
-
-/// One line's words, taken from left to right.
-struct Line<'a> {
-    number: usize,
-    text: &'a str,
-    /// Byte where the next word is looked for, and where the last one began.
-    at: usize,
-    last: usize,
-}
-
-impl<'a> Line<'a> {
-    fn new(number: usize, text: &'a str) -> Line<'a> {
-        Line {
-            number,
-            text,
-            at: 0,
-            last: 0,
-        }
-    }
-
-    fn next(&mut self) -> Option<&'a str> {
-        let rest = &self.text[self.at..];
-        let begin = self.at
-            + rest
-                .find(|c: char| !c.is_whitespace())
-                .unwrap_or(rest.len());
-        let rest = &self.text[begin..];
-        let end = begin + rest.find(char::is_whitespace).unwrap_or(rest.len());
-        (self.last, self.at) = (begin, end);
-        (end > begin).then(|| &self.text[begin..end])
-    }
-
-    /// An error at the word that was taken last, or where one is missing.
-    fn error(&self, what: impl Into<String>) -> TextError {
-        TextError {
-            line: self.number,
-            column: self.text[..self.last].chars().count() + 1,
-            what: what.into(),
-        }
-    }
-
-    fn word(&mut self, what: &str) -> Result<&'a str, TextError> {
-        match self.next() {
-            Some(word) => Ok(word),
-            None => Err(self.error(format!("{what} is missing"))),
-        }
-    }
-
-    fn number(&mut self, what: &str, low: u64, high: u64) -> Result<u64, TextError> {
-        let word = self.word(what)?;
-        self.parse(word, what, low, high)
-    }
-
-    fn parse(&self, word: &str, what: &str, low: u64, high: u64) -> Result<u64, TextError> {
-        let number: Option<u64> = word.parse().ok();
-        let number = number.filter(|_| word.bytes().all(|byte| byte.is_ascii_digit()));
-        let number = number.ok_or_else(|| self.error(format!("{what}: '{word}' is no number")))?;
-        if !(low..=high).contains(&number) {
-            return Err(self.error(format!("{what} is from {low} to {high}")));
-        }
-        Ok(number)
-    }
-
-    /// The line's one number, from `-most` to `most`, for a slot that is empty.
-    fn signed(&mut self, what: &str, slot: &mut Option<i64>, most: i64) -> Result<(), TextError> {
-        if slot.is_some() {
-            return Err(self.error(format!("{what} is there twice")));
-        }
-        let word = self.word(what)?;
-        let number = word
-            .parse()
-            .ok()
-            .filter(|number| (-most..=most).contains(number) && !word.starts_with('+'));
-        let wrong = || self.error(format!("{what} is a number from -{most} to {most}"));
-        *slot = Some(number.ok_or_else(wrong)?);
-        self.end()
-    }
-
-    /// A word out of some.
-    fn one_of(&mut self, what: &str, known: &[&str]) -> Result<&'a str, TextError> {
-        let word = self.word(what)?;
-        if known.contains(&word) {
-            return Ok(word);
-        }
-        let hint = match nearest(word, known) {
-            Some(near) => format!(", did you mean '{near}'?"),
-            None => format!(": one of {}", known.join(", ")),
-        };
-        Err(self.error(format!("'{word}' is no {what}{hint}")))
-    }
-
-    fn end(&mut self) -> Result<(), TextError> {
-        match self.next() {
-            Some(word) => Err(self.error(format!("'{word}' is left over"))),
-            None => Ok(()),
-        }
-    }
-}
-
-/// The known word that takes the fewest edits: at most two, and half of its letters.
-fn nearest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
-    let far = |other: &str| {
-        let (a, b): (Vec<char>, Vec<char>) = (word.chars().collect(), other.chars().collect());
-        let mut row: Vec<usize> = (0..=b.len()).collect();
-        for (i, x) in a.iter().enumerate() {
-            let mut before = row[0];
-            row[0] = i + 1;
-            for (j, y) in b.iter().enumerate() {
-                let kept = before + usize::from(x != y);
-                before = row[j + 1];
-                row[j + 1] = kept.min(row[j] + 1).min(before + 1);
-            }
-        }
-        row[b.len()]
-    };
-    let best = known.iter().min_by_key(|other| far(other))?;
-    (far(best) <= 2 && far(best) * 2 <= best.len()).then_some(*best)
-}
 
 /// A plan that is being read: what must be there once.
 #[derive(Default)]
@@ -233,7 +97,11 @@ impl Read {
             }
             match name {
                 "partitions" => partitions = Some(line.parse(value, name, 1, 64)? as u32),
-                _ => configs.push((name.to_string(), value.to_string())),
+                _ => {
+                    let checked = TopicConfig::default().set_new(name, value);
+                    checked.map_err(|why| line.error(why))?;
+                    configs.push((name.to_string(), value.to_string()));
+                }
             }
         }
         let partitions = partitions.ok_or_else(|| line.error("partitions=N is missing"))?;
@@ -376,12 +244,16 @@ impl Plan {
         let mut lines = text
             .lines()
             .enumerate()
-            .map(|(n, text)| Line::new(n + 1, text));
-        let mut first = lines.by_ref().skip_while(|line| line.text.starts_with('#'));
+            .map(|(n, text)| Line::new(n + 1, text))
+            .filter(|line| !line.is_over());
+        let mut first = lines.by_ref().skip_while(Line::is_comment);
         let Some(mut line) = first.next() else {
             return Err(Line::new(1, "").error("'sim' is missing"));
         };
-        line.one_of("first word", &["sim"])?;
+        line.one_of("first word", &["sim"]).map_err(|mut error| {
+            error.what += " (`seedlog-sim cluster` runs the plan of a cluster)";
+            error
+        })?;
         let version = line.number("the version", 0, u64::MAX)?;
         if version != VERSION {
             return Err(line.error(format!("this build knows version {VERSION}")));
@@ -389,10 +261,8 @@ impl Plan {
         line.end()?;
         let mut read = Read::default();
         for mut next in lines {
-            if next.text.trim().is_empty() || next.text.starts_with('#') {
-                return Err(
-                    next.error("comments stand before the first line, and no line is empty")
-                );
+            if next.is_comment() {
+                return Err(next.error("comments stand before the first line"));
             }
             read.line(&mut next)?;
             line = next;
@@ -404,7 +274,8 @@ impl Plan {
     /// The text in canonical form, with the comments before it.
     pub fn format(text: &str) -> Result<String, TextError> {
         let plan = Plan::from_text(text)?;
-        let comments = text.lines().take_while(|line| line.starts_with('#'));
+        let lines = text.lines().filter(|line| !line.trim().is_empty());
+        let comments = lines.take_while(|line| line.starts_with('#'));
         let comments: String = comments
             .map(|line| format!("{}\n", line.trim_end()))
             .collect();
@@ -436,9 +307,9 @@ mod tests {
     fn comments_stay_and_the_rest_is_put_in_order() {
         let text =
             "# why \nsim  2\noperations 9\nseed 7\nclients 4\nat 9us crash 1\nat 5us pause 2\n\
-                    topic   partitions=3 a=b\nshards 2\n";
+                    topic   partitions=3 segment.ms=9\nshards 2\n";
         let canonical =
-            "# why\nsim 2\nseed 7\nshards 2\ntopic partitions=3 a=b\nclients 4\noperations 9\n\
+            "# why\nsim 2\nseed 7\nshards 2\ntopic partitions=3 segment.ms=9\nclients 4\noperations 9\n\
                          at 5us pause 2\nat 9us crash 1\n";
         assert_eq!(Plan::format(text), Ok(canonical.to_string()));
         assert_eq!(Plan::format(canonical), Ok(canonical.to_string()));
@@ -486,11 +357,13 @@ mod tests {
             (more("topic partitions=0"), (7, 7), "from 1 to 64"),
             (more("topic x"), (7, 7), "'x' is no name=value"),
             (
-                more("topic a=1 a=2 partitions=1"),
-                (7, 11),
-                "a is there twice",
+                more("topic flush.ms=1 flush.ms=2 partitions=1"),
+                (7, 18),
+                "flush.ms is there twice",
             ),
-            (more("topic a=1"), (7, 10), "partitions=N is missing"),
+            (more("topic flush.ms=1"), (7, 17), "partitions=N is missing"),
+            (more("topic retension.ms=1"), (7, 7), "is no topic config"),
+            (more("topic retention.ms=soon"), (7, 7), "is a number"),
             (
                 more("ending journal-rott 3"),
                 (7, 8),
@@ -503,7 +376,7 @@ mod tests {
                 "one of holds, undecided, fails",
             ),
             (more("# late"), (7, 1), "comments stand before"),
-            (more(""), (7, 1), "no line is empty"),
+            (more("\n\nseed 8"), (9, 1), "seed is there twice"),
             (
                 good.replace("clients 4\n", ""),
                 (5, 13),

@@ -24,6 +24,7 @@ impl View<'_> {
         if judged || !self.clients.iter().all(Client::is_done) {
             return;
         }
+        self.report.faults_ended_us.get_or_insert(self.now_us);
         self.node.disk.heal();
         self.node.troubles.heal(self.now_us);
         self.clients[0].role = Role::Consumer;

@@ -83,6 +83,7 @@ impl View<'_> {
         (report.hash, report.checkpoints, report.trace) = self.trace.take();
         report.simulated_us = self.now_us;
         report.acks = self.history.acks;
+        report.records = self.history.records();
         report.reads = self.history.reads;
         report.definite = self.history.definite;
         report.unknown = self.history.unknown;

@@ -6,8 +6,29 @@ use seedlog_core::ids::ConnId;
 
 use super::offsets::Known;
 use super::{History, Part, Partition};
+use crate::report::Records;
+
+impl Partition {
+    /// The offsets from `start` on that were acknowledged.
+    pub(super) fn acked_from(&self, start: i64) -> impl Iterator<Item = i64> + '_ {
+        let acked = self.offsets.from(start).filter(|(_, known)| known.acked);
+        acked.map(|(offset, _)| offset)
+    }
+}
 
 impl History {
+    /// What has become of the acknowledged records of all partitions.
+    pub fn records(&self) -> Records {
+        let mut all = Records::default();
+        for partition in self.partitions.values() {
+            all += partition.audited.unwrap_or_default();
+            all.acknowledged += partition.acked_from(0).count() as u64 + partition.rewound;
+            all.lost += partition.rewound;
+            all.excused += partition.rewound;
+        }
+        all
+    }
+
     /// A batch that begins with this value was sent on this connection, and is never sent again.
     pub fn sent_on(&mut self, conn: ConnId, part: Part, value: u64) {
         self.part(part)
@@ -63,6 +84,18 @@ impl History {
         self.may_start(part, start);
         self.judge_order(part);
         let partition = self.part(part);
+        let mut records = Records::default();
+        for offset in partition.acked_from(0) {
+            match offset {
+                _ if offset < start => records.deleted += 1,
+                _ if found.contains(&offset) => records.read_back += 1,
+                _ => {
+                    records.lost += 1;
+                    records.excused += u64::from(faulty.contains(&offset));
+                }
+            }
+        }
+        partition.audited = Some(records);
         let max_acked = partition.max_acked;
         let lost = |is: fn(&Known) -> bool| {
             let mut owed = partition.offsets.from(start).filter(|(_, known)| is(known));
@@ -94,6 +127,24 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_acknowledged_record_is_counted_once() {
+        let mut history = History::default();
+        for offset in 0..10 {
+            history.part((0, 0)).offsets.of(offset).acked = true;
+        }
+        history.rewind((0, 0), 9);
+        let told = history.records().to_string();
+        assert!(
+            told.ends_with(", 9 not read before the run ended"),
+            "{told}"
+        );
+        history.audit((0, 0), 2, 9, &(2..7).collect(), &[7].into());
+        let told = "records: 10 acknowledged, 5 read back, 2 deleted, 3 lost \
+                    (2 excused by damaged segments or flush.messages)";
+        assert_eq!(history.records().to_string(), told);
+    }
 
     #[test]
     fn batches_of_one_connection_do_not_overtake_each_other() {

@@ -65,7 +65,7 @@ impl Pipeliner {
             ErrorCode::None => {
                 scene.findings.count("pipelined");
                 scene.history.fresh_acks.push((id, told.base_offset + 1));
-                scene.history.stands(
+                scene.history.acknowledged(
                     id,
                     &Record {
                         offset: told.base_offset,

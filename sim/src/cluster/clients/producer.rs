@@ -104,8 +104,9 @@ impl Producer {
             scene.history.done.insert(id);
         }
         let mut placed = lane.records.drain(..).zip(told.base_offset..);
-        placed
-            .try_for_each(|(record, offset)| scene.history.stands(id, &Record { offset, ..record }))
+        placed.try_for_each(|(record, offset)| {
+            scene.history.acknowledged(id, &Record { offset, ..record })
+        })
     }
 }
 

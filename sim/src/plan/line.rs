@@ -1,0 +1,159 @@
+//! Takes the lines of a scenario file apart, for both languages, with errors that name line and column.
+
+/// What is wrong with a scenario's text, and where.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TextError {
+    /// Line, from 1 on.
+    pub line: usize,
+    /// Column in characters, from 1 on.
+    pub column: usize,
+    /// What is wrong.
+    pub what: String,
+}
+
+impl std::fmt::Display for TextError {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            out,
+            "line {}, column {}: {}",
+            self.line, self.column, self.what
+        )
+    }
+}
+
+/// One line's words, taken from left to right.
+pub(crate) struct Line<'a> {
+    number: usize,
+    text: &'a str,
+    /// Byte where the next word is looked for, and where the last one began.
+    at: usize,
+    last: usize,
+}
+
+impl<'a> Line<'a> {
+    pub fn new(number: usize, text: &'a str) -> Line<'a> {
+        Line {
+            number,
+            text,
+            at: 0,
+            last: 0,
+        }
+    }
+
+    /// It has no further word.
+    pub fn is_over(&self) -> bool {
+        self.text[self.at..].trim().is_empty()
+    }
+
+    pub fn is_comment(&self) -> bool {
+        self.text.starts_with('#')
+    }
+
+    pub fn next(&mut self) -> Option<&'a str> {
+        let rest = &self.text[self.at..];
+        let begin = self.at
+            + rest
+                .find(|c: char| !c.is_whitespace())
+                .unwrap_or(rest.len());
+        let rest = &self.text[begin..];
+        let end = begin + rest.find(char::is_whitespace).unwrap_or(rest.len());
+        (self.last, self.at) = (begin, end);
+        (end > begin).then(|| &self.text[begin..end])
+    }
+
+    /// An error at the word that was taken last, or where one is missing.
+    pub fn error(&self, what: impl Into<String>) -> TextError {
+        TextError {
+            line: self.number,
+            column: self.text[..self.last].chars().count() + 1,
+            what: what.into(),
+        }
+    }
+
+    pub fn word(&mut self, what: &str) -> Result<&'a str, TextError> {
+        match self.next() {
+            Some(word) => Ok(word),
+            None => Err(self.error(format!("{what} is missing"))),
+        }
+    }
+
+    pub fn number(&mut self, what: &str, low: u64, high: u64) -> Result<u64, TextError> {
+        let word = self.word(what)?;
+        self.parse(word, what, low, high)
+    }
+
+    pub fn parse(&self, word: &str, what: &str, low: u64, high: u64) -> Result<u64, TextError> {
+        let number: Option<u64> = word.parse().ok();
+        let number = number.filter(|_| word.bytes().all(|byte| byte.is_ascii_digit()));
+        let number = number.ok_or_else(|| self.error(format!("{what}: '{word}' is no number")))?;
+        if !(low..=high).contains(&number) {
+            return Err(self.error(format!("{what} is from {low} to {high}")));
+        }
+        Ok(number)
+    }
+
+    /// The line's one number, from `-most` to `most`, for a slot that is empty.
+    pub fn signed(
+        &mut self,
+        what: &str,
+        slot: &mut Option<i64>,
+        most: i64,
+    ) -> Result<(), TextError> {
+        if slot.is_some() {
+            return Err(self.error(format!("{what} is there twice")));
+        }
+        let word = self.word(what)?;
+        let number = word
+            .parse()
+            .ok()
+            .filter(|number| (-most..=most).contains(number) && !word.starts_with('+'));
+        let wrong = || self.error(format!("{what} is a number from -{most} to {most}"));
+        *slot = Some(number.ok_or_else(wrong)?);
+        self.end()
+    }
+
+    /// A word out of some.
+    pub fn one_of(&mut self, what: &str, known: &[&str]) -> Result<&'a str, TextError> {
+        let word = self.word(what)?;
+        match known.contains(&word) {
+            true => Ok(word),
+            false => Err(self.unknown(word, what, known)),
+        }
+    }
+
+    /// An error at the last word, which is none of the known ones.
+    pub fn unknown(&self, word: &str, what: &str, known: &[&str]) -> TextError {
+        let hint = match nearest(word, known) {
+            Some(near) => format!(", did you mean '{near}'?"),
+            None => format!(": one of {}", known.join(", ")),
+        };
+        self.error(format!("'{}' is no {what}{hint}", word.escape_debug()))
+    }
+
+    pub fn end(&mut self) -> Result<(), TextError> {
+        match self.next() {
+            Some(word) => Err(self.error(format!("'{word}' is left over"))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// The known word that takes the fewest edits: at most two, and half of its letters.
+fn nearest<'a>(word: &str, known: &[&'a str]) -> Option<&'a str> {
+    let far = |other: &str| {
+        let (a, b): (Vec<char>, Vec<char>) = (word.chars().collect(), other.chars().collect());
+        let mut row: Vec<usize> = (0..=b.len()).collect();
+        for (i, x) in a.iter().enumerate() {
+            let mut before = row[0];
+            row[0] = i + 1;
+            for (j, y) in b.iter().enumerate() {
+                let kept = before + usize::from(x != y);
+                before = row[j + 1];
+                row[j + 1] = kept.min(row[j] + 1).min(before + 1);
+            }
+        }
+        row[b.len()]
+    };
+    let best = known.iter().min_by_key(|other| far(other))?;
+    (far(best) <= 2 && far(best) * 2 <= best.len()).then_some(*best)
+}
