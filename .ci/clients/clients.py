@@ -11,10 +11,12 @@ import time
 
 import banner
 import clickstream
+import go_clients
 import kills
 import restarts
 
-PARTS = {"banner": banner.run, "restarts": restarts.run, "kills": kills.run, "clickstream": clickstream.run}
+PARTS = {"banner": banner.run, "restarts": restarts.run, "go": go_clients.run, "kills": kills.run,
+         "clickstream": clickstream.run}
 
 
 def main(binary, *chosen):
