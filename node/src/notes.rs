@@ -120,6 +120,20 @@ fn set_aside(dir: &str, aside: &Aside) -> String {
     )
 }
 
+fn torn_tail(shard: &str, blocks: u64) -> String {
+    format!(
+        "{shard}: the journal's last {blocks} blocks were being written when the process or the \
+         machine stopped; nothing in them was acknowledged, and they are cut"
+    )
+}
+
+fn cannot_repair(dir: &str, why: &str) -> String {
+    format!(
+        "{dir}: it is damaged, and is not repaired yet: {why}. It is tried again. Start its other brokers, and \
+         wipe none of them: see \"Damage\" in docs/cluster.md"
+    )
+}
+
 /// A line, or nothing where all goes its usual way.
 pub fn text(config: &Config, note: &Note) -> Option<String> {
     let me = config.shard_name();
@@ -177,18 +191,12 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         Note::Resharding => {
             "another number of shards is wanted than before: partitions move first".into()
         }
-        Note::TornTail { blocks } => format!(
-            "{me}: the journal's last {blocks} blocks were being written when the process or the \
-             machine stopped; nothing in them was acknowledged, and they are cut"
-        ),
+        Note::TornTail { blocks } => torn_tail(&me, *blocks),
         Note::FaultyRange { file } => {
             format!("{file}: a part cannot be read or is damaged; reads of it are answered KAFKA_STORAGE_ERROR")
         }
         Note::Repaired { file } => format!("{file}: it is repaired from other brokers, into a new file"),
-        Note::CannotRepair { dir, why } => format!(
-            "{dir}: it is damaged, and is not repaired yet: {why}. It is tried again. Start its other brokers, and \
-             wipe none of them: see \"Damage\" in docs/cluster.md"
-        ),
+        Note::CannotRepair { dir, why } => cannot_repair(dir, why),
         Note::DiskFull => format!("{me}: the disk is full: writes are refused"),
         Note::DiskFullOver => format!("{me}: there is space again: writes are accepted"),
     };

@@ -146,6 +146,11 @@ impl Field {
         matches!(self.source, Source::InLine) && self.is_in(version)
     }
 
+    /// It is a tagged field in the versions that have it.
+    pub const fn is_tagged(&self) -> bool {
+        matches!(self.source, Source::Tag(_))
+    }
+
     /// Its tag, if it is a tagged field of this version.
     #[inline]
     pub const fn tag_in(&self, version: i16) -> Option<i32> {

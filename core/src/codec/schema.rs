@@ -107,13 +107,18 @@ macro_rules! schema {
                 $(if let Some(value) = $field.read_untagged::<$type>(reader)? {
                     $crate::schema!(@set message $path value);
                 })*
-                reader.tagged(|reader, tag| {
-                    $(if $field.tag_in(reader.version()) == Some(tag) {
-                        let value = $field.read::<$type>(reader)?;
-                        $crate::schema!(@set message $path value);
-                    })*
-                    Ok(())
-                })?;
+                // `const` keeps the compiler from generating code for the tags that a struct does not have.
+                if const { false $(|| $field.is_tagged())* } {
+                    reader.tagged(|reader, tag| {
+                        $(if const { $field.is_tagged() } && $field.tag_in(reader.version()) == Some(tag) {
+                            let value = $field.read::<$type>(reader)?;
+                            $crate::schema!(@set message $path value);
+                        })*
+                        Ok(())
+                    })?;
+                } else {
+                    reader.skip_tagged()?;
+                }
                 Ok(message)
             }
 
@@ -121,13 +126,13 @@ macro_rules! schema {
                 let mut tagged = Vec::new();
                 $(
                     let value: &$type = &$crate::schema!(@get self $path $type, $default);
-                    if $field.is_in_line(writer.version()) {
-                        $field.write(value, writer);
-                    } else if let Some(tag) = $field.tag_in(writer.version()) {
+                    if const { $field.is_tagged() } {
                         let default: $type = $crate::schema!(@default $type, $default);
-                        if *value != default {
+                        if let Some(tag) = $field.tag_in(writer.version()).filter(|_| *value != default) {
                             tagged.push((tag, writer.apart(|writer| $field.write(value, writer))));
                         }
+                    } else if $field.is_in_line(writer.version()) {
+                        $field.write(value, writer);
                     }
                 )*
                 writer.tagged(&tagged);

@@ -74,7 +74,7 @@ pub trait Nullable: Wire + Default {
 impl Field {
     #[inline(always)]
     pub fn read<T: Wire>(&self, reader: &mut Reader) -> Result<T, Malformed> {
-        match reader.version() >= self.nullable {
+        match self.nullable == 0 || reader.version() >= self.nullable {
             true => T::read(reader),
             false => T::read_not_null(reader),
         }
@@ -82,7 +82,7 @@ impl Field {
 
     #[inline(always)]
     pub fn write<T: Wire>(&self, value: &T, writer: &mut Writer) {
-        match writer.version() >= self.nullable {
+        match self.nullable == 0 || writer.version() >= self.nullable {
             true => value.write(writer),
             false => value.write_not_null(writer),
         }

@@ -112,6 +112,34 @@ fn hint(at: &str, index: i32) -> (Option<i32>, Vec<String>) {
     (leader.map(|it| it.node.0), hosts(&told.endpoints))
 }
 
+/// Broker 2 has the listener at which `at` is, and broker 3 lacks it.
+fn coordinators_are_found_at_the_listener(any: &Broker, at: &str) {
+    client(any, &words("group reset g --topic t --to start --execute"));
+    let find = Request::FindCoordinator(FindCoordinatorRequest {
+        keys: vec!["g".into()],
+        ..Default::default()
+    });
+    for (id, error, host) in [
+        (2, ErrorCode::None, "broker-2"),
+        (3, ErrorCode::CoordinatorNotAvailable, ""),
+    ] {
+        client(
+            any,
+            &words(&format!(
+                "cluster reassign __consumer_offsets --replicas {id} --wait"
+            )),
+        );
+        let Response::FindCoordinator(found) = ask_at(at, &find) else {
+            panic!("another answer");
+        };
+        let found = &found.coordinators[0];
+        assert!(
+            found.error == error && (host.is_empty() || found.host.as_deref() == Some(host)),
+            "{found:?}"
+        );
+    }
+}
+
 #[test]
 fn a_client_is_told_the_addresses_of_the_listener_that_it_asked() {
     let data = folder("listeners");
@@ -164,33 +192,7 @@ fn a_client_is_told_the_addresses_of_the_listener_that_it_asked() {
         [Some("broker-1"), Some("broker-2")]
     );
 
-    client(
-        &brokers[0],
-        &words("group reset g --topic t --to start --execute"),
-    );
-    let find = Request::FindCoordinator(FindCoordinatorRequest {
-        keys: vec!["g".into()],
-        ..Default::default()
-    });
-    for (id, error, host) in [
-        (2, ErrorCode::None, "broker-2"),
-        (3, ErrorCode::CoordinatorNotAvailable, ""),
-    ] {
-        client(
-            &brokers[0],
-            &words(&format!(
-                "cluster reassign __consumer_offsets --replicas {id} --wait"
-            )),
-        );
-        let Response::FindCoordinator(found) = ask_at(at, &find) else {
-            panic!("another answer");
-        };
-        let found = &found.coordinators[0];
-        assert!(
-            found.error == error && (host.is_empty() || found.host.as_deref() == Some(host)),
-            "{found:?}"
-        );
-    }
+    coordinators_are_found_at_the_listener(&brokers[0], at);
     assert!(
         client_refused(&brokers[0], &words("cluster downgrade --to 3"))
             .contains("no named listeners")
