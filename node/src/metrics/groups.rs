@@ -14,6 +14,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use tokio::sync::mpsc::UnboundedSender;
 
+use crate::escape;
 use crate::event::{Event, Inquiry, Partition};
 use crate::group::asking::lag;
 
@@ -35,10 +36,13 @@ pub struct Scraped {
     pub is_complete: bool,
 }
 
+/// A terminal that shows the page would obey control characters. The encoder itself escapes line ends.
+fn label(value: &str) -> String {
+    Vec::from_iter(value.split('\n').map(escape::line)).join("\n")
+}
+
 fn set(gauges: &Gauges, labels: &[(&'static str, &str)], value: i64) {
-    let labels = labels
-        .iter()
-        .map(|(name, value)| (*name, value.to_string()));
+    let labels = labels.iter().map(|(name, value)| (*name, label(value)));
     gauges.get_or_create(&labels.collect()).set(value);
 }
 

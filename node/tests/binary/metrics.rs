@@ -60,8 +60,13 @@ fn health_and_lag_are_served_and_a_scrape_makes_no_topic() {
         &broker,
         &words("group reset a\"b --topic t --to 1 --execute"),
     );
+    client(
+        &broker,
+        &words("group reset c\x1b\nd --topic t --to 3 --execute"),
+    );
     let told = get(address, "/metrics");
     for line in [
+        r#"seedlog_group_lag{group="c\\u{1b}\nd",topic="t",partition="0"} 0"#,
         r#"seedlog_group_lag{group="a\"b",topic="t",partition="0"} 2"#,
         r#"seedlog_group_committed_offset{group="a\"b",topic="t",partition="0"} 1"#,
         r#"seedlog_group_members{group="a\"b"} 0"#,
