@@ -316,11 +316,13 @@ mod tests {
     }
 
     #[test]
-    fn clocks_and_features_are_read_strictly() {
+    fn clocks_configs_and_features_are_read_strictly() {
         for (lines, place, what) in [
             ("skew-ms -10001", (2, 9), "from -10000 to 10000"),
             ("skew-ms +1", (2, 9), "is a number"),
             ("drift-ppm -1\ndrift-ppm 1", (3, 1), "twice"),
+            ("topic retension.ms=1", (2, 7), "is no topic config"),
+            ("topic retention.ms=soon", (2, 7), "is a number"),
             ("with burst", (2, 6), "did you mean 'bursts'?"),
             ("with bursts\nwith bursts", (3, 6), "twice"),
         ] {
@@ -362,8 +364,6 @@ mod tests {
                 "flush.ms is there twice",
             ),
             (more("topic flush.ms=1"), (7, 17), "partitions=N is missing"),
-            (more("topic retension.ms=1"), (7, 7), "is no topic config"),
-            (more("topic retention.ms=soon"), (7, 7), "is a number"),
             (
                 more("ending journal-rott 3"),
                 (7, 8),
