@@ -39,6 +39,8 @@ error_codes! {
     NotLeaderOrFollower = 6, "NOT_LEADER_OR_FOLLOWER";
     /// The request timed out.
     RequestTimedOut = 7, "REQUEST_TIMED_OUT";
+    /// A replica is not on this broker, or its broker is down.
+    ReplicaNotAvailable = 9, "REPLICA_NOT_AVAILABLE";
     /// The batch is larger than `max.message.bytes`.
     MessageTooLarge = 10, "MESSAGE_TOO_LARGE";
     /// What is committed beside an offset is longer than `offset.metadata.max.bytes`.
@@ -109,6 +111,8 @@ error_codes! {
     SecurityDisabled = 54, "SECURITY_DISABLED";
     /// A disk error reached this partition.
     KafkaStorageError = 56, "KAFKA_STORAGE_ERROR";
+    /// The broker has no data folder of that path.
+    LogDirNotFound = 57, "LOG_DIR_NOT_FOUND";
     /// The broker has no state for this producer id.
     UnknownProducerId = 59, "UNKNOWN_PRODUCER_ID";
     /// The group has members.

@@ -4,6 +4,8 @@
 //! Bytes are charged from the moment they arrive until they are gone ([`crate::pools`]). Bounds of
 //! bytes that are queued are a whole broker's, shared out evenly among its shards by [`Limits::for_shards`].
 
+use crate::api::table::ApiRequest;
+use crate::api::{DescribeConfigsRequest, ListPartitionReassignmentsRequest};
 use crate::work::PLAIN_BATCH_MAX;
 
 /// Producers remembered per partition, or fewer while all partitions' together are too many
@@ -168,6 +170,17 @@ impl Limits {
         timeout_min_ms: 5_000,
         producer_id_block: 1_000,
     };
+
+    /// [`Limits::items_per_request`] for this API. `kafka-topics --describe` names every topic and a config or partition
+    /// of each in one request, and has no option to ask for fewer.
+    pub fn items_in(&self, api_key: i16) -> u32 {
+        let names_all = [
+            DescribeConfigsRequest::API.key,
+            ListPartitionReassignmentsRequest::API.key,
+        ];
+        let times = if names_all.contains(&api_key) { 2 } else { 1 };
+        self.items_per_request.saturating_mul(times)
+    }
 
     /// Every bound by name, as an operator reads it: Kafka's name where Kafka has it, and the value.
     pub fn list(&self) -> [(&'static str, u64); 34] {

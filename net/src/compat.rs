@@ -4,11 +4,14 @@
 use std::mem::take;
 
 use seedlog_core::api::{
-    Client, FetchResponse, LeavingMember, PartitionOffsetQuery, ProduceResponse, Request, Response,
-    TopicToDelete,
+    Client, FetchRequest, FetchResponse, LeavingMember, PartitionMetadata, PartitionOffsetQuery,
+    ProduceResponse, Request, Response, TopicToDelete,
 };
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::Uuid;
+
+/// The `upgrade_type` that `allow_downgrade` of UpdateFeatures version 0 stands for.
+const SAFE_DOWNGRADE: i8 = 2;
 
 /// Host and port by which a connection reached the broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,6 +61,15 @@ pub fn request_read(request: &mut Request, version: i16) {
             let names = take(&mut request.topic_names);
             request.topics = names.into_iter().map(by_name).collect();
         }
+        // From this version on a consumer knows that followers may serve it (KIP-392).
+        (Request::Fetch(request), 11..) if request.replica_id == -1 => {
+            request.replica_id = FetchRequest::ANY_REPLICA
+        }
+        (Request::UpdateFeatures(request), 0) => {
+            for update in request.updates.iter_mut().filter(|it| it.allow_downgrade) {
+                update.upgrade_type = SAFE_DOWNGRADE;
+            }
+        }
         (Request::FindCoordinator(request), ..=3) => request.keys = vec![take(&mut request.key)],
         (Request::OffsetFetch(request), ..=7) => request.groups = vec![take(&mut request.single)],
         (Request::LeaveGroup(request), ..=2) => {
@@ -77,6 +89,11 @@ pub fn request_to_write(request: &mut Request, version: i16) {
             let topics = take(&mut request.topics).into_iter();
             request.topic_names = topics.map(|it| it.name.unwrap_or_default()).collect();
         }
+        (Request::UpdateFeatures(request), 0) => {
+            for update in &mut request.updates {
+                update.allow_downgrade = update.may_lower();
+            }
+        }
         (Request::FindCoordinator(request), ..=3) => {
             request.key = request.keys.pop().unwrap_or_default()
         }
@@ -94,12 +111,15 @@ pub fn request_to_write(request: &mut Request, version: i16) {
 pub fn response_to_write(response: &mut Response, version: i16, address: &Address) {
     match (response, version) {
         (Response::Metadata(response), _) => {
-            let brokers = response.brokers.iter_mut();
-            address.fill(brokers.map(|it| (&mut it.host, &mut it.port)));
-            // Clients before version 6 do not know LISTENER_NOT_FOUND.
-            let parts = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
-            for part in parts.filter(|it| version < 6 && it.error == ErrorCode::ListenerNotFound) {
-                part.error = ErrorCode::LeaderNotAvailable;
+            address.fill(
+                response
+                    .brokers
+                    .iter_mut()
+                    .map(|it| (&mut it.host, &mut it.port)),
+            );
+            if version == 0 {
+                let partitions = response.topics.iter_mut().flat_map(|it| &mut it.partitions);
+                partitions.for_each(leave_out_offline_replicas);
             }
         }
         (Response::DescribeCluster(response), _) => address.fill(
@@ -158,6 +178,16 @@ pub fn response_to_write(response: &mut Response, version: i16, address: &Addres
     }
 }
 
+/// Clients of Metadata version 0 expect every replica among the brokers (`KafkaApis.handleTopicMetadataRequest`).
+fn leave_out_offline_replicas(partition: &mut PartitionMetadata) {
+    let offline = take(&mut partition.offline_replicas);
+    partition.replicas.retain(|it| !offline.contains(it));
+    partition.isr.retain(|it| !offline.contains(it));
+    if !offline.is_empty() && partition.error == ErrorCode::None {
+        partition.error = ErrorCode::ReplicaNotAvailable;
+    }
+}
+
 /// A client has read this response.
 pub fn response_read(response: &mut Response, version: i16) {
     match (response, version) {
@@ -187,9 +217,43 @@ fn special_time_is_unknown(timestamp: i64, version: i16) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use seedlog_core::api::{ListOffsetsResponse, PartitionOffset, PerTopic};
+    use seedlog_core::api::*;
+    use seedlog_core::ids::NodeId;
 
     use super::*;
+
+    #[test]
+    fn metadata_version_0_leaves_out_replicas_that_are_down() {
+        let nodes = |ids: &[i32]| Vec::from_iter(ids.iter().copied().map(NodeId));
+        for (version, replicas, error) in [
+            (0, &[1][..], ErrorCode::ReplicaNotAvailable),
+            (1, &[1, 2], ErrorCode::None),
+        ] {
+            let partitions = vec![PartitionMetadata {
+                replicas: nodes(&[1, 2]),
+                isr: nodes(&[1, 2]),
+                offline_replicas: nodes(&[2]),
+                ..Default::default()
+            }];
+            let topics = vec![TopicMetadata {
+                partitions,
+                ..Default::default()
+            }];
+            let mut response = Response::Metadata(MetadataResponse {
+                topics,
+                ..Default::default()
+            });
+            response_to_write(&mut response, version, &Address::default());
+            let Response::Metadata(told) = response else {
+                unreachable!()
+            };
+            let told = &told.topics[0].partitions[0];
+            assert_eq!(
+                (&told.replicas, &told.isr, told.error),
+                (&nodes(replicas), &nodes(replicas), error)
+            );
+        }
+    }
 
     #[test]
     fn an_old_client_is_told_of_a_new_leader_in_words_that_it_knows() {

@@ -366,7 +366,7 @@ impl Connection {
         }
         // The client id keeps its old form in every header version.
         let mut reader =
-            Reader::new(frame, version, Form::Classic).with_items(self.limits.items_per_request);
+            Reader::new(frame, version, Form::Classic).with_items(self.limits.items_in(key));
         let client_id = Option::<String>::read(&mut reader)?;
         reader.switch(version, api.form(version));
         reader.skip_tagged()?;
@@ -423,7 +423,10 @@ impl Connection {
             _ => {
                 compat::response_to_write(&mut response, slot.version, &self.address);
                 let mut writer = slot.writer();
-                response.write(&mut writer);
+                match &response {
+                    Response::DescribeConfigs(it) => it.write_with_inherited(&mut writer),
+                    other => other.write(&mut writer),
+                }
                 writer.finish()
             }
         });

@@ -40,8 +40,8 @@ fn frame(api: &Api, version: i16, shape: &Shape, count: usize, size: usize) -> V
 /// Every API's every array, at every version, with as many elements as are allowed and fit, and with
 /// as many as fit.
 fn hostile(size: usize, mut each: impl FnMut(&'static Api, i16, &Shape, Vec<u8>, bool)) {
-    let allowed = Limits::DEFAULT.items_per_request as usize;
     for api in &APIS {
+        let allowed = Limits::DEFAULT.items_in(api.key) as usize;
         for version in api.min..=api.max {
             // Of large frames the versions where the form changes are enough.
             let turns = [api.min, api.flexible - 1, api.flexible, 13, api.max];

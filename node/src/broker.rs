@@ -39,8 +39,6 @@ use crate::signals::{survive_file_size_limit, Signals};
 use crate::space::Space;
 use crate::throttle::Throttle;
 
-/// `max.connections`.
-const CONNECTIONS_MAX: usize = 20_000;
 /// A shard's threads, write buffers and journal take up to so many bytes, beside its share of the broker's pools.
 const SHARD_MEMORY: u64 = 64 << 20;
 /// How often the data folder is looked at, and free memory is given back if that is due.
@@ -260,7 +258,7 @@ struct Shards {
     lanes: Vec<UnboundedSender<Event>>,
     halts: UnboundedReceiver<(ShardId, Halt)>,
     stages: UnboundedReceiver<Note>,
-    /// Sockets that there are descriptors for.
+    /// `max.connections`, or as many as there are descriptors for.
     sockets: usize,
     space: Arc<Space>,
     health: Arc<Health>,
@@ -327,7 +325,7 @@ impl Shards {
             lanes: sends,
             halts,
             stages,
-            sockets: usize::try_from(files.sockets).unwrap_or(usize::MAX),
+            sockets: files.sockets.min(options.chosen.max_connections()) as usize,
             space,
             health,
             peers,
@@ -381,7 +379,7 @@ impl Shards {
                     serving += 1;
                     if serving == wanted {
                         folder.is_still_there(&mut seen, self.wanted)?;
-                        acceptor.open(self.sockets.min(CONNECTIONS_MAX))?;
+                        acceptor.open(self.sockets)?;
                         self.health.serves.store(true, Relaxed);
                         greet(acceptor.address());
                     }

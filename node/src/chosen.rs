@@ -116,8 +116,8 @@ impl Chosen {
     }
 
     /// `max.connections`.
-    pub fn max_connections(&self) -> usize {
-        self.settings.max_connections as usize
+    pub fn max_connections(&self) -> u64 {
+        self.settings.max_connections
     }
 
     /// Checks that a journal of this largest size holds the batches that `message.max.bytes` allows.

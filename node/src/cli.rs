@@ -230,8 +230,10 @@ pub fn run() -> ExitCode {
 impl Serving {
     /// Those of a lone broker with the named listeners alone.
     fn options(self, arguments: &Arguments, must_exist: bool) -> broker::Options {
-        let chosen =
-            Chosen::parse(&self.configs).unwrap_or_else(|why| arguments.refuse_setting(&why));
+        let fits = |it: Chosen| it.check_journal(self.journal_max_bytes).map(|()| it);
+        let chosen = Chosen::parse(&self.configs)
+            .and_then(fits)
+            .unwrap_or_else(|why| arguments.refuse_setting(&why));
         broker::Options {
             listeners: self.listeners,
             metrics: self

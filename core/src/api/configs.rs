@@ -1,6 +1,9 @@
 //! DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
 
+use std::sync::Arc;
+
 use super::topics::NewConfig;
+use crate::codec::{Wire, Writer};
 use crate::error_code::ErrorCode;
 use crate::schema;
 
@@ -77,6 +80,9 @@ schema! {
         resource_name: String;
         /// Empty on error.
         configs: Vec<DescribedConfig>;
+        /// In a broker's answer about thousands of topics: the defaults that count where `configs` has no entry of
+        /// that name. [`DescribeConfigsResponse::write_with_inherited`] sends both as one list.
+        local inherited: Option<Arc<Vec<DescribedConfig>>>;
     }
 
     /// One config in force.
@@ -107,6 +113,50 @@ schema! {
         value: Option<String>;
         /// Which source.
         source: i8;
+    }
+}
+
+impl DescribeConfigsResponse {
+    /// Writes the answer with each resource's inherited configs among its own. Their bytes are shared and not copied:
+    /// the configs of 100,000 topics take over 100 MB on the wire.
+    pub fn write_with_inherited(&self, writer: &mut Writer) {
+        let Some(defaults) = self.results.iter().find_map(|it| it.inherited.as_ref()) else {
+            return self.write(writer);
+        };
+        let each = Vec::from_iter(
+            defaults
+                .iter()
+                .map(|it| writer.apart(|writer| it.write(writer))),
+        );
+        let shared = bytes::Bytes::from(each.concat());
+        let throttle_time_ms = 0i32;
+        throttle_time_ms.write(writer);
+        writer.count(self.results.len());
+        for result in &self.results {
+            if result.inherited.is_none() {
+                result.write(writer);
+                continue;
+            }
+            result.error.write(writer);
+            result.error_message.write(writer);
+            result.resource_type.write(writer);
+            result.resource_name.write(writer);
+            let is_own =
+                |default: &DescribedConfig| result.configs.iter().any(|it| it.name == default.name);
+            writer.count(result.configs.len() + defaults.iter().filter(|it| !is_own(it)).count());
+            result.configs.iter().for_each(|it| it.write(writer));
+            let (mut start, mut end) = (0, 0);
+            for (default, bytes) in defaults.iter().zip(&each) {
+                if is_own(default) {
+                    writer.shared(shared.slice(start..end));
+                    start = end + bytes.len();
+                }
+                end += bytes.len();
+            }
+            writer.shared(shared.slice(start..end));
+            writer.tagged(&[]);
+        }
+        writer.tagged(&[]);
     }
 }
 

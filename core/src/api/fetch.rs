@@ -89,6 +89,10 @@ schema! {
 }
 
 impl FetchRequest {
+    /// The `replica_id` of a consumer that a follower may serve. Kafka's debugging consumer sends it, and `net` puts it
+    /// into every consumer's request from version 11 on.
+    pub const ANY_REPLICA: i32 = -2;
+
     /// The client calls itself a broker that follows partitions. It is answered NOT_LEADER_OR_FOLLOWER, because
     /// replicas here have a protocol of their own.
     pub fn is_from_replica(&self) -> bool {

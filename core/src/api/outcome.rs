@@ -6,6 +6,21 @@ use super::table::{Request, Response};
 use crate::error_code::ErrorCode;
 
 impl Request {
+    /// How long the client waits for the controller; 0 where the request does not say.
+    pub(crate) fn admin_timeout_ms(&self) -> i32 {
+        match self {
+            Request::CreateTopics(it) => it.timeout_ms,
+            Request::DeleteTopics(it) => it.timeout_ms,
+            Request::CreatePartitions(it) => it.timeout_ms,
+            Request::ElectLeaders(it) => it.timeout_ms,
+            Request::AlterPartitionReassignments(it) => it.timeout_ms,
+            Request::ListPartitionReassignments(it) => it.timeout_ms,
+            Request::UpdateFeatures(it) => it.timeout_ms,
+            Request::AddRaftVoter(it) => it.timeout_ms,
+            _ => 0,
+        }
+    }
+
     /// The answer that says no more than this error, or success, and why. [`Response::Nothing`] unless the request is
     /// about the quorum, brokers, features, reassignments or elections.
     pub fn outcome(&self, error: ErrorCode, why: &str) -> Response {

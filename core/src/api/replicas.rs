@@ -1,6 +1,6 @@
-//! What tools ask about the replicas of one broker: DescribeLogDirs and DescribeProducers.
+//! What tools ask about the replicas of one broker: DescribeLogDirs, AlterReplicaLogDirs and DescribeProducers.
 
-use super::commits::TopicIndexes;
+use super::commits::{PartitionOutcome, TopicIndexes};
 use super::topic_ref::{per_topic, TopicRef};
 use crate::error_code::ErrorCode;
 use crate::schema;
@@ -65,6 +65,45 @@ schema! {
         size: i64, kafka("partition_size");
         unused offset_lag: i64;
         unused is_future_key: bool;
+    }
+}
+
+schema! {
+    /// AlterReplicaLogDirs (KIP-113).
+    pub struct AlterReplicaLogDirsRequest {
+        /// Per data folder.
+        dirs: Vec<LogDirTarget>;
+    }
+
+    /// The replicas that are to be in one data folder.
+    pub struct LogDirTarget {
+        /// The folder's absolute path.
+        path: String;
+        /// Per topic.
+        topics: Vec<TopicLogDirTarget>;
+    }
+
+    /// The replicas of one topic that are to be in a data folder.
+    pub struct TopicLogDirTarget {
+        /// The topic.
+        name: String;
+        /// Their indexes.
+        partitions: Vec<i32>;
+    }
+
+    /// Answer to AlterReplicaLogDirs.
+    pub struct AlterReplicaLogDirsResponse {
+        unused throttle_time_ms: i32;
+        /// Per topic.
+        topics: Vec<TopicLogDirOutcomes>, kafka("results");
+    }
+
+    /// Outcomes for the replicas of one topic.
+    pub struct TopicLogDirOutcomes {
+        /// The topic.
+        name: String, kafka("topic_name");
+        /// Per partition.
+        partitions: Vec<PartitionOutcome>;
     }
 }
 

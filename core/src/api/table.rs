@@ -35,6 +35,8 @@ macro_rules! with_apis {
                 DescribeConfigs = 32, DescribeConfigsRequest -> DescribeConfigsResponse,
                     versions(1, 4), flexible_since(4);
                 AlterConfigs = 33, AlterConfigsRequest -> AlterConfigsResponse, versions(0, 2), flexible_since(2);
+                AlterReplicaLogDirs = 34, AlterReplicaLogDirsRequest -> AlterReplicaLogDirsResponse,
+                    versions(1, 2), flexible_since(2);
                 DescribeLogDirs = 35, DescribeLogDirsRequest -> DescribeLogDirsResponse,
                     versions(1, 5), flexible_since(2);
                 CreatePartitions = 37, CreatePartitionsRequest -> CreatePartitionsResponse,

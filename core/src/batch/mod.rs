@@ -120,6 +120,12 @@ pub fn parse_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     }
 }
 
+/// The id of the idempotent producer that sent this batch, if its header is readable and names one.
+pub(crate) fn producer_of(batch: &[u8]) -> Option<i64> {
+    let head = parse_header(batch).ok()?;
+    head.has_producer().then_some(head.producer_id)
+}
+
 /// Read a head whose records are kept elsewhere.
 pub fn header_alone(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     if bytes.len() < HEAD_LEN {

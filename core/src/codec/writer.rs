@@ -109,15 +109,27 @@ impl Writer {
         let pieces = &pieces[..fits.count()];
         self.length(Some(pieces.iter().map(Bytes::len).sum()), false);
         for piece in pieces {
-            if piece.len() < PIECE_MIN {
-                self.raw(piece);
-                continue;
+            match piece.len() {
+                ..PIECE_MIN => self.raw(piece),
+                _ => self.shared(piece.clone()),
             }
-            if !self.buffer.is_empty() {
-                self.done.push(self.buffer.split().freeze());
-            }
-            self.done.push(piece.clone());
         }
+    }
+
+    /// These bytes as a piece of their own, without a copy.
+    pub(crate) fn shared(&mut self, piece: Bytes) {
+        if piece.is_empty() {
+            return;
+        }
+        if !self.buffer.is_empty() {
+            self.done.push(self.buffer.split().freeze());
+        }
+        self.done.push(piece);
+    }
+
+    /// The length of an array whose elements the caller writes next.
+    pub(crate) fn count(&mut self, elements: usize) {
+        self.length(Some(elements), false);
     }
 
     /// An array or null.

@@ -119,6 +119,8 @@ pub enum NeighbourMessage {
     },
     /// This shard has no room to hear or answer a heartbeat, or has some again.
     Congested(bool),
+    /// A batch of the producer with this id was refused before any shard saw it, as for a topic that is not known yet.
+    Misdirected(i64),
 }
 
 /// What is asked.
@@ -224,7 +226,10 @@ impl PartitionRequest {
     pub fn needs_leader(&self, me: crate::ids::NodeId) -> bool {
         match self {
             PartitionRequest::Fetch(it) => it.follower != Some(me),
-            other => !matches!(other, PartitionRequest::Size | PartitionRequest::Standing),
+            other => !matches!(
+                other,
+                PartitionRequest::Size | PartitionRequest::Producers | PartitionRequest::Standing
+            ),
         }
     }
 

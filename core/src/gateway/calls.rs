@@ -10,12 +10,23 @@ use super::partial::Asks;
 use super::split::split;
 use super::Gateway;
 use crate::api::*;
+use crate::batch::producer_of;
 use crate::contract::{Answer, Ask, CloseReason, NeighbourMessage};
 use crate::error_code::ErrorCode;
 use crate::ids::{CallId, ConnId, ShardId};
 use crate::metadata::{describe_configs, list_config_resources, shard_of};
 use crate::time::Instant;
 use crate::turn::Turn;
+
+/// The idempotent producer of a Produce, and the number of its batches.
+fn producer_and_batches(request: &Request) -> Option<(i64, usize)> {
+    let Request::Produce(request) = request else {
+        return None;
+    };
+    let mut batches = request.topics.iter().flat_map(|it| &it.partitions);
+    let producer_id = producer_of(batches.next()?.records.as_deref()?)?;
+    Some((producer_id, 1 + batches.count()))
+}
 
 impl Gateway {
     /// When a call with this `timeout_ms` is answered REQUEST_TIMED_OUT.
@@ -48,7 +59,7 @@ impl Gateway {
 
     /// Pass the call on to who knows its answer, or answer it from the metadata in force.
     fn route(&mut self, turn: &mut Turn, call: Call, request: Request) {
-        let cluster = Cluster::of(turn);
+        let cluster @ Cluster { image, config } = Cluster::of(turn);
         let response = match request {
             Request::Metadata(request) => {
                 let deadline = self.timeout(turn, 0);
@@ -94,16 +105,19 @@ impl Gateway {
             | Request::ListGroups(_)
             | Request::DeleteGroups(_) => return self.ask_groups(turn, call, request),
             Request::DescribeConfigs(it) => {
-                Response::DescribeConfigs(describe_configs(turn.image, turn.config, it))
+                Response::DescribeConfigs(describe_configs(image, config, &self.listeners, it))
             }
             Request::ListConfigResources(it) => {
-                Response::ListConfigResources(list_config_resources(turn.image, &it))
+                Response::ListConfigResources(list_config_resources(image, &it))
             }
             Request::DescribeCluster(it) => {
                 Response::DescribeCluster(cluster.describe_cluster(&it))
             }
             Request::DescribeTopicPartitions(it) => {
                 Response::DescribeTopicPartitions(cluster.describe_partitions(&it))
+            }
+            Request::AlterReplicaLogDirs(it) => {
+                Response::AlterReplicaLogDirs(cluster.alter_log_dirs(&it))
             }
             Request::DescribeAcls(_) => Response::DescribeAcls(no_acls()),
             Request::DescribeClientQuotas(_) => Response::DescribeClientQuotas(Default::default()),
@@ -130,7 +144,11 @@ impl Gateway {
             }
             _ => (false, None),
         };
+        let produced = producer_and_batches(&request).filter(|_| !turn.config.is_alone());
         let (partial, asks) = split(turn.image, request);
+        if let Some((producer_id, _)) = produced.filter(|(_, batches)| asks.len() < *batches) {
+            turn.tell_all(&NeighbourMessage::Misdirected(producer_id));
+        }
         let conn = call.conn;
         let token = self.open_call(call.of(Awaited::Partitions { partial, silent }, deadline));
         let nothing = |_: u16, _: &Asks| (usize::MAX, None);
@@ -249,11 +267,13 @@ impl Gateway {
 
     /// Topics or configs are to change: the ledger decides.
     fn change_metadata(&mut self, turn: &mut Turn, call: Call, request: Request) {
-        let timed_out = timed_out(&request);
-        let deadline = timed_out
-            .as_ref()
-            .and_then(|(timeout_ms, _)| self.timeout(turn, *timeout_ms));
-        let late = timed_out.map(|(_, response)| Box::new(response));
+        let late = Some(Box::new(timed_out(&request))).filter(|it| **it != Response::Nothing);
+        debug_assert!(
+            late.is_some(),
+            "{} has no answer for a timeout",
+            request.api().name
+        );
+        let deadline = self.timeout(turn, request.admin_timeout_ms());
         let call = call.of(Awaited::Admin { late }, deadline);
         self.ask_ledger(turn, call, request);
     }
@@ -401,7 +421,9 @@ impl Gateway {
                 let response = Cluster::of(turn).coordinators(request);
                 self.reply(turn, token, Response::FindCoordinator(response));
             }
-            (Awaited::ProducerIds, Response::InitProducerId(block)) => {
+            (Awaited::ProducerIds, Response::InitProducerId(block))
+                if block.error == ErrorCode::None =>
+            {
                 let first = block.producer_id + i64::from(!turn.has_bug(122));
                 let end = block.producer_id + turn.config.limits.producer_id_block;
                 self.producer_ids = (first, end);
@@ -417,8 +439,8 @@ impl Gateway {
                 self.drop_answered(turn, token)
             }
             (Awaited::Answered, _) => self.drop_answered(turn, token),
-            // The controller was not reached, or has lost its office.
-            (_, Response::Nothing) if !turn.config.is_alone() => {
+            // The controller was not reached, was replaced, or could not append.
+            (_, Response::Nothing) => {
                 self.time_out(turn, token);
                 self.drop_answered(turn, token)
             }
@@ -489,7 +511,13 @@ impl Gateway {
             }
             Awaited::Admin { late } => match late.take() {
                 Some(response) => *response,
-                None => return,
+                // Closing is then the only way to tell the client.
+                None => {
+                    let conn = call.conn;
+                    call.awaits = Awaited::Answered;
+                    self.close(turn, conn, CloseReason::UnansweredFailure);
+                    return self.call_over(conn);
+                }
             },
             // Nothing can be created: what there is already is told all the same.
             Awaited::AutoCreate(request) => Response::Metadata(Cluster::of(turn).describe(request)),

@@ -52,8 +52,9 @@ impl Cluster<'_> {
                     ErrorCode::CoordinatorNotAvailable,
                     "the topic of groups is not there yet",
                 ),
+                // Clients retry most other errors until they time out.
                 1 => (
-                    ErrorCode::CoordinatorNotAvailable,
+                    ErrorCode::TransactionalIdAuthorizationFailed,
                     "this broker serves no transactions yet",
                 ),
                 _ => (

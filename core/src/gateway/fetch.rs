@@ -16,6 +16,7 @@ use super::sessions::InSession;
 use super::split::split;
 use super::Gateway;
 use crate::api::*;
+use crate::contract::PartitionRequest;
 use crate::metadata::shard_of;
 use crate::turn::Turn;
 
@@ -27,6 +28,27 @@ const SHARE_OF_SPARE: u64 = 3;
 const LEFT_ALONE: u64 = 4;
 /// From so many bytes on, shards read no more of an answer than their share.
 const LARGE_ANSWER: usize = 4 << 20;
+
+/// This broker serves the partitions that it follows, whatever the consumer's rack is.
+fn serve_as_follower(turn: &Turn, asks: &mut Asks) {
+    let me = turn.config.node;
+    for (_, id, ask) in asks {
+        let follows = turn.image.partition(*id).is_some_and(|it| it.leader != me);
+        // Only a leader can tell where a client's log diverges.
+        if let (
+            true,
+            PartitionRequest::Fetch(
+                fetch @ PartitionFetch {
+                    last_fetched_epoch: ..0,
+                    ..
+                },
+            ),
+        ) = (follows, ask)
+        {
+            fetch.follower = Some(me);
+        }
+    }
+}
 
 impl Gateway {
     pub fn begin_fetch(&mut self, turn: &mut Turn, mut call: Call, mut request: FetchRequest) {
@@ -56,8 +78,12 @@ impl Gateway {
         // More than an answer may hold is not waited for (`KafkaApis.handleFetchRequest`).
         let min_bytes = min_bytes.min(max_bytes);
         let rack = std::mem::take(&mut request.rack_id);
+        let takes_any_replica = request.replica_id == FetchRequest::ANY_REPLICA;
         let (partial, mut asks) = split(turn.image, Request::Fetch(request));
         Cluster::of(turn).choose_followers(&rack, self.addresses(turn, call.conn), &mut asks);
+        if takes_any_replica {
+            serve_as_follower(turn, &mut asks);
+        }
         let last = wait == 0 || asks.is_empty() || self.is_leaving(call.conn);
         let batches = self.largest_batches(turn, &asks);
         let fetch = Fetching {

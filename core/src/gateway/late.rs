@@ -3,9 +3,8 @@
 use crate::api::*;
 use crate::error_code::ErrorCode;
 
-/// How long a change of topics may take, and the answer if it takes longer (`KafkaApis.java`: the
-/// change may still come about).
-pub fn timed_out(request: &Request) -> Option<(i32, Response)> {
+/// The answer to a request for the controller that has timed out. The change may still take effect (`KafkaApis.java`).
+pub fn timed_out(request: &Request) -> Response {
     let error = ErrorCode::RequestTimedOut;
     let why = "the request timed out; it may still take effect";
     let text = || Some(why.to_string());
@@ -15,14 +14,14 @@ pub fn timed_out(request: &Request) -> Option<(i32, Response)> {
         resource_type,
         resource_name: name.clone(),
     };
-    Some(match request {
+    match request {
         Request::AlterConfigs(request) => {
             let results = request
                 .resources
                 .iter()
                 .map(|it| altered(it.resource_type, &it.resource_name))
                 .collect();
-            (0, Response::AlterConfigs(AlterConfigsResponse { results }))
+            Response::AlterConfigs(AlterConfigsResponse { results })
         }
         Request::IncrementalAlterConfigs(request) => {
             let results = request
@@ -30,10 +29,7 @@ pub fn timed_out(request: &Request) -> Option<(i32, Response)> {
                 .iter()
                 .map(|it| altered(it.resource_type, &it.resource_name))
                 .collect();
-            (
-                0,
-                Response::IncrementalAlterConfigs(IncrementalAlterConfigsResponse { results }),
-            )
+            Response::IncrementalAlterConfigs(IncrementalAlterConfigsResponse { results })
         }
         Request::CreateTopics(request) => {
             let topics = request.topics.iter().map(|topic| TopicCreated {
@@ -43,14 +39,12 @@ pub fn timed_out(request: &Request) -> Option<(i32, Response)> {
                 ..TopicCreated::default()
             });
             let topics = topics.collect();
-            let response = Response::CreateTopics(CreateTopicsResponse { topics });
-            (request.timeout_ms, response)
+            Response::CreateTopics(CreateTopicsResponse { topics })
         }
         Request::DeleteTopics(request) => {
             let topics = request.topics.iter();
             let topics = topics.map(|topic| topic.refused(error, why)).collect();
-            let response = Response::DeleteTopics(DeleteTopicsResponse { topics });
-            (request.timeout_ms, response)
+            Response::DeleteTopics(DeleteTopicsResponse { topics })
         }
         Request::CreatePartitions(request) => {
             let topics = request.topics.iter();
@@ -60,24 +54,8 @@ pub fn timed_out(request: &Request) -> Option<(i32, Response)> {
                 error_message: text(),
             });
             let topics = topics.collect();
-            let response = Response::CreatePartitions(CreatePartitionsResponse { topics });
-            (request.timeout_ms, response)
+            Response::CreatePartitions(CreatePartitionsResponse { topics })
         }
-        _ => (timeout_ms(request)?, request.outcome(error, why)),
-    })
-}
-
-/// How long an operator's request may take; 0 where it does not say.
-fn timeout_ms(request: &Request) -> Option<i32> {
-    Some(match request {
-        Request::ElectLeaders(it) => it.timeout_ms,
-        Request::AlterPartitionReassignments(it) => it.timeout_ms,
-        Request::ListPartitionReassignments(it) => it.timeout_ms,
-        Request::UpdateFeatures(it) => it.timeout_ms,
-        Request::AddRaftVoter(it) => it.timeout_ms,
-        Request::DescribeQuorum(_) | Request::RemoveRaftVoter(_) | Request::UnregisterBroker(_) => {
-            0
-        }
-        _ => return None,
-    })
+        _ => request.outcome(error, why),
+    }
 }

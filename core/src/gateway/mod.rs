@@ -25,6 +25,7 @@ mod hints;
 mod hurry;
 mod late;
 mod listeners;
+mod log_dirs;
 mod metadata;
 mod parked;
 mod parking;

@@ -81,7 +81,8 @@ impl<'a> Standing<'a> {
                     .ok_or(ErrorCode::UnknownTopicOrPartition)?;
                 allowed?;
                 let metadata = part.metadata.clone().unwrap_or_default();
-                if metadata.len() as u64 > step.settings().metadata_max_bytes {
+                // Kafka counts the characters of a Java string.
+                if metadata.encode_utf16().count() as u64 > step.settings().metadata_max_bytes {
                     return Err(ErrorCode::OffsetMetadataTooLarge);
                 }
                 let bytes = |metadata: &str| {
@@ -288,6 +289,8 @@ impl<'a> Standing<'a> {
         if !old.is_empty() {
             let reading = if step.has_bug(69) {
                 Reading::Nothing
+            } else if self.is_rebalancing() {
+                Reading::Unknown
             } else {
                 self.reading()
             };

@@ -1,11 +1,14 @@
 //! Requests about groups as a gateway sees them: which partition of `__consumer_offsets` each is for, how one about
 //! many groups is split and its answers joined, and how each says that it failed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::classic::{joined_with, synced_with};
 use crate::api::*;
 use crate::error_code::ErrorCode;
+
+/// How often one request is answered for the same group. Kafka has no limit, but each answer may take megabytes.
+const REPEATS_MAX: usize = 4;
 
 /// The partition of a group, as Kafka has it: Java's hash of its id, without its sign.
 pub fn partition_of(group_id: &str, partitions: u32) -> u32 {
@@ -29,30 +32,38 @@ pub fn group_of(request: &Request) -> Option<&str> {
     })
 }
 
-/// What each of so many partitions is asked. A group that is named twice is asked for once.
-pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
-    fn each<T>(
-        all: Vec<T>,
-        partitions: u32,
-        id: fn(&T) -> &str,
-        ask: impl Fn(Vec<T>) -> Request,
-    ) -> BTreeMap<u32, Request> {
-        let (mut seen, mut parts) = (BTreeSet::new(), BTreeMap::<u32, Vec<T>>::new());
-        for one in all.into_iter().filter(|it| seen.insert(id(it).to_string())) {
+/// Sorts the groups of a request by their partitions, each group up to `repeats` times.
+fn each<T>(
+    all: Vec<T>,
+    partitions: u32,
+    repeats: usize,
+    id: fn(&T) -> &str,
+    ask: impl Fn(Vec<T>) -> Request,
+) -> BTreeMap<u32, Request> {
+    let (mut seen, mut parts) = (BTreeMap::new(), BTreeMap::<u32, Vec<T>>::new());
+    for one in all {
+        let times = seen.entry(id(&one).to_string()).or_insert(0);
+        *times += 1;
+        if *times <= repeats {
             parts
                 .entry(partition_of(id(&one), partitions))
                 .or_default()
                 .push(one);
         }
-        parts
-            .into_iter()
-            .map(|(index, groups)| (index, ask(groups)))
-            .collect()
     }
+    parts
+        .into_iter()
+        .map(|(index, groups)| (index, ask(groups)))
+        .collect()
+}
+
+/// What each of so many partitions is asked.
+pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
     match request {
         Request::OffsetFetch(it) => each(
             it.groups,
             partitions,
+            REPEATS_MAX,
             |it| &it.group_id,
             |groups| {
                 Request::OffsetFetch(OffsetFetchRequest {
@@ -65,18 +76,21 @@ pub fn split(request: Request, partitions: u32) -> BTreeMap<u32, Request> {
         Request::DescribeGroups(it) => each(
             it.groups,
             partitions,
+            REPEATS_MAX,
             |it| it,
             |groups| Request::DescribeGroups(DescribeGroupsRequest { groups, ..it }),
         ),
         Request::ConsumerGroupDescribe(it) => each(
             it.groups,
             partitions,
+            REPEATS_MAX,
             |it| it,
             |groups| Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest { groups, ..it }),
         ),
         Request::DeleteGroups(it) => each(
             it.groups,
             partitions,
+            1,
             |it| it,
             |groups| Request::DeleteGroups(DeleteGroupsRequest { groups }),
         ),

@@ -98,13 +98,17 @@ impl<'a> Standing<'a> {
         }
     }
 
+    /// It is a classic group whose members are joining or syncing.
+    pub fn is_rebalancing(&self) -> bool {
+        let classic = self.live.classic.as_ref();
+        classic.is_some_and(|it| !matches!(it.phase, Phase::Empty | Phase::Stable))
+    }
+
     pub fn reading(&self) -> Reading<'_> {
         match (self.consumer(), &self.live.classic) {
             _ if !self.has_members() => Reading::Nothing,
             (Some(group), _) => Reading::Subscribed(&self.live.subscribed, group),
-            (None, Some(group))
-                if group.phase == Phase::Stable && group.protocol_type == CONSUMER =>
-            {
+            (None, Some(group)) if group.protocol.is_some() && group.protocol_type == CONSUMER => {
                 let offered = group
                     .members
                     .values()
@@ -209,14 +213,13 @@ impl<'a> Standing<'a> {
 
     /// LeaveGroup.
     pub fn leave(&mut self, step: &mut Step, request: &LeaveGroupRequest) -> Result<(), ErrorCode> {
-        let (exists, is_consumer) = (self.exists(), self.consumer().is_some());
+        let is_consumer = self.consumer().is_some();
         let outcomes = match &mut self.live.classic {
             Some(classic) => classic.leave(step, &request.members),
             None if is_consumer => {
                 self.as_consumer(step, |it, step| it.classic_leave(step, &request.members))
             }
-            None if exists => vec![ErrorCode::UnknownMemberId; request.members.len()],
-            None => return Err(ErrorCode::UnknownMemberId),
+            None => vec![ErrorCode::UnknownMemberId; request.members.len()],
         };
         let members = request
             .members

@@ -9,7 +9,7 @@ use super::configs::{TopicConfig, OFFSETS_TOPIC};
 use super::defaults::{with_fallbacks, MIN_ISR};
 use super::group_config::GroupConfig;
 use super::image::Image;
-use super::keys::{Key, Kind};
+use super::keys::{sets_ignored, Key, Kind, IGNORED_SINCE};
 use super::quote::Quote;
 use super::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
 use super::space::{doubled, Refusal, Room};
@@ -61,8 +61,15 @@ pub(super) fn check_topic(config: &Config, name: &str, set: &mut Set) -> Result<
     }
 }
 
-/// Check the throttles among these.
-pub(super) fn check_throttles(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
+/// Check the configs that depend on the cluster: throttles, and those that older builds refuse.
+pub(super) fn check_level(image: &Image, config: &Config, set: &Set) -> Result<(), Refusal> {
+    let ignored = set.iter().find(|(name, value)| sets_ignored(name, value));
+    if let Some((name, _)) = ignored.filter(|_| !config.is_alone() && image.level() < IGNORED_SINCE)
+    {
+        return Err(invalid(format!(
+            "{name} takes `seedlog cluster upgrade` first"
+        )));
+    }
     let mut throttles = set.iter().filter(|(name, value)| is_throttle(name, value));
     throttles.try_for_each(|(name, value)| match image.level() {
         _ if config.is_alone() => Err(invalid(format!(
@@ -212,7 +219,7 @@ fn alter_one(
         RESOURCE_BROKER => check_cluster(config, &set)?,
         _ => GroupConfig::validate(&config.settings, &set).map_err(invalid)?,
     }
-    check_throttles(image, config, &set)?;
+    check_level(image, config, &set)?;
     let configs = match asked.resource_type {
         RESOURCE_BROKER if name.is_empty() => with_fallbacks(config, image, entries(&set)),
         _ => entries(&set),

@@ -208,7 +208,11 @@ impl TopicConfig {
             // They tune what this broker does in another way. Kafka Streams, Connect and Terraform send some of
             // them with every topic.
             "compression.lz4.level" => drop(number(name, value, 1, 17)?),
-            "file.delete.delay.ms" => drop(long(0)?),
+            "file.delete.delay.ms" | "segment.jitter.ms" => drop(long(0)?),
+            "local.retention.ms" | "local.retention.bytes" => drop(long(-2)?),
+            "preallocate" | "remote.log.copy.disable" | "remote.log.delete.on.disable" => {
+                boolean(name, value)?
+            }
             "index.interval.bytes" => drop(int(0)?),
             "segment.index.bytes" => drop(int(4)?),
             _ if super::throttles::is_list(name, value) => {}
@@ -254,6 +258,15 @@ fn cleanup_policy(value: &str) -> Result<(bool, bool), String> {
             value,
         )),
     }
+}
+
+fn boolean(name: &str, value: &str) -> Result<(), String> {
+    let is_valid = ["true", "false"]
+        .iter()
+        .any(|it| value.trim().eq_ignore_ascii_case(it));
+    is_valid
+        .then_some(())
+        .ok_or_else(|| one_of(name, "true or false", value))
 }
 
 fn number(name: &str, value: &str, low: i64, high: i64) -> Result<i64, String> {
@@ -341,6 +354,9 @@ mod tests {
             ("compression.gzip.level", "1"),
             ("compression.gzip.level", "9"),
             ("segment.index.bytes", "4"),
+            ("segment.jitter.ms", "1000"),
+            ("preallocate", "TRUE"),
+            ("local.retention.ms", "3600000"),
             ("unclean.leader.election.enable", "FALSE"),
         ] {
             assert!(taken(name, value), "{name}={value}");
@@ -363,6 +379,9 @@ mod tests {
             ("message.format.version", "3.0"),
             ("message.timestamp.difference.max.ms", "1"),
             ("message.downconversion.enable", "false"),
+            ("preallocate", "yes"),
+            ("local.retention.bytes", "-3"),
+            ("remote.storage.enable", "true"),
             ("no.such.key", "1"),
         ] {
             assert!(!taken(name, value), "{name}={value}");

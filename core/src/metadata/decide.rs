@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::alter::{alter, as_changes, check_throttles, check_topic, entries, Set};
+use super::alter::{alter, as_changes, check_level, check_topic, entries, Set};
 use super::configs::OFFSETS_TOPIC;
 use super::describe::of_topic;
 use super::keys::LISTED_CONFIGS;
-use super::placement::{is_assignment, place};
+use super::placement::{has_leader, is_assignment, place};
 use super::quote::Quote;
 use super::space::{check_name, doubled, Refusal, Room, Space};
 use super::{
@@ -20,6 +20,8 @@ use crate::ids::{PartitionId, Uuid};
 /// Most partitions that one request may add: Kafka's `MAX_PARTITIONS_PER_BATCH`
 /// (`ReplicationControlManager`), answered POLICY_VIOLATION as there.
 pub const ADDED_MAX: u64 = 10_000;
+
+const ALL_FENCED: &str = "all brokers that are assigned to a partition are fenced";
 
 /// What to append, and what to answer once it is durable and applied.
 #[derive(Clone, Debug, PartialEq)]
@@ -142,13 +144,7 @@ fn create_topics(
                     records.push(topic_record(config, topic, id, configs.clone()));
                     records.extend(new_partitions(image, config, topic, (id, partitions)));
                 }
-                created(
-                    (image, config),
-                    topic,
-                    id,
-                    partitions,
-                    of_topic(image, &configs),
-                )
+                created((image, config), topic, id, partitions, &configs)
             }
             Err((error, text)) => TopicCreated {
                 name: topic.name.clone(),
@@ -228,8 +224,10 @@ fn created(
     topic: &NewTopic,
     id: Uuid,
     partitions: u32,
-    configs: Vec<DescribedConfig>,
+    set: &[ConfigEntry],
 ) -> TopicCreated {
+    let factor = factor_of(image, config, topic);
+    let configs = of_topic(image, set, factor, |_| true);
     let told = |it: DescribedConfig| EffectiveConfig {
         name: it.name,
         value: it.value,
@@ -243,9 +241,30 @@ fn created(
         error: ErrorCode::None,
         error_message: None,
         partitions: partitions as i32,
-        replication_factor: factor_of(image, config, topic) as i16,
+        replication_factor: factor as i16,
         configs: Some(configs),
     }
+}
+
+/// The answer for a topic that exists just as this would have created it.
+pub(super) fn already_created(
+    image: &Image,
+    config: &Config,
+    topic: &NewTopic,
+) -> Option<TopicCreated> {
+    let (id, known) = image.named(&topic.name)?;
+    let is_same = known.configs() == check_configs(image, config, topic).ok()?
+        && u64::from(known.partitions()) == wanted_partitions(config, topic)
+        && factor_in(image, id) == factor_of(image, config, topic);
+    is_same.then(|| {
+        created(
+            (image, config),
+            topic,
+            id,
+            known.partitions(),
+            known.configs(),
+        )
+    })
 }
 
 fn check_new_topic(
@@ -298,7 +317,7 @@ fn check_configs(
         .filter_map(|it| Some((&it.name[..], it.value.as_deref()?)));
     let mut set: Set = set.collect();
     check_topic(config, &topic.name, &mut set)?;
-    check_throttles(image, config, &set)?;
+    check_level(image, config, &set)?;
     Ok(entries(&set))
 }
 
@@ -354,6 +373,13 @@ fn check_assignments(image: &Image, config: &Config, topic: &NewTopic) -> Result
         .any(|it| !is_assignment(image, config, &it.brokers, factor_of(image, config, topic)))
     {
         return bad("every partition must have as many brokers of this cluster, each once");
+    }
+    if !topic
+        .assignments
+        .iter()
+        .all(|it| has_leader(image, config, &it.brokers))
+    {
+        return bad(ALL_FENCED);
     }
     Ok(indexes.len() as u32)
 }
@@ -557,6 +583,13 @@ fn check_growth(
         let text =
             "every added partition must have as many brokers as the others, each once".to_string();
         return Err((ErrorCode::InvalidReplicaAssignment, text));
+    }
+    if !assignment
+        .into_iter()
+        .flatten()
+        .all(|it| has_leader(image, config, &it.brokers))
+    {
+        return Err((ErrorCode::InvalidReplicaAssignment, ALL_FENCED.into()));
     }
     Ok((id, added))
 }

@@ -49,16 +49,22 @@ pub(crate) fn store_settings(config: &Config, image: &Image) -> Vec<Record> {
         false => image.controller().is_none(),
     };
     let (before, stored) = (image.cluster_configs(), image.broker_configs(FROM_SETTINGS));
-    let wanted = match is_founding || is_only_node(config, image) {
-        true => followed(config),
-        false => stored.to_vec(),
-    };
     let (mut configs, mut records) = (before.to_vec(), Vec::new());
-    if wanted != stored {
+    let is_only = is_only_node(config, image);
+    // A cluster that has grown owns its values: a node that is left alone later must not drop them.
+    let wanted = if is_only {
+        followed(config)
+    } else {
+        Vec::new()
+    };
+    let has_changed = wanted != stored;
+    if is_only && has_changed {
         configs.retain(|it| !stored.contains(it));
-        add_missing(&mut configs, wanted.iter().cloned());
-        records.push(configs_record(FROM_SETTINGS, wanted));
     }
+    if is_founding || (is_only && has_changed) {
+        add_missing(&mut configs, followed(config).into_iter());
+    }
+    records.extend(has_changed.then(|| configs_record(FROM_SETTINGS, wanted)));
     let all = config.settings.topic_defaults.cluster_configs().into_iter();
     let seeded = all
         .filter(|(key, _)| is_founding && *key == MIN_ISR)
@@ -167,6 +173,14 @@ mod tests {
             elect(&mut Image::default(), 3, "").0,
             "min.insync.replicas=2"
         );
+    }
+
+    #[test]
+    fn a_value_stays_when_a_cluster_grows_and_shrinks_to_a_node_without_that_setting() {
+        let image = &mut Image::default();
+        elect(image, 1, "log.retention.ms=-1");
+        elect(image, 2, "");
+        assert_eq!(elect(image, 1, "").0, "log.retention.ms=-1");
     }
 
     #[test]

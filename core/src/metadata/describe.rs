@@ -2,6 +2,9 @@
 //! (Kafka's `ConfigHelper.scala`).
 
 use super::configs::TopicConfig;
+use std::sync::Arc;
+
+use super::defaults::MIN_ISR;
 use super::group_config::GROUP_KEYS;
 use super::image::{Image, Topic};
 use super::keys::{Key, Kind, KEYS};
@@ -11,18 +14,41 @@ use super::space::{check_name, Refusal};
 use super::throttles::is_rate;
 use crate::api::*;
 use crate::codec::Wire;
-use crate::config::Config;
+use crate::config::{ClientListener, Config, DEFAULT_LISTENER};
 use crate::error_code::ErrorCode;
 
 /// Bytes of memory that the configs of one resource take in an answer, nearly.
 pub const DESCRIBED_BYTES: u64 = 8 << 10;
-/// One answer holds no more: the configs of 6,000 topics.
+/// One answer takes no more memory, beside a multiple of the metadata's own configs.
 const ANSWER_BYTES_MAX: u64 = 32 << 20;
+/// A config that is set takes about so many times more memory in an answer than in the metadata.
+const GROWTH: u64 = 8;
+/// The configs that the topics of one answer inherit stand for no more bytes, so that its length fits a frame.
+const INHERITED_BYTES_MAX: u64 = 1 << 30;
 
-/// All configs of a topic on which these are set.
-pub(super) fn of_topic(image: &Image, set: &[ConfigEntry]) -> Vec<DescribedConfig> {
-    let known = KEYS.iter().map(|key| {
-        let for_all = value_of(image.cluster_configs(), key.on_broker);
+/// The cluster's `min.insync.replicas` where it is above these replicas, capped as it is in force.
+fn capped_min_isr(image: &Image, replicas: usize) -> Option<String> {
+    let for_all: usize = value_of(image.cluster_configs(), MIN_ISR)?
+        .trim()
+        .parse()
+        .ok()?;
+    (for_all > replicas).then(|| replicas.to_string())
+}
+
+/// The `wanted` configs of a topic on which these are set, and whose partitions have so many replicas.
+pub(super) fn of_topic(
+    image: &Image,
+    set: &[ConfigEntry],
+    replicas: usize,
+    wanted: impl Fn(&str) -> bool,
+) -> Vec<DescribedConfig> {
+    let known = KEYS.iter().filter(|key| wanted(key.name)).map(|key| {
+        let capped = (key.name == MIN_ISR)
+            .then(|| capped_min_isr(image, replicas))
+            .flatten();
+        let for_all = capped
+            .as_deref()
+            .or(value_of(image.cluster_configs(), key.on_broker));
         key.described(
             key.name,
             [
@@ -31,7 +57,9 @@ pub(super) fn of_topic(image: &Image, set: &[ConfigEntry]) -> Vec<DescribedConfi
             ],
         )
     });
-    let internal = set.iter().filter(|it| Key::of_topic(&it.key).is_none());
+    let internal = set
+        .iter()
+        .filter(|it| wanted(&it.key) && Key::of_topic(&it.key).is_none());
     known
         .chain(internal.map(|it| {
             plain(
@@ -250,7 +278,53 @@ fn of_start(config: &Config) -> [Fixed; 8] {
     ]
 }
 
-fn of_broker(image: &Image, config: &Config) -> Vec<DescribedConfig> {
+/// Where this broker is. Kafka's tools know the unnamed listener as PLAINTEXT.
+fn of_place(config: &Config, listeners: &[ClientListener]) -> [DescribedConfig; 3] {
+    let list = |address: fn(&ClientListener) -> &(String, u16)| {
+        let each = listeners.iter().map(|it| {
+            let name = if it.name == DEFAULT_LISTENER {
+                "PLAINTEXT"
+            } else {
+                &it.name
+            };
+            match address(it) {
+                (host, port) if host.contains(':') => format!("{name}://[{host}]:{port}"),
+                (host, port) => format!("{name}://{host}:{port}"),
+            }
+        });
+        each.reduce(|all, next| all + "," + &next)
+    };
+    [
+        (
+            "listeners",
+            Kind::List,
+            list(|it| &it.bound),
+            "Where the broker accepts clients.",
+        ),
+        (
+            "advertised.listeners",
+            Kind::List,
+            list(|it| &it.advertised),
+            "The addresses that clients are told.",
+        ),
+        (
+            "broker.rack",
+            Kind::Text,
+            config.rack.clone(),
+            "The broker's rack.",
+        ),
+    ]
+    .map(|(name, kind, value, what)| match value {
+        Some(value) => plain(name, kind, (value, SOURCE_STATIC), what),
+        None => DescribedConfig {
+            value: None,
+            synonyms: Vec::new(),
+            ..plain(name, kind, (String::new(), SOURCE_DEFAULT), what)
+        },
+    })
+}
+
+fn of_broker(image: &Image, config: &Config, listeners: &[ClientListener]) -> Vec<DescribedConfig> {
     let settings = config.settings.list().into_iter().map(|it| {
         let kind = if it.is_long { Kind::Long } else { Kind::Int };
         (
@@ -266,6 +340,7 @@ fn of_broker(image: &Image, config: &Config) -> Vec<DescribedConfig> {
         .chain(settings)
         .map(|(name, kind, value, what)| plain(name, kind, value, what));
     let mut all = Vec::from_iter(read_only.chain(topic_defaults(image)));
+    all.extend(of_place(config, listeners));
     all.extend(rates(image, &config.node.0.to_string()));
     all.sort_by(|one, other| one.name.cmp(&other.name));
     all
@@ -292,10 +367,13 @@ fn of_group(image: &Image, config: &Config, id: &str) -> Vec<DescribedConfig> {
     each.collect()
 }
 
+/// A topic that `inherits` is described only by the configs in which it differs from the cluster's defaults.
 fn of_resource(
     image: &Image,
     config: &Config,
+    listeners: &[ClientListener],
     query: &ConfigQuery,
+    inherits: bool,
 ) -> Result<Vec<DescribedConfig>, Refusal> {
     let (name, invalid) = (&query.resource_name, |text| {
         Err((ErrorCode::InvalidRequest, text))
@@ -306,7 +384,17 @@ fn of_resource(
             let (_, topic) = image
                 .named(name)
                 .ok_or((ErrorCode::UnknownTopicOrPartition, "no such topic".into()))?;
-            let mut all = of_topic(image, topic.configs());
+            let each = topic
+                .ranges()
+                .iter()
+                .map(|it| it.state.former_replicas().len());
+            let replicas = each.max().unwrap_or(0).max(1);
+            let wanted = |key: &str| match inherits {
+                true if key == MIN_ISR && capped_min_isr(image, replicas).is_some() => true,
+                true => value_of(topic.configs(), key).is_some(),
+                false => is_asked(query, key),
+            };
+            let mut all = of_topic(image, topic.configs(), replicas, wanted);
             all.extend(data_loss(topic));
             Ok(all)
         }
@@ -319,7 +407,7 @@ fn of_resource(
             config.node.0,
             Quote(name)
         )),
-        RESOURCE_BROKER => Ok(of_broker(image, config)),
+        RESOURCE_BROKER => Ok(of_broker(image, config, listeners)),
         RESOURCE_GROUP | RESOURCE_CLIENT_METRICS if name.is_empty() => {
             invalid("the name is empty".into())
         }
@@ -329,22 +417,25 @@ fn of_resource(
     }
 }
 
+fn asks_for_all(query: &ConfigQuery) -> bool {
+    query.keys.as_ref().is_none_or(Vec::is_empty)
+}
+
+fn is_asked(query: &ConfigQuery, key: &str) -> bool {
+    asks_for_all(query) || query.keys.iter().flatten().any(|it| it == key)
+}
+
 /// Answer DescribeConfigs. A key that is not known is left out, and an empty list of keys is all of them.
+///
+/// Where the configs of all resources would not fit the answer's memory, topics share one list of defaults
+/// ([`ResourceConfigs::inherited`]).
 pub fn describe_configs(
     image: &Image,
     config: &Config,
+    listeners: &[ClientListener],
     request: DescribeConfigsRequest,
 ) -> DescribeConfigsResponse {
-    let mut room = ANSWER_BYTES_MAX;
-    let results = request.resources.into_iter().map(|query| {
-        let all = match room {
-            0 => Err((ErrorCode::PolicyViolation, "ask for fewer at once".into())),
-            _ => of_resource(image, config, &query),
-        };
-        let ((error, error_message), mut configs) = match all {
-            Ok(configs) => ((ErrorCode::None, None), configs),
-            Err((error, text)) => ((error, Some(text)), Vec::new()),
-        };
+    let strip = |mut configs: Vec<DescribedConfig>| {
         for one in &mut configs {
             one.documentation
                 .take_if(|_| !request.include_documentation);
@@ -352,10 +443,31 @@ pub fn describe_configs(
                 one.synonyms = Vec::new();
             }
         }
+        configs.shrink_to_fit();
+        configs
+    };
+    let is_large = request.resources.len() as u64 * DESCRIBED_BYTES > ANSWER_BYTES_MAX;
+    let defaults = Arc::new(strip(of_topic(image, &[], usize::MAX, |_| is_large)));
+    let fitting = INHERITED_BYTES_MAX
+        .checked_div(defaults.heap_bytes())
+        .unwrap_or(0);
+    let mut heirs = fitting.min(image.topics().len() as u64);
+    let mut room = ANSWER_BYTES_MAX + GROWTH * image.topic_bytes();
+    let results = request.resources.into_iter().map(|query| {
+        let inherits = heirs > 0 && query.resource_type == RESOURCE_TOPIC && asks_for_all(&query);
+        let all = match room {
+            0 => Err((ErrorCode::PolicyViolation, "ask for fewer at once".into())),
+            _ => of_resource(image, config, listeners, &query, inherits),
+        };
+        let inherited = (inherits && all.is_ok()).then(|| defaults.clone());
+        heirs -= u64::from(inherited.is_some());
+        let ((error, error_message), mut configs) = match all {
+            Ok(configs) => ((ErrorCode::None, None), strip(configs)),
+            Err((error, text)) => ((error, Some(text)), Vec::new()),
+        };
         // What is left out has cost its time too.
         room = room.saturating_sub(configs.heap_bytes());
-        let keys = query.keys.unwrap_or_default();
-        configs.retain(|it| keys.is_empty() || keys.contains(&it.name));
+        configs.retain(|it| is_asked(&query, &it.name));
         configs.shrink_to_fit();
         ResourceConfigs {
             error,
@@ -363,6 +475,7 @@ pub fn describe_configs(
             resource_type: query.resource_type,
             resource_name: query.resource_name,
             configs,
+            inherited,
         }
     });
     DescribeConfigsResponse {
@@ -417,4 +530,112 @@ pub fn list_config_resources(
             }));
     }
     told
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec::{Reader, Writer};
+    use crate::ids::Uuid;
+    use crate::metadata::{ConfigsRecord, Record};
+
+    /// One replica each, and every other topic has configs of its own.
+    fn many_topics(count: u128) -> Image {
+        let entry = |key: &str, value: &str| ConfigEntry {
+            key: key.into(),
+            value: value.into(),
+        };
+        let mut image = Image::default();
+        for number in 0..count {
+            let (id, name) = (Uuid(number.to_be_bytes()), format!("t{number}"));
+            image.add_topic(id, &name, 1);
+            if number % 2 == 1 {
+                let configs = vec![
+                    entry("cleanup.policy", "compact"),
+                    entry("internal.segment.bytes", "99"),
+                ];
+                image.apply(&[Record::Topic(TopicRecord { id, name, configs })], 0);
+            }
+        }
+        let (name, configs) = (String::new(), vec![entry(MIN_ISR, "2")]);
+        image.apply(
+            &[Record::Configs(ConfigsRecord {
+                resource_type: RESOURCE_BROKER,
+                name,
+                configs,
+            })],
+            0,
+        );
+        image
+    }
+
+    fn describe(
+        image: &Image,
+        numbers: impl Iterator<Item = u32>,
+        key: Option<&str>,
+    ) -> DescribeConfigsResponse {
+        let resources = numbers.map(|number| ConfigQuery {
+            resource_type: RESOURCE_TOPIC,
+            resource_name: format!("t{number}"),
+            keys: key.map(|it| vec![it.into()]),
+        });
+        let request = DescribeConfigsRequest {
+            resources: resources.collect(),
+            ..Default::default()
+        };
+        describe_configs(image, &Config::of_tests(), &[], request)
+    }
+
+    #[test]
+    fn a_broker_describes_its_listeners_and_its_rack() {
+        let listeners =
+            [(DEFAULT_LISTENER, "::"), ("INNER", "0.0.0.0")].map(|(name, host)| ClientListener {
+                name: name.into(),
+                bound: (host.into(), 1),
+                advertised: ("a".into(), 2),
+            });
+        let told = of_place(&Config::of_tests(), &listeners).map(|it| it.value);
+        let wanted = [
+            Some("PLAINTEXT://[::]:1,INNER://0.0.0.0:1"),
+            Some("PLAINTEXT://a:2,INNER://a:2"),
+            None,
+        ];
+        assert_eq!(told, wanted.map(|it| it.map(String::from)));
+    }
+
+    #[test]
+    fn the_most_topics_that_a_broker_may_have_are_described_at_once_in_bounded_memory() {
+        let image = many_topics(100_000);
+        for key in [None, Some("retention.ms")] {
+            let told = describe(&image, 0..100_000, key);
+            assert!(told.results.iter().all(|it| it.error == ErrorCode::None));
+            assert!(told.heap_bytes() < 48 << 20, "{}", told.heap_bytes());
+        }
+    }
+
+    #[test]
+    fn a_client_reads_the_same_of_a_topic_that_inherits_and_repeats_are_bounded() {
+        let image = many_topics(3);
+        let mut large = describe(&image, (0..20_000).map(|it| it % 4), None);
+        assert_eq!(large.results[19_996].error, ErrorCode::PolicyViolation);
+        large.results.truncate(6);
+        assert_eq!(large.results.iter().flat_map(|it| &it.inherited).count(), 3);
+        let api = <DescribeConfigsRequest as table::ApiRequest>::API;
+        for version in api.min..=api.max {
+            let read_back = |told: &DescribeConfigsResponse| {
+                let bytes = Writer::new(version, api.form(version))
+                    .apart(|it| told.write_with_inherited(it));
+                let mut reader = Reader::new(bytes, version, api.form(version));
+                let mut read = DescribeConfigsResponse::read(&mut reader).expect("readable");
+                read.results
+                    .iter_mut()
+                    .for_each(|it| it.configs.sort_by(|a, b| a.name.cmp(&b.name)));
+                (read, reader.remaining())
+            };
+            assert_eq!(
+                read_back(&large),
+                read_back(&describe(&image, (0..6).map(|it| it % 4), None))
+            );
+        }
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::record::{DeletedEpochRecord, DELETED_EPOCH_SINCE};
 use super::{
     ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord, MemberRecord, PartitionState,
     PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, TopicConfig, TopicRecord,
@@ -33,6 +34,7 @@ pub struct Image {
     controller: Option<ControllerRecord>,
     level: Option<LevelRecord>,
     next_producer_id: i64,
+    deleted_epoch: i32,
     topics: BTreeMap<Uuid, Topic>,
     names: BTreeMap<String, Uuid>,
     folded: BTreeMap<String, String>,
@@ -142,6 +144,7 @@ impl Image {
         controller: None,
         level: None,
         next_producer_id: 0,
+        deleted_epoch: 0,
         topics: BTreeMap::new(),
         names: BTreeMap::new(),
         folded: BTreeMap::new(),
@@ -206,6 +209,11 @@ impl Image {
     /// First producer id not given out.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
+    }
+
+    /// The highest leader epoch that a partition of a deleted topic had; 0 below feature level 4.
+    pub fn deleted_epoch(&self) -> i32 {
+        self.deleted_epoch
     }
 
     /// Topics by id.
@@ -302,11 +310,23 @@ impl Image {
                         topic.set(range);
                     }
                 }
-                Record::RemoveTopic(topic) => drop(self.remove_topic(topic.id)),
+                Record::RemoveTopic(topic) => {
+                    let ranges = self
+                        .remove_topic(topic.id)
+                        .into_iter()
+                        .flat_map(|it| it.ranges);
+                    self.raise_deleted_epoch(
+                        ranges.map(|it| it.state.leader_epoch).max().unwrap_or(0),
+                    );
+                }
+                Record::DeletedEpoch(record) => self.raise_deleted_epoch(record.leader_epoch),
                 Record::Configs(record) => self.set_configs(record),
                 Record::Member(member) => drop(self.members.insert(member.node, member.clone())),
                 Record::Controller(record) => self.controller = Some(record.clone()),
-                Record::Level(record) => self.level = (record.level > 1).then(|| record.clone()),
+                Record::Level(record) => {
+                    self.level = (record.level > 1).then(|| record.clone());
+                    self.raise_deleted_epoch(0);
+                }
                 Record::Unregister(record) => {
                     self.members.remove(&record.node);
                     self.brokers.remove(&record.node);
@@ -318,6 +338,14 @@ impl Image {
                 }
             }
         }
+    }
+
+    /// A lower level forgets the epoch, because its snapshots cannot hold it.
+    fn raise_deleted_epoch(&mut self, epoch: i32) {
+        self.deleted_epoch = match self.level() {
+            ..DELETED_EPOCH_SINCE => 0,
+            _ => self.deleted_epoch.max(epoch),
+        };
     }
 
     /// A broker that has started again leads in new epochs: nobody resumes one (KAFKA-10527). They are no lower than
@@ -459,6 +487,10 @@ impl Image {
             .collect();
         records.extend(self.members.values().cloned().map(Record::Member));
         records.extend(self.level.clone().map(Record::Level));
+        let leader_epoch = self.deleted_epoch;
+        records.extend(
+            (leader_epoch > 0).then_some(Record::DeletedEpoch(DeletedEpochRecord { leader_epoch })),
+        );
         let next = self.next_producer_id;
         records.push(Record::ProducerIds(ProducerIdsRecord { next }));
         let of_groups = self

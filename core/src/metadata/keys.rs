@@ -41,6 +41,10 @@ macro_rules! keys {
 }
 
 const ONLY_DEFAULT: &str = "Not served yet: only the default is taken.";
+const IGNORED: &str =
+    "No effect: the broker has no tiered storage, and neither preallocates nor staggers segments.";
+/// Builds of a lower feature level refuse metadata in which one of those configs differs from its default.
+pub(super) const IGNORED_SINCE: i16 = 4;
 
 keys! {
     "cleanup.policy" List "delete" "log.cleanup.policy"
@@ -63,8 +67,8 @@ keys! {
     "index.interval.bytes" Int "4096" "log.index.interval.bytes" "No effect: every batch is in the index.";
     "leader.replication.throttled.replicas" List "" ""
         "In a cluster: * or partition:broker, which let others catch up at leader.replication.throttled.rate.";
-    "local.retention.bytes" Long "-2" "log.local.retention.bytes" ONLY_DEFAULT;
-    "local.retention.ms" Long "-2" "log.local.retention.ms" ONLY_DEFAULT;
+    "local.retention.bytes" Long "-2" "log.local.retention.bytes" IGNORED;
+    "local.retention.ms" Long "-2" "log.local.retention.ms" IGNORED;
     "max.compaction.lag.ms" Long NEVER "log.cleaner.max.compaction.lag.ms"
         "So long after its append a record is compacted at the latest, also where nothing more is produced.";
     "max.message.bytes" Int "1048588" "message.max.bytes" "The largest batch, as it is compressed.";
@@ -80,16 +84,16 @@ keys! {
         "For so long after its append a record is not compacted.";
     "min.insync.replicas" Int "1" "min.insync.replicas"
         "Replicas that must be in sync for a write, whatever its acks; all, where a partition has fewer.";
-    "preallocate" Boolean "false" "log.preallocate" ONLY_DEFAULT;
-    "remote.log.copy.disable" Boolean "false" "" ONLY_DEFAULT;
-    "remote.log.delete.on.disable" Boolean "false" "" ONLY_DEFAULT;
+    "preallocate" Boolean "false" "log.preallocate" IGNORED;
+    "remote.log.copy.disable" Boolean "false" "" IGNORED;
+    "remote.log.delete.on.disable" Boolean "false" "" IGNORED;
     "remote.storage.enable" Boolean "false" "" ONLY_DEFAULT;
     "retention.bytes" Long "-1" "log.retention.bytes"
         "Old segments go while a partition is this large without them; -1 for no bound.";
     "retention.ms" Long "604800000" "log.retention.ms" "Segments go when their records are this old; -1 for never.";
     "segment.bytes" Int "1073741824" "log.segment.bytes" "The size at which a new segment is begun.";
     "segment.index.bytes" Int "10485760" "log.index.size.max.bytes" "No effect: an index is as large as it needs.";
-    "segment.jitter.ms" Long "0" "log.roll.jitter.ms" ONLY_DEFAULT;
+    "segment.jitter.ms" Long "0" "log.roll.jitter.ms" IGNORED;
     "segment.ms" Long "604800000" "log.roll.ms" "The age at which a new segment is begun.";
     "unclean.leader.election.enable" Boolean "false" "unclean.leader.election.enable" ONLY_DEFAULT;
 }
@@ -101,6 +105,14 @@ pub const LISTED_CONFIGS: usize = KEYS.len();
 pub fn broker_name_of(name: &str) -> Option<&'static str> {
     let key = Key::of_topic(name).or(Key::of_broker(name))?;
     Some(key.on_broker).filter(|it| !it.is_empty())
+}
+
+/// This sets a config without effect to another value than its default: see [`IGNORED_SINCE`].
+pub(super) fn sets_ignored(name: &str, value: &str) -> bool {
+    let key = Key::of_topic(name).or(Key::of_broker(name));
+    key.is_some_and(|it| {
+        it.documentation == IGNORED && !value.trim().eq_ignore_ascii_case(it.default)
+    })
 }
 
 impl Key {

@@ -3,6 +3,7 @@
 //!
 //! Clusters: `brokers.rs` registers and fences brokers and elects leaders, `placement.rs` places new partitions,
 //! `reassign.rs` moves them and `throttles.rs` says how fast. `alone.rs` answers operators where there is no cluster.
+//! `resend.rs` finds out what became of a request whose controller was replaced.
 //!
 //! Configs: `keys.rs` lists those of topics, `configs.rs` and `group_config.rs` parse them, `alter.rs` changes them
 //! and `describe.rs` tells them. `defaults.rs` stores a broker's settings for topics. `space.rs` bounds what all
@@ -27,6 +28,7 @@ mod publisher;
 mod quote;
 mod reassign;
 mod record;
+mod resend;
 mod space;
 mod throttles;
 
@@ -43,9 +45,11 @@ pub use keys::{broker_name_of, LISTED_CONFIGS};
 pub(crate) use publisher::Publisher;
 pub use record::{
     decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss,
-    LevelRecord, MemberRecord, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
-    RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, UnregisterRecord, FEATURE, LEVEL,
+    DeletedEpochRecord, LevelRecord, MemberRecord, PartitionState, PartitionsRecord,
+    ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+    UnregisterRecord, FEATURE, LEVEL,
 };
+pub(crate) use resend::{Fate, Subjects};
 pub(crate) use space::NAME_MAX;
 pub use space::{check_name as decide_name, partitions_max, Space};
 pub use throttles::ThrottleKeys;

@@ -19,11 +19,20 @@ pub(super) fn is_assignment(
     factor > 0 && brokers.len() == factor && known.count() == factor
 }
 
+fn is_up(image: &Image, config: &Config, node: NodeId) -> bool {
+    config.is_alone() || image.unfenced(node).is_some()
+}
+
+/// A new partition on these brokers would have a leader.
+pub(super) fn has_leader(image: &Image, config: &Config, brokers: &[NodeId]) -> bool {
+    brokers.iter().any(|it| is_up(image, config, *it))
+}
+
 /// The partitions that a topic lacks of `total`, with `factor` replicas each, or on the brokers that are `assigned` to
 /// its n-th new one.
 ///
-/// Their epoch begins at this broker's incarnation and not at 0: a client that knew an earlier topic of this name takes a
-/// lower epoch for stale metadata. In a cluster elections raise epochs too, and clients must go by the topic's id, as with Kafka.
+/// Their epoch is no lower than that of any deleted topic: a client that knew an earlier topic of this name takes a lower
+/// epoch for stale metadata, and librdkafka then stalls. On a broker that is alone no epoch is above its incarnation.
 pub(super) fn place(
     image: &Image,
     config: &Config,
@@ -35,8 +44,9 @@ pub(super) fn place(
     let leader_epoch = image
         .brokers()
         .get(&config.node)
-        .map_or(0, |it| it.incarnation);
-    let is_up = |node: &NodeId| config.is_alone() || image.unfenced(*node).is_some();
+        .map_or(1, |it| it.incarnation)
+        .max(image.deleted_epoch());
+    let is_up = |node: &NodeId| is_up(image, config, *node);
     let (mut brokers, fenced): (Vec<NodeId>, Vec<_>) =
         image.broker_ids(config).iter().partition(|it| is_up(it));
     brokers.extend(
@@ -126,6 +136,32 @@ mod tests {
             let racks = std::collections::BTreeSet::from_iter(replicas.iter().map(|it| it.0 / 10));
             assert_eq!((racks.len(), replicas[0]), (3, brokers[nth % 6]));
         }
+    }
+
+    #[test]
+    fn a_new_partition_starts_at_the_epoch_of_a_deleted_one_also_after_a_snapshot() {
+        use crate::metadata::{LevelRecord, RemoveTopicRecord};
+        let (old, mut image) = (Uuid([1; 16]), Image::default());
+        let level = |level| Record::Level(LevelRecord { level });
+        image.add_topic(old, "a", 2);
+        let moved = PartitionsRecord {
+            topic: old,
+            first: 1,
+            count: 1,
+            state: PartitionState::alone(NodeId(0), 7),
+        };
+        let removed = Record::RemoveTopic(RemoveTopicRecord { id: old });
+        image.apply(&[level(4), Record::Partitions(moved), removed], 0);
+        let mut loaded = Image::default();
+        loaded.apply(&image.records(), 0);
+        assert_eq!(loaded, image);
+        let placed = place(&loaded, &Config::of_tests(), (Uuid([2; 16]), 1), 1, &[]);
+        assert!(
+            matches!(&placed[..], [Record::Partitions(it)] if it.state.leader_epoch == 7),
+            "{placed:?}"
+        );
+        image.apply(&[level(3)], 0);
+        assert!(image.records().iter().all(|it| it.level() <= 3));
     }
 
     #[test]

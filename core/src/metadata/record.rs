@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 
+use super::keys::{sets_ignored, IGNORED_SINCE};
 use crate::api::Listener;
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
 use crate::config::LISTENERS_SINCE;
@@ -14,7 +15,9 @@ use crate::schema;
 
 /// The highest level of the feature `seedlog.version` that this build has. docs/formats.md says what each brings.
 pub const LEVEL: i16 = 4;
-/// That feature's name.
+/// The level from which the metadata remembers the leader epochs of deleted topics.
+pub(super) const DELETED_EPOCH_SINCE: i16 = 4;
+/// The name of the feature whose levels these are.
 pub const FEATURE: &str = "seedlog.version";
 
 schema! {
@@ -154,6 +157,12 @@ schema! {
         /// Whose log counts.
         leader: NodeId;
         /// Its first epoch.
+        leader_epoch: i32;
+    }
+
+    /// In a snapshot: what the deletions before it have left.
+    pub struct DeletedEpochRecord {
+        /// The highest leader epoch that a partition of a deleted topic had.
         leader_epoch: i32;
     }
 
@@ -305,6 +314,7 @@ records! {
     Controller(ControllerRecord) = 8, version(1);
     Level(LevelRecord) = 9, version(1);
     Unregister(UnregisterRecord) = 10, version(1);
+    DeletedEpoch(DeletedEpochRecord) = 11, version(1);
 }
 
 impl Record {
@@ -314,8 +324,12 @@ impl Record {
             Record::Topic(it) => &it.configs[..],
             Record::Configs(it) => &it.configs,
             Record::Member(it) if !it.listeners.is_empty() => return LISTENERS_SINCE,
+            Record::DeletedEpoch(_) => return DELETED_EPOCH_SINCE,
             _ => &[],
         };
+        if configs.iter().any(|it| sets_ignored(&it.key, &it.value)) {
+            return IGNORED_SINCE;
+        }
         match encode_records(std::slice::from_ref(self))[..] {
             [..=8, 1, ..]
                 if configs

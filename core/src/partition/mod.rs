@@ -171,7 +171,16 @@ impl Replica {
 
     /// [`Log::epoch_end`] as the leader answers it.
     pub(crate) fn epoch_end(&self, asked: i32) -> (i32, i64) {
-        self.log.epoch_end(asked, self.leader_epoch())
+        let meant = self.meant_epoch(asked);
+        let (epoch, end) = self.log.epoch_end(meant, self.leader_epoch());
+        (
+            if meant == asked {
+                epoch
+            } else {
+                epoch.min(asked)
+            },
+            end,
+        )
     }
 
     /// [`Log::diverging`] as the leader answers it.
@@ -180,7 +189,19 @@ impl Replica {
         last: i32,
         offset: i64,
     ) -> Result<Option<(i32, i64)>, ErrorCode> {
-        self.log.diverging(last, offset, self.leader_epoch())
+        let diverging = self
+            .log
+            .diverging(self.meant_epoch(last), offset, self.leader_epoch())?;
+        Ok(diverging.map(|(epoch, end)| (epoch.min(last), end)))
+    }
+
+    /// Kafka's partitions start in epoch 0 and ours later. Some Go clients commit every offset with epoch 0, and a Java
+    /// consumer would rewind if that ended at offset 0. So 0 stands for the first epoch of the log.
+    fn meant_epoch(&self, asked: i32) -> i32 {
+        match self.log.epochs().first() {
+            Some((first, _)) if asked == 0 => *first,
+            _ => asked,
+        }
     }
 
     /// What retention asks for now. The configs of a quarantined replica are not known, so all of it stays.

@@ -177,6 +177,17 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
             it.node.0
         ));
     }
+    let sets_configs = |it: &Record| matches!(it, Record::Topic(_) | Record::Configs(_));
+    if level < image.level()
+        && image
+            .records()
+            .iter()
+            .any(|it| sets_configs(it) && it.level() > level)
+    {
+        return refuse(format!(
+            "level {level} takes only the defaults of segment.jitter.ms, preallocate, local.retention.* and remote.log.*: delete those configs first"
+        ));
+    }
     let members = image
         .members()
         .values()
@@ -203,7 +214,7 @@ fn needs_level_2(view: &View, next_voters: &[NodeId]) -> Option<&'static str> {
         return Some("voters but those of --voters");
     }
     let is_lost =
-        |it: &Record| !matches!(it, Record::Member(_) | Record::Level(_)) && it.level() > 1;
+        |it: &Record| !matches!(it, Record::Member(_) | Record::Level(_)) && it.level() == 2;
     view.image
         .records()
         .iter()

@@ -1,23 +1,93 @@
 //! Clients' requests on their way to the controller, and its answers on their way back (KIP-590).
 //!
-//! A request is sent once and decided at most once. If no answer comes, its client is told that the outcome is not known.
+//! A request takes effect at most once. When the controller is replaced, the request goes to the new one if the metadata
+//! shows that it has had no effect (`metadata/resend.rs`). If no answer comes, its client is told that the outcome is not known.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::api::table::{find, Api};
-use crate::api::{Request, Response};
+use crate::api::table::{find, Api, ApiRequest};
+use crate::api::*;
 use crate::asks::CallOf;
 use crate::codec::{Reader, Writer};
 use crate::contract::peer::{Address, Forwarded, PeerMessage};
+use crate::metadata::{Fate, Subjects};
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// A request that has no answer after so long gets none, ms.
+/// A controller that has not answered after so long is taken to have lost the request, ms.
 const ANSWER_MS: u64 = 10_000;
+/// A request waits for a controller as long as its client does, but no longer than this, ms.
+const WAIT_MAX_MS: u64 = 60_000;
 /// Bytes of requests that wait at the controller, nearly.
 const WAITING_BYTES: usize = 16 << 20;
 /// A larger request is not passed on, and times out: the thread that decides it also answers heartbeats.
 const REQUEST_BYTES: usize = 4 << 20;
+
+/// API key, feature level, and the version at which the API is forwarded from that level on. A controller drops a
+/// version that its build lacks, so a newer one gets a row of its own with the next level.
+const VERSIONS: [(i16, i16, i16); 14] = [
+    (CreateTopicsRequest::API.key, 1, 7),
+    (DeleteTopicsRequest::API.key, 1, 6),
+    (InitProducerIdRequest::API.key, 1, 5),
+    (AlterConfigsRequest::API.key, 1, 2),
+    (CreatePartitionsRequest::API.key, 1, 3),
+    (ElectLeadersRequest::API.key, 1, 2),
+    (IncrementalAlterConfigsRequest::API.key, 1, 1),
+    (AlterPartitionReassignmentsRequest::API.key, 1, 1),
+    (ListPartitionReassignmentsRequest::API.key, 1, 0),
+    (DescribeQuorumRequest::API.key, 1, 2),
+    // Version 2 has no results for each feature, which older clients need.
+    (UpdateFeaturesRequest::API.key, 1, 1),
+    (UnregisterBrokerRequest::API.key, 1, 0),
+    (AddRaftVoterRequest::API.key, 1, 0),
+    (RemoveRaftVoterRequest::API.key, 1, 0),
+];
+
+/// The request as every controller of a cluster at this level reads it; `None` if it is not passed on.
+fn encoded(request: &Request, level: i16) -> Option<Forwarded> {
+    let api = request.api();
+    let rows = VERSIONS
+        .iter()
+        .filter(|it| it.0 == api.key && it.1 <= level);
+    let version = rows.map(|it| it.2).max()?;
+    let message = body(api, version, |writer| request.write(writer));
+    match request {
+        _ if message.body.len() <= REQUEST_BYTES => Some(message),
+        // `kafka-topics --describe` names every partition. [`narrow`] drops what was not asked for.
+        Request::ListPartitionReassignments(it) => {
+            let all = ListPartitionReassignmentsRequest {
+                topics: None,
+                timeout_ms: it.timeout_ms,
+            };
+            encoded(&Request::ListPartitionReassignments(all), level)
+        }
+        _ => None,
+    }
+}
+
+/// Keeps only the reassignments that the client asked for.
+fn narrow(request: &Request, response: &mut Response) {
+    let (
+        Request::ListPartitionReassignments(ListPartitionReassignmentsRequest {
+            topics: Some(asked),
+            ..
+        }),
+        Response::ListPartitionReassignments(told),
+    ) = (request, response)
+    else {
+        return;
+    };
+    let each = asked
+        .iter()
+        .flat_map(|it| it.partitions.iter().map(|index| (&it.name, *index)));
+    let asked = BTreeSet::from_iter(each.take_while(|_| !told.topics.is_empty()));
+    told.topics.retain_mut(|topic| {
+        topic
+            .partitions
+            .retain(|it| asked.contains(&(&topic.name, it.index)));
+        !topic.partitions.is_empty()
+    });
+}
 
 fn body(api: &Api, version: i16, write: impl FnOnce(&mut Writer)) -> Forwarded {
     let mut writer = Writer::new(version, api.form(version));
@@ -41,58 +111,111 @@ fn reader(message: &Forwarded) -> Option<Reader> {
 
 #[derive(Clone, Debug)]
 enum Stage {
-    Unsent(Forwarded),
-    /// In this epoch.
-    Sent(i32),
+    Unsent,
+    Sent {
+        epoch: i32,
+        at: Instant,
+        /// What the request is about, as it was then; `None` if the request is never sent again.
+        before: Option<Subjects>,
+    },
     /// It goes out once the metadata is published here up to this offset.
     Answered(i64, Response),
+}
+
+#[derive(Clone, Debug)]
+struct Row {
+    call: CallOf,
+    request: Request,
+    until: Instant,
+    stage: Stage,
 }
 
 /// What this broker's clients have asked.
 #[derive(Clone, Debug, Default)]
 pub struct Outgoing {
-    rows: BTreeMap<u64, (CallOf, Instant, Stage)>,
+    rows: BTreeMap<u64, Row>,
     tokens: u64,
 }
 
 impl Outgoing {
     pub fn ask(&mut self, turn: &Turn, call: CallOf, request: &Request) {
-        let message = body(request.api(), request.api().max, |writer| {
-            request.write(writer)
+        let wait_ms = u64::try_from(request.admin_timeout_ms()).unwrap_or(0);
+        self.insert(Row {
+            call,
+            request: request.clone(),
+            until: turn
+                .now
+                .mono
+                .plus_millis(wait_ms.clamp(ANSWER_MS, WAIT_MAX_MS)),
+            stage: Stage::Unsent,
         });
+    }
+
+    /// A controller takes tokens only in rising order, so each attempt has a new one.
+    fn insert(&mut self, row: Row) {
         self.tokens += 1;
-        self.rows.insert(
-            self.tokens,
-            (
-                call,
-                turn.now.mono.plus_millis(ANSWER_MS),
-                match message.body.len() {
-                    ..=REQUEST_BYTES => Stage::Unsent(message),
-                    _ => Stage::Answered(0, Response::Nothing),
-                },
-            ),
-        );
+        self.rows.insert(self.tokens, row);
     }
 
     pub fn answered(&mut self, message: &Forwarded) {
-        if let Some((.., stage)) = self.rows.get_mut(&message.token) {
+        if let Some(row) = self.rows.get_mut(&message.token) {
             let response =
                 reader(message).and_then(|mut it| Response::read(message.key, &mut it).ok());
-            *stage = Stage::Answered(message.offset, response.unwrap_or(Response::Nothing));
+            let mut response = response.unwrap_or(Response::Nothing);
+            narrow(&row.request, &mut response);
+            row.stage = Stage::Answered(message.offset, response);
         }
     }
 
     /// Send what has waited for a controller.
     pub fn send(&mut self, turn: &mut Turn, (me, controller): (Address, Address), epoch: i32) {
-        for (token, (.., stage)) in &mut self.rows {
-            if let Stage::Unsent(message) = stage {
-                let message = Forwarded {
-                    token: *token,
+        self.settle(turn);
+        for (token, row) in &mut self.rows {
+            if !matches!(row.stage, Stage::Unsent) {
+                continue;
+            }
+            let Some(message) = encoded(&row.request, turn.image.level()) else {
+                row.stage = Stage::Answered(0, Response::Nothing);
+                continue;
+            };
+            let message = Forwarded {
+                token: *token,
+                epoch,
+                ..message
+            };
+            turn.send(me, controller, PeerMessage::Request(message));
+            let (at, before) = (turn.now.mono, Subjects::of(turn.image, &row.request));
+            row.stage = Stage::Sent { epoch, at, before };
+        }
+    }
+
+    /// Answers or queues again the requests whose controller has a successor in the metadata.
+    fn settle(&mut self, turn: &Turn) {
+        let (newest, mut again) = (
+            turn.image.controller().map_or(-1, |it| it.epoch),
+            Vec::new(),
+        );
+        for (token, row) in &mut self.rows {
+            let fate = match &row.stage {
+                Stage::Sent {
                     epoch,
-                    ..std::mem::take(message)
-                };
-                turn.send(me, controller, PeerMessage::Request(message));
-                *stage = Stage::Sent(epoch);
+                    before: Some(before),
+                    ..
+                } if *epoch < newest => before.fate(turn.image, turn.config, &row.request),
+                _ => continue,
+            };
+            row.stage = match fate {
+                Fate::NotApplied => {
+                    again.push(*token);
+                    Stage::Unsent
+                }
+                Fate::Applied(response) => Stage::Answered(turn.image.offset(), response),
+                Fate::Unknown => Stage::Answered(0, Response::Nothing),
+            };
+        }
+        for token in again {
+            if let Some(row) = self.rows.remove(&token) {
+                self.insert(row);
             }
         }
     }
@@ -101,20 +224,29 @@ impl Outgoing {
     pub fn finished(
         &mut self,
         now: Instant,
-        epoch: i32,
+        current: i32,
         published: i64,
     ) -> Vec<(CallOf, Response)> {
         let mut over = Vec::new();
-        self.rows.retain(|_, (call, until, stage)| {
-            let response = match stage {
+        self.rows.retain(|_, row| {
+            let response = match &mut row.stage {
                 Stage::Answered(offset, response) if *offset <= published => {
                     std::mem::replace(response, Response::Nothing)
                 }
-                Stage::Sent(then) if *then != epoch => Response::Nothing,
-                _ if *until <= now => Response::Nothing,
+                Stage::Sent {
+                    epoch,
+                    before: None,
+                    ..
+                } if *epoch != current => Response::Nothing,
+                Stage::Sent { epoch, at, .. }
+                    if *epoch == current && at.plus_millis(ANSWER_MS) <= now =>
+                {
+                    Response::Nothing
+                }
+                _ if row.until <= now => Response::Nothing,
                 _ => return true,
             };
-            over.push((*call, response));
+            over.push((row.call, response));
             false
         });
         over
@@ -214,5 +346,56 @@ impl Incoming {
 
     pub fn unfinished(&self) -> usize {
         self.waiting.len() + self.decided.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::LEVEL;
+
+    /// A field of a newer version would be lost on the way without a row for it.
+    #[test]
+    fn the_newest_version_of_each_forwarded_api_has_a_row() {
+        for (key, ..) in VERSIONS {
+            let request = Request::empty(key).expect("an API");
+            let newest = request.api().max - i16::from(key == UpdateFeaturesRequest::API.key);
+            assert_eq!(
+                encoded(&request, LEVEL).map(|it| it.version),
+                Some(newest),
+                "API {key}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_long_list_of_partitions_is_asked_for_as_all_and_its_answer_is_narrowed() {
+        let mut asked = ListPartitionReassignmentsRequest {
+            topics: Some(vec![Default::default()]),
+            timeout_ms: 0,
+        };
+        for topic in asked.topics.iter_mut().flatten() {
+            topic.partitions = (1..REQUEST_BYTES as i32 / 3).collect();
+        }
+        let request = Request::ListPartitionReassignments(asked);
+        assert!(encoded(&request, LEVEL).is_some_and(|it| it.body.len() < 10));
+        let moving = |indexes: &[i32]| {
+            let mut told = ListPartitionReassignmentsResponse {
+                topics: vec![Default::default()],
+                ..Default::default()
+            };
+            told.topics[0]
+                .partitions
+                .resize_with(indexes.len(), Default::default);
+            told.topics[0]
+                .partitions
+                .iter_mut()
+                .zip(indexes)
+                .for_each(|(it, index)| it.index = *index);
+            Response::ListPartitionReassignments(told)
+        };
+        let mut response = moving(&[0, 1]);
+        narrow(&request, &mut response);
+        assert_eq!(response, moving(&[1]));
     }
 }

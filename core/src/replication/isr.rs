@@ -190,7 +190,8 @@ impl InSync {
             })
         };
         watch.deletes.retain(|&(ask, start)| {
-            let waits = replica.is_under_min_isr() || lacks(Progress { start, ..own(0) }).is_some();
+            let waits = lacks(Progress { start, ..own(0) }).is_some()
+                || (replica.is_under_min_isr() && awaits_eligible(turn, state, start, progress));
             self.answers
                 .extend((!waits).then(|| (ask, deleted(id, Ok(start)))));
             waits
@@ -271,6 +272,21 @@ impl InSync {
     pub fn unfinished(&self) -> usize {
         self.watched.len()
     }
+}
+
+/// Whether DeleteRecords still waits below the min ISR. As in Kafka it waits for the eligible replicas that are alive, and
+/// not for those that are down. Without a lease one of them may lead already.
+fn awaits_eligible(
+    turn: &Turn,
+    state: &PartitionState,
+    start: i64,
+    progress: impl Fn(NodeId) -> Option<Progress>,
+) -> bool {
+    let mut alive = state
+        .elr
+        .iter()
+        .filter(|it| turn.image.unfenced(**it).is_some());
+    !turn.has_lease() || alive.any(|it| progress(*it).is_none_or(|it| it.start < start))
 }
 
 /// Too few are in sync, though enough others reach the controller and one of them may lead. If that lasts, it may be

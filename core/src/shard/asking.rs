@@ -73,6 +73,9 @@ impl Shard {
         out: &mut Effects,
     ) {
         let turn = turn!(self, now, out);
+        if let PartitionRequest::Produce(records) = &what {
+            self.storage.note_unless_led(turn, id, records);
+        }
         let Some(replica) = self.storage.replica(id) else {
             return self.asks.unknown(turn, at, id, &what);
         };

@@ -171,6 +171,7 @@ impl Shard {
             }
             NeighbourMessage::Hurry { token } => self.hurry(now, (from, token), false, out),
             NeighbourMessage::Congested(is_so) => self.groups.congested(turn, from, is_so),
+            NeighbourMessage::Misdirected(id) => self.storage.note_misdirected(turn, Some(id)),
             NeighbourMessage::BeginJournal => self.storage.begin_journal(),
             NeighbourMessage::Published {
                 first,

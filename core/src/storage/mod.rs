@@ -158,6 +158,8 @@ pub struct Storage {
     /// Something waits for room in the journal.
     waited_for: bool,
     disk_full: bool,
+    /// Producers that have sent a batch which this broker did not lead: see [`Storage::note_misdirected`].
+    misdirected: std::collections::BTreeSet<i64>,
 
     through: WritingThrough,
     checkpoints: CheckpointLog,
@@ -221,6 +223,7 @@ impl Storage {
             no_growth_until: Instant(0),
             waited_for: false,
             disk_full: false,
+            misdirected: Default::default(),
             through: WritingThrough::new(config),
             checkpoints: CheckpointLog::new(Proof::default()),
             horizon: 0,
@@ -523,6 +526,7 @@ impl Storage {
             growing: _,
             no_growth_until: _,
             disk_full: _,
+            misdirected: _,
             through: _,
             horizon: _,
             tail_bytes: _,

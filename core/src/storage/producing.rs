@@ -4,11 +4,12 @@ use bytes::Bytes;
 
 use super::journal::Change;
 use super::Storage;
-use crate::batch::parse_header;
+use crate::batch::{parse_header, producer_of};
 use crate::config::Config;
 use crate::contract::Note;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
+use crate::limits::PRODUCERS_MAX;
 use crate::log::{Admitted, AppendError};
 use crate::partition::Replica;
 use crate::time::Instant;
@@ -60,6 +61,7 @@ impl Storage {
         let full = self.is_too_much_to_carry(turn, id, records.len());
         let largest = turn.config.batch_bytes_max();
         let unled = self.replicas.get(&id).and_then(cannot_commit);
+        let leads_others = self.replicas.get(&id).is_some_and(Replica::leads_others);
         let log = self.replicas.log_mut(&id)?;
         let admitted = admitted.unwrap_or_else(|| log.admit(records, turn.now.wall_ms));
         let admitted = match admitted {
@@ -92,10 +94,11 @@ impl Storage {
         // What is in the log already needs no room: refused, it would be acknowledged after others
         // that were sent later.
         let here = log.has(&admitted) && !turn.has_bug(96);
-        let is_early =
-            !turn.config.is_alone() && log.may_have_overtaken(&admitted) && !turn.has_bug(700);
+        let is_suspect = leads_others || self.misdirected.contains(&admitted.head().producer_id);
+        let is_early = is_suspect && log.may_have_overtaken(&admitted) && !turn.has_bug(700);
         if let Some(error) = unled.or(is_early.then(send_again)).filter(|_| !here) {
             log.refuse(admitted.head());
+            self.note_misdirected(turn, producer_of(records));
             return Some(Appending::Refused(error, -1));
         }
         if (!room || full) && !here {
@@ -197,6 +200,23 @@ impl Storage {
             .or(Err(ErrorCode::NotCoordinator))?;
         self.try_folder(turn, id);
         Ok(())
+    }
+
+    /// A batch of this producer was refused before its partition was led here. Its later batches may be on their way,
+    /// so even an only replica does not take one of them on trust at once.
+    pub fn note_misdirected(&mut self, turn: &Turn, producer_id: Option<i64>) {
+        self.misdirected
+            .extend(producer_id.filter(|_| !turn.config.is_alone()));
+        if self.misdirected.len() > PRODUCERS_MAX {
+            self.misdirected.pop_first();
+        }
+    }
+
+    /// [`Storage::note_misdirected`] for a batch that has just arrived, if this broker does not lead its partition.
+    pub fn note_unless_led(&mut self, turn: &Turn, id: PartitionId, records: &Bytes) {
+        if self.replica(id).is_none_or(|it| it.leader_epoch() < 0) {
+            self.note_misdirected(turn, producer_of(records));
+        }
     }
 
     /// Nobody has looked into this batch in time: it is refused, and its producer may send it again.

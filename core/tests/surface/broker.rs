@@ -6,7 +6,7 @@ use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::{build_batch, BatchSpec};
 use seedlog_core::config::{Config, Settings};
-use seedlog_core::contract::{Effects, Input, Note};
+use seedlog_core::contract::{Answer, Effects, Input, NeighbourMessage, Note};
 use seedlog_core::disk::{DiskOp, DiskRequest};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, Uuid};
@@ -44,6 +44,8 @@ pub struct Broker {
     connected: BTreeSet<u64>,
     /// Connections whose sockets take nothing.
     pub unread: BTreeSet<u64>,
+    /// Replaces the next answer of the controller.
+    pub replaces_admin_answer: Option<Response>,
     replies: BTreeMap<CallId, Response>,
     now: Now,
     calls: u64,
@@ -65,7 +67,19 @@ impl Host for Broker {
         self.now
     }
 
-    fn carry_out(&mut self, shard: usize, out: Effects) {
+    fn carry_out(&mut self, shard: usize, mut out: Effects) {
+        for (_, message) in &mut out.neighbours {
+            if let NeighbourMessage::Answer {
+                answer: Answer::Admin(response),
+                ..
+            } = message
+            {
+                *response = self
+                    .replaces_admin_answer
+                    .take()
+                    .unwrap_or(response.clone());
+            }
+        }
         assert!(out.halt.is_none(), "{:?}", out.halt);
         for note in out.notes {
             if let Note::SettingOverridden { name, .. } = note {
@@ -106,6 +120,7 @@ impl Broker {
             stalled: None,
             connected: BTreeSet::new(),
             unread: BTreeSet::new(),
+            replaces_admin_answer: None,
             replies: BTreeMap::new(),
             now: Now {
                 mono: Instant(1_000_000_000),

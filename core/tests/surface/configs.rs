@@ -357,3 +357,13 @@ fn the_default_replication_factor_counts_for_topics_and_not_for_groups() {
         [ErrorCode::InvalidReplicationFactor, ErrorCode::None]
     );
 }
+
+#[test]
+fn a_topic_with_one_replica_is_described_with_the_min_isr_in_force() {
+    let (mut broker, name) = (Broker::start(), "min.insync.replicas");
+    set(&mut broker, BROKERS, name, "2");
+    broker.create("t", 1, &[]);
+    assert_eq!(value(&mut broker, TOPIC, name).0, "1");
+    set(&mut broker, TOPIC, name, "3");
+    assert_eq!(value(&mut broker, TOPIC, name).0, "3");
+}

@@ -7,6 +7,7 @@ mod crowds;
 mod describing;
 mod downgrades;
 mod expiry;
+mod groups;
 mod joining;
 mod members;
 mod operating;

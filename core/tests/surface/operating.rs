@@ -103,3 +103,81 @@ fn its_partitions_stay_where_they_are() {
         );
     }
 }
+
+#[test]
+fn a_replica_can_be_moved_only_to_the_folder_that_it_is_in() {
+    let mut broker = Broker::start();
+    broker.create("t", 1, &[]);
+    let own = ask!(broker, DescribeLogDirs, Default::default())
+        .dirs
+        .remove(0)
+        .log_dir;
+    let dirs = [own, "/elsewhere".into()].map(|path| LogDirTarget {
+        path,
+        topics: vec![TopicLogDirTarget {
+            name: "t".into(),
+            partitions: vec![0, 1],
+        }],
+    });
+    let told = ask!(
+        broker,
+        AlterReplicaLogDirs,
+        AlterReplicaLogDirsRequest { dirs: dirs.into() }
+    );
+    let errors = told
+        .topics
+        .iter()
+        .flat_map(|it| &it.partitions)
+        .map(|it| it.error.code());
+    assert_eq!(Vec::from_iter(errors), [0, 3, 57, 57]);
+}
+
+#[test]
+fn a_refused_block_of_producer_ids_is_not_handed_out() {
+    let mut broker = Broker::start();
+    broker.replaces_admin_answer = Some(Response::InitProducerId(InitProducerIdResponse {
+        error: ErrorCode::CoordinatorLoadInProgress,
+        producer_id: -1,
+        producer_epoch: -1,
+    }));
+    let ids = [(); 2].map(|()| ask!(broker, InitProducerId, Default::default()).producer_id);
+    assert_eq!(ids, [-1, 1_000]);
+}
+
+#[test]
+fn a_change_whose_outcome_is_unknown_is_answered_with_a_timeout() {
+    let mut broker = Broker::start();
+    broker.replaces_admin_answer = Some(Response::Nothing);
+    let told = ask!(broker, UnregisterBroker, Default::default());
+    assert_eq!(told.error, ErrorCode::RequestTimedOut);
+}
+
+#[test]
+fn epoch_0_which_no_partition_has_ends_with_the_first_epoch() {
+    let mut broker = Broker::start();
+    broker.create("t", 1, &[]);
+    let batch = broker.batch(&[None; 10], b"v");
+    for _life in 0..2 {
+        broker.produce("t", 0, &batch);
+        let query = EpochQuery {
+            index: 0,
+            current_leader_epoch: -1,
+            leader_epoch: 0,
+        };
+        let topics = vec![TopicEpochQuery::new(super::broker::named("t"), vec![query])];
+        let told = ask!(
+            broker,
+            OffsetForLeaderEpoch,
+            OffsetForLeaderEpochRequest { topics }
+        );
+        let end = &told.topics[0].partitions[0];
+        assert_eq!((end.leader_epoch, end.end_offset), (0, 10));
+        let mut fetch = super::broker::fetch_of("t", &[(0, 7)]);
+        fetch.topics[0].partitions[0].last_fetched_epoch = 0;
+        assert_eq!(
+            ask!(broker, Fetch, fetch).topics[0].partitions[0].diverging,
+            None
+        );
+        broker.restart();
+    }
+}

@@ -139,6 +139,7 @@ fn a_version_that_was_served_once_is_still_served() {
         (ApiKey::DescribeAcls, 1, 3),
         (ApiKey::DescribeConfigs, 1, 4),
         (ApiKey::AlterConfigs, 0, 2),
+        (ApiKey::AlterReplicaLogDirs, 1, 2),
         (ApiKey::DescribeLogDirs, 1, 5),
         (ApiKey::DeleteGroups, 0, 2),
         (ApiKey::IncrementalAlterConfigs, 0, 1),

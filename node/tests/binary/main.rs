@@ -7,6 +7,7 @@ mod commands;
 mod formats;
 mod groups;
 mod inspect;
+mod kafka;
 mod limits;
 mod listeners;
 mod memory;

@@ -441,20 +441,27 @@ impl History {
         let partition = self.part(part);
         let wrong = match epoch {
             -1 => asked <= current,
-            epoch => {
+            epoch if epoch > asked => true,
+            _ => {
                 // Of what is deleted only the broker knows.
                 let from = match partition.retention {
                     true => i64::MAX,
                     false => partition.deleted_to.max(partition.started.0),
                 };
                 let mut all = partition.epochs.iter();
+                // Epoch 0 stands for the log's first. That of the first batch below the end is the only one it can be.
+                let first = all.clone().find(|(base, _)| (from..end).contains(base));
+                let asked = match (asked, first) {
+                    (0, Some((_, first))) => *first,
+                    _ => asked,
+                };
                 // One that goes on has more batches by the time its answer is heard.
                 let over = asked < current;
                 let misplaced = all.any(|(base, of)| match *of <= asked {
                     true => over && *base >= end,
                     false => *base < end && *base >= from,
                 });
-                epoch > asked || misplaced
+                misplaced
             }
         };
         if wrong {

@@ -12,6 +12,7 @@ mod assignor;
 mod draft;
 mod heartbeat;
 mod migration;
+mod re2;
 mod topics;
 
 pub use draft::{preferred_assignor, Draft};

@@ -34,6 +34,7 @@ pub fn compile(pattern: &str) -> Option<(Regex, usize)> {
     if pattern.len() > LENGTH_MAX {
         return None;
     }
+    let pattern = &super::re2::rewrite(pattern)?;
     SIZES.into_iter().find_map(|size| {
         let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(size).build().ok();
         // Alone first: `a)|(b` is none, and would be one in brackets.

@@ -361,3 +361,48 @@ fn the_last_of_a_config_counts_and_none_is_null() {
     assert_eq!(code(&[("max.message.bytes", Some("33554432"))]), 0);
     assert_eq!(code(&[("max.message.bytes", Some("33554433"))]), 40);
 }
+
+#[test]
+fn no_partition_is_assigned_to_fenced_brokers_only() {
+    let config = Config {
+        voters: [1, 2].map(NodeId).into(),
+        ..config()
+    };
+    let mut image = image(&[("a", 1)]);
+    let members = [(1, -1), (2, 0)].map(|(node, fenced_at)| {
+        Record::Member(crate::metadata::MemberRecord {
+            node: NodeId(node),
+            fenced_at,
+            ..Default::default()
+        })
+    });
+    image.apply(&members, 1);
+    for (node, error) in [(1, None), (2, Some(ErrorCode::InvalidReplicaAssignment))] {
+        let (mut topic, brokers) = (new("b", -1), vec![NodeId(node)]);
+        topic.assignments.push(Default::default());
+        topic.assignments[0].brokers.clone_from(&brokers);
+        let created = check_new_topic(&image, &config, &topic, &BTreeSet::new());
+        let grown = check_growth(&image, &config, "a", 2, Some(&[AddedPartition { brokers }]));
+        assert_eq!(
+            [created.err().map(|it| it.0), grown.err().map(|it| it.0)],
+            [error; 2]
+        );
+    }
+}
+
+#[test]
+fn a_config_that_older_builds_refuse_waits_for_their_upgrade() {
+    let config = Config {
+        voters: vec![NodeId(0)],
+        ..config()
+    };
+    let (mut image, mut topic) = (Image::default(), new("a", 1));
+    topic.configs.push(NewConfig::new("preallocate", "true"));
+    assert!(check_configs(&image, &config, &topic).is_err());
+    image.apply(
+        &[Record::Level(crate::metadata::LevelRecord { level: 4 })],
+        1,
+    );
+    let configs = check_configs(&image, &config, &topic).expect("taken");
+    assert_eq!(topic_record(&config, &topic, id(1), configs).level(), 4);
+}

@@ -11,6 +11,13 @@ use crate::cluster::history::{Phase, TRIMMED};
 #[derive(Clone, Default)]
 pub struct Trimmer {
     asked: (PartitionId, i64),
+    had_eligible: bool,
+}
+
+/// Below the min ISR a deletion does not wait for an eligible replica that is down, which may lead later with the records.
+fn has_eligible(id: PartitionId, scene: &Scene) -> bool {
+    let state = scene.monitor.newest().partition(id);
+    state.is_some_and(|it| !it.elr.is_empty())
 }
 
 impl Script for Trimmer {
@@ -21,6 +28,7 @@ impl Script for Trimmer {
         let offset = (log.end() - scene.draw.pick(&[0, 1, 4, 12])).max(0);
         log.start_asked = log.start_asked.max(offset);
         self.asked = (route.id, offset);
+        self.had_eligible = has_eligible(route.id, scene);
         Some((route.leader, route.delete_before(offset)))
     }
 
@@ -42,8 +50,10 @@ impl Script for Trimmer {
             "{id:?}: {told:?} for {offset}"
         );
         scene.findings.count("records-deleted");
-        let log = scene.history.log(id);
-        log.start_acked = log.start_acked.max(offset);
+        if !self.had_eligible && !has_eligible(id, scene) {
+            let log = scene.history.log(id);
+            log.start_acked = log.start_acked.max(offset);
+        }
         Ok(true)
     }
 }

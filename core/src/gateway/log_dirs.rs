@@ -1,0 +1,48 @@
+//! AlterReplicaLogDirs on a broker with one data folder: nothing can move, but `kafka-reassign-partitions` asks.
+
+use super::metadata::Cluster;
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::ids::PartitionId;
+
+impl Cluster<'_> {
+    /// Confirms each replica that is already in the named folder (`ReplicaManager.alterReplicaLogDirs`).
+    pub fn alter_log_dirs(
+        &self,
+        request: &AlterReplicaLogDirsRequest,
+    ) -> AlterReplicaLogDirsResponse {
+        let topics = request.dirs.iter().flat_map(|dir| {
+            dir.topics.iter().map(|topic| {
+                let each = topic.partitions.iter().map(|&index| PartitionOutcome {
+                    index,
+                    error: self.log_dir_error(&dir.path, &topic.name, index),
+                });
+                TopicLogDirOutcomes {
+                    name: topic.name.clone(),
+                    partitions: each.collect(),
+                }
+            })
+        });
+        AlterReplicaLogDirsResponse {
+            topics: topics.collect(),
+        }
+    }
+
+    fn log_dir_error(&self, path: &str, name: &str, index: i32) -> ErrorCode {
+        let id = |(topic, _)| PartitionId {
+            topic,
+            index: index as u32,
+        };
+        match self
+            .image
+            .named(name)
+            .and_then(|it| self.image.partition(id(it)))
+        {
+            _ if path != self.config.data_dir => ErrorCode::LogDirNotFound,
+            None => ErrorCode::UnknownTopicOrPartition,
+            Some(state) if state.replicas.contains(&self.config.node) => ErrorCode::None,
+            // The tool asks again until a reassignment has brought the replica here.
+            Some(_) => ErrorCode::ReplicaNotAvailable,
+        }
+    }
+}

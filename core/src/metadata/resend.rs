@@ -1,0 +1,294 @@
+//! Finds out what became of a request whose controller was replaced before it answered.
+//!
+//! Once the metadata holds a record of a later controller, the request has either taken effect or never will. If
+//! nothing that it is about has changed since it was sent, it is safe to send again. Kafka sends it again in any case,
+//! and may then apply it twice.
+
+use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
+
+use siphasher::sip::SipHasher13;
+
+use super::alter::{as_changes, configs_of};
+use super::decide::{already_created, decide};
+use super::{Image, Space};
+use crate::api::*;
+use crate::config::Config;
+use crate::error_code::ErrorCode;
+use crate::ids::{PartitionId, Uuid};
+
+/// The state of one thing that a request would change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Subject {
+    /// Zero unless it is a topic that exists.
+    topic: Uuid,
+    /// The topic's partitions, or a hash of what else the request sets.
+    state: u64,
+}
+
+/// The state of all that a request would change, in the order of the request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Subjects(Vec<Subject>);
+
+/// What became of a request.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Fate {
+    NotApplied,
+    /// The metadata has changed to what the request asked for, and this is its answer.
+    Applied(Response),
+    Unknown,
+}
+
+fn id_of(image: &Image, name: &str) -> Uuid {
+    image.names().get(name).copied().unwrap_or_default()
+}
+
+fn topic(image: &Image, id: Uuid) -> Subject {
+    image
+        .topics()
+        .get(&id)
+        .map_or(Subject::default(), |it| Subject {
+            topic: id,
+            state: it.partitions().into(),
+        })
+}
+
+fn hashed(topic: Uuid, state: impl Hash) -> Subject {
+    let mut hasher = SipHasher13::new();
+    state.hash(&mut hasher);
+    Subject {
+        topic,
+        state: hasher.finish(),
+    }
+}
+
+fn configs(image: &Image, asked: &ConfigChanges) -> Subject {
+    let id = match asked.resource_type {
+        RESOURCE_TOPIC => id_of(image, &asked.resource_name),
+        _ => Uuid::ZERO,
+    };
+    hashed(id, configs_of(image, asked).ok())
+}
+
+fn replicas(image: &Image, asked: &TopicTargets) -> Subject {
+    let topic = id_of(image, &asked.name);
+    let each = asked.partitions.iter().map(|it| {
+        let state = image.partition(PartitionId {
+            topic,
+            index: it.index as u32,
+        })?;
+        Some((&state.replicas, &state.target))
+    });
+    hashed(topic, Vec::from_iter(each))
+}
+
+impl Subjects {
+    /// `None` for a request whose effect the metadata does not show: a change of voters, or an unclean election.
+    pub fn of(image: &Image, request: &Request) -> Option<Subjects> {
+        let named = |name: &str| topic(image, id_of(image, name));
+        Some(Subjects(match request {
+            // These are harmless to repeat.
+            Request::CreateTopics(CreateTopicsRequest {
+                validate_only: true,
+                ..
+            })
+            | Request::CreatePartitions(CreatePartitionsRequest {
+                validate_only: true,
+                ..
+            })
+            | Request::ElectLeaders(ElectLeadersRequest {
+                election_type: ELECTION_PREFERRED,
+                ..
+            })
+            | Request::InitProducerId(_)
+            | Request::DescribeQuorum(_)
+            | Request::ListPartitionReassignments(_) => Vec::new(),
+            Request::CreateTopics(it) => it.topics.iter().map(|it| named(&it.name)).collect(),
+            Request::CreatePartitions(it) => it.topics.iter().map(|it| named(&it.name)).collect(),
+            Request::DeleteTopics(it) => {
+                let each = it.topics.iter();
+                each.map(|it| it.name.as_deref().map_or(topic(image, it.id), named))
+                    .collect()
+            }
+            Request::AlterConfigs(it) => it
+                .resources
+                .iter()
+                .map(|it| configs(image, &as_changes(it)))
+                .collect(),
+            Request::IncrementalAlterConfigs(it) => {
+                it.resources.iter().map(|it| configs(image, it)).collect()
+            }
+            Request::AlterPartitionReassignments(it) => {
+                it.topics.iter().map(|it| replicas(image, it)).collect()
+            }
+            Request::UpdateFeatures(_) => vec![hashed(Uuid::ZERO, image.level())],
+            Request::UnregisterBroker(it) => {
+                vec![hashed(Uuid::ZERO, image.members().contains_key(&it.node))]
+            }
+            _ => return None,
+        }))
+    }
+
+    /// The fate of the request that was sent when these were taken. `image` must be of a later controller.
+    pub fn fate(&self, image: &Image, config: &Config, request: &Request) -> Fate {
+        match Subjects::of(image, request).as_ref() == Some(self) {
+            true => Fate::NotApplied,
+            false => self
+                .answer(image, config, request)
+                .map_or(Fate::Unknown, Fate::Applied),
+        }
+    }
+
+    /// Decides the request again. If nothing is left to do, the refusals that its own effect causes become successes.
+    fn answer(&self, image: &Image, config: &Config, request: &Request) -> Option<Response> {
+        let space = Space {
+            removing: 0,
+            journal_bytes: u64::MAX,
+        };
+        let decision = decide(image, space, config, request, &mut || Uuid::ZERO)?;
+        let mut response = decision.records.is_empty().then_some(decision.response)?;
+        match (request, &mut response) {
+            (Request::CreateTopics(asked), Response::CreateTopics(told)) => {
+                let absent = asked
+                    .topics
+                    .iter()
+                    .zip(&self.0)
+                    .filter(|it| it.1.topic.is_zero());
+                let absent = BTreeMap::from_iter(absent.map(|(it, _)| (&it.name, it)));
+                for told in told
+                    .topics
+                    .iter_mut()
+                    .filter(|it| it.error == ErrorCode::TopicAlreadyExists)
+                {
+                    if let Some(asked) = absent.get(&told.name) {
+                        *told = already_created(image, config, asked)?;
+                    }
+                }
+            }
+            (Request::DeleteTopics(asked), Response::DeleteTopics(told)) => {
+                let each = asked.topics.iter().zip(&self.0);
+                let before = BTreeMap::from_iter(
+                    each.map(|(it, was)| ((it.name.clone(), it.id), was.topic)),
+                );
+                let gone = [
+                    ErrorCode::UnknownTopicId,
+                    ErrorCode::UnknownTopicOrPartition,
+                ];
+                for told in told.topics.iter_mut().filter(|it| gone.contains(&it.error)) {
+                    if let Some(id) = before
+                        .get(&(told.name.clone(), told.id))
+                        .filter(|it| !it.is_zero())
+                    {
+                        (told.id, told.error, told.error_message) = (*id, ErrorCode::None, None);
+                    }
+                }
+            }
+            (Request::CreatePartitions(asked), Response::CreatePartitions(told)) => {
+                let each = asked.topics.iter().zip(&self.0);
+                let smaller = each.filter(|(it, was)| (was.state as i64) < it.total.into());
+                let totals =
+                    BTreeMap::from_iter(smaller.map(|(it, _)| (&it.name, it.total as u64)));
+                for told in told
+                    .topics
+                    .iter_mut()
+                    .filter(|it| it.error == ErrorCode::InvalidPartitions)
+                {
+                    if let Some(total) = totals.get(&told.name) {
+                        (topic(image, id_of(image, &told.name)).state == *total).then_some(())?;
+                        (told.error, told.error_message) = (ErrorCode::None, None);
+                    }
+                }
+            }
+            (Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_), _) => {}
+            _ => return None,
+        }
+        Some(response)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SPACE: Space = Space {
+        removing: 0,
+        journal_bytes: u64::MAX,
+    };
+
+    fn create(name: &str, partitions: i32) -> Request {
+        let topic = NewTopic {
+            name: name.into(),
+            partitions,
+            replication_factor: 1,
+            ..Default::default()
+        };
+        Request::CreateTopics(CreateTopicsRequest {
+            topics: vec![topic],
+            ..Default::default()
+        })
+    }
+
+    fn grow(total: i32) -> Request {
+        let topics = vec![TopicGrowth {
+            name: "a".into(),
+            total,
+            assignments: None,
+        }];
+        Request::CreatePartitions(CreatePartitionsRequest {
+            topics,
+            ..Default::default()
+        })
+    }
+
+    fn retain(ms: &str) -> Request {
+        let resources = vec![ConfigReplacement {
+            resource_type: RESOURCE_TOPIC,
+            resource_name: "a".into(),
+            configs: vec![NewConfig::new("retention.ms", ms)],
+        }];
+        Request::AlterConfigs(AlterConfigsRequest {
+            resources,
+            validate_only: false,
+        })
+    }
+
+    /// The fate of `sent` where `applied` was decided meanwhile, and the answer that `applied` got.
+    fn fate(sent: &Request, applied: &Request) -> (Fate, Response) {
+        let (mut image, config) = (Image::default(), Config::of_tests());
+        image.add_topic(Uuid([1; 16]), "a", 1);
+        let before = Subjects::of(&image, sent).expect("it shows in the metadata");
+        let decision =
+            decide(&image, SPACE, &config, applied, &mut || Uuid([2; 16])).expect("decided");
+        assert!(!decision.records.is_empty(), "{decision:?}");
+        image.apply(&decision.records, 1);
+        (before.fate(&image, &config, sent), decision.response)
+    }
+
+    #[test]
+    fn a_request_that_took_effect_gets_the_answer_that_was_lost_and_another_is_sent_again() {
+        let topics = vec![TopicToDelete {
+            name: Some("a".into()),
+            id: Uuid::ZERO,
+        }];
+        let delete = Request::DeleteTopics(DeleteTopicsRequest {
+            topics,
+            ..Default::default()
+        });
+        for request in [create("b", 2), grow(3), retain("5"), delete] {
+            let (found, lost) = fate(&request, &request);
+            assert_eq!(found, Fate::Applied(lost));
+            assert_eq!(fate(&request, &create("c", 1)).0, Fate::NotApplied);
+        }
+    }
+
+    #[test]
+    fn a_request_is_neither_repeated_nor_confirmed_after_another_change_of_its_subject() {
+        for (sent, applied) in [
+            (create("b", 2), create("b", 3)),
+            (grow(3), grow(4)),
+            (retain("5"), retain("6")),
+        ] {
+            assert_eq!(fate(&sent, &applied).0, Fate::Unknown, "{sent:?}");
+        }
+    }
+}

@@ -1,0 +1,269 @@
+//! Kafka's settings and answers where they take real processes: several brokers, old versions, a killed controller.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::path::Path;
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::metadata::{FEATURE, LEVEL};
+use seedlog_net::client::Connection;
+use seedlog_net::records::{self, Record};
+
+use crate::cluster::{logged, member, produce};
+use crate::operate::says;
+use crate::process::*;
+
+/// The answer to a request at this version, which is of the request's variant.
+macro_rules! ask_at {
+    ($broker:expr, $version:expr, $api:ident, $request:expr) => {
+        match exchange($broker, $version, &Request::$api($request)) {
+            Response::$api(response) => response,
+            other => panic!("{other:?}"),
+        }
+    };
+}
+
+fn exchange(broker: &Broker, version: i16, request: &Request) -> Response {
+    let mut stream = TcpStream::connect(&broker.address).expect("connected");
+    let mut codec = Connection::new("test");
+    codec.set_version(request.api().key, version);
+    stream.write_all(&codec.request(request).1).expect("sent");
+    loop {
+        let mut chunk = [0; 4096];
+        let size = stream.read(&mut chunk).expect("read");
+        assert_ne!(size, 0, "closed");
+        let answers = codec.receive(chunk[..size].to_vec().into());
+        if let Some((_, response)) = answers.expect("an answer").pop() {
+            return response;
+        }
+    }
+}
+
+fn start_member(data: &Path, ports: usize, id: usize, more: &str) -> Broker {
+    let more = format!("--cluster-id test --format-if-empty --shards 1{more}");
+    spawned(&mut member(&data.join(id.to_string()), ports, id, &more))
+}
+
+fn named(name: &str) -> TopicRef {
+    TopicRef {
+        name: name.into(),
+        ..Default::default()
+    }
+}
+
+/// Asks for one partition on these brokers.
+fn creation(name: &str, brokers: &[i32]) -> CreateTopicsRequest {
+    let mut topic = NewTopic {
+        name: name.into(),
+        partitions: -1,
+        replication_factor: -1,
+        ..Default::default()
+    };
+    topic.assignments.push(Default::default());
+    topic.assignments[0].brokers = brokers
+        .iter()
+        .copied()
+        .map(seedlog_core::ids::NodeId)
+        .collect();
+    CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 60_000,
+        validate_only: false,
+    }
+}
+
+fn create(broker: &Broker, name: &str, brokers: &[i32]) -> ErrorCode {
+    ask_at!(broker, 7, CreateTopics, creation(name, brokers)).topics[0].error
+}
+
+fn broker_config(broker: &Broker, id: &str, key: &str) -> String {
+    let resources = vec![ConfigQuery {
+        resource_type: RESOURCE_BROKER,
+        resource_name: id.into(),
+        keys: Some(vec![key.into()]),
+    }];
+    let told = ask_at!(
+        broker,
+        4,
+        DescribeConfigs,
+        DescribeConfigsRequest {
+            resources,
+            ..Default::default()
+        }
+    );
+    told.results[0].configs[0].value.clone().expect(key)
+}
+
+#[test]
+fn a_cluster_keeps_the_settings_that_founded_it_and_a_broker_with_others_warns() {
+    let data = folder("settings");
+    let first = " --config log.retention.hours=24 --config min.insync.replicas=3";
+    let [one, two, mut three] = [1, 2, 3]
+        .map(|id| start_member(&data, 8600, id, first))
+        .map(ready);
+    assert_eq!(stop(&mut three, "-TERM"), Some(0));
+    let later = " --config min.insync.replicas=1 --config max.connections=77";
+    let mut three = ready(start_member(&data, 8600, 3, later));
+    let warning = logged(&mut three.process, "ask for min.insync.replicas=1");
+    assert!(warning.contains("--entity-default --alter"), "{warning}");
+    for (key, value) in [
+        ("min.insync.replicas", "3"),
+        ("log.retention.ms", "86400000"),
+        ("max.connections", "77"),
+        (
+            "advertised.listeners",
+            &format!("PLAINTEXT://{}", three.address),
+        ),
+    ] {
+        assert_eq!(broker_config(&three, "3", key), value);
+    }
+    drop((one, two, three));
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+fn a_follower_serves_consumers_that_know_of_followers(follower: &Broker) {
+    let fetch = |version, replica_id| {
+        let partitions = vec![PartitionFetch {
+            max_bytes: 1 << 20,
+            ..Default::default()
+        }];
+        let topics = vec![TopicFetch::new(named("t"), partitions)];
+        let request = FetchRequest {
+            replica_id,
+            max_bytes: 1 << 20,
+            topics,
+            ..Default::default()
+        };
+        let told = &ask_at!(follower, version, Fetch, request).topics[0].partitions[0];
+        format!("{:?} {}", told.error, told.high_watermark)
+    };
+    until(|| fetch(11, -1), |it| it == "None 10");
+    assert_eq!(fetch(10, -2), "None 10");
+    assert_eq!(fetch(10, -1), "NotLeaderOrFollower -1");
+    let topics = vec![TopicIndexes::new(named("t"), vec![0])];
+    let told = ask_at!(
+        follower,
+        0,
+        DescribeProducers,
+        DescribeProducersRequest { topics }
+    );
+    assert_eq!(told.topics[0].partitions[0].error, ErrorCode::None);
+}
+
+/// What becomes of a batch that a producer sends with this first sequence.
+fn send_from(broker: &Broker, topic: &str, producer: i64, sequence: i32) -> ErrorCode {
+    let records = Some(records::build(
+        &[Record::default()],
+        Some((producer, 0, sequence)),
+    ));
+    let topics = vec![TopicProduce::new(
+        named(topic),
+        vec![PartitionProduce { index: 0, records }],
+    )];
+    let request = ProduceRequest {
+        acks: -1,
+        timeout_ms: 60_000,
+        topics,
+        ..Default::default()
+    };
+    ask_at!(broker, 9, Produce, request).topics[0].partitions[0].error
+}
+
+fn an_only_replica_takes_an_unknown_producer_unless_it_has_refused_an_earlier_batch(
+    first: &Broker,
+) {
+    assert_eq!(
+        send_from(first, "one", 8, 0),
+        ErrorCode::UnknownTopicOrPartition
+    );
+    assert_eq!(create(first, "one", &[1]), ErrorCode::None);
+    assert_eq!(send_from(first, "one", 7, 5), ErrorCode::None);
+    assert_eq!(send_from(first, "one", 8, 1), ErrorCode::NotEnoughReplicas);
+}
+
+fn old_versions_of_update_features_reach_the_controller(broker: &Broker) {
+    for (version, level) in [(0, LEVEL - 1), (1, LEVEL)] {
+        let update = FeatureUpdate {
+            feature: FEATURE.into(),
+            level,
+            allow_downgrade: true,
+            ..Default::default()
+        };
+        let request = UpdateFeaturesRequest {
+            timeout_ms: 60_000,
+            updates: vec![update],
+            validate_only: false,
+        };
+        let results = || {
+            let told = ask_at!(broker, version, UpdateFeatures, request.clone()).results;
+            String::from_iter(
+                told.iter()
+                    .map(|it| format!("{} {:?}", it.feature, it.error)),
+            )
+        };
+        until(results, |it| it == "seedlog.version None");
+    }
+}
+
+#[test]
+fn three_brokers_answer_as_kafka_does() {
+    let data = folder("answers");
+    let mut brokers = Vec::from(
+        [1, 2, 3]
+            .map(|id| start_member(&data, 8700, id, ""))
+            .map(ready),
+    );
+    says(&brokers[0], "cluster status", "up=1,2,3");
+    assert_eq!(create(&brokers[0], "t", &[1, 2]), ErrorCode::None);
+    produce(&brokers[0], 0..10);
+    a_follower_serves_consumers_that_know_of_followers(&brokers[1]);
+    an_only_replica_takes_an_unknown_producer_unless_it_has_refused_an_earlier_batch(&brokers[0]);
+    brokers
+        .iter()
+        .for_each(old_versions_of_update_features_reach_the_controller);
+    assert_eq!(stop(&mut brokers.remove(1), "-KILL"), None);
+    says(&brokers[0], "cluster status", "fenced=2");
+    assert_eq!(
+        create(&brokers[0], "fenced", &[2]),
+        ErrorCode::InvalidReplicaAssignment
+    );
+    let topics = vec![TopicLogStarts::new(
+        named("t"),
+        vec![NewLogStart {
+            index: 0,
+            offset: 4,
+        }],
+    )];
+    let request = DeleteRecordsRequest {
+        topics,
+        timeout_ms: 30_000,
+    };
+    let told = ask_at!(&brokers[0], 2, DeleteRecords, request).topics[0].partitions[0];
+    assert_eq!((told.error, told.low_watermark), (ErrorCode::None, 4));
+    drop(brokers);
+    fs::remove_dir_all(&data).expect("removed");
+}
+
+#[test]
+fn a_topic_is_created_though_the_controller_never_answers() {
+    let data = folder("resent");
+    let mut brokers = Vec::from(
+        [1, 2, 3]
+            .map(|id| start_member(&data, 8800, id, ""))
+            .map(ready),
+    );
+    says(&brokers[0], "cluster status", "up=1,2,3");
+    let quorum = ask_at!(
+        &brokers[0],
+        2,
+        DescribeQuorum,
+        DescribeQuorumRequest::of_metadata()
+    );
+    let controller = brokers.remove(quorum.topics[0].partitions[0].leader.0 as usize - 1);
+    hold_still(&controller.process);
+    assert_eq!(create(&brokers[0], "t", &[1, 2, 3]), ErrorCode::None);
+    drop((brokers, controller));
+    fs::remove_dir_all(&data).expect("removed");
+}
