@@ -372,7 +372,7 @@ fn a_producer_that_asks_for_an_id_says_all_or_nothing_of_its_own() {
 #[test]
 fn only_groups_and_transactions_are_asked_for_a_coordinator() {
     let (mut broker, conn) = start();
-    for (key_type, error) in [(0, 0), (1, 15), (2, 42), (9, 42), (0xff, 42)] {
+    for (key_type, error) in [(0, 0), (1, 53), (2, 42), (9, 42), (0xff, 42)] {
         let (node, host, port) = match error {
             0 => (0, "localhost", 9092),
             _ => (-1, "", -1),
