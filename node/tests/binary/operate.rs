@@ -212,7 +212,7 @@ fn clients_are_sent_to_the_leader_or_their_rack([follower, leader, _]: &[Broker;
     );
     assert_eq!(
         [fetch(follower, "", 0), fetch(follower, "r1", 601)],
-        [elsewhere; 2]
+        [served, elsewhere]
     );
     assert_eq!(fetch(leader, "r1", 601).0, ErrorCode::OffsetOutOfRange);
     let topics = vec![TopicProduce::new(
