@@ -321,9 +321,13 @@ fn lines_are_bytes_and_those_before_an_error_are_kept_and_counted() {
     command.stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.spawn().expect("run");
     let large = vec![b'x'; 20 << 20];
-    let input = [b"first\n\xff\xfe\n", large.as_slice(), b"\nlast\n"].concat();
+    let mut input = process.stdin.take().expect("piped");
+    input.write_all(b"first\n\xff\xfe\n").expect("written");
+    // A pipe that ends at once would be checked whole, and nothing of it sent.
+    operate::says(&broker, "topic describe bytes", "end=2");
     // It ends before it has read everything.
-    let _ = process.stdin.take().expect("piped").write_all(&input);
+    let _ = input.write_all(&[large.as_slice(), b"\nlast\n"].concat());
+    drop(input);
     let out = ended(process);
     let told = String::from_utf8_lossy(&out.stderr).into_owned();
     assert_eq!(out.status.code(), Some(1), "{told}");
