@@ -457,11 +457,10 @@ impl History {
                 };
                 // One that goes on has more batches by the time its answer is heard.
                 let over = asked < current;
-                let misplaced = all.any(|(base, of)| match *of <= asked {
+                all.any(|(base, of)| match *of <= asked {
                     true => over && *base >= end,
                     false => *base < end && *base >= from,
-                });
-                misplaced
+                })
             }
         };
         if wrong {
