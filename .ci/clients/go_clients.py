@@ -49,11 +49,11 @@ def read_compacted(broker: Broker) -> None:
     """The first segment keeps three records, and ends with a batch that compaction has emptied."""
     configs = ["cleanup.policy=compact", "segment.bytes=1048576", "min.cleanable.dirty.ratio=0.01"]
     seedlog(broker, "topic", "create", "compacted", *(f"--config={it}" for it in configs))
-    keys = ["a", "b", "c", *(f"k{i % 5}" for i in range(35)), "last"]
+    keys = ["a", "b", "c", *(f"k{i % 5}" for i in range(35))]
+    # More than a segment of other keys closes the segments before them, whenever the broker writes behind.
+    keys += [f"last{i}" for i in range(14)]
     go(broker, "kafka-go", "produce", "compacted", "none", lines="".join(f"0 {it} {'v' * 100_000}\n" for it in keys))
-    # A clean stop moves the records from the journal into segments, where compaction finds them.
-    broker.restart(signal.SIGTERM)
-    kept = [0, 1, 2, *range(25, 39)]
+    kept = [0, 1, 2, *range(33, len(keys))]
 
     def is_compacted() -> bool:
         return len(seedlog(broker, "consume", "compacted", "--until-end").splitlines()) == len(kept)
