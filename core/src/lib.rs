@@ -61,6 +61,10 @@
 //! 4. `metadata/publisher.rs` tells all shards: `storage/hosting.rs` makes what is new and drops what was deleted, and
 //!    clients are served (`shard/dispatch.rs`).
 
+// First, so that every module has its macro.
+#[macro_use]
+pub mod planted;
+
 pub mod api;
 mod asks;
 pub mod batch;
@@ -76,6 +80,7 @@ mod gateway;
 pub mod group;
 pub mod ids;
 pub mod ledger;
+mod legacy;
 pub mod limits;
 pub mod log;
 pub mod metadata;

@@ -9,6 +9,7 @@ use crate::disk::{DiskOp, DiskRequest};
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, PartitionId, ShardId};
 use crate::metadata::Image;
+use crate::planted::Knobs;
 use crate::time::{Instant, Now};
 
 /// No metadata.
@@ -37,9 +38,11 @@ impl Turn<'_> {
     /// what it is doing.
     pub fn tell(&mut self, to: ShardId, message: NeighbourMessage) {
         match to == self.config.shard {
-            true if self.has_bug(414) => self.mailbox.push_front(message),
+            true if planted!(self, OwnMessagesReversed) => self.mailbox.push_front(message),
             true => self.mailbox.push_back(message),
-            false if self.has_bug(432) => self.out.neighbours.insert(0, (to, message)),
+            false if planted!(self, ShardMessagesReversed) => {
+                self.out.neighbours.insert(0, (to, message))
+            }
             false => self.out.neighbours.push((to, message)),
         }
     }
@@ -79,11 +82,10 @@ impl Turn<'_> {
 
     /// Without one, another broker may lead what this one takes itself to, and configs may have changed.
     pub fn has_lease(&self) -> bool {
-        self.config.is_alone() || self.now.mono < self.lease || self.has_bug(637)
+        self.config.is_alone() || self.now.mono < self.lease || planted!(self, NoReadLease)
     }
 
-    /// The bug of this number is planted.
-    pub fn has_bug(&self, number: u16) -> bool {
-        self.config.knobs.has(number)
+    pub(crate) fn knobs(&self) -> &Knobs {
+        &self.config.knobs
     }
 }

@@ -43,11 +43,11 @@ impl Asks {
         };
         let (log, high_watermark) = (replica.log(), replica.high_watermark());
         let target = match offset {
-            -1 if turn.has_bug(229) => log.start(),
+            -1 if planted!(turn, DeleteToEndDoesNothing) => log.start(),
             -1 => high_watermark,
             offset => offset,
         };
-        let beyond = target > high_watermark && !turn.has_bug(93);
+        let beyond = target > high_watermark && !planted!(turn, DeleteBeyondHighWatermark);
         let (start, error) = if log.config().compacts && log.config().keeps_all {
             (-1, ErrorCode::PolicyViolation)
         } else if replica.leader_epoch() < 0 || replica.may_be_behind() {
@@ -56,7 +56,7 @@ impl Asks {
             (-1, ErrorCode::OffsetOutOfRange)
         } else if target <= log.start() && !replica.leads_others() {
             (log.start(), ErrorCode::None)
-        } else if turn.has_bug(84) {
+        } else if planted!(turn, DeleteRecordsBeforeSync) {
             (target, ErrorCode::None)
         } else {
             return Some((target, Some(at)));

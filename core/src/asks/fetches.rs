@@ -22,7 +22,8 @@ pub fn fetched(
         index: replica.log().id().index as i32,
         error: ErrorCode::None,
         high_watermark: replica.high_watermark(),
-        last_stable_offset: replica.high_watermark() - i64::from(replica.log().knobs().has(233)),
+        last_stable_offset: replica.high_watermark()
+            - i64::from(planted!(replica.log(), StableOffsetOneTooLow)),
         log_start_offset: replica.log().start(),
         records,
         ..PartitionFetched::default()
@@ -109,7 +110,7 @@ impl Asks {
                 let size: usize = records.iter().map(bytes::Bytes::len).sum();
                 let more = replica.committed().follows(from, &records);
                 row.budget = row.budget.saturating_sub(size);
-                row.served |= size > 0 && !turn.has_bug(119);
+                row.served |= size > 0 && !planted!(turn, EveryPartitionExceedsLimit);
                 self.done(turn, at, fetched(replica, records, (more, by)));
             }
             Ok(ReadPlan::Cold(read)) => {

@@ -143,7 +143,7 @@ impl Asks {
         };
         self.grown -= row.grown;
         let (to, token) = row.call;
-        if !turn.has_bug(207) {
+        if !planted!(turn, AnsweredRequestsLeak) {
             self.of_call.remove(&row.call);
         }
         let read = row.interest.map(|enough| {
@@ -279,7 +279,7 @@ impl Asks {
         if now.epoch < 0 {
             let waiting = self.interests.of(id);
             self.look_again(turn, waiting);
-        } else if moved && !turn.has_bug(82) {
+        } else if moved && !planted!(turn, ParkedFetchNotWoken) {
             let due = self.interests.moved(id);
             self.look_again(turn, due);
         }
@@ -290,7 +290,7 @@ impl Asks {
         while let Some(((at, part), outcome)) = self.waits.release(id, now) {
             let part = match outcome {
                 Outcome::Definite => part,
-                Outcome::Maybe if turn.has_bug(704) => part,
+                Outcome::Maybe if planted!(turn, AckAfterEpochEnded) => part,
                 Outcome::Maybe => PartitionRequest::Produce(bytes::Bytes::new()).failed(
                     id.index as i32,
                     maybe,
@@ -309,7 +309,7 @@ impl Asks {
             Watermark::NONE,
             ErrorCode::UnknownTopicOrPartition,
         );
-        if !turn.has_bug(91) {
+        if !planted!(turn, RemovalDoesNotWakeFetch) {
             let waiting = self.interests.of(id);
             self.look_again(turn, waiting);
         }
@@ -324,10 +324,10 @@ impl Asks {
         mut ids: Vec<PartitionId>,
         (enough, hidden): (u64, impl Fn(PartitionId) -> u64),
     ) {
-        if turn.has_bug(120) && ids.len() > 1 {
+        if planted!(turn, FetchIgnoresFirstPartition) && ids.len() > 1 {
             ids.remove(0);
         }
-        let hidden = match turn.has_bug(204) {
+        let hidden = match planted!(turn, InFlightBatchDoesNotWakeFetch) {
             true => 0,
             false => ids.iter().map(|id| hidden(*id)).sum(),
         };
@@ -344,7 +344,7 @@ impl Asks {
     fn look_again(&mut self, turn: &mut Turn, fetches: Vec<CallOf>) {
         for (shard, token) in fetches {
             self.interests.forget(shard, token);
-            let lost = turn.has_bug(217) && shard != turn.config.shard;
+            let lost = planted!(turn, OtherShardsFetchNotWoken) && shard != turn.config.shard;
             if !lost {
                 turn.tell(shard, NeighbourMessage::Wake { token });
             }

@@ -37,17 +37,21 @@ impl Asks {
         let wrong_epoch = Self::epoch_error(replica, query.current_leader_epoch);
         let timestamp = match (wrong_epoch, query.timestamp) {
             (Some(code), _) => Err(failed(code)),
-            (None, -3 | -1..) if replica.may_be_behind() && !turn.has_bug(711) => {
+            (None, -3 | -1..)
+                if replica.may_be_behind() && !planted!(turn, NewLeaderReportsStaleEnd) =>
+            {
                 Err(failed(ErrorCode::OffsetNotAvailable))
             }
-            (None, -1) if turn.has_bug(158) => Err(at(replica.log().end(), replica.leader_epoch())),
+            (None, -1) if planted!(turn, LatestOffsetIsLogEnd) => {
+                Err(at(replica.log().end(), replica.leader_epoch()))
+            }
             (None, -1) => Err(at(replica.high_watermark(), replica.leader_epoch())),
             (None, -2 | -4) => {
                 let oldest = replica
                     .log()
                     .epochs()
                     .first()
-                    .filter(|_| !turn.has_bug(213));
+                    .filter(|_| !planted!(turn, EarliestOffsetCurrentEpoch));
                 let oldest = oldest.map(|(epoch, _)| *epoch);
                 let epoch = oldest.unwrap_or(replica.leader_epoch());
                 Err(at(replica.log().start(), epoch))
@@ -100,7 +104,7 @@ impl Asks {
     pub fn look(&mut self, turn: &mut Turn, mut lookup: Lookup, replica: Option<&Replica>) {
         let Some(replica) = replica else {
             let code = turn.not_hosted(lookup.id);
-            if turn.has_bug(149) {
+            if planted!(turn, LookupOfRemovedPartitionLeaks) {
                 let none = PartitionOffset::none(lookup.id.index as i32, code);
                 return self.done(
                     turn,
@@ -145,7 +149,7 @@ impl Asks {
         self.looking.insert(id, row);
         let weight = lookup.weight;
         let growth = turn.config.limits.light_growth;
-        let from = match turn.has_bug(304) {
+        let from = match planted!(turn, TimestampLookupIgnoresLogStart) {
             true => head.base_offset,
             false => lookup.from,
         };
@@ -185,7 +189,7 @@ impl Asks {
         match result {
             WorkResult::Record { offset, timestamp } => {
                 let index = lookup.id.index as i32;
-                let epoch = match turn.has_bug(146) {
+                let epoch = match planted!(turn, TimestampLookupCurrentEpoch) {
                     true => replica.map_or(-1, |it| it.leader_epoch()),
                     false => row.leader_epoch,
                 };

@@ -54,7 +54,9 @@ impl Asks {
                 Err(error) => batch.admitted = Some(Err(error)),
             }
         }
-        if to_check.is_none() && (!self.intake.holds(batch.id) || turn.has_bug(156)) {
+        if to_check.is_none()
+            && (!self.intake.holds(batch.id) || planted!(turn, PlainBatchOvertakesCompressed))
+        {
             return Some(batch);
         }
         let row = self.rows.get(&batch.ask);
@@ -70,7 +72,7 @@ impl Asks {
     pub fn start_checks(&mut self, turn: &mut Turn) {
         let limits = &turn.config.limits;
         self.intake.start(limits, &mut self.next_work, turn.out);
-        if turn.has_bug(230) {
+        if planted!(turn, RefuseWellCompressedLz4) {
             turn.out.work.iter_mut().for_each(grow_fourfold_at_most);
         }
     }
@@ -171,7 +173,7 @@ impl Asks {
             return self.done(turn, at, part);
         }
         // A duplicate of a batch that is not durable yet waits with the original.
-        let offset = match turn.has_bug(303) {
+        let offset = match planted!(turn, AckAtFirstOffset) {
             true => appended.base_offset,
             false => appended.next_offset,
         };

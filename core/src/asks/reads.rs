@@ -47,13 +47,15 @@ impl Asks {
                 self.read_failed(turn, row, ErrorCode::OffsetOutOfRange)
             }
             // Or compaction has replaced it.
-            ReadFor::Fetch { .. } if !replica.log().lists(&file) && !turn.has_bug(542) => {
+            ReadFor::Fetch { .. }
+                if !replica.log().lists(&file) && !planted!(turn, AnswerReadOfReplacedSegment) =>
+            {
                 self.read_again(turn, row, replica)
             }
             ReadFor::Time(lookup) if !replica.log().lists(&file) => {
                 self.look(turn, lookup, Some(replica))
             }
-            ReadFor::Fetch { ask, slot, by, .. } if turn.has_bug(208) => {
+            ReadFor::Fetch { ask, slot, by, .. } if planted!(turn, UnreadableFetchLooksEmpty) => {
                 self.done(turn, (ask, slot), fetched(replica, Vec::new(), (false, by)))
             }
             ReadFor::Fetch { .. } | ReadFor::Time(_) => {
@@ -82,7 +84,11 @@ impl Asks {
             return None;
         };
         let Ok(DiskDone::Data(bytes)) = result else {
-            let Some(read) = row.read.first_alone().filter(|_| !turn.has_bug(86)) else {
+            let Some(read) = row
+                .read
+                .first_alone()
+                .filter(|_| !planted!(turn, FailedReadNotNarrowed))
+            else {
                 return self.faulty(turn, row, replica);
             };
             self.start_read(turn, ReadRow { read, ..row });
@@ -101,11 +107,13 @@ impl Asks {
             ColdRead::Data { rows, .. } => rows,
         };
         let log = replica.log();
-        let good = log.verified_batches(rows, &bytes, !turn.config.knobs.ignore_seal);
+        let good = log.verified_batches(rows, &bytes, !planted!(turn, IgnoreIdentityChecksum));
         let range = row.read.range(good.len());
         match row.purpose {
             _ if good.is_empty() => return self.faulty(turn, row, replica),
-            ReadFor::Fetch { offset, .. } if offset < log.start() && !turn.has_bug(99) => {
+            ReadFor::Fetch { offset, .. }
+                if offset < log.start() && !planted!(turn, AnswerReadBelowLogStart) =>
+            {
                 self.read_failed(turn, row, ErrorCode::OffsetOutOfRange)
             }
             ReadFor::Fetch { ask, slot, by, .. } => {

@@ -159,7 +159,7 @@ impl LocalStore {
             file: file.into(),
             offset: page * PAGE,
             pieces: vec![stored.encode(); copies],
-            sync: file == DRAFT || !turn.has_bug(411),
+            sync: file == DRAFT || !planted!(turn, LocalStoreNotSynced),
         };
         self.requests = match self.newest.replace((stored.clone(), 0)) {
             // The copy that is believed goes last: the other may be damaged.
@@ -176,7 +176,7 @@ impl LocalStore {
                 DiskRequest::SyncDir { dir: "".into() },
             ]),
         };
-        if turn.has_bug(412) && sequence > 0 {
+        if planted!(turn, LocalStoreSingleCopy) && sequence > 0 {
             self.requests.truncate(1);
         }
         self.go_on(turn);

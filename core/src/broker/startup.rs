@@ -166,7 +166,7 @@ impl Startup {
 
     fn all_opened(&mut self, turn: &mut Turn, log: Option<&Log>) -> Option<Step> {
         let lost = self.what_is_lost(turn, log);
-        let lost = lost.filter(|_| !turn.config.knobs.lost_is_new);
+        let lost = lost.filter(|_| !planted!(turn, LostJournalIsNew));
         turn.out
             .notes
             .extend(lost.as_ref().map(|_| Note::Unrepairable));
@@ -258,7 +258,7 @@ impl Startup {
         } else {
             self.phase = Phase::BeforeRehoming;
             turn.out.notes.push(Note::Resharding);
-            if !turn.has_bug(413) && turn.config.is_alone() {
+            if !planted!(turn, LocalStoreOmitsReshard) && turn.config.is_alone() {
                 (facts.journals, facts.home) = (running, 0);
             }
         }

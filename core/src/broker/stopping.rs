@@ -50,6 +50,7 @@ impl Stopping {
 
     /// No shard can ask this one for anything any more.
     pub fn may_end(&self, config: &Config) -> bool {
-        self.heard.len() > usize::from(config.running) || config.knobs.has(125)
+        self.heard.len() > usize::from(config.running)
+            || planted!(config, ShardStopsBeforeOthersDrain)
     }
 }

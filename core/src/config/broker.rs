@@ -1,9 +1,9 @@
 //! What a shard is told at boot.
 
-use super::knobs::Knobs;
 use super::settings::Settings;
 use crate::ids::{NodeId, ShardId, Uuid};
 use crate::limits::Limits;
+use crate::planted::Knobs;
 
 /// What a shard is told at boot. The same on every shard of a broker but for `shard`.
 #[derive(Clone, Debug, PartialEq)]
@@ -107,6 +107,10 @@ impl Config {
     /// Bytes of metadata that topics take at most.
     pub fn topic_bytes_max(&self) -> u64 {
         self.journal_max_bytes / 16
+    }
+
+    pub(crate) fn knobs(&self) -> &Knobs {
+        &self.knobs
     }
 
     /// One shard alone, for unit tests.

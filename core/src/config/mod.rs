@@ -1,13 +1,12 @@
 //! What an operator, or the simulator, decides: nothing here changes while a shard runs.
 
 mod broker;
-mod knobs;
 mod listeners;
 mod settings;
 mod topic_defaults;
 
+pub use crate::planted::Knobs;
 pub use broker::{check_batch_size, Config};
-pub use knobs::Knobs;
 pub use listeners::{ClientListener, DEFAULT_LISTENER, LISTENERS_SINCE};
 pub use settings::{number, Setting, Settings};
 pub use topic_defaults::TopicDefaults;

@@ -157,7 +157,7 @@ impl Gateway {
         let (produce, gone) = (is_produce(request), row.gone);
         // Listed again when a call ends, or when the socket takes something.
         let in_turn = row.running == 0 || (produce && row.running_produce);
-        let in_turn = in_turn || turn.has_bug(87);
+        let in_turn = in_turn || planted!(turn, RequestsOvertakeOnConnection);
         if !in_turn || row.unsent() > turn.config.limits.unsent_per_connection {
             return;
         }

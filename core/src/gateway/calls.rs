@@ -191,7 +191,7 @@ impl Gateway {
         if let Awaited::Fetch(fetch) = &mut call.awaits {
             self.pools.fetches.give(std::mem::take(&mut fetch.reserved));
             let shards = self.shards_of(turn, &fetch.asks);
-            if !turn.has_bug(98) {
+            if !planted!(turn, FinishedFetchStaysRegistered) {
                 for shard in shards.into_iter().map(ShardId) {
                     turn.tell(shard, NeighbourMessage::Cancel { token });
                 }
@@ -242,7 +242,9 @@ impl Gateway {
             return;
         }
         let wanted = match &call.awaits {
-            Awaited::Partitions { silent, .. } => *silent && !turn.has_bug(228),
+            Awaited::Partitions { silent, .. } => {
+                *silent && !planted!(turn, DropAcksZeroOfClosedConnection)
+            }
             Awaited::Admin { .. }
             | Awaited::AutoCreate(_)
             | Awaited::Coordinators(_)
@@ -258,7 +260,7 @@ impl Gateway {
     /// End a call without an answer.
     pub fn drop_call(&mut self, turn: &mut Turn, token: u64) {
         if let Some(call) = self.end_call(turn, token) {
-            if !turn.has_bug(81) {
+            if !planted!(turn, UnansweredRequestLeaksMemory) {
                 self.request_pool(call.produce).give(call.held);
             }
             self.call_over(call.conn);
@@ -330,7 +332,7 @@ impl Gateway {
         if next == end {
             return self.ask_ledger(turn, call, Request::InitProducerId(request));
         }
-        self.producer_ids.0 += i64::from(!turn.has_bug(121));
+        self.producer_ids.0 += i64::from(!planted!(turn, ProducerIdIssuedTwice));
         let response = InitProducerIdResponse {
             error: ErrorCode::None,
             producer_id: next,
@@ -424,7 +426,8 @@ impl Gateway {
             (Awaited::ProducerIds, Response::InitProducerId(block))
                 if block.error == ErrorCode::None =>
             {
-                let first = block.producer_id + i64::from(!turn.has_bug(122));
+                let first =
+                    block.producer_id + i64::from(!planted!(turn, FirstProducerIdIssuedTwice));
                 let end = block.producer_id + turn.config.limits.producer_id_block;
                 self.producer_ids = (first, end);
                 self.reply(turn, token, response);
@@ -463,7 +466,8 @@ impl Gateway {
         let conn = call.conn;
         match &mut call.awaits {
             Awaited::Partitions { partial, silent } => {
-                if *silent && partial.any_error() && !turn.has_bug(210) {
+                if *silent && partial.any_error() && !planted!(turn, FailedAcksZeroKeepsConnection)
+                {
                     // The call is never answered, so nothing that was asked after it leaves before
                     // the connection is closed.
                     self.close(turn, conn, CloseReason::UnansweredFailure);
@@ -490,7 +494,7 @@ impl Gateway {
         while let Some(token) = self.call_deadlines.pop_due(turn.now.mono) {
             self.drop_deadline(token);
             self.give_up(turn, token);
-            if !turn.has_bug(116) {
+            if !planted!(turn, TimedOutRequestNotAnswered) {
                 self.time_out(turn, token);
             }
         }

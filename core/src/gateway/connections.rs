@@ -118,7 +118,7 @@ impl Gateway {
             left -= taken;
             self.pools.answers(lane).give(taken);
         }
-        if turn.has_bug(114) {
+        if planted!(turn, UnblockedConnectionNotScheduled) {
             return;
         }
         self.list(conn);
@@ -137,7 +137,7 @@ impl Gateway {
             return;
         };
         if row.unsent() == 0 {
-            if !turn.has_bug(159) {
+            if !planted!(turn, ResponseDelayedByIdleTime) {
                 row.sent_at = turn.now.mono;
             }
             row.pace_out = Pace::new(turn.now.mono);
@@ -189,7 +189,7 @@ impl Gateway {
         self.sessions.close(conn);
         let (receiving, unsent) = (row.receiving, row.unsent);
         (row.receiving, row.unsent) = (0, [0; LANES]);
-        let open = match turn.has_bug(115) {
+        let open = match planted!(turn, ClosedConnectionStaysParked) {
             true => Default::default(),
             false => row.open.clone(),
         };
@@ -199,7 +199,7 @@ impl Gateway {
             self.pools.answers(lane).give(bytes);
         }
         self.patience.deadlines.cancel(looked_at, conn);
-        if open.is_empty() && turn.has_bug(148) {
+        if open.is_empty() && planted!(turn, IdleClosedConnectionLeaks) {
             return;
         }
         for token in open {

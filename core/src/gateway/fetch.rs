@@ -158,7 +158,7 @@ impl Gateway {
         let reserved = fetch.least.max(wanted.min(most) as u64);
         self.pools.fetches.take(reserved);
         let before = std::mem::replace(&mut fetch.reserved, reserved);
-        if !turn.has_bug(301) {
+        if !planted!(turn, WokenFetchKeepsReservation) {
             self.pools.fetches.give(before);
         }
         let asks = fetch.asks.clone();
@@ -194,19 +194,19 @@ impl Gateway {
         }
         fetch.have = fetch.partial.bytes_by_shard(&fetch.asks, shards);
         let bytes = fetch.have.values().sum::<u64>() as usize;
-        let granted = match turn.has_bug(145) {
+        let granted = match planted!(turn, FetchExceedsMaxBytes) {
             true => usize::MAX,
             false => fetch.granted,
         };
         fetch.partial.limit_bytes(&fetch.asks, granted);
-        let least = match turn.has_bug(117) {
+        let least = match planted!(turn, FetchWaitsBeyondItsBudget) {
             true => fetch.min_bytes,
             false => fetch.wanted_least(),
         };
         let enough = bytes >= least || fetch.partial.has_news(&fetch.asks);
         // One read does not go beyond a segment, and an answer not beyond its size: what follows is asked
         // for next, and not waited for (`DelayedFetch.scala`, case F; it counts what could be read).
-        let early = fetch.partial.any_ends_early() && !turn.has_bug(147);
+        let early = fetch.partial.any_ends_early() && !planted!(turn, FetchWaitsAtSegmentEnd);
         let enough = enough || (bytes > 0 && early);
         if enough || fetch.last {
             let (mut response, conn, session) = (fetch.partial.take(), call.conn, fetch.session);
@@ -215,7 +215,7 @@ impl Gateway {
             }
             return self.reply(turn, token, response);
         }
-        if std::mem::take(&mut fetch.woken) && !turn.has_bug(118) {
+        if std::mem::take(&mut fetch.woken) && !planted!(turn, WakeDuringFetchIsLost) {
             return self.ask_for_records(turn, token);
         }
         // Parked: what was read is read again when it is wanted, and not held meanwhile.
@@ -248,13 +248,15 @@ impl Gateway {
         let pending = call.pending;
         let fetch = match &mut call.awaits {
             Awaited::Fetch(fetch) => fetch,
-            Awaited::Groups(groups) if groups.is_parked && !turn.has_bug(526) => {
+            Awaited::Groups(groups)
+                if groups.is_parked && !planted!(turn, WaitingMemberNeverReleased) =>
+            {
                 let response = groups.give_up();
                 return self.reply(turn, token, response);
             }
             _ => return,
         };
-        if pending > 0 && turn.has_bug(302) {
+        if pending > 0 && planted!(turn, ExpiredFetchParksForever) {
             return;
         }
         let before = std::mem::replace(&mut fetch.last, true);

@@ -57,7 +57,7 @@ impl Cluster<'_> {
         if endpoints.iter().all(|it| it.node != state.leader) {
             endpoints.push(self.endpoint(state.leader)?);
         }
-        let epoch = state.leader_epoch + i32::from(self.config.knobs.has(232));
+        let epoch = state.leader_epoch + i32::from(planted!(self.config, OldEpochGetsFutureEpoch));
         Some(Box::new(CurrentLeader {
             node: state.leader,
             epoch,

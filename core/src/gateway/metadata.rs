@@ -58,7 +58,8 @@ impl<'a> Cluster<'a> {
         let Some(topics) = &request.topics else {
             return Vec::new();
         };
-        let allowed = request.allow_auto_topic_creation || self.config.knobs.has(226);
+        let allowed =
+            request.allow_auto_topic_creation || planted!(self.config, MetadataAlwaysCreatesTopics);
         let may = allowed && self.config.auto_create_topics;
         if !may || request.badly_named || request.is_by_id() {
             return Vec::new();

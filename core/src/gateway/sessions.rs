@@ -107,26 +107,23 @@ impl Session {
             let Some(cached) = cached.get_mut(&part.index) else {
                 return true;
             };
-            let start = if turn.has_bug(550) {
+            let start = if planted!(turn, SessionOmitsLogStart) {
                 0
             } else {
                 part.log_start_offset
             };
-            let watermark = if turn.has_bug(551) {
+            let watermark = if planted!(turn, SessionOmitsHighWatermark) {
                 0
             } else {
                 part.high_watermark
             };
             // After an error it is told again, whatever follows.
-            let told = (part.error == ErrorCode::None || turn.has_bug(552)).then_some((
-                topic.topic.id,
-                watermark,
-                start,
-            ));
+            let told = (part.error == ErrorCode::None || planted!(turn, SessionReportsErrorOnce))
+                .then_some((topic.topic.id, watermark, start));
             let is_new = std::mem::replace(&mut cached.told, told) != told
                 || told.is_none()
                 || part.redirects();
-            if !part.records.is_empty() && !turn.has_bug(553) {
+            if !part.records.is_empty() && !planted!(turn, SessionDoesNotRotate) {
                 self.next_turn += 1;
                 cached.turn = self.next_turn;
             }
@@ -228,7 +225,10 @@ impl Sessions {
             _ => (self.take(conn).unwrap_or_default(), InSession::Incremental),
         };
         session.epoch = session.epoch % i32::MAX + 1;
-        session.update(request, how == InSession::Incremental && !turn.has_bug(554));
+        session.update(
+            request,
+            how == InSession::Incremental && !planted!(turn, SessionForgetsNothing),
+        );
         if how == InSession::Incremental {
             request.topics = session.all();
         }

@@ -188,7 +188,7 @@ impl<'a> Deciding<'a> {
     fn of_many(&mut self, request: &Request) -> Response {
         match request {
             Request::OffsetFetch(it) => {
-                let offsets = !self.context.turn.has_bug(522);
+                let offsets = !planted!(self.context.turn, OffsetFetchSeesUncommitted);
                 let groups = it.groups.iter().map(|query| {
                     match self.with(&query.group_id, offsets, |group, step| {
                         group.fetch(step, query, it.by_id)
@@ -269,7 +269,7 @@ impl<'a> Deciding<'a> {
         let believed_ms = last
             .wall_ms
             .saturating_add(turn.now.mono.millis_since(last.mono) as i64);
-        let now_ms = if turn.has_bug(523) {
+        let now_ms = if planted!(turn, OffsetsExpireOnClockJump) {
             turn.now.wall_ms
         } else {
             believed_ms.min(turn.now.wall_ms)
@@ -407,7 +407,7 @@ impl Ledger for GroupCoordinator {
         let mut ids = Vec::from_iter(
             changed
                 .map(|it| &it.group)
-                .filter(|_| !context.turn.has_bug(524)),
+                .filter(|_| !planted!(context.turn, GroupNotRebuiltAfterRefusal)),
         );
         ids.dedup();
         let mut deciding = Deciding::new(hard, soft, context);

@@ -21,7 +21,7 @@ fn counts(step: &Step, name: &str, value: &OffsetValue) -> bool {
     step.image()
         .names()
         .get(name)
-        .is_some_and(|id| *id == value.topic_id || step.has_bug(74))
+        .is_some_and(|id| *id == value.topic_id || planted!(step, OffsetsSurviveTopicDeletion))
 }
 
 fn told(index: i32, value: &OffsetValue) -> PartitionCommitted {
@@ -201,7 +201,8 @@ impl<'a> Standing<'a> {
         let (reading, image, mut deleted) = (self.reading(), step.image(), BTreeSet::new());
         let topics = request.topics.iter().map(|asked| {
             let (known, name): (_, Arc<str>) = (image.named(&asked.name), asked.name[..].into());
-            let is_read = reading.includes(image, &name) && !step.has_bug(519);
+            let is_read =
+                reading.includes(image, &name) && !planted!(step, DeleteOffsetsOfSubscribedTopic);
             let outcomes = asked.partitions.iter().map(|&PartitionIndex { index }| {
                 let error = match known {
                     Some((_, topic)) if topic.has(index) && is_read => {
@@ -243,7 +244,10 @@ impl<'a> Standing<'a> {
         if self.has_members() {
             return Err(ErrorCode::NonEmptyGroup);
         }
-        for ((name, index), _) in self.offsets().skip(step.has_bug(520).into()) {
+        for ((name, index), _) in self
+            .offsets()
+            .skip(planted!(step, DeleteGroupsLeavesOffset).into())
+        {
             step.write(Change::Offset(name.clone(), *index, None));
         }
         if self.hard.is_some_and(|it| it.classic.is_some()) {
@@ -274,10 +278,11 @@ impl<'a> Standing<'a> {
             now_ms.saturating_sub(step.settings().offsets_retention_minutes as i64 * 60_000);
         let is_old = |value: &OffsetValue| match value.expires_ms {
             -1 => {
-                value
-                    .committed_ms
-                    .max(changed_ms.filter(|_| !step.has_bug(521)).unwrap_or(0))
-                    <= before_ms
+                value.committed_ms.max(
+                    changed_ms
+                        .filter(|_| !planted!(step, OffsetsExpireFromCommitTime))
+                        .unwrap_or(0),
+                ) <= before_ms
             }
             at_ms => at_ms <= now_ms,
         };
@@ -287,7 +292,7 @@ impl<'a> Standing<'a> {
                 .map(|(key, _)| key),
         );
         if !old.is_empty() {
-            let reading = if step.has_bug(69) {
+            let reading = if planted!(step, ExpireOffsetsOfSubscribedTopic) {
                 Reading::Nothing
             } else if self.is_rebalancing() {
                 Reading::Unknown

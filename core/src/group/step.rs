@@ -8,6 +8,7 @@ use crate::api::Response;
 use crate::config::Settings;
 use crate::ledger::{Context, Ticket};
 use crate::metadata::Image;
+use crate::planted::Knobs;
 use crate::seed::Stream;
 
 /// A decision about one group while it is made.
@@ -37,8 +38,8 @@ impl<'a> Step<'a> {
         self.context.turn.now.wall_ms
     }
 
-    pub fn has_bug(&self, number: u16) -> bool {
-        self.context.turn.has_bug(number)
+    pub fn knobs(&self) -> &Knobs {
+        self.context.turn.knobs()
     }
 
     /// There is memory for so many bytes more of a group that holds so many. Its members take no more than half of the

@@ -55,7 +55,7 @@ impl<L: Ledger> Following<L> {
         if self.read.is_none() && self.loading.fold().end() < replica.log().start() {
             (self.loading, done) = (Loading::of_committed(replica.log().start()), None);
         }
-        if turn.has_bug(718) && self.loading.fold().end() == 0 {
+        if planted!(turn, CheckpointedMetadataIsApplied) && self.loading.fold().end() == 0 {
             self.loading = Loading::of_committed(replica.log().tail_start());
         }
         let from = self.loading.fold().end();

@@ -102,9 +102,9 @@ impl<L: Ledger> Leading<L> {
 
     /// See [`Clock::read`]: before anything else is done in a turn.
     pub fn read_clock(&mut self, turn: &Turn, held_until: Instant) {
-        let has_sessions = L::has_sessions(&self.soft) && !turn.has_bug(500);
+        let has_sessions = L::has_sessions(&self.soft) && !planted!(turn, SessionsRunDuringStall);
         // Without a lease every heartbeat is refused.
-        let held_until = if turn.has_lease() || turn.has_bug(728) {
+        let held_until = if turn.has_lease() || planted!(turn, SessionsRunWithoutLease) {
             held_until
         } else {
             turn.now.mono

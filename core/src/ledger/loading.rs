@@ -169,7 +169,7 @@ impl<L: Ledger> Loading<L> {
         if self.fold.end < log.start() || self.swaps != Some(log.swaps()) {
             *self = Loading::new(log);
         }
-        let end = if log.knobs().has(416) {
+        let end = if planted!(log, LedgerLoadsToHighWatermark) {
             replica.high_watermark()
         } else {
             log.end()
@@ -186,7 +186,9 @@ impl<L: Ledger> Loading<L> {
         let log = replica.log();
         match log.below(end).read(self.fold.end, PIECE_BYTES, true) {
             Ok(ReadPlan::Empty) => Ok(Progress::Over),
-            Ok(ReadPlan::Records(_)) if log.knobs().has(68) && self.bytes > 0 => Ok(Progress::Over),
+            Ok(ReadPlan::Records(_)) if planted!(log, ServeWhileLoading) && self.bytes > 0 => {
+                Ok(Progress::Over)
+            }
             Ok(ReadPlan::Records(pieces)) => self.take(replica, &pieces).map(|()| Progress::More),
             Ok(ReadPlan::Cold(read)) => Ok(Progress::Read(read)),
             Err(code) => Err(format!(
@@ -255,11 +257,16 @@ impl<L: Ledger> Loading<L> {
                 .into_iter()
                 .filter(|(offset, _)| *offset >= self.fold.end)
                 .filter(|(offset, _)| {
-                    !(replica.log().knobs().has(713) && replica.is_follower() && offset % 64 == 63)
+                    !(planted!(replica.log(), FollowerSkipsMetadataRecord)
+                        && replica.is_follower()
+                        && offset % 64 == 63)
                 })
                 .collect();
-            self.fold
-                .apply(kept, end, end > known && !replica.log().knobs().has(423));
+            self.fold.apply(
+                kept,
+                end,
+                end > known && !planted!(replica.log(), LoadedLedgerIsCommitted),
+            );
         }
         self.fold.commit(known);
         Ok(())

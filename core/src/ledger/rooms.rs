@@ -167,7 +167,8 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         match self.rooms.get_mut(&id) {
             Some(room) if room.epoch == now.epoch => {
                 let is_whole = || {
-                    replica.is_some_and(|it| !it.log().is_in_doubt_from(0)) && !turn.has_bug(694)
+                    replica.is_some_and(|it| !it.log().is_in_doubt_from(0))
+                        && !planted!(turn, LedgerNotLoadedAfterRepair)
                 };
                 if matches!(room.state, State::Failed(_)) && !turn.config.is_alone() && is_whole() {
                     room.state = State::Loading(Loading::anew(), None);
@@ -179,13 +180,14 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                     let committed = room.commit(now.offset);
                     let committed = committed.map(|(end, records)| Event::Committed(end, records));
                     let start = room.committed_snapshot(now.offset);
-                    let start =
-                        start.map(|from| Event::Snapshot(from + i64::from(turn.has_bug(206))));
+                    let start = start.map(|from| {
+                        Event::Snapshot(from + i64::from(planted!(turn, LogStartsInsideSnapshot)))
+                    });
                     self.events
                         .extend(committed.into_iter().chain(start).map(|event| (id, event)));
                 }
             }
-            Some(room) if turn.has_bug(415) => room.epoch = now.epoch,
+            Some(room) if planted!(turn, LedgerOutlivesEpoch) => room.epoch = now.epoch,
             _ => {
                 self.unload(id);
                 let room = replica.filter(|_| now.epoch >= 0).map(|it| Room {
@@ -202,7 +204,9 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         self.index(id);
         while let Some(((caller, reply), outcome)) = self.waiters.release(id, now) {
             self.events.push_back(match outcome {
-                Outcome::Maybe if !turn.has_bug(422) => (id, Event::Maybe(caller)),
+                Outcome::Maybe if !planted!(turn, EndedEpochReportsCommit) => {
+                    (id, Event::Maybe(caller))
+                }
                 Outcome::Maybe | Outcome::Definite => (id, Event::Reply(caller, reply)),
             });
         }
@@ -395,7 +399,8 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         else {
             return;
         };
-        let early = proposal.batches().is_empty() && turn.has_bug(417) || turn.has_bug(501);
+        let early = proposal.batches().is_empty() && planted!(turn, LedgerReadSkipsUncommittedKey)
+            || planted!(turn, LedgerAnswersBeforeCommit);
         let parked = proposal.parks().and_then(|ticket| callers.get(&ticket));
         self.events
             .extend(parked.map(|caller| (id, Event::Parked(caller.clone()))));

@@ -148,7 +148,7 @@ impl Log {
             false => RecordRules {
                 oldest: now_ms.saturating_sub(config.before_max_ms),
                 youngest: now_ms.saturating_add(config.after_max_ms),
-                keyed: config.compacts && !self.knobs.has(541),
+                keyed: config.compacts && !planted!(self, AcceptNullKeyWhenCompacted),
             },
         }
     }
@@ -236,7 +236,7 @@ impl Log {
             // Of a producer that is known its sequences say what comes next.
             true if self.refused.has_before(head)
                 && !self.producers.knows(head.producer_id)
-                && !self.knobs.has(163) =>
+                && !planted!(self, AcceptBatchAfterRefusedOne) =>
             {
                 Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber)
             }
@@ -251,17 +251,24 @@ impl Log {
                 {
                     Verdict::Next
                 }
-                Verdict::Refused(ErrorCode::InvalidProducerEpoch) if self.knobs.has(214) => {
+                Verdict::Refused(ErrorCode::InvalidProducerEpoch)
+                    if planted!(self, AcceptOldProducerEpoch) =>
+                {
                     Verdict::Next
                 }
-                Verdict::Next if self.knobs.has(231) && self.producers.has_wrapped(head) => {
+                Verdict::Next
+                    if planted!(self, SequenceDoesNotWrap) && self.producers.has_wrapped(head) =>
+                {
                     Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber)
                 }
-                Verdict::Refused(_) if self.knobs.has(235) && self.producers.overlaps(head) => {
+                Verdict::Refused(_)
+                    if planted!(self, OverlapTakenForDuplicate)
+                        && self.producers.overlaps(head) =>
+                {
                     Verdict::Duplicate(self.log_end - 1, self.log_end)
                 }
                 Verdict::Next
-                    if self.knobs.has(236)
+                    if planted!(self, UnknownProducerMustStartAtZero)
                         && head.base_sequence > 0
                         && !self.producers.knows(head.producer_id) =>
                 {
@@ -418,7 +425,7 @@ impl Log {
             );
         }
         let codec = head.attributes & ATTRIBUTE_COMPRESSION;
-        if codec > CODEC_MAX || (codec == 1 && self.knobs.has(218)) {
+        if codec > CODEC_MAX || (codec == 1 && planted!(self, RefuseGzip)) {
             return decline(ErrorCode::InvalidRecord, "no such compression");
         }
         if head.attributes & (ATTRIBUTE_CONTROL | ATTRIBUTE_TRANSACTIONAL) != 0 {

@@ -44,7 +44,8 @@ impl Log {
             |it: &Segment| it.cleaning > 0 || (overdue_ms(it) <= now_ms && !self.is_pinned());
         let closed = self.segments.len()
             - usize::from(self.segments.last().is_some_and(|it| !is_closed(it)));
-        let is_ripe = |it: &&Segment| ripe_ms(it) <= now_ms || self.knobs.has(530);
+        let is_ripe =
+            |it: &&Segment| ripe_ms(it) <= now_ms || planted!(self, IgnoreMinCompactionLag);
         let ripe = &self.segments[..self.segments[..closed].iter().take_while(is_ripe).count()];
         let dirty: u64 = ripe.iter().filter(is_dirty).map(|it| it.size).sum();
         let all: u64 = ripe.iter().map(|it| it.size).sum();
@@ -56,7 +57,7 @@ impl Log {
                 .iter()
                 .filter(|it| it.end <= self.cleaned_by_all())
                 .map(|it| it.horizon_ms)
-                .filter(|it| *it >= 0 && !self.knobs.has(531))
+                .filter(|it| *it >= 0 && !planted!(self, DeleteHorizonStartsNoPass))
                 .map(|it| it.saturating_add(self.horizon_delay_ms));
             horizons
                 .chain(segments.iter().find(is_dirty).map(overdue_ms))
@@ -82,8 +83,8 @@ impl Log {
     /// A pass over the segments below `to` begins: none of them is added to any more. Returns the offset from which on
     /// keys count.
     pub(crate) fn begin_cleaning(&mut self, to: i64) -> i64 {
-        self.roll_next |=
-            self.segments.last().is_some_and(|it| it.end <= to) && !self.knobs.has(51);
+        self.roll_next |= self.segments.last().is_some_and(|it| it.end <= to)
+            && !planted!(self, CompactActiveSegment);
         self.cleaned_to.max(self.log_start)
     }
 
@@ -127,7 +128,7 @@ impl Log {
 
     /// The head of this batch stays though no record does: by it a replica that has only the log knows its producer.
     pub(crate) fn keeps_head(&self, head: &BatchHeader) -> bool {
-        self.producers.last_is(head) && !self.knobs.has(52)
+        self.producers.last_is(head) && !planted!(self, CompactionDropsProducersLastBatch)
     }
 
     /// Add batches to a segment that is to replace others. Returns what is to be written; `None` if one is no batch.
@@ -170,9 +171,11 @@ impl Log {
     pub(crate) fn sync_rewritten(&self, name: SegmentName) -> DiskRequest {
         let files = [self.segment_path(name), self.rows_path(name)].into_iter();
         let files = files
-            .filter(|it| !(self.knobs.has(535) && it.ends_with(".log")))
+            .filter(|it| !(planted!(self, CompactedSegmentNotSynced) && it.ends_with(".log")))
             .collect();
-        let dirs = Vec::from_iter((!self.knobs.has(536)).then(|| Path::from(self.dir())));
+        let dirs = Vec::from_iter(
+            (!planted!(self, CompactedSegmentNameNotSynced)).then(|| Path::from(self.dir())),
+        );
         DiskRequest::SyncMany { files, dirs }
     }
 
@@ -209,18 +212,20 @@ impl Log {
         if !listed.is_some_and(|it| it.iter().map(Segment::name).eq(old.iter().copied())) {
             return false;
         }
-        if !self.knobs.has(532) {
+        if !planted!(self, ManifestOmitsSwap) {
             self.unchanged_below = self.unchanged_below.min(new.base);
         }
-        self.cleaned_to = self.cleaned_to.max(if self.knobs.has(533) {
-            new.end
-        } else {
-            new.end.min(keys_to)
-        });
+        self.cleaned_to = self
+            .cleaned_to
+            .max(if planted!(self, UnmappedRangeCountsAsClean) {
+                new.end
+            } else {
+                new.end.min(keys_to)
+            });
         self.segments.splice(from..from + old.len(), [new]);
         self.replaced.extend(old);
         self.swaps += 1;
-        if !self.knobs.has(534) {
+        if !planted!(self, ReplacedIndexStaysLoaded) {
             self.forget_rows();
         }
         true
@@ -255,7 +260,7 @@ impl Log {
     /// another, or catches up with it, could be left with a value and without the tombstone that has deleted it.
     pub fn cleaned_by_all(&self) -> i64 {
         self.cleaned_by_all
-            .filter(|_| !self.knobs.has(692))
+            .filter(|_| !planted!(self, TombstoneIgnoresOtherReplicas))
             .unwrap_or(i64::MAX)
     }
 

@@ -65,7 +65,7 @@ impl Log {
             horizon_ms,
             ..
         } = self.segment_at(offset)?;
-        if !self.knobs.has(681) {
+        if !planted!(self, SegmentGrowsDuringRepair) {
             self.begin_cleaning(end);
         }
         let (new, old, end) = self.begin_segment(base, base + 1)?;

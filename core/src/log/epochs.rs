@@ -24,12 +24,12 @@ impl Log {
         if asked == leader_epoch {
             return (asked, self.log_end);
         }
-        let last = asked.saturating_sub(i32::from(self.knobs.has(201)));
+        let last = asked.saturating_sub(i32::from(planted!(self, OldEpochLooksEmpty)));
         let later = self.epochs.partition_point(|(epoch, _)| *epoch <= last);
         let end = self.epochs.get(later);
         let end = end.map_or(self.log_end, |(_, start)| *start);
         let floor = later.checked_sub(1).and_then(|at| self.epochs.get(at));
-        if floor.is_none() && self.knobs.has(234) {
+        if floor.is_none() && planted!(self, EpochBelowAllIsUnknown) {
             return (-1, -1);
         }
         (floor.map_or(asked, |(epoch, _)| *epoch), end)
@@ -55,7 +55,7 @@ impl Log {
         if epoch == -1 || offset < self.log_start {
             return Err(ErrorCode::OffsetOutOfRange);
         }
-        let beyond = match self.knobs.has(215) {
+        let beyond = match planted!(self, FalseDivergenceAtEpochEnd) {
             true => end <= offset,
             false => end < offset,
         };

@@ -32,7 +32,7 @@ impl Log {
 
     /// The end of what is left of the log as it was then.
     fn end_of(&self, then: Position) -> i64 {
-        if then.generation == self.generation || self.knobs.has(402) {
+        if then.generation == self.generation || planted!(self, StaleBlockCoversNewBatches) {
             return then.end.min(self.log_end);
         }
         let later = self
@@ -55,7 +55,7 @@ impl Log {
 
     /// The frame of a batch that is in the tail.
     pub(super) fn frame_of(&self, batch: &TailBatch) -> [Bytes; 2] {
-        let committed = if self.knobs.has(420) {
+        let committed = if planted!(self, RecoveredTailIsCommitted) {
             batch.row.next
         } else {
             self.committed.min(batch.row.next)
@@ -129,7 +129,10 @@ impl Log {
 
     /// The tail up to there is in block `seq`, whatever of it was in others.
     pub(crate) fn carried_in(&mut self, seq: u64, to: Position) {
-        let (end, skipped) = (self.end_of(to), usize::from(self.knobs.has(108)));
+        let (end, skipped) = (
+            self.end_of(to),
+            usize::from(planted!(self, CarriedBatchInOldBlock)),
+        );
         let carried = self
             .tail
             .iter_mut()
@@ -140,7 +143,7 @@ impl Log {
 
     /// Everything up to there is durable.
     pub fn made_durable(&mut self, to: Position) {
-        self.durable_end = match self.knobs.durable_mark_goes_back {
+        self.durable_end = match planted!(self, DurableEndGoesBack) {
             true => to.end,
             false => self.durable_end.max(self.end_of(to)),
         };

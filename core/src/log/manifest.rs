@@ -14,20 +14,22 @@ impl Log {
         let from = self.segments.first().map_or(end, |it| it.base);
         let to = if whole { from } else { self.unchanged_below };
         let begun = |(_, start): &(i32, i64)| {
-            *start <= end.max(self.log_start) - i64::from(self.knobs.has(405))
+            *start <= end.max(self.log_start) - i64::from(planted!(self, ManifestOmitsEpochAtEnd))
         };
-        let (forgotten, producers) = self.producers.changes(whole && !self.knobs.has(408));
+        let (forgotten, producers) = self
+            .producers
+            .changes(whole && !planted!(self, CheckpointCompactionDropsProducers));
         Manifest {
             whole,
             since: self.since,
             end,
-            end_generation: if self.knobs.has(403) {
+            end_generation: if planted!(self, ManifestWrongGeneration) {
                 self.generation
             } else {
                 self.end_generation
             },
             generation: self.generation,
-            log_start: if self.knobs.has(307) {
+            log_start: if planted!(self, ManifestOmitsLogStart) {
                 from.min(self.log_start)
             } else {
                 self.log_start
@@ -59,10 +61,13 @@ impl Log {
 
     fn listed_in(&mut self, file: u32) {
         // The last segment may still grow.
-        let last =
-            self.stored_from(0)
-                .next_back()
-                .map(|it| if self.knobs.has(407) { it.end } else { it.base });
+        let last = self.stored_from(0).next_back().map(|it| {
+            if planted!(self, ManifestOmitsSegmentGrowth) {
+                it.end
+            } else {
+                it.base
+            }
+        });
         (self.checkpoint_file, self.unchanged_below) = (file, last.unwrap_or(0));
         self.producers.listed();
     }

@@ -233,7 +233,7 @@ impl Log {
         if self.is_pinned() {
             return 0;
         }
-        let start = self.log_start - i64::from(self.knobs.has(90));
+        let start = self.log_start - i64::from(planted!(self, KeepBatchEndingAtLogStart));
         self.tail.partition_point(|batch| batch.row.next <= start)
     }
 
@@ -276,7 +276,10 @@ impl Log {
             .segments
             .partition_point(|it| it.base < self.tail_start())];
         let later = stored[stored.partition_point(|it| it.end <= offset)..].iter();
-        let before = self.before_job.as_ref().filter(|_| !self.knobs.has(409));
+        let before = self
+            .before_job
+            .as_ref()
+            .filter(|_| !planted!(self, RelyOnUnsyncedWriteBehind));
         let synced = later.map(move |it| {
             before
                 .filter(|before| before.name() == it.name())
@@ -300,7 +303,9 @@ impl Log {
 
     /// Oldest journal block this log still needs.
     pub fn oldest_seq(&self) -> Option<u64> {
-        let unlisted = self.unlisted_seq.filter(|_| !self.knobs.has(216));
+        let unlisted = self
+            .unlisted_seq
+            .filter(|_| !planted!(self, JournalFreesUncheckpointedFrames));
         [self.tail_seq(), unlisted, self.cut_seq]
             .into_iter()
             .flatten()

@@ -189,10 +189,10 @@ impl Log {
         now: Instant,
     ) -> bool {
         let owner = Owner::of(self.cluster, self.id);
-        let read = decode_rows(owner, bytes, self.knobs.has(85));
+        let read = decode_rows(owner, bytes, planted!(self, IgnoreIndexChecksum));
         let Some(rows) = page
             .sound_rows(&read, wanted)
-            .filter(|_| self.is_listed(page.segment) || self.knobs.has(543))
+            .filter(|_| self.is_listed(page.segment) || planted!(self, KeepIndexOfReplacedSegment))
         else {
             return false;
         };
@@ -297,7 +297,7 @@ impl Prefix<'_> {
             .log
             .tail
             .partition_point(|batch| batch.row.next <= offset);
-        let end = if self.log.knobs.has(94) {
+        let end = if planted!(self.log, FetchAboveHighWatermark) {
             i64::MAX
         } else {
             self.end
@@ -355,8 +355,14 @@ impl Prefix<'_> {
     /// `timestamp`. `from` moves past the pages that do not hold it, so that each is loaded once.
     pub fn locate_time(&self, timestamp: i64, from: &mut i64) -> Place {
         *from = self.log.log_start.max(*from);
-        let youngest = timestamp.saturating_add(i64::from(self.log.knobs.has(203)));
-        if self.log.knobs.has(162) && self.log.job.is_some() && *from == self.log.log_start {
+        let youngest = timestamp.saturating_add(i64::from(planted!(
+            self.log,
+            TimestampLookupSkipsEqualSegment
+        )));
+        if planted!(self.log, TimestampLookupBelowLogStart)
+            && self.log.job.is_some()
+            && *from == self.log.log_start
+        {
             *from = self.log.tail_start().min(*from);
         }
         let start = *from;

@@ -42,11 +42,14 @@ impl Log {
             }
             Fact::LogStart(offset) => self.log_start = self.log_start.max(offset),
             Fact::EpochStart(epoch, offset) => {
-                if offset == self.log_end && self.hole.is_none() && !self.knobs.has(406) {
+                if offset == self.log_end
+                    && self.hole.is_none()
+                    && !planted!(self, ReplaySkipsEpochStart)
+                {
                     self.note_epoch(epoch, offset);
                 }
             }
-            Fact::Truncate(_) if self.knobs.has(400) => {}
+            Fact::Truncate(_) if planted!(self, ReplaySkipsTruncation) => {}
             Fact::Truncate(end) if end > self.log_end => {
                 self.forget_marks_from(end);
                 self.hole = Some(end);
@@ -91,7 +94,7 @@ impl Log {
         if after < self.log_end {
             return Err(format!("offset {after} follows {}", self.log_end));
         }
-        if after > self.log_end || (head.base_offset > after && self.knobs.has(421)) {
+        if after > self.log_end || (head.base_offset > after && planted!(self, OffsetGapIsLoss)) {
             self.hole = Some(after);
             return Ok(());
         }
@@ -113,17 +116,17 @@ impl Log {
 
     /// All frames are replayed, and [`Log::fault`] has found nothing.
     pub fn open(&mut self, now_ms: i64) {
-        if !self.knobs.has(305) {
+        if !planted!(self, ReplaySkipsProducerTable) {
             self.fold_tail(now_ms);
         }
-        if self.knobs.forget_producers {
+        if planted!(self, StartForgetsProducers) {
             self.producers = Default::default();
         }
         self.open_through();
         self.note_committed(self.log_start.max(self.tail_start()));
         self.read_back();
         self.start_at(self.log_start);
-        if self.knobs.next_offset_from_segments && self.tail.is_empty() {
+        if planted!(self, NextOffsetFromSegments) && self.tail.is_empty() {
             self.log_end = self.segments.last().map_or(0, |segment| segment.end);
         }
     }

@@ -79,7 +79,7 @@ impl Log {
             bytes -= share.size;
             due.start = Some(segment.end);
         }
-        if self.job.is_none() && !self.knobs.has(238) {
+        if self.job.is_none() && !planted!(self, RetentionSkipsActiveSegment) {
             let may_go = all && self.log_end <= high_watermark;
             self.judge_active(closed, (bytes, may_go), ages, &mut due);
         }
@@ -131,7 +131,7 @@ impl Log {
                 last_ms,
             });
             share.size += self.tail_bytes;
-            if !self.knobs.has(202) {
+            if !planted!(self, RetentionUsesStaleWriteTime) {
                 share.last_ms = share.last_ms.max(last_ms);
             }
         }
@@ -169,10 +169,10 @@ impl Log {
     /// without it.
     fn is_due(&self, share: &Share, bytes: u64, ages: &Ages) -> bool {
         let (_, mut limit) = self.config.retention();
-        if self.knobs.has(211) {
+        if planted!(self, RetentionBytesDoubled) {
             limit = limit.saturating_mul(2);
         }
-        let left = match self.knobs.has(157) {
+        let left = match planted!(self, RetentionBytesDeletesTooMuch) {
             true => bytes,
             false => bytes.saturating_sub(share.size),
         };
@@ -186,7 +186,7 @@ impl Log {
     fn expires_ms(&self, share: &Share, ages: &Ages) -> Option<i64> {
         let now_ms = ages.now_ms;
         let (mut most_ms, _) = self.config.retention();
-        if self.knobs.has(219) {
+        if planted!(self, RetentionMsTenfold) {
             most_ms = most_ms.saturating_mul(10);
         }
         let time = match ages.trust {
@@ -199,7 +199,7 @@ impl Log {
                 let first = last.saturating_sub(self.config.segment_ms.max(0));
                 let begun = share.begun_ms.max(first);
                 let begun = begun.min(last);
-                match self.knobs.has(221) {
+                match planted!(self, RetentionFromSegmentStart) {
                     true => begun,
                     false => share.max_timestamp.clamp(begun, last),
                 }
@@ -251,7 +251,8 @@ impl Log {
     /// Drop the segments that the log start has passed.
     pub(super) fn drop_passed(&mut self) -> u64 {
         // The newest segment stays while a write-behind may be using it.
-        let is_used = self.job.is_some() || (self.is_pinned() && !self.knobs.has(563));
+        let is_used = self.job.is_some()
+            || (self.is_pinned() && !planted!(self, RetentionDeletesPinnedSegment));
         let most = self.segments.len().saturating_sub(usize::from(is_used));
         let passed = |segment: &Segment| segment.end <= self.log_start;
         let dropped = self.segments[..most].partition_point(passed);

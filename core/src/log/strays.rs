@@ -68,8 +68,8 @@ impl Log {
     pub(super) fn read_back(&mut self) {
         let first = self.tail.front().map(|batch| batch.row.base);
         let listed_to = first.unwrap_or(self.log_end);
-        self.listed = self.knobs.has(141) && self.tail.is_empty();
-        let trusts = self.knobs.has(142);
+        self.listed = planted!(self, SkipOrphanScanWithoutTail) && self.tail.is_empty();
+        let trusts = planted!(self, UnlinkReusedSegmentName);
         self.gone.retain(|it| it.base < listed_to || trusts);
     }
 
@@ -158,7 +158,7 @@ impl Log {
             let empty = stray.files.iter().all(|(_, size)| *size == 0);
             let is_compacted = stray.name.cleaning > 0;
             let is_needless = is_compacted && is_whole && stray.name.base < self.tail_start();
-            if empty || is_needless || self.knobs.has(140) {
+            if empty || is_needless || planted!(self, RemoveOrphansUnread) {
                 stray.verdict = Verdict::Useless;
                 continue;
             }

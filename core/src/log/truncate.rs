@@ -42,12 +42,12 @@ impl Log {
         self.generation += 1;
         self.cut_tail(end);
         self.forget_marks_from(end);
-        if !self.knobs.has(404) {
+        if !planted!(self, TruncationKeepsEpochs) {
             self.epochs.retain(|(_, start)| *start < end);
         }
         self.durable_end = self.durable_end.min(end);
         self.written_end = self.written_end.min(end);
-        if !self.knobs.has(401) {
+        if !planted!(self, TruncationKeepsProducers) {
             self.fold_tail(now_ms);
         }
         Ok(Fact::Truncate(end))

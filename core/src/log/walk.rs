@@ -93,7 +93,11 @@ impl Walk {
                 page.to.base
             }
             ColdRead::Data { rows, .. } => {
-                let good = log.verified_batches(rows, &bytes, !log.knobs.has(680));
+                let good = log.verified_batches(
+                    rows,
+                    &bytes,
+                    !planted!(log, ScrubberIgnoresIdentityChecksum),
+                );
                 let to = read.range(good.len().max(1)).to;
                 if !good.is_empty() {
                     (self.offset, self.failures) = (to, 0);

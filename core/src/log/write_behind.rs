@@ -76,7 +76,7 @@ impl Log {
             batch.row.encode(owner, &mut pieces.1);
             pieces.0.extend(batch.pieces.iter().cloned());
             segment.add(&batch.row, at_ms, rows_per_page);
-            if self.knobs.has(153) {
+            if planted!(self.knobs, SegmentMaxTimestampFromLastBatch) {
                 segment.max_timestamp = batch.row.max_timestamp;
             }
             end = batch.row.next;
@@ -160,7 +160,7 @@ impl Log {
         self.job = match self.job.take() {
             Some(Job::Writing {
                 pending: 1, end, ..
-            }) if knobs.manifest_before_sync => Some(Job::Synced { end }),
+            }) if planted!(knobs, ManifestBeforeSegmentSync) => Some(Job::Synced { end }),
             Some(Job::Writing {
                 pending: 1,
                 end,
@@ -208,7 +208,7 @@ impl Log {
     /// The write-behind has synced the batches below `end`: they leave the tail. A manifest is to follow.
     pub fn job_done(&mut self, end: i64) {
         (self.job, self.before_job) = (None, None);
-        let end = end + i64::from(self.knobs.has(105));
+        let end = end + i64::from(planted!(self, ManifestTakesOneOffsetMore));
         let count = self.tail.partition_point(|batch| batch.row.next <= end);
         // Readers are mostly near the end, so the rows of the last page stay.
         if let Some(base) = self
@@ -252,7 +252,7 @@ impl Log {
             .filter_map(TailBatch::producer_head);
         self.producers.advance(
             heads,
-            if self.knobs.has(410) {
+            if planted!(self, ManifestProducersAtLogEnd) {
                 self.log_end
             } else {
                 last.next
@@ -293,7 +293,7 @@ impl Log {
     /// manifest says; the batches are still in the journal and go to a new segment next time.
     pub fn job_failed(&mut self) {
         self.job = None;
-        if self.knobs.has(113) {
+        if planted!(self, FailedWriteBehindKeepsSegments) {
             return;
         }
         self.forget_begun();
@@ -317,7 +317,10 @@ impl Log {
         self.to_drop.extend(begun.filter(|it| it.base >= first));
         self.segments.retain(|segment| segment.base < first);
         if let (Some(last), Some(before)) = (self.segments.last_mut(), self.before_job.take()) {
-            if last.end > first && last.base == before.base && !self.knobs.has(308) {
+            if last.end > first
+                && last.base == before.base
+                && !planted!(self.knobs, FailedWriteBehindKeepsGrowth)
+            {
                 *last = before;
             }
         }

@@ -105,7 +105,7 @@ impl Log {
     fn may_write_through(&self, is_proved: impl Fn((u32, u64)) -> bool) -> bool {
         let is_found = self.through.listed_at.is_some_and(|(base, place)| {
             self.segments.last().is_some_and(|it| it.base == base)
-                && (is_proved(place) || self.knobs.has(564))
+                && (is_proved(place) || planted!(self, WriteThroughToUnlistedSegment))
         });
         let is_plain = !self.config.compacts && !self.config.opts_out_of_syncing();
         is_found && is_plain && self.is_idle() && !self.is_writing_through() && self.passed() == 0
@@ -165,13 +165,13 @@ impl Log {
                 file: self.segment_path(name),
                 offset,
                 pieces,
-                sync: !self.knobs.has(560),
+                sync: !planted!(self, WriteThroughNotSynced),
             },
             DiskRequest::Write {
                 file: self.rows_path(name),
                 offset: row * ROW_LEN as u64,
                 pieces: vec![rows.freeze()],
-                sync: !self.knobs.has(561),
+                sync: !planted!(self, WriteThroughIndexNotSynced),
             },
         ])
     }
@@ -182,7 +182,9 @@ impl Log {
             return false;
         };
         writing.pending -= 1;
-        writing.end.take_if(|_| has_failed && !self.knobs.has(562));
+        writing
+            .end
+            .take_if(|_| has_failed && !planted!(self.knobs, IgnoreWriteThroughError));
         match self.through.writing.take_if(|it| it.pending == 0) {
             None => return false,
             Some(Writing { end: Some(end), .. }) => self.through.end = end,
@@ -195,10 +197,14 @@ impl Log {
     /// The tail has been cut at its end.
     pub(super) fn cut_through(&mut self) {
         let (through, end) = (&mut self.through, self.log_end);
-        if let Some(writing) = through.writing.as_mut().filter(|_| !self.knobs.has(566)) {
+        if let Some(writing) = through
+            .writing
+            .as_mut()
+            .filter(|_| !planted!(self.knobs, TruncatedDuringWriteThrough))
+        {
             writing.end.take_if(|it| *it > end);
         }
-        if through.end > end && !self.knobs.has(567) {
+        if through.end > end && !planted!(self.knobs, TruncatedAfterWriteThrough) {
             (through.end, self.roll_next) = (end, true);
         }
         through.cold_end = through.cold_end.min(end);
@@ -214,7 +220,7 @@ impl Log {
             batch.row.position = position;
             position += u64::from(batch.row.size);
         }
-        self.through.cold_end = if self.knobs.has(565) {
+        self.through.cold_end = if planted!(self, ExtentHeaderTakenForBatch) {
             0
         } else {
             self.through.end
@@ -270,7 +276,7 @@ impl Log {
     /// The segment that holds this offset is to be written anew, and nothing more is written through to it. True if it can be now.
     pub(crate) fn unpin(&mut self, offset: i64) -> bool {
         let is_last = self.segments.last().is_some_and(|it| it.base <= offset);
-        let waits = is_last && self.is_pinned() && !self.knobs.has(743);
+        let waits = is_last && self.is_pinned() && !planted!(self, RepairPinnedSegment);
         self.roll_next |= waits;
         !waits
     }

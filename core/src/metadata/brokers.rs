@@ -128,7 +128,10 @@ pub fn register(
 ) -> Vec<Record> {
     let known = image.members().get(&node);
     // Another folder, or an older copy of the same, holds nothing of what was counted on.
-    let before = image.brokers().get(&node).filter(|_| !turn.has_bug(608));
+    let before = image
+        .brokers()
+        .get(&node)
+        .filter(|_| !planted!(turn, WipedBrokerStaysInIsr));
     let is_replaced = known.is_some_and(|it| it.incarnation != incarnation)
         && before
             .is_some_and(|it| it.directory != wanted.directory || it.incarnation >= wanted.starts);
@@ -172,7 +175,7 @@ pub fn reconcile(turn: &Turn, image: &Image, most: usize) -> Vec<Record> {
     let last = image
         .members()
         .values()
-        .filter(|_| turn.has_bug(714))
+        .filter(|_| planted!(turn, FenceOnlyLastBroker))
         .max_by_key(|it| it.fenced_at);
     changed(image, most, |state, topic| {
         shrink(state, topic.min_isr(state), |it| {
@@ -194,12 +197,13 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
         successor,
     } = change;
     let before = image.partition(id).filter(|it| {
-        (it.leader, it.partition_epoch) == (leader, partition_epoch) || turn.has_bug(609)
+        (it.leader, it.partition_epoch) == (leader, partition_epoch)
+            || planted!(turn, GrantStaleIsrChange)
     })?;
     let (mut state, min_isr) = (before.clone(), image.topic_of(id)?.min_isr(before));
-    let is_current = image
-        .unfenced(node)
-        .is_some_and(|it| it.incarnation == incarnation || turn.has_bug(712));
+    let is_current = image.unfenced(node).is_some_and(|it| {
+        it.incarnation == incarnation || planted!(turn, ProgressOutlivesIncarnation)
+    });
     if incarnation == 0 {
         shrink(&mut state, min_isr, |it| it == node);
         elect(turn, image, &mut state);
@@ -214,7 +218,7 @@ pub fn alter_isr(turn: &Turn, image: &Image, leader: NodeId, change: IsrChange) 
     if state.isr.contains(&successor) {
         state.leader = successor;
     }
-    if state.isr.len() >= min_isr && !turn.has_bug(610) {
+    if state.isr.len() >= min_isr && !planted!(turn, ElrNeverCleared) {
         state.elr.clear();
     }
     finish_move(turn.config, image.topic_of(id)?, &mut state);
@@ -253,7 +257,7 @@ fn changed(
 /// A reassignment ends once all that it adds are in sync, and enough of those that stay to commit without the others.
 pub(super) fn finish_move(config: &Config, topic: &Topic, state: &mut PartitionState) {
     let in_sync = |all: &[NodeId]| all.iter().filter(|it| state.isr.contains(it)).count();
-    let needed = match config.knobs.has(660) {
+    let needed = match planted!(config, ReassignmentEndsUnderMinIsr) {
         true => 1,
         false => state
             .target
@@ -296,7 +300,10 @@ fn elect(turn: &Turn, image: &Image, state: &mut PartitionState) {
         return;
     }
     let may_lead = |it: &NodeId| match state.isr.is_empty() {
-        true => (state.elr.contains(it) || turn.has_bug(611)) && image.unfenced(*it).is_some(),
+        true => {
+            (state.elr.contains(it) || planted!(turn, UncleanElection))
+                && image.unfenced(*it).is_some()
+        }
         false => state.isr.contains(it),
     };
     // Where leaders give way by themselves, the eligible replicas take turns.

@@ -78,7 +78,7 @@ impl Ledger for Controller {
                 })
             }
         };
-        let reads = if turn.has_bug(161) {
+        let reads = if planted!(turn, RefusalBeforeCommit) {
             Reads::Keys(Vec::new())
         } else {
             Reads::All
@@ -97,7 +97,10 @@ impl Ledger for Controller {
 
     fn snapshot(image: &Image, turn: &Turn) -> Vec<Record> {
         let mut records = image.records();
-        records.retain(|record| !(turn.has_bug(309) && matches!(record, Record::ProducerIds(_))));
+        records.retain(|record| {
+            !(planted!(turn, SnapshotOmitsNextProducerId)
+                && matches!(record, Record::ProducerIds(_)))
+        });
         records
     }
 }

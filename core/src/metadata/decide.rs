@@ -72,7 +72,7 @@ pub fn decide(
             let first = image.next_producer_id();
             let size = config.limits.producer_id_block;
             let next = first
-                + if config.knobs.has(222) {
+                + if planted!(config, ProducerIdBlocksOverlap) {
                     size / 2
                 } else {
                     size
@@ -167,7 +167,7 @@ fn topic_record(
     id: Uuid,
     mut configs: Vec<ConfigEntry>,
 ) -> Record {
-    configs.retain(|it| it.key != "retention.bytes" || !config.knobs.has(224));
+    configs.retain(|it| it.key != "retention.bytes" || !planted!(config, IgnoreRetentionBytes));
     let name = topic.name.clone();
     Record::Topic(TopicRecord { id, name, configs })
 }

@@ -161,7 +161,10 @@ impl Changes<'_> {
         }
         // Those that an earlier request has added may be among the few that hold what is committed.
         let loses_copies = (&state.isr, &state.elr) != (&before.isr, &before.elr);
-        if loses_copies && state.isr.len() < topic.min_isr(&state) && !self.config.knobs.has(661) {
+        if loses_copies
+            && state.isr.len() < topic.min_isr(&state)
+            && !planted!(self.config, CancelDropsNeededReplicas)
+        {
             return refuse(
                 ErrorCode::InvalidReplicaAssignment,
                 "without the replicas that were being added too few are in sync",
@@ -202,7 +205,10 @@ impl Changes<'_> {
     fn preferred(&self, before: &PartitionState) -> Result<PartitionState, Refusal> {
         match before.replicas.first().copied() {
             Some(leader) if leader == before.leader => refuse(ErrorCode::ElectionNotNeeded, ""),
-            Some(leader) if before.isr.contains(&leader) || self.config.knobs.has(662) => {
+            Some(leader)
+                if before.isr.contains(&leader)
+                    || planted!(self.config, PreferredLeaderOutsideIsr) =>
+            {
                 Ok(PartitionState {
                     leader,
                     ..before.clone()
@@ -240,7 +246,7 @@ impl Changes<'_> {
             loss: Some(loss),
             ..before.clone()
         };
-        if self.config.knobs.has(723) {
+        if planted!(self.config, UncleanElectionKeepsElr) {
             state.elr.clone_from(&before.elr);
         }
         brokers::finish_move(self.config, topic, &mut state);

@@ -218,7 +218,7 @@ impl Role {
         let held = own.counted_end();
         let by_role = match (&self.state, self.rule) {
             (State::Offline | State::Quarantined, _) => 0,
-            _ if self.is_under_min_isr() && !own.knobs().has(623) => 0,
+            _ if self.is_under_min_isr() && !planted!(own, CommitUnderMinIsr) => 0,
             (State::Follower { verified, .. }, _) => held.min(*verified),
             (State::Leader { progress, .. }, CommitRule::InSync) => {
                 progress.iter().map(|(_, end)| *end).fold(held, i64::min)
@@ -233,7 +233,7 @@ impl Role {
                     progress.iter().map(|(_, end)| *end).chain([held]).collect();
                 ends.sort();
                 let most = ends[(ends.len() - 1) / 2];
-                if most > *start || own.knobs().has(419) {
+                if most > *start || planted!(own, CommitOldEpochByMajority) {
                     most
                 } else {
                     0
@@ -241,7 +241,7 @@ impl Role {
             }
         };
         let before = self.high_watermark;
-        self.high_watermark = match own.knobs().durable_mark_goes_back {
+        self.high_watermark = match planted!(own, DurableEndGoesBack) {
             true => held,
             false => before.max(by_role).max(held.min(own.committed())),
         };

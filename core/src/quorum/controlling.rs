@@ -165,7 +165,7 @@ impl Controlling {
             // DescribeQuorum names its epoch, and is needed most when voters do not answer. An only voter has no successor.
             let must_be_newest = !matches!(request, Request::DescribeQuorum(_))
                 && view.voters() != [view.turn.config.node]
-                && !view.turn.has_bug(729);
+                && !planted!(view.turn, DeposedControllerAnswers);
             let refusal =
                 |code, why: &str| Command::Answer(Vec::new(), request.outcome(code, why).into());
             let command = match voters::wanted(view, &request) {

@@ -200,7 +200,7 @@ impl Election {
         self.unfit_since = self
             .unfit_since
             .or(Some(turn.now.mono))
-            .filter(|_| is_unfit && !turn.has_bug(693));
+            .filter(|_| is_unfit && !planted!(turn, UnhealthyControllerKeepsLeading));
     }
 
     /// For a leader: another had better lead. Most repairs are over sooner than an election would be.
@@ -263,7 +263,7 @@ impl Election {
     }
 
     fn prospective(&mut self, turn: &Turn) -> Role {
-        if turn.has_bug(702) && matches!(self.role, Role::Leader { .. }) {
+        if planted!(turn, ResigningLeaderForgetsVote) && matches!(self.role, Role::Leader { .. }) {
             self.vote.voted_for = NodeId::NONE;
         }
         let rank = self
@@ -300,26 +300,27 @@ impl Election {
     fn most(&self, turn: &Turn, millis: u64, agrees: impl Fn(&Peer) -> bool) -> bool {
         let voters = &self.vote.voters.nodes;
         let counts = |it: &Peer| {
-            it.status.is_voter && (voters.contains(&it.address.node) || turn.has_bug(630))
+            it.status.is_voter
+                && (voters.contains(&it.address.node) || planted!(turn, CountObserverVotes))
         };
         let count = usize::from(self.counts_itself())
             + self
                 .heard(turn, millis)
                 .filter(|it| counts(it) && agrees(it))
                 .count();
-        2 * count + usize::from(turn.has_bug(600)) * 2 > voters.len()
+        2 * count + usize::from(planted!(turn, MinorityElects)) * 2 > voters.len()
     }
 
     /// The pre-vote.
     fn would_win(&self, turn: &Turn) -> bool {
-        self.most(turn, FRESH_MS, |it| it.status.would_vote) || turn.has_bug(707)
+        self.most(turn, FRESH_MS, |it| it.status.would_vote) || planted!(turn, NoPreVote)
     }
 
     /// Its log is at least as far as this one's (Raft, 5.4.1).
     fn may_lead(&self, turn: &Turn, status: &Status, log: (i32, i64)) -> bool {
-        let is_as_far = match turn.has_bug(601) {
+        let is_as_far = match planted!(turn, VoteComparesOffsetsOnly) {
             true => status.end >= log.1,
-            false => (status.last_epoch, status.end) >= log || turn.has_bug(602),
+            false => (status.last_epoch, status.end) >= log || planted!(turn, VoteIgnoresLog),
         };
         self.vote.is_voter && is_as_far
     }
@@ -358,7 +359,7 @@ impl Election {
         }
         let grants =
             |it: &Peer| it.heard_at == Some(turn.now.mono) && self.may_lead(turn, &it.status, log);
-        if turn.has_bug(709)
+        if planted!(turn, PreVoteResetsElectionTimer)
             && matches!(self.role, Role::Prospective { .. })
             && self.peers.values().any(grants)
         {
@@ -378,7 +379,7 @@ impl Election {
             // Founders come from the config at each start: another node's would never be durable here.
             .filter(|it| it.epoch > 0)
             .max_by_key(|it| age(it));
-        let is_deaf = turn.has_bug(631) && self.leader().is_none();
+        let is_deaf = planted!(turn, LeaderlessVoterIgnoresNewVoters) && self.leader().is_none();
         if let Some(newest) = newest.filter(|it| age(it) > age(&self.vote.voters) && !is_deaf) {
             self.vote.voters = newest.clone();
         }
@@ -391,7 +392,7 @@ impl Election {
         let all_are_new = self.vote.epoch == 0
             && founders.contains(&self.me.node)
             && 1 + self.heard(turn, SESSION_MS).filter(agrees).count() == founders.len();
-        self.vote.is_voter |= all_are_new || turn.has_bug(603);
+        self.vote.is_voter |= all_are_new || planted!(turn, WipedVoterVotes);
     }
 
     /// A leader names itself as the founder where nobody is, and says when that is committed.
@@ -419,11 +420,12 @@ impl Election {
             // Voters of its own epoch are those of another leader, who may have made a majority of its supporters.
             Role::Candidate { .. }
                 if self.counts_itself()
-                    && (self.vote.voters.epoch < self.vote.epoch || turn.has_bug(632))
+                    && (self.vote.voters.epoch < self.vote.epoch
+                        || planted!(turn, WinByVotersOfRival))
                     && self.most(turn, SESSION_MS, |it| it.status.voted_for == me) =>
             {
                 // A change that an earlier leader has begun, and this one does not know, is now the older one.
-                if !turn.has_bug(633) || self.vote.voters.epoch == 0 {
+                if !planted!(turn, NewLeaderSkipsVoterRecord) || self.vote.voters.epoch == 0 {
                     self.vote.voters.epoch = self.vote.epoch;
                 }
                 Role::Leader { since: now }
@@ -449,7 +451,7 @@ impl Election {
             } => self.prospective(turn),
             Role::Leader { since }
                 if !within(Some(since), SESSION_MS, turn)
-                    && !turn.has_bug(708)
+                    && !planted!(turn, NoCheckQuorum)
                     && !self.most(turn, SESSION_MS, |it| {
                         within(it.followed_at, SESSION_MS, turn)
                     }) =>

@@ -69,7 +69,7 @@ impl Lease {
         let now = turn.now.mono;
         if let Some((_, until)) = self
             .granted
-            .take_if(|it| it.0 <= published || turn.has_bug(638))
+            .take_if(|it| it.0 <= published || planted!(turn, LeaseBeforeMetadata))
         {
             self.until = self.until.max(until);
         }
@@ -92,7 +92,7 @@ impl Lease {
         let stalled = self
             .shards
             .iter()
-            .find(|(_, it)| it.rounds > STALLED_ROUNDS && !turn.has_bug(639));
+            .find(|(_, it)| it.rounds > STALLED_ROUNDS && !planted!(turn, StalledBrokerNotFenced));
         if std::mem::replace(&mut self.stalled, stalled.map(|it| *it.0)) != self.stalled {
             turn.out.notes.push(Note::Stalled(self.stalled));
         }

@@ -114,7 +114,7 @@ impl Member {
         };
         let (host, port) = config.advertised.clone().unwrap_or_default();
         let mut vote = vote_of(turn, &facts);
-        if turn.has_bug(604) {
+        if planted!(turn, StartForgetsVote) {
             vote.voted_for = NodeId::NONE;
         }
         Member {
@@ -183,7 +183,9 @@ impl Member {
         Datagram { from, to, message }: Datagram,
     ) -> Result<(), String> {
         match message {
-            PeerMessage::Status(_) if turn.has_bug(719) && self.controlling.unfinished() > 0 => {}
+            PeerMessage::Status(_)
+                if planted!(turn, BusyControllerMissesHeartbeats)
+                    && self.controlling.unfinished() > 0 => {}
             PeerMessage::Status(status) if from.node != turn.config.node => {
                 return self.hear_status(turn, (from, to), status)
             }
@@ -229,7 +231,11 @@ impl Member {
             && ![0, me.incarnation].contains(&known.incarnation)
             && (known.directory != self.registration.directory
                 || known.starts >= self.registration.starts);
-        if is_later && vote.is_voter && !self.is_registered() && !turn.has_bug(634) {
+        if is_later
+            && vote.is_voter
+            && !self.is_registered()
+            && !planted!(turn, RestoredDirectoryKeepsVote)
+        {
             self.election.expel();
             turn.out.notes.push(Note::Restored);
         }
@@ -286,7 +292,7 @@ impl Member {
     pub fn set_unfit(&mut self, turn: &Turn, is_unfit: bool) {
         self.is_unfit = is_unfit;
         // A controller whose disk stands still cannot read for a voter that lags, and may need that one to commit.
-        let is_stalled = self.lease.is_stalled() && !turn.has_bug(716);
+        let is_stalled = self.lease.is_stalled() && !planted!(turn, StalledControllerKeepsLeading);
         self.election.set_unfit(turn, is_unfit || is_stalled);
         let leader = self
             .standing
@@ -303,7 +309,7 @@ impl Member {
     fn is_left_behind(&self, turn: &Turn) -> bool {
         self.lacks
             .is_some_and(|(_, since)| since.plus_millis(SESSION_MS) <= turn.now.mono)
-            && !turn.has_bug(695)
+            && !planted!(turn, MetadataLaggardNotFenced)
     }
 
     /// See [`crate::contract::Input::PeerLost`].
@@ -361,7 +367,8 @@ impl Member {
                 self.tell_at = turn.now.mono.plus_millis(STATUS_MS);
                 self.rounds += 1;
             }
-            may_act = self.election.vote().rests_on(&self.durable) || turn.has_bug(605);
+            may_act =
+                self.election.vote().rests_on(&self.durable) || planted!(turn, VoteBeforeSync);
             if may_act {
                 self.tell(turn, log, is_due, grants);
             }
@@ -395,7 +402,7 @@ impl Member {
             me: before.me,
             epoch: vote.epoch,
             leader,
-            counts: vote.is_voter || turn.has_bug(606),
+            counts: vote.is_voter || planted!(turn, CountUnadmittedDirectory),
             voters_version: self.durable.voters.version,
         };
         if leader != before.leader {
@@ -418,7 +425,11 @@ impl Member {
         else {
             return false;
         };
-        let at = if turn.has_bug(720) { turn.now.mono } else { at };
+        let at = if planted!(turn, LeaseFromResponseTime) {
+            turn.now.mono
+        } else {
+            at
+        };
         let until = at.plus_millis(SESSION_MS);
         let is_informed = replica.leader_epoch() == self.election.vote().epoch
             && self.committed > replica.epoch_start();
@@ -515,8 +526,13 @@ impl Member {
                 .copied()
                 .filter(|it| *it != me)
                 .collect(),
-            partition_epoch: if turn.has_bug(635) { 0 } else { voters.version },
-            is_under_min_isr: !voters.nodes.contains(&me) && !turn.has_bug(636),
+            partition_epoch: if planted!(turn, OldVotersCommit) {
+                0
+            } else {
+                voters.version
+            },
+            is_under_min_isr: !voters.nodes.contains(&me)
+                && !planted!(turn, RemovedLeaderCountsItself),
             ..Leadership::default()
         })
     }
@@ -530,7 +546,7 @@ impl Member {
         for member in image.members().values() {
             self.locate(turn, member.node, &member.peer_address);
         }
-        if image.controller().is_none() && !turn.has_bug(607) {
+        if image.controller().is_none() && !planted!(turn, PublishPartialSnapshot) {
             return Ok(false);
         }
         let starts = image.members().iter().filter_map(|(node, member)| {

@@ -57,7 +57,7 @@ impl View<'_> {
         let former = self
             .image
             .unfenced(node)
-            .filter(|_| !self.turn.has_bug(738));
+            .filter(|_| !planted!(self.turn, FormerIncarnationIgnored));
         former.is_some_and(|it| it.incarnation != incarnation)
     }
 

@@ -68,12 +68,15 @@ impl Change {
         durable: &Vote,
         committed: i64,
     ) -> Option<bool> {
-        let is_settled = election.are_voters_committed(turn, durable) || turn.has_bug(640);
+        let is_settled =
+            election.are_voters_committed(turn, durable) || planted!(turn, OverlappingVoterChanges);
         match self.stage {
             Stage::Changed if is_settled => return Some(true),
             _ if self.until <= turn.now.mono => return Some(false),
             Stage::Asked if is_settled => self.stage = Stage::Ready,
-            Stage::Appended(offset) if offset < committed || turn.has_bug(641) => {
+            Stage::Appended(offset)
+                if offset < committed || planted!(turn, VoterChangeBeforeCommit) =>
+            {
                 election.change_voters(self.nodes.clone());
                 self.stage = Stage::Changed;
             }

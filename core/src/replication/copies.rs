@@ -105,7 +105,11 @@ impl Borrower {
                     Some(it.node) != self.helpful,
                 )
             });
-            peers.truncate(if turn.has_bug(690) { 1 } else { usize::MAX });
+            peers.truncate(if planted!(turn, RepairAsksOnePeer) {
+                1
+            } else {
+                usize::MAX
+            });
             self.peers = peers.repeat(TRIES).into();
         }
         let Some(peer) = self.peers.pop_front() else {
@@ -147,7 +151,8 @@ impl Loan {
         // Below a start that is only staged stands the batch that leads a follower over a gap.
         let lacks = self.asked.offset < log.start().max(log.pending_start());
         match std::mem::replace(&mut self.found, Found::Nothing) {
-            _ if lacks || (turn.has_bug(691) && !log.faulty().is_empty()) => {}
+            _ if lacks
+                || (planted!(turn, DamagedReplicaServesNoCopy) && !log.faulty().is_empty()) => {}
             Found::Faulty(_) => {}
             Found::Whole(_, batches) => copy.batches = batches,
             Found::Nothing => {
@@ -217,7 +222,7 @@ impl Lender {
         loan.found = loan.walk.read_done(log, &read, result);
         if let Found::Faulty(range) = loan.found {
             log.suspect(range);
-            if log.knobs().has(45) {
+            if planted!(log, CopySkipsUnreadableBatch) {
                 loan.walk.skip_to(range.to);
                 loan.found = Found::Nothing;
             }

@@ -112,7 +112,7 @@ impl Partition {
         let proposed = own
             .pending()
             .map(|it| it.node)
-            .filter(|_| !self.config.knobs.has(621));
+            .filter(|_| !planted!(self.config, ProposedReplicaNotCounted));
         let leadership = Leadership {
             epoch: state.leader_epoch,
             others: state

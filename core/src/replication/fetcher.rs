@@ -143,15 +143,17 @@ impl Fetcher {
     }
 
     pub fn hear(&mut self, turn: &Turn, from: Address, pulled: Pulled) {
-        let takes_repeats = turn.has_bug(703)
-            || (turn.has_bug(717) && pulled.continuations.iter().any(|it| it.restart_at >= 0));
+        let takes_repeats = planted!(turn, RepeatedResponseTruncates)
+            || (planted!(turn, ApplyStaleSnapshot)
+                && pulled.continuations.iter().any(|it| it.restart_at >= 0));
         let session = self.sessions.get_mut(&from);
         let Some(session) = session.filter(|it| {
             it.number == pulled.session && (it.expected <= pulled.sequence || takes_repeats)
         }) else {
             return;
         };
-        if session.expected < pulled.sequence && (!turn.has_bug(615) || pulled.sequence == u64::MAX)
+        if session.expected < pulled.sequence
+            && (!planted!(turn, FollowerIgnoresSessionGap) || pulled.sequence == u64::MAX)
         {
             return session.begin_anew(turn, &mut self.numbers);
         }
@@ -247,8 +249,10 @@ impl Fetcher {
             (Some(Stop::NoRoom), _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (Some(stop), _) => {
                 let at = Some(turn.now.mono.plus_millis(RETRY_MS));
-                let before =
-                    std::mem::replace(&mut row.retry_at, at.filter(|_| !turn.has_bug(732)));
+                let before = std::mem::replace(
+                    &mut row.retry_at,
+                    at.filter(|_| !planted!(turn, FollowerRetriesPileUp)),
+                );
                 self.retries.shift(before, at, Retry::Position(id));
                 if let (Stop::Refused(why), false) = (stop, row.has_complained) {
                     row.has_complained = true;
@@ -291,7 +295,10 @@ impl Fetcher {
         let (row, replica) = (self.rows.get(&id)?, storage.replica(id)?);
         let own = replica.log().start().max(replica.log().pending_start());
         // One with a full disk may never get so far, unless it deletes first. The metadata starts only at a snapshot.
-        let start = match id != METADATA && storage.is_unfit(id) && !turn.has_bug(727) {
+        let start = match id != METADATA
+            && storage.is_unfit(id)
+            && !planted!(turn, FullFollowerDeletesEarly)
+        {
             true => row.start.min(replica.high_watermark()),
             false => row.start,
         };
@@ -311,7 +318,11 @@ impl Fetcher {
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address, counts: bool) {
         let now = turn.now.mono;
         for (leader, session) in &mut self.sessions {
-            let silence_ms = if turn.has_bug(740) { 5_000 } else { SILENCE_MS };
+            let silence_ms = if planted!(turn, SlowSessionRestart) {
+                5_000
+            } else {
+                SILENCE_MS
+            };
             if session.heard_at.plus_millis(silence_ms) <= now {
                 session.begin_anew(turn, &mut self.numbers);
             }
@@ -335,7 +346,7 @@ impl Fetcher {
                     });
                     continue;
                 };
-                let durable = if turn.has_bug(616) {
+                let durable = if planted!(turn, ProgressBeforeSync) {
                     log.end()
                 } else {
                     log.durable_end()

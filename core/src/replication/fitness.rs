@@ -51,7 +51,8 @@ pub fn propose(
         }),
         Some(_) => would,
         None if is_unfit(me) == Some(true) => {
-            let is_faulty = progress(me)?.is_faulty && !turn.has_bug(742);
+            let is_faulty =
+                progress(me)?.is_faulty && !planted!(turn, DamagedLeaderStaysOnFullDisks);
             let readable = || first(|it| !it.is_faulty).filter(|_| is_faulty);
             let successor = first(|it| !it.is_unfit).or_else(readable)?;
             Some(IsrChange {

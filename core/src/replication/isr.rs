@@ -52,7 +52,9 @@ impl Watch {
         progress: impl Fn(NodeId) -> Option<Progress> + Copy,
     ) -> Option<NodeId> {
         // One that is late holds the high watermark where all that are as late have reached it: they would take turns.
-        let overdue = late.and(self.awaited).filter(|_| !turn.has_bug(730));
+        let overdue = late
+            .and(self.awaited)
+            .filter(|_| !planted!(turn, LateFollowersAlternate));
         let timely =
             |node| progress(node).filter(|it| overdue.is_none_or(|(_, due)| it.end >= due.end));
         let joins = caught_up(turn, replica, state, timely);
@@ -64,7 +66,13 @@ impl Watch {
         let holds = |end| joiner(turn, replica, state, end, unthrottled);
         let chased = self.chased.filter(|it| it.0 == sweep);
         self.chased = holds(0).map(|_| chased.unwrap_or((sweep, needed(turn, replica))));
-        let (node, _) = joins.or_else(|| holds(self.chased.filter(|_| !turn.has_bug(726))?.1))?;
+        let (node, _) = joins.or_else(|| {
+            holds(
+                self.chased
+                    .filter(|_| !planted!(turn, ChasingFollowerNeverJoins))?
+                    .1,
+            )
+        })?;
         replica
             .counted()
             .iter()
@@ -106,12 +114,13 @@ impl InSync {
         start: Option<i64>,
     ) -> Option<PartitionResult> {
         match start {
-            Some(start) if !turn.config.is_alone() && !turn.has_bug(620) => self
-                .watched
-                .entry(id)
-                .or_default()
-                .deletes
-                .push((ask, start)),
+            Some(start) if !turn.config.is_alone() && !planted!(turn, DeleteRecordsSkipsIsr) => {
+                self.watched
+                    .entry(id)
+                    .or_default()
+                    .deletes
+                    .push((ask, start))
+            }
             _ => return Some(deleted(id, start.ok_or(turn.not_hosted(id)))),
         }
         None
@@ -218,7 +227,7 @@ impl InSync {
             self.to_send.extend(watch.proposal);
         }
         self.keep(turn, replica, watch);
-        counts.filter(|_| !turn.has_bug(621))
+        counts.filter(|_| !planted!(turn, ProposedReplicaNotCounted))
     }
 
     /// Keep it, if it waits for something. A leader that has been in the way for long leaves the ISR.
@@ -294,7 +303,8 @@ fn awaits_eligible(
 /// with it, or repair it, and only as a follower can it cut that off.
 fn is_in_the_way(turn: &Turn, replica: &Replica, state: &PartitionState) -> bool {
     let (id, last) = (replica.log().id(), replica.log().faulty().last());
-    let is_stuck = last.is_some_and(|it| it.to > replica.high_watermark()) && !turn.has_bug(745);
+    let is_stuck = last.is_some_and(|it| it.to > replica.high_watermark())
+        && !planted!(turn, DamagedTailKeepsLeading);
     let lives = |node: &&NodeId| **node != state.leader && turn.image.unfenced(**node).is_some();
     let others = || state.replicas.iter().filter(lives).count();
     let is_between = |least| state.isr.len() < least && (is_stuck || least <= others());
@@ -303,7 +313,7 @@ fn is_in_the_way(turn: &Turn, replica: &Replica, state: &PartitionState) -> bool
             .image
             .topic_of(id)
             .is_some_and(|it| is_between(it.min_isr(state)))
-        && !turn.has_bug(710)
+        && !planted!(turn, UnreachableLeaderStays)
 }
 
 /// The process of the preferred replica, if it stands as after [`is_in_the_way`] and could be in the way again. By joining it shows
@@ -312,7 +322,7 @@ fn may_have_given_way(turn: &Turn, id: PartitionId, state: &PartitionState) -> O
     let preferred = state
         .replicas
         .first()
-        .filter(|it| state.elr.contains(it) && !turn.has_bug(731))?;
+        .filter(|it| state.elr.contains(it) && !planted!(turn, PreferredElrReplicaIgnored))?;
     let least = turn.image.topic_of(id)?.min_isr(state);
     (3..state.replicas.len())
         .contains(&least)
@@ -358,7 +368,7 @@ fn is_left_out(turn: &Turn, state: &PartitionState, it: Progress) -> bool {
 fn needed(turn: &Turn, replica: &Replica) -> i64 {
     // A high watermark that stands still is reached also by a replica that does.
     match replica.is_under_min_isr() {
-        _ if turn.has_bug(622) => replica.high_watermark(),
+        _ if planted!(turn, JoinIsrAtHighWatermark) => replica.high_watermark(),
         true => replica.log().end(),
         false => replica.high_watermark().max(replica.epoch_start()),
     }

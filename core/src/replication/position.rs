@@ -28,9 +28,10 @@ pub fn judge(log: &Log, position: LogPosition, has_matched: bool) -> Continuatio
         leader_epoch,
         ..
     } = position;
-    let (epoch, epoch_end) = match has_matched || last_epoch < 0 || log.knobs().has(612) {
+    let (epoch, epoch_end) = match has_matched || last_epoch < 0 || planted!(log, NoDivergenceCheck)
+    {
         true => (last_epoch, log.end()),
-        false if log.knobs().has(705) => (last_epoch, 0),
+        false if planted!(log, EpochStartsAtHighWatermark) => (last_epoch, 0),
         false => log.epoch_end(last_epoch, leader_epoch),
     };
     // An epoch that ends where the log starts may have ended earlier.
@@ -45,7 +46,7 @@ pub fn judge(log: &Log, position: LogPosition, has_matched: bool) -> Continuatio
             restart_at: log.start(),
             ..plain
         }
-    } else if (epoch < last_epoch && !log.knobs().has(613)) || epoch_end < end {
+    } else if (epoch < last_epoch && !planted!(log, DivergenceIgnoresEpoch)) || epoch_end < end {
         Continuation {
             diverging_epoch: epoch,
             diverging_end: epoch_end.max(0),

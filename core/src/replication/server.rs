@@ -48,7 +48,7 @@ impl Row {
     fn log<'a>(&self, replica: Option<&'a Replica>) -> Option<&'a Log> {
         let replica = replica?;
         let is_led = replica.leader_epoch() == self.position.leader_epoch
-            || (replica.log().knobs().has(617) && replica.leader_epoch() >= 0);
+            || (planted!(replica.log(), ServePositionOfOtherEpoch) && replica.leader_epoch() >= 0);
         // What it took for committed as the only replica must be durable before another one builds on it.
         let log = replica.log();
         let may_shrink = log.id() != METADATA && log.durable_end() < log.committed().min(log.end());
@@ -198,7 +198,9 @@ impl Server {
         session.wants_batches |= pull.wants_batches;
         for position in pull.positions {
             let row = session.rows.entry(position.id).or_default();
-            if row.position.leader_epoch != position.leader_epoch && !turn.has_bug(618) {
+            if row.position.leader_epoch != position.leader_epoch
+                && !planted!(turn, MatchOutlivesEpoch)
+            {
                 *row = Row::default();
             }
             (row.position, row.is_open) = (position, true);
@@ -234,7 +236,7 @@ impl Server {
         let former = self
             .sessions
             .keys()
-            .take_while(|_| turn.has_bug(712))
+            .take_while(|_| planted!(turn, ProgressOutlivesIncarnation))
             .find(|it| it.node == node);
         let row = self
             .sessions
@@ -285,14 +287,14 @@ impl Server {
             }
             let Some(progress) = row
                 .verified()
-                .or(turn.has_bug(619).then_some(row.progress))
-                .or(turn.has_bug(706).then(Progress::default))
+                .or(planted!(turn, CountUnverifiedProgress).then_some(row.progress))
+                .or(planted!(turn, HighWatermarkBeforeTruncation).then(Progress::default))
             else {
                 continue;
             };
             // A throttled follower keeps its next position back. What it has taken since the last is this log's too, and stays in
             // its journal until it hears that it is committed.
-            let shared = match turn.has_bug(739) {
+            let shared = match planted!(turn, ThrottledFollowerMissesCommit) {
                 true => row.position.end,
                 false => row.position.end.max(row.progress.end),
             };

@@ -56,7 +56,7 @@ impl Throttle {
                 (self.rate, self.paid_at, self.rest) = (rate.map(|it| (it, keys)), Instant(0), 0);
             }
         }
-        match (is_new || !self.is_in_debt(turn)) && !turn.has_bug(666) {
+        match (is_new || !self.is_in_debt(turn)) && !planted!(turn, ThrottleNeverReleases) {
             true => std::mem::take(&mut self.held),
             false => BTreeSet::new(),
         }

@@ -24,7 +24,7 @@ impl Shard {
     ) {
         let turn = turn!(self, now, out);
         let offset = turn.image.offset();
-        if metadata > offset && !self.config.knobs.has(126) {
+        if metadata > offset && !planted!(self.config, RequestSkipsMetadataWait) {
             return self.asks.wait_for_metadata(AwaitsMetadata {
                 call,
                 conn,
@@ -188,7 +188,9 @@ impl Shard {
 
     fn stall_or_go(&mut self, now: Now, what: Stalled, out: &mut Effects) {
         let must = self.must_stall(&what);
-        match must || (self.asks.is_behind(&what) && !self.config.knobs.has(92)) {
+        match must
+            || (self.asks.is_behind(&what) && !planted!(self.config, SmallBatchOvertakesBlocked))
+        {
             true => self.asks.stall(what),
             false => self.go(now, what, out),
         }
@@ -205,7 +207,7 @@ impl Shard {
             if let Some(next) = self.asks.pop_batch(large) {
                 self.go(now, Stalled::Batch(next), out);
             }
-            if self.config.knobs.has(152) {
+            if planted!(self.config, OneBlockedBatchPerTurn) {
                 break;
             }
         }

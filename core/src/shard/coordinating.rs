@@ -41,7 +41,9 @@ impl Shard {
             return true;
         }
         match self.storage.append_decided(turn, id, proposal.batches()) {
-            Err(code) if !turn.has_bug(525) => self.groups.refused(turn, id, proposal, code),
+            Err(code) if !planted!(turn, RefusedBatchNotUndone) => {
+                self.groups.refused(turn, id, proposal, code)
+            }
             _ => {
                 self.asks.appended(id, bytes);
                 self.groups.appended(turn, id, proposal);

@@ -260,7 +260,7 @@ impl Shard {
         while let Some(released) = self.storage.next_released() {
             self.released(now, released, out);
         }
-        let late = self.config.knobs.has(128) && !first;
+        let late = planted!(self.config, WaitingRequestsSeeFirstImageOnly) && !first;
         self.image = Some(image);
         self.storage.tell_applied(turn!(self, now, out));
         if !late {

@@ -95,6 +95,10 @@ impl Shard {
         now: Now,
         out: &mut Effects,
     ) -> Shard {
+        assert!(
+            cfg!(feature = "planted") || config.knobs == Default::default(),
+            "a bug is planted, but seedlog-core was built without its feature `planted`"
+        );
         let seed = Seed(seed);
         let mut shard = Shard {
             next_op: 0,

@@ -44,7 +44,7 @@ impl Storage {
         let wanted = self.waited_for || self.journal.is_pressed() || self.sheds_extents(turn);
         let needed = (wanted && self.journal.owes_tail())
             || self.wants_flush(turn)
-            || (wanted && turn.has_bug(100));
+            || (wanted && planted!(turn, JournalReserveSpent));
         let tells = needed || self.checkpoints.owes_proof();
         if let Some(frames) = self.journal.take_frames(self.frames_ready()) {
             let sync = self.must_sync(turn, frames.changes()) || tells;
@@ -63,7 +63,10 @@ impl Storage {
 
     /// The oldest block that somebody needs is the tail from now on, which every block tells.
     pub(super) fn move_tail(&mut self, turn: &Turn) -> u64 {
-        let unsynced = self.checkpoints.needed_seq().filter(|_| !turn.has_bug(427));
+        let unsynced = self
+            .checkpoints
+            .needed_seq()
+            .filter(|_| !planted!(turn, JournalFreedBeforeManifestSync));
         self.journal.move_tail(
             self.replicas
                 .oldest_block()
@@ -74,13 +77,14 @@ impl Storage {
     }
 
     fn put_block(&mut self, turn: &mut Turn, frames: Frames, sync: bool) {
-        self.clock.read(turn.now, turn.has_bug(220));
+        self.clock
+            .read(turn.now, planted!(turn, IgnoreClockSetBack));
         let seq = self.journal.ring().next_seq();
         for (id, change) in frames.changes() {
             match (self.replicas.log_mut(id), *change) {
                 (Some(log), Change::Batches(to) | Change::Restarted(to)) => {
                     log.batches_in(seq, to);
-                    if turn.config.knobs.ack_before_sync {
+                    if planted!(turn, AckBeforeSync) {
                         self.batches_durable(*id, to);
                     }
                 }
@@ -99,7 +103,7 @@ impl Storage {
     }
 
     fn attest(&mut self, turn: &mut Turn) {
-        if !self.journal.owes_attestation() || turn.has_bug(102) {
+        if !self.journal.owes_attestation() || planted!(turn, IdleShardDoesNotAttest) {
             return;
         }
         let at = *self
@@ -132,24 +136,30 @@ impl Storage {
             return;
         };
         let knobs = turn.config.knobs;
-        if knobs.durable_mark_goes_back {
+        if planted!(knobs, DurableEndGoesBack) {
             // M10: completions are applied out of order, and the mark is set instead of raised.
             block.changes.reverse();
         }
         if let Err(error) = result {
-            let retried = knobs.trust_retried_sync && error == DiskError::Io;
-            if !retried && !knobs.ignore_write_errors {
+            let retried = planted!(knobs, TrustRetriedSync) && error == DiskError::Io;
+            if !retried && !planted!(knobs, IgnoreJournalWriteError) {
                 return self.halt_unrepairable(
                     turn,
                     format!("{}: write failed: {error:?}", self.journal.path()),
                 );
             }
         }
-        if !block.synced && !turn.has_bug(111) {
+        if !block.synced && !planted!(turn, UnsyncedBlockIsDurable) {
             return self.written_unsynced(turn, block.changes);
         }
-        self.journal
-            .block_durable(block.seq, if turn.has_bug(104) { 0 } else { block.tail });
+        self.journal.block_durable(
+            block.seq,
+            if planted!(turn, JournalNeverReusesBlocks) {
+                0
+            } else {
+                block.tail
+            },
+        );
         self.checkpoints.proved(block.proof);
         self.attest_at = Some(turn.now.mono.plus_millis(ATTEST_AFTER_MS));
         self.flush_at = None;
@@ -187,7 +197,7 @@ impl Storage {
                         .notes
                         .extend(retained.then_some(Note::Retained { segments }));
                 }
-                if !turn.has_bug(97) {
+                if !planted!(turn, LogStartReleasesNothing) {
                     self.let_go(id);
                 }
                 self.released

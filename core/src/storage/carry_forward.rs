@@ -24,7 +24,7 @@ use crate::turn::Turn;
 impl Storage {
     /// So many bytes more would be too much to carry for a partition that cannot be written behind.
     pub(super) fn is_too_much_to_carry(&self, turn: &Turn, id: PartitionId, bytes: usize) -> bool {
-        let any = turn.has_bug(212) && !self.failing.is_empty();
+        let any = planted!(turn, OneFailedPartitionBlocksAll) && !self.failing.is_empty();
         if !self.failing.contains(&id) && !any {
             return false;
         }
@@ -43,7 +43,9 @@ impl Storage {
         let is_old = |(seq, _): &(u64, PartitionId)| *seq < horizon;
         let uncommitted = self.replicas.uncommitted().iter().copied();
         let mut old: ByBlock = uncommitted
-            .take_while(|it| is_old(it) && !(is_paused && turn.has_bug(733)))
+            .take_while(|it| {
+                is_old(it) && !(is_paused && planted!(turn, NoCarryForwardWhilePaused))
+            })
             .collect();
         // Whether their files can be written again shows only by trying. They are carried while that has to wait.
         if is_paused {
@@ -63,7 +65,7 @@ impl Storage {
         for (seq, id) in old {
             is_in_order &=
                 kept.is_none_or(|it| (seq, id) < it) && unsynced.is_none_or(|it| seq <= it);
-            let frees = is_in_order || turn.has_bug(734);
+            let frees = is_in_order || planted!(turn, CarryForwardSpendsReserve);
             if !frees && !self.journal.has_room_to_carry(0, false) {
                 return;
             }
@@ -77,7 +79,9 @@ impl Storage {
         let Some(log) = self.replicas.log(&id) else {
             return false;
         };
-        if self.unreplicated.was_just_carried(id, turn.now.mono) && !turn.has_bug(715) {
+        if self.unreplicated.was_just_carried(id, turn.now.mono)
+            && !planted!(turn, CarryForwardWithoutPause)
+        {
             return false;
         }
         // It is asked for in every turn: frames are made only where there may be room.

@@ -169,7 +169,7 @@ impl CheckpointLog {
             file: checkpoint_path(config, write.proof.file),
             offset: write.offset,
             pieces: vec![write.bytes.clone()],
-            sync: !config.knobs.has(424),
+            sync: !planted!(config, CheckpointLogNotSynced),
         })
     }
 
@@ -189,7 +189,9 @@ impl CheckpointLog {
             len: offset + bytes.len() as u64,
             crc: crc32c::crc32c_append(proof.newer.crc, &bytes),
         };
-        if self.compaction == Compaction::Copied || (config.knobs.has(425) && proof.older.len > 0) {
+        if self.compaction == Compaction::Copied
+            || (planted!(config, OldCheckpointFileDroppedEarly) && proof.older.len > 0)
+        {
             (proof.older, self.compaction) = (Extent::default(), Compaction::None);
             self.compact_len = proof.newer.len;
         }
@@ -210,7 +212,10 @@ impl CheckpointLog {
     /// What was asked of the disk is done. Returns what is to be asked next.
     pub fn done(&mut self, config: &Config) -> Option<DiskRequest> {
         let write = self.write.as_mut()?;
-        if write.offset == 0 && write.step == Step::Writing && !config.knobs.has(426) {
+        if write.offset == 0
+            && write.step == Step::Writing
+            && !planted!(config, CheckpointFileNameNotSynced)
+        {
             write.step = Step::Naming;
             return Some(DiskRequest::SyncDir {
                 dir: "journal".into(),

@@ -27,7 +27,7 @@ impl Storage {
     /// Let replaced segments go, and begin the next pass.
     pub(super) fn clean(&mut self, turn: &mut Turn) {
         while let Some((place, ..)) = self.cleaner.replaced.front() {
-            if !self.checkpoints.has_proved(*place) && !turn.has_bug(538) {
+            if !self.checkpoints.has_proved(*place) && !planted!(turn, UnlinkBeforeSwapIsDurable) {
                 break;
             }
             if let Some((_, id, names)) = self.cleaner.replaced.pop_front() {
@@ -100,7 +100,11 @@ impl Storage {
         let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };
-        log.release_replaced(pass.unfinished().filter(|_| !turn.has_bug(539)).as_slice());
+        log.release_replaced(
+            pass.unfinished()
+                .filter(|_| !planted!(turn, FailedPassLeavesFiles))
+                .as_slice(),
+        );
         if let Some(why) = failure {
             turn.out
                 .notes
@@ -222,7 +226,7 @@ impl Storage {
                 log.suspect(read.range(usize::MAX));
                 return self.end_pass(turn, Some(format!("{} cannot be read", read.file())));
             }
-            (_, Err(error)) if !turn.has_bug(540) => {
+            (_, Err(error)) if !planted!(turn, IgnoreCompactionWriteError) => {
                 return self.end_pass(
                     turn,
                     Some(format!("a compacted segment cannot be written: {error:?}")),

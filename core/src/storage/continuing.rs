@@ -60,14 +60,14 @@ impl Continuing {
             ..
         } = self.answer;
         let id = position.id;
-        if turn.has_bug(703)
+        if planted!(turn, RepeatedResponseTruncates)
             && storage
                 .replica(id)
                 .is_some_and(|it| it.log().end() > position.end)
         {
             _ = self.truncate(turn, storage, position.end);
         }
-        if turn.has_bug(717)
+        if planted!(turn, ApplyStaleSnapshot)
             && storage
                 .replica(id)
                 .is_some_and(|it| restart_at >= 0 && it.log().end() > position.end.max(restart_at))
@@ -87,7 +87,11 @@ impl Continuing {
                 )));
             }
             let shared = log.shared_end(diverging_epoch, diverging_end);
-            let to = if turn.has_bug(614) { kept } else { shared };
+            let to = if planted!(turn, TruncateToHighWatermark) {
+                kept
+            } else {
+                shared
+            };
             return self.truncate(turn, storage, to.max(kept));
         }
         if restart_at >= 0 {
@@ -111,7 +115,7 @@ impl Continuing {
             }
             self.batches.retain(|(base, _)| *base >= kept);
             (self.answer.restart_at, self.answer.position.end) = (-1, start.max(kept));
-        } else if self.batches.is_empty() && !turn.has_bug(721) {
+        } else if self.batches.is_empty() && !planted!(turn, RefetchUnreadableAtOnce) {
             return Err(Stop::Later);
         }
         self.append(turn, storage)

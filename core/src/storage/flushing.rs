@@ -22,7 +22,7 @@ impl Storage {
                 Change::Batches(to) => self.replicas.log(id).map(|log| (log, to.end)),
                 _ => None,
             };
-            let late = i64::from(turn.has_bug(112));
+            let late = i64::from(planted!(turn, FlushOneRecordLate));
             sync |= log.is_none_or(|(log, end)| log.must_sync(end - late));
             unsynced_acks |= log.is_some_and(|(log, _)| log.config().opts_out_of_syncing());
         }
@@ -81,7 +81,7 @@ impl Storage {
                     .saturating_add(wait.saturating_mul(1_000_000)),
             );
             let sooner = self.flush_at.is_none_or(|before| at < before);
-            let sooner = sooner || turn.has_bug(144);
+            let sooner = sooner || planted!(turn, AppendPostponesFlush);
             if sooner && wait < i64::MAX as u64 {
                 self.flush_at = Some(at);
             }

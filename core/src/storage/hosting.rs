@@ -17,7 +17,8 @@ use crate::turn::Turn;
 /// be back with the folder that it had before. Either is kept while nobody leads.
 fn stale_to(turn: &Turn, image: &Image, topic: &Topic, state: &PartitionState) -> Option<i64> {
     let me = turn.config.node;
-    let may_differ = topic.effective().compacts || (state.loss.is_some() && !turn.has_bug(737));
+    let may_differ = topic.effective().compacts
+        || (state.loss.is_some() && !planted!(turn, StaleLogKeptAfterDataLoss));
     let added = state
         .added_replicas()
         .contains(&me)
@@ -89,7 +90,7 @@ impl Storage {
     fn host_new(&mut self, turn: &mut Turn, image: &Image, first: bool, records: &[Record]) {
         let named = records.iter().filter_map(|record| match record {
             Record::Partitions(it) => Some((it.topic, it.first..it.end())),
-            Record::Topic(it) if !turn.has_bug(544) => {
+            Record::Topic(it) if !planted!(turn, ConfigChangeNotApplied) => {
                 Some((it.id, 0..image.topics().get(&it.id)?.partitions()))
             }
             _ => None,
@@ -126,9 +127,9 @@ impl Storage {
         if !only {
             config.flush_messages = 1;
         }
-        let dir = match turn.has_bug(89) {
+        let dir = match planted!(turn, DirectoryNameWithoutTopicId) {
             true => format!("{TOPICS}/{}-{}", topic.name(), id.index),
-            false if turn.has_bug(239) => {
+            false if planted!(turn, DirectoryNameNotShortened) => {
                 folder_of("", id).replace('/', &format!("/{}", topic.name()))
             }
             false => folder_of(topic.name(), id),
@@ -144,7 +145,7 @@ impl Storage {
                 .then_some(id),
         );
         let mut epoch = state.leader_epoch;
-        if turn.has_bug(127) {
+        if planted!(turn, LeaderKeepsEpochAfterRestart) {
             epoch = replica.log().epochs().last().map_or(epoch, |last| last.0);
         }
         if state.leader != me || (self.stopping && !only) {
@@ -185,11 +186,9 @@ impl Storage {
         };
         let loss_since = |log: &Log| state.loss.filter(|it| log.seen() <= it.offset);
         let is_void = |log: &Log| loss_since(log).is_some_and(|it| it.leader != me);
-        if let Some(log) = self
-            .replicas
-            .log(&id)
-            .filter(|it| (!is_wanted && !turn.has_bug(663)) || is_void(it) || is_stale(it))
-        {
+        if let Some(log) = self.replicas.log(&id).filter(|it| {
+            (!is_wanted && !planted!(turn, RemovedReplicaStays)) || is_void(it) || is_stale(it)
+        }) {
             turn.out
                 .notes
                 .extend(loss_since(log).map(|_| Note::DataLoss {
@@ -203,7 +202,9 @@ impl Storage {
             // The next start may find that it is a replica again, and must find the log whole or not at all.
             self.dropping.await_frame(id);
         }
-        let waits = is_wanted && self.dropping.rows.contains_key(&id) && !turn.has_bug(665);
+        let waits = is_wanted
+            && self.dropping.rows.contains_key(&id)
+            && !planted!(turn, ReplicaReturnsBeforeRemoval);
         self.dropping.returning.extend(waits.then_some(id));
         is_wanted && !waits
     }
@@ -241,7 +242,7 @@ impl Storage {
         if let Some(log) = self
             .replicas
             .log_mut(&id)
-            .filter(|_| !known || !turn.has_bug(150))
+            .filter(|_| !known || !planted!(turn, RecoveredLogKeepsDefaultConfig))
         {
             log.configure(config, turn.config.knobs);
             // What was acknowledged under laxer rules does not wait for a sync by those.
@@ -281,7 +282,8 @@ impl Storage {
         let Some(replica) = self.replicas.get_mut(&id) else {
             return;
         };
-        if !first || offset > replica.log().seen() || turn.has_bug(241) {
+        if !first || offset > replica.log().seen() || planted!(turn, StartDeletesUnknownPartitions)
+        {
             return self.drop_replica(turn, id);
         }
         replica.quarantine();
@@ -294,7 +296,9 @@ impl Storage {
         let Some(replica) = self.replicas.remove(&id) else {
             return;
         };
-        self.jobs -= usize::from(replica.log().job().is_some() && !turn.has_bug(306));
+        self.jobs -= usize::from(
+            replica.log().job().is_some() && !planted!(turn, DeletedPartitionKeepsJobSlot),
+        );
         self.to_create.remove(&id);
         self.unreplicated.touch(id);
         self.stage_drop(turn, replica.log(), false);

@@ -111,7 +111,7 @@ impl Storage {
         let latest_ms = self.clock.latest_ms();
         let written = |seq: u64| ring.written_ms(seq).unwrap_or(latest_ms);
 
-        let one_segment = self.disk_full && !turn.has_bug(741);
+        let one_segment = self.disk_full && !planted!(turn, FullDiskWritesAllSegments);
         let requests = log.begin_write_behind(&written, bounds, one_segment, &mut rolled);
         if requests.is_empty() {
             return;
@@ -138,7 +138,10 @@ impl Storage {
     pub(super) fn look_for_strays(&mut self, turn: &mut Turn, id: PartitionId, to_write: bool) {
         // The pause after a failure is only for who would fail again: a broken folder is tried first whenever one ends, and begins
         // the next at once.
-        let may_start = match self.disk_full || self.failing.contains(&id) || turn.has_bug(735) {
+        let may_start = match self.disk_full
+            || self.failing.contains(&id)
+            || planted!(turn, OrphanScanWaitsForPause)
+        {
             true => self.may_start_job(turn),
             false => self.jobs < jobs_max(turn),
         };
@@ -220,7 +223,7 @@ impl Storage {
             return;
         };
         match result {
-            Err(error) if !knobs.ignore_file_errors => {
+            Err(error) if !planted!(knobs, IgnoreSegmentWriteError) => {
                 return self.cannot_write(turn, id, error);
             }
             _ => {}
@@ -261,7 +264,7 @@ impl Storage {
             let Some((written, dir)) = log.begin_sync() else {
                 continue;
             };
-            let rows = |file: &Path| file.ends_with(".seal") && turn.has_bug(205);
+            let rows = |file: &Path| file.ends_with(".seal") && planted!(turn, IndexNotSynced);
             let job = (id, log.job_number());
             let mut alone = (Vec::new(), Vec::new(), Vec::new());
             let (files, dirs, jobs) = match self.failing.contains(&id) {
@@ -269,7 +272,7 @@ impl Storage {
                 false => &mut all,
             };
             files.extend(written.into_iter().filter(|file| !rows(file)));
-            dirs.extend(dir.filter(|_| !turn.config.knobs.no_folder_sync));
+            dirs.extend(dir.filter(|_| !planted!(turn, NoDirectorySync)));
             jobs.push(job);
             self.sync_jobs(turn, alone);
         }

@@ -141,7 +141,7 @@ impl Storage {
             .max(journal.ring().next_page() + journal.wanted_pages() + 1)
             .min(max);
         self.growing = true;
-        if turn.has_bug(110) {
+        if planted!(turn, RingGrowsBeforeFile) {
             journal.grown(wanted);
         }
         let request = DiskRequest::Allocate {
@@ -158,7 +158,7 @@ impl Storage {
                 self.set_disk_full(turn, false);
                 self.write_headers(turn, vec![0, 1], pages);
             }
-            Err(DiskError::NoSpace) if !turn.has_bug(88) => {
+            Err(DiskError::NoSpace) if !planted!(turn, HaltOnFullDiskWhileGrowing) => {
                 self.growing = false;
                 self.no_growth_until = turn.now.mono.plus_millis(RETRY_AFTER_MS);
                 self.set_disk_full(turn, true);

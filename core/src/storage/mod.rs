@@ -366,7 +366,7 @@ impl Storage {
         }
         // A pause that is over is no deadline any more.
         for until in [&mut self.no_growth_until, &mut self.no_jobs_until] {
-            if *until <= turn.now.mono && !turn.has_bug(242) {
+            if *until <= turn.now.mono && !planted!(turn, ElapsedPauseStaysDeadline) {
                 *until = Instant(0);
             }
         }

@@ -112,7 +112,9 @@ impl Pass {
                 // Merging goes through all leaves, so it waits for a share of them.
                 let is_worth = entries(&self.runs) > leaf_max.max(entries(&self.map.leaves) / 4);
                 let is_over = self.is_indexed || room <= entries(&self.map.leaves) / 16;
-                if !self.runs.is_empty() && (is_worth || is_over && !config.knobs.has(545)) {
+                if !self.runs.is_empty()
+                    && (is_worth || is_over && !planted!(config, LastKeysNotLookedUp))
+                {
                     self.phase = Phase::Merge(0, Vec::new());
                 } else if is_over {
                     (self.phase, self.next) = (Phase::Rewrite(None), log.start());
@@ -194,7 +196,7 @@ impl Pass {
             horizon_ms: latest_ms.saturating_add(log.config().tombstone_ms).max(0),
             cleaned_by_all: log.cleaned_by_all(),
             levels: log.config().compression,
-            drops_tombstones_at_once: config.knobs.has(537),
+            drops_tombstones_at_once: planted!(config, TombstoneDroppedInFirstPass),
         }))
     }
 

@@ -65,7 +65,11 @@ impl Storage {
         let log = self.replicas.log_mut(&id)?;
         let admitted = admitted.unwrap_or_else(|| log.admit(records, turn.now.wall_ms));
         let admitted = match admitted {
-            Ok(_) if records.len() as u64 > largest && turn.has_bug(237) => Err(no_room(false)),
+            Ok(_)
+                if records.len() as u64 > largest && planted!(turn, OversizedBatchIsRetriable) =>
+            {
+                Err(no_room(false))
+            }
             Ok(_) if records.len() as u64 > largest => {
                 let text = "the batch is larger than the journal can hold: an eighth of --journal-max-bytes";
                 Err(AppendError::of_request(ErrorCode::MessageTooLarge, text))
@@ -87,15 +91,17 @@ impl Storage {
                 return Some(Appending::Refused(error, log.start()));
             }
         };
-        if turn.config.knobs.producers_before_append && !room {
+        if planted!(turn, ProducerStateBeforeAppend) && !room {
             // M63: the table learns of a batch that is then refused.
             log.note_producer_early(records, &admitted, turn.now.wall_ms);
         }
         // What is in the log already needs no room: refused, it would be acknowledged after others
         // that were sent later.
-        let here = log.has(&admitted) && !turn.has_bug(96);
+        let here = log.has(&admitted) && !planted!(turn, DuplicateNeedsJournalSpace);
         let is_suspect = leads_others || self.misdirected.contains(&admitted.head().producer_id);
-        let is_early = is_suspect && log.may_have_overtaken(&admitted) && !turn.has_bug(700);
+        let is_early = is_suspect
+            && log.may_have_overtaken(&admitted)
+            && !planted!(turn, TrustUnknownSequenceAtOnce);
         if let Some(error) = unled.or(is_early.then(send_again)).filter(|_| !here) {
             log.refuse(admitted.head());
             self.note_misdirected(turn, producer_of(records));
@@ -125,7 +131,7 @@ impl Storage {
             Err(error) => return Some(Appending::Refused(error, replica.log().start())),
         };
         let until = appended.next_offset;
-        let known = appended.frames.is_none() && turn.has_bug(95);
+        let known = appended.frames.is_none() && planted!(turn, AckDuplicateBeforeSync);
         let told = Appended {
             base_offset: appended.base_offset,
             leader_epoch: replica.leader_epoch(),

@@ -83,7 +83,7 @@ impl Storage {
         let bytes = match result {
             Ok(DiskDone::Data(bytes)) => bytes,
             Ok(done) => return self.wrong_kind(turn, &done),
-            Err(_) if turn.config.knobs.unreadable_is_absent => return self.format_journal(turn),
+            Err(_) if planted!(turn, UnreadableJournalIsNew) => return self.format_journal(turn),
             Err(error) => {
                 return self.halt_unrepairable(turn, format!("{path}: cannot be read: {error:?}"))
             }
@@ -95,11 +95,11 @@ impl Storage {
             return self.read_journal(turn, read, size);
         }
         let knobs = RecoveryKnobs {
-            stale_closing_block: turn.config.knobs.stale_closing_block,
-            bad_block_is_torn_tail: turn.config.knobs.bad_block_is_torn_tail,
-            ignore_format_version: turn.config.knobs.ignore_format_version,
-            short_file_is_whole: turn.has_bug(143),
-            blocks_without_time: turn.has_bug(310),
+            stale_closing_block: planted!(turn, TrustStaleClosingBlock),
+            bad_block_is_torn_tail: planted!(turn, DamageTakenForTornTail),
+            ignore_format_version: planted!(turn, IgnoreFormatVersion),
+            short_file_is_whole: planted!(turn, AcceptShortJournalFile),
+            blocks_without_time: planted!(turn, RecoveredBlocksLoseTime),
         };
         let found = recover(&read, self.owner(turn), knobs);
         let is_foreign = is_foreign(&read, self.owner(turn));
@@ -145,7 +145,9 @@ impl Storage {
             |bytes: &Bytes| (bytes.len() as u64, crc32c::crc32c(bytes)) == (extent.len, extent.crc);
         let path = checkpoint_path(turn.config, file);
         let damage = match result {
-            Ok(DiskDone::Data(bytes)) if is_whole(&bytes) || turn.has_bug(428) => {
+            Ok(DiskDone::Data(bytes))
+                if is_whole(&bytes) || planted!(turn, IgnoreCheckpointChecksum) =>
+            {
                 return match self.adopt_entries(turn, file, bytes) {
                     Ok(()) => self.read_checkpoints(turn, recovered, file + 1),
                     // Its checksum holds, so a newer build may have written it.
@@ -254,7 +256,7 @@ impl Storage {
             .get(&id)
             .is_some_and(|row| seq < row.since);
         match (frame.fact, self.replicas.log_mut(&id)) {
-            (_, Some(log)) if seq < log.since() && !turn.has_bug(430) => {}
+            (_, Some(log)) if seq < log.since() && !planted!(turn, OldFramesApplyAfterReturn) => {}
             (Fact::Drop(dir), log) => {
                 let needed_seq = log.as_ref().and_then(|log| log.oldest_seq()).unwrap_or(seq);
                 orphans.remove(&id);
@@ -287,7 +289,7 @@ impl Storage {
     pub(super) fn open_journal(&mut self, turn: &mut Turn, fresh: bool) {
         self.stage = Stage::Opening { fresh };
         let (mut files, dirs) = (vec![self.journal.path().clone()], vec!["journal".into()]);
-        files.retain(|_| !turn.has_bug(83));
+        files.retain(|_| !planted!(turn, RecoveredJournalNotSynced));
         self.disk(turn, DiskRequest::SyncMany { files, dirs }, DiskTask::Open);
     }
 
@@ -309,13 +311,13 @@ impl Storage {
                 replica.made_durable(replica.log().position());
                 self.owed.extend(replica.log().has_to_list().then_some(id));
             }
-            if !turn.has_bug(160) {
+            if !planted!(turn, StartForgetsPendingUnlinks) {
                 self.let_go(id);
             }
         }
         for id in Vec::from_iter(self.dropping.rows.keys().copied()) {
             match self.dropping.is_durable(id) {
-                true if turn.has_bug(240) => self.forget_dropped(id),
+                true if planted!(turn, StartForgetsPendingRemovals) => self.forget_dropped(id),
                 true => self.drop_durable(id),
                 false => {
                     self.stage_drop_frame(id);

@@ -58,7 +58,7 @@ impl Storage {
             }
             if log.tail().is_empty() {
                 // A start must find here what is sent, or it would write the same files again.
-                if self.checkpoints.is_proved() || turn.has_bug(431) {
+                if self.checkpoints.is_proved() || planted!(turn, ReshardBeforeManifestProved) {
                     self.send_home(turn, id);
                 }
             } else if self.may_start_job(turn) {
@@ -71,7 +71,8 @@ impl Storage {
         if unwanted {
             self.send_removals(turn);
         }
-        let owes = (unwanted || turn.has_bug(227)) && !self.dropping.is_empty();
+        let owes =
+            (unwanted || planted!(turn, FailedRemovalBlocksReshard)) && !self.dropping.is_empty();
         let rehomed =
             |rehoming: &&mut Rehoming| rehoming.here.is_empty() && !rehoming.done && !owes;
         if let Some(rehoming) = self.rehoming.as_mut().filter(rehomed) {
@@ -120,7 +121,7 @@ impl Storage {
             }
             self.arrivals.push((from, id));
         }
-        if self.checkpoints.is_proved() || turn.has_bug(123) {
+        if self.checkpoints.is_proved() || planted!(turn, ReshardDropsBeforeSync) {
             for (sender, partition) in std::mem::take(&mut self.arrivals) {
                 turn.tell(sender, NeighbourMessage::Moved { partition });
             }
@@ -158,7 +159,7 @@ impl Storage {
         match self.replicas.remove(&id) {
             Some(replica) => {
                 self.jobs -= usize::from(replica.log().job().is_some());
-                self.stage_drop(turn, replica.log(), !turn.has_bug(124))
+                self.stage_drop(turn, replica.log(), !planted!(turn, ReshardRemovesFiles))
             }
             None if self.dropping.is_sent_off(id) => self.forget_dropped(id),
             None => {}

@@ -50,7 +50,7 @@ impl Storage {
         };
         self.dropping.insert(id, tombstone.clone(), false);
         let needed_seq = needed_seq.unwrap_or(u64::MAX).min(self.journal.open_seq());
-        let entry = if turn.has_bug(101) {
+        let entry = if planted!(turn, RemovalNotJournaled) {
             Entry::Removed
         } else {
             Entry::Tombstone(tombstone)
@@ -116,7 +116,7 @@ impl Storage {
             self.dropping.active += 1;
             self.list_folder(turn, id);
         }
-        if turn.has_bug(107) {
+        if planted!(turn, ForgetPartitionBeforeRemovalSync) {
             for id in std::mem::take(&mut self.dropping.removed) {
                 self.forget_dropped(id);
             }
@@ -200,7 +200,7 @@ impl Storage {
                 dropping.removed.push(id);
             }
             (Step::Waiting | Step::SentOff | Step::Removed, _) => {}
-            (Step::Removing, Err(error)) if turn.has_bug(225) => {
+            (Step::Removing, Err(error)) if planted!(turn, HaltOnFailedRemoval) => {
                 self.halt(turn, format!("{dir}: cannot be removed: {error:?}"));
             }
             (Step::Listing | Step::Removing, _) => self.removal_failed(turn, id),
@@ -208,7 +208,7 @@ impl Storage {
     }
 
     fn removal_failed(&mut self, turn: &mut Turn, id: PartitionId) {
-        self.dropping.active -= usize::from(!turn.has_bug(155));
+        self.dropping.active -= usize::from(!planted!(turn, FailedRemovalKeepsSlot));
         self.removal_again(turn, id);
     }
 

@@ -126,7 +126,9 @@ impl Repair {
         result: DiskResult,
     ) -> Result<(), String> {
         let Some(read) = self.read.take() else {
-            let error = result.err().filter(|_| !config.knobs.has(683));
+            let error = result
+                .err()
+                .filter(|_| !planted!(config, IgnoreRepairWriteError));
             return error.map_or(Ok(()), |it| {
                 Err(format!("its new files cannot be written: {it:?}"))
             });
@@ -167,7 +169,7 @@ impl Repair {
         if self.walk.offset() != segment.end {
             self.walk.skip_to(segment.end);
         }
-        if segment.end == *end && !config.knobs.has(684) {
+        if segment.end == *end && !planted!(config, RepairedSegmentNotSynced) {
             self.writes.push_back(log.sync_rewritten(segment.name()));
         }
     }
@@ -184,7 +186,8 @@ fn own_batches(log: &Log, copy: &Copied, mut floor: i64) -> Vec<Bytes> {
         let follows = head.next_offset() > end && head.base_offset >= floor;
         let has_gaps = log.config().compacts || head.base_offset > end;
         (end, floor) = (head.next_offset(), head.next_offset());
-        let is_of_epoch = head.leader_epoch == log.epoch_before(end) || log.knobs().has(722);
+        let is_of_epoch =
+            head.leader_epoch == log.epoch_before(end) || planted!(log, RepairIgnoresEpoch);
         let is_own = is_of_epoch && end <= log.committed();
         (follows && (is_own || (has_gaps && end <= copy.high_watermark)))
             .then(|| bytes.split_to(head.size))

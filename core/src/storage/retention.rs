@@ -35,21 +35,23 @@ impl Storage {
             .image
             .partition(id)
             .is_some_and(|it| it.replicas.len() == 1);
-        let decides =
-            (leads && turn.has_lease()) || (is_only && self.disk_full) || turn.has_bug(724);
+        let decides = (leads && turn.has_lease())
+            || (is_only && self.disk_full)
+            || planted!(turn, RetentionWithoutLeadership);
         // The journal's last pages are for truncations.
         turn.config.is_alone() || (decides && self.admin_room(true).is_some())
     }
 
     fn find_due(&mut self, turn: &Turn) {
-        self.clock.read(turn.now, turn.has_bug(220));
+        self.clock
+            .read(turn.now, planted!(turn, IgnoreClockSetBack));
         let now_ms = self.clock.earliest_ms();
         if self.clock.is_sure(turn.now) {
             self.journal.end_future(now_ms);
         }
         // When a partition is due was reckoned with a clock that was ahead.
         let went_back = now_ms < std::mem::replace(&mut self.retained_ms, now_ms);
-        let all = went_back || turn.has_bug(223);
+        let all = went_back || planted!(turn, TrustTimestampsWhenClockIsSure);
         self.to_retain = self.replicas.due(if all { i64::MAX } else { now_ms });
     }
 
@@ -60,12 +62,13 @@ impl Storage {
         let ages = Ages {
             now_ms,
             written: &|seq| ring.written_ms(seq).unwrap_or(latest_ms),
-            trust: turn.config.knobs.trust_producer_timestamps || turn.has_bug(223) && sure,
+            trust: planted!(turn, TrustProducerTimestamps)
+                || planted!(turn, TrustTimestampsWhenClockIsSure) && sure,
         };
-        let expiration = match turn.has_bug(103) {
+        let expiration = match planted!(turn, ProducersExpireAfterSecond) {
             true => PRODUCER_EXPIRATION_MS / 86_400,
-            false if turn.has_bug(243) => PRODUCER_EXPIRATION_MS * 7,
-            false if turn.has_bug(244) => PRODUCER_EXPIRATION_MS / 24,
+            false if planted!(turn, ProducersExpireAfterWeek) => PRODUCER_EXPIRATION_MS * 7,
+            false if planted!(turn, ProducersExpireAfterHour) => PRODUCER_EXPIRATION_MS / 24,
             false => PRODUCER_EXPIRATION_MS,
         };
         let Some(replica) = self.replicas.get_mut(&id) else {
@@ -90,8 +93,11 @@ impl Storage {
         let start = due
             .start
             .filter(|start| *start > replica.log().pending_start());
-        self.replicas
-            .look_again(id, due.again_ms.filter(|_| !turn.has_bug(429)));
+        self.replicas.look_again(
+            id,
+            due.again_ms
+                .filter(|_| !planted!(turn, RetentionSkipsIdlePartition)),
+        );
         if let Some(start) = start {
             self.stage_log_start(id, start, None);
         }

@@ -182,7 +182,7 @@ impl Scrubber {
                 .filter(|_| walk.offset() < self.round_to)
             {
                 let bytes = read.row_bytes() + read.expected_bytes(0) as u64;
-                self.round_at = if config.knobs.has(685) {
+                self.round_at = if planted!(config, ScrubberUnthrottled) {
                     now
                 } else {
                     paid(config, now, bytes.max(READ_BYTES_MIN))

@@ -17,8 +17,8 @@ impl Storage {
     /// Another replica had better lead: this one cannot read all that it holds, or will soon take no more.
     pub fn is_unfit(&self, id: PartitionId) -> bool {
         let is_damaged = self.replicas.log(&id).is_some_and(|it| {
-            (!it.faulty().is_empty() && !it.knobs().has(686))
-                || (self.failing.contains(&id) && !it.knobs().has(725))
+            (!it.faulty().is_empty() && !planted!(it, DamagedReplicaKeepsLeading))
+                || (self.failing.contains(&id) && !planted!(it, UnwritableReplicaKeepsLeading))
         });
         is_damaged || self.scrubber.full_until.is_some()
     }
@@ -45,10 +45,11 @@ impl Storage {
         let (now, before) = (turn.now.mono, self.scrubber.full_until);
         // A tail that can be neither written behind nor carried stops all of its shard.
         let is_blocked = !self.failing.is_empty() && !self.has_room_for(0, false);
-        self.scrubber.full_until = match (self.disk_full || is_blocked) && !turn.has_bug(687) {
-            true => Some(now.plus_millis(FULL_FOR_MS)),
-            false => before.filter(|until| now < *until),
-        };
+        self.scrubber.full_until =
+            match (self.disk_full || is_blocked) && !planted!(turn, FullDiskKeepsLeading) {
+                true => Some(now.plus_millis(FULL_FOR_MS)),
+                false => before.filter(|until| now < *until),
+            };
         if before.is_some() != self.scrubber.full_until.is_some() {
             self.replicas
                 .keys()
@@ -247,7 +248,9 @@ impl Storage {
         let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };
-        if let Some(why) = failure.filter(|_| self.scrubber.told.insert(id) && !turn.has_bug(688)) {
+        if let Some(why) = failure
+            .filter(|_| self.scrubber.told.insert(id) && !planted!(turn, UnrepairableNotReported))
+        {
             turn.out.notes.push(Note::CannotRepair {
                 dir: log.dir().into(),
                 why,
@@ -285,7 +288,8 @@ impl Storage {
         };
         // The peer has deleted it by retention or at a leader's word, and a leader would never hear of that otherwise.
         let is_deleted = offset.max(replica.log().pending_start()) < copy.start
-            && (copy.start <= replica.high_watermark() || turn.has_bug(696));
+            && (copy.start <= replica.high_watermark()
+                || planted!(turn, RepairTrustsPeersLogStart));
         if !repair.copied(replica.log(), turn.config, copy)
             && is_deleted
             && self.admin_room(true).is_some()
@@ -308,7 +312,10 @@ impl Storage {
             self.end_repair(turn, id, &repair, is_needed.then_some(why));
         }
         let segment = self.replicas.log(&id).and_then(|it| it.segment_at(offset));
-        if let Some(end) = segment.map(|it| it.end).filter(|_| turn.has_bug(689)) {
+        if let Some(end) = segment
+            .map(|it| it.end)
+            .filter(|_| planted!(turn, DeleteUnrepairable))
+        {
             self.stage_log_start(id, end, None);
         }
     }

@@ -61,7 +61,8 @@ impl Storage {
         }
         let paths = |name: &SegmentName| [log.segment_path(*name), log.rows_path(*name)];
         let files = names.iter().flat_map(paths);
-        let rows = |file: &Path| file.ends_with(".seal") && turn.has_bug(209);
+        let rows =
+            |file: &Path| file.ends_with(".seal") && planted!(turn, IndexOfDeletedSegmentStays);
         let files: Vec<Path> = files.filter(|file| !rows(file)).collect();
         let row = Row {
             names,
@@ -88,7 +89,7 @@ impl Storage {
         let (failed, synced) = (row.failed, row.syncing);
         let log = self.replicas.log_mut(&id);
         match log {
-            Some(log) if !failed && !synced && !turn.has_bug(106) => {
+            Some(log) if !failed && !synced && !planted!(turn, ForgetSegmentBeforeUnlinkSync) => {
                 (row.left, row.syncing) = (1, true);
                 let dir = log.dir().into();
                 return self.disk(turn, DiskRequest::SyncDir { dir }, DiskTask::Unlink(id));

@@ -92,6 +92,6 @@ impl Unreplicated {
     /// The ring can carry `carried_max` bytes forward now, and cannot grow while it has wrapped around such batches.
     pub fn is_too_much(&self, config: &Config, carried_max: u64) -> bool {
         self.all_bytes > config.journal_max_bytes / 16
-            || (self.all_bytes > carried_max && !config.knobs.has(736))
+            || (self.all_bytes > carried_max && !planted!(config, UncommittedBeyondCarryLimit))
     }
 }

@@ -22,7 +22,9 @@ impl Storage {
     /// Neither the operator nor the feature level forbids extents.
     fn may_have_extents(&self, turn: &Turn) -> bool {
         self.through.least < u64::MAX
-            && (turn.config.is_alone() || turn.image.level() >= EXTENTS_SINCE || turn.has_bug(744))
+            && (turn.config.is_alone()
+                || turn.image.level() >= EXTENTS_SINCE
+                || planted!(turn, ExtentsBelowFeatureLevel))
     }
 
     /// The ring has some all the same. It is freed of them, so that an older build can read it.
@@ -54,7 +56,8 @@ impl Storage {
         {
             return;
         }
-        self.clock.read(turn.now, turn.has_bug(220));
+        self.clock
+            .read(turn.now, planted!(turn, IgnoreClockSetBack));
         for id in due {
             let is_proved = |place| self.checkpoints.has_proved(place);
             let Some(log) = self.replicas.log_mut(&id) else {

@@ -43,7 +43,7 @@ pub struct Asked {
     /// Stop after so many of them have failed.
     #[arg(long, default_value_t = 20)]
     failures: u64,
-    /// Plant the bug of this number.
+    /// Plant this bug, by name or number. `seedlog-sim bugs` lists them.
     #[arg(long, default_value_t = 0, value_parser = known_bug)]
     bug: u16,
     /// Leave the white box out.
@@ -74,9 +74,10 @@ impl Asked {
 }
 
 fn known_bug(text: &str) -> Result<u16, String> {
-    let number = text.parse().ok();
-    let known = number.filter(|it| *it == 0 || planted::is_known(*it));
-    known.ok_or("no bug has this number; sim/CLUSTERS.md lists those of clusters".into())
+    match text.parse() {
+        Ok(0u16) => Ok(0),
+        _ => super::bugs::find(text).map(|bug| bug.number()),
+    }
 }
 
 fn trace_kinds(text: &str) -> Result<String, String> {

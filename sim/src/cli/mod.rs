@@ -9,6 +9,7 @@ use clap::{Parser, Subcommand};
 use seedlog_sim::scenario;
 
 mod bench;
+mod bugs;
 mod campaign;
 mod cluster;
 mod mutate;
@@ -85,6 +86,8 @@ enum Command {
         #[arg(long, default_value_t = 300)]
         budget: u64,
     },
+    /// List the planted bugs, and what finds each.
+    Bugs,
     /// Plant bugs one at a time and see that a checker fails.
     Mutate {
         /// Only these, such as M1,M44.
@@ -112,7 +115,7 @@ enum Command {
     Cluster(cluster::Asked),
     /// Judge what real clients have seen by the rules of simulated clusters.
     Judge {
-        /// The history, one JSON object a line: see sim/CLUSTERS.md.
+        /// The history, one JSON object a line: see docs/simulation.md.
         file: PathBuf,
     },
     /// Events per second and time per seed.
@@ -181,6 +184,7 @@ pub fn main() -> ExitCode {
         Command::Shrink { which, out, budget } => {
             mutate::shrink(&which, out.as_deref(), Duration::from_secs(budget))
         }
+        Command::Bugs => Ok(bugs::list()),
         Command::Mutate {
             only,
             budget,

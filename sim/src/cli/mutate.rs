@@ -76,11 +76,11 @@ pub fn mutate(
     first: u64,
     shrinks: bool,
 ) -> Result<ExitCode, String> {
-    let wanted = |bug: &Planted| only.is_none_or(|only| only.split(',').any(|n| n == bug.name));
-    let bugs: Vec<Planted> = planted::all().into_iter().filter(wanted).collect();
-    if bugs.is_empty() {
-        return Err("no such bug".into());
-    }
+    let named = |name| super::bugs::find(name).map(Planted::from);
+    let bugs = match only {
+        Some(only) => only.split(',').map(named).collect::<Result<_, _>>()?,
+        None => planted::all(),
+    };
     std::panic::set_hook(Box::new(|_| {}));
     say("| bug | found | checker | seeds | CPU s | clients alone | seeds | CPU s | what |\n");
     say("|---|---|---|---|---|---|---|---|---|\n");

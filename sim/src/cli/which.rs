@@ -2,7 +2,6 @@
 
 use clap::Args;
 use seedlog_core::config::Knobs;
-use seedlog_sim::planted;
 use seedlog_sim::run::{Mode, Run};
 use seedlog_sim::scenario;
 
@@ -11,7 +10,7 @@ use seedlog_sim::scenario;
 pub struct Which {
     /// A seed or a `.sim` file; where a trace is read, a trace file too.
     pub what: String,
-    /// Plant this bug, such as M1.
+    /// Plant this bug, such as AckBeforeSync or M1. `seedlog-sim bugs` lists them.
     #[arg(long)]
     pub bug: Option<String>,
     /// Step the world plainly instead of inside madsim.
@@ -46,8 +45,5 @@ pub fn knobs(bug: Option<&str>) -> Result<Knobs, String> {
     let Some(name) = bug else {
         return Ok(Knobs::default());
     };
-    let found = planted::by_name(name);
-    found
-        .map(|bug| bug.knobs)
-        .ok_or_else(|| format!("no bug is called {name}"))
+    super::bugs::find(name).map(Knobs::with)
 }

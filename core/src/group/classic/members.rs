@@ -94,7 +94,7 @@ impl ClassicGroup {
     /// As its record has it, with full timeouts.
     pub fn load(step: &mut Step, value: &ClassicValue) -> ClassicGroup {
         let mut group = ClassicGroup {
-            generation: if step.has_bug(502) {
+            generation: if planted!(step, LoadForgetsGeneration) {
                 0
             } else {
                 value.generation
@@ -113,7 +113,7 @@ impl ClassicGroup {
                 subscription: Bytes::new(),
                 ..saved.clone()
             };
-            if !step.has_bug(503) {
+            if !planted!(step, LoadedMembersHaveNoSession) {
                 step.set(
                     Due::Session(saved.member_id.clone()),
                     millis(saved.session_ms),

@@ -30,7 +30,8 @@ impl ClassicGroup {
     }
 
     pub(super) fn complete_if_joined(&mut self, step: &mut Step) {
-        let all = self.joined == self.members.len() || (step.has_bug(504) && self.joined > 1);
+        let all = self.joined == self.members.len()
+            || (planted!(step, RebalanceEndsAtTwoMembers) && self.joined > 1);
         let waits = !self.pending.is_empty() || self.gathers.is_some();
         if self.phase == Phase::PreparingRebalance && all && !waits {
             self.complete_join(step);
@@ -69,7 +70,7 @@ impl ClassicGroup {
         self.unsynced = self.members.keys().cloned().collect();
         // Kafka waits with the record until the leader has synced. A coordinator that loads the old id before that
         // answers the new one FENCED_INSTANCE_ID, which ends its client.
-        if self.has_unsaved_id && !step.has_bug(505) {
+        if self.has_unsaved_id && !planted!(step, StaticMemberIdNotStored) {
             self.save(step);
         }
         self.joined = 0;
@@ -152,7 +153,9 @@ impl ClassicGroup {
             Due::Session(id) if self.forget_pending(step, &id) => self.complete_if_joined(step),
             Due::Session(id) => {
                 // It cannot send a heartbeat while it waits for an answer.
-                let waits = |it: &Member| it.joining.or(it.syncing).is_some() && !step.has_bug(506);
+                let waits = |it: &Member| {
+                    it.joining.or(it.syncing).is_some() && !planted!(step, SessionExpiresDuringJoin)
+                };
                 if self.members.get(&id).is_some_and(waits) {
                     self.refresh(step, &id);
                 } else if self.remove(step, &id, ErrorCode::UnknownMemberId).is_some() {
@@ -160,7 +163,7 @@ impl ClassicGroup {
                 }
             }
             Due::Rebalance if self.phase == Phase::PreparingRebalance => self.stop_waiting(step),
-            Due::Rebalance if !self.unsynced.is_empty() && !step.has_bug(73) => {
+            Due::Rebalance if !self.unsynced.is_empty() && !planted!(step, NoSyncGroupTimeout) => {
                 for id in std::mem::take(&mut self.unsynced) {
                     self.remove(step, &id, ErrorCode::UnknownMemberId);
                 }

@@ -128,7 +128,7 @@ impl ClassicGroup {
         let id = member.saved.member_id.clone();
         let before = self.remove(step, old, ErrorCode::FencedInstanceId);
         member.saved.assignment = before
-            .filter(|_| !step.has_bug(507))
+            .filter(|_| !planted!(step, ReturningStaticMemberGetsNothing))
             .unwrap_or_default()
             .saved
             .assignment;
@@ -230,7 +230,7 @@ impl ClassicGroup {
             member.saved.assignment = Bytes::copy_from_slice(of(id));
         }
         self.phase = Phase::Stable;
-        if !step.has_bug(508) {
+        if !planted!(step, AssignmentNotStored) {
             self.save(step);
         }
         self.answer_syncs(step, ClassicGroup::assignment_for);
@@ -257,7 +257,7 @@ impl ClassicGroup {
             request.group_instance_id.as_deref(),
             request.generation_id,
         )?;
-        if !step.has_bug(509) {
+        if !planted!(step, HeartbeatDoesNotRenewSession) {
             self.refresh(step, &request.member_id);
         }
         let error = match self.phase {
@@ -275,7 +275,7 @@ impl ClassicGroup {
             .iter()
             .map(|it| self.leave_one(step, it).err().unwrap_or_default())
             .collect();
-        match self.members.len() < before && !step.has_bug(510) {
+        match self.members.len() < before && !planted!(step, LeaveStartsNoRebalance) {
             true => self.rebalance(step),
             false => self.complete_if_joined(step),
         }
@@ -302,7 +302,9 @@ impl ClassicGroup {
         step: &mut Step,
         request: &OffsetCommitRequest,
     ) -> Result<(), ErrorCode> {
-        if (request.epoch < 0 && self.phase == Phase::Empty) || step.has_bug(71) {
+        if (request.epoch < 0 && self.phase == Phase::Empty)
+            || planted!(step, AcceptCommitOfAnyMember)
+        {
             return Ok(());
         }
         self.check_generation(

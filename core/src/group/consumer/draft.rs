@@ -69,7 +69,9 @@ impl<'a> Draft<'a> {
     pub fn load(&self, step: &mut Step) {
         for (id, member) in &self.group.members {
             self.refresh(step, id);
-            if self.group.current_of(id).progress == Progress::Unrevoked && !step.has_bug(512) {
+            if self.group.current_of(id).progress == Progress::Unrevoked
+                && !planted!(step, NoRevokeTimeoutAfterLoad)
+            {
                 step.set(Due::Revocation(id.clone()), millis(member.rebalance_ms));
             }
         }
@@ -117,7 +119,8 @@ impl<'a> Draft<'a> {
             it.topic_names == member.topic_names && it.topic_regex == member.topic_regex
         };
         let is_same = before.is_some_and(|it| {
-            (same_topics(it) || step.has_bug(513)) && it.assignor == member.assignor
+            (same_topics(it) || planted!(step, SubscriptionKeepsGroupEpoch))
+                && it.assignor == member.assignor
         });
         self.changed |= !is_same;
         self.write(step, Change::Member(id.into(), Some(Arc::new(member))));
@@ -185,7 +188,7 @@ impl<'a> Draft<'a> {
         let resolved = self.subscribed.resolve(step, &self.group);
         if changed || self.subscribed.checked != Some((image.offset(), self.group.epoch())) {
             let before = self.group.epoch.unwrap_or_default();
-            let topics_hash = match resolved && !step.has_bug(514) {
+            let topics_hash = match resolved && !planted!(step, NewPartitionsKeepGroupEpoch) {
                 true => self.subscribed.hash(image, &self.group),
                 false => before.topics_hash,
             };
@@ -261,7 +264,9 @@ impl<'a> Draft<'a> {
         };
         let stays = match before.progress {
             Progress::Stable => before.epoch == epoch,
-            Progress::Unrevoked => has_some(&before.revoking) && !step.has_bug(515),
+            Progress::Unrevoked => {
+                has_some(&before.revoking) && !planted!(step, RevokedWithoutConfirmation)
+            }
             Progress::Unreleased => false,
         };
         if stays {
@@ -283,7 +288,7 @@ impl<'a> Draft<'a> {
             for partition in target.iter().filter(|it| !before.assigned.contains_key(it)) {
                 let others = self.group.owners.get(partition).copied().unwrap_or(0);
                 match others == u32::from(before.revoking.contains_key(partition))
-                    || step.has_bug(72)
+                    || planted!(step, AssignBeforeRevoke)
                 {
                     true => drop(next.assigned.insert(*partition, epoch)),
                     false => next.progress = Progress::Unreleased,

@@ -222,7 +222,7 @@ impl Draft<'_> {
         let is_full = request.rebalance_timeout_ms >= 0
             && names_topics
             && owned.is_some()
-            && !step.has_bug(516);
+            && !planted!(step, AssignmentNotResent);
         let tells =
             is_full || request.member_epoch != current.epoch || before.assigned != current.assigned;
         step.answer(Response::ConsumerGroupHeartbeat(
@@ -299,7 +299,8 @@ impl Draft<'_> {
                     .assigned
                     .get(&(id, part.index))
                     .or(current.revoking.get(&(id, part.index)));
-                since.is_some_and(|since| *since <= request.epoch) || step.has_bug(517)
+                since.is_some_and(|since| *since <= request.epoch)
+                    || planted!(step, AcceptCommitFromBeforeAssignment)
             })
         };
         match &member.classic {

@@ -79,7 +79,7 @@ impl Draft<'_> {
                 .ok_or(unfit)?;
             let partitions = by_id(
                 step.image(),
-                if step.has_bug(518) {
+                if planted!(step, MigrationForgetsAssignment) {
                     &[]
                 } else {
                     &assignment.topics

@@ -98,7 +98,9 @@ impl Subscribed {
             .retain(|pattern, _| group.patterns.contains_key(pattern));
         for pattern in group.patterns.keys() {
             let known = self.patterns.get(pattern).and_then(|it| it.known.as_ref());
-            if known.is_some_and(|(_, offset)| *offset == image.offset() || step.has_bug(511)) {
+            if known.is_some_and(|(_, offset)| {
+                *offset == image.offset() || planted!(step, RegexMatchedOnce)
+            }) {
                 continue;
             }
             if work == 0

@@ -1,10 +1,8 @@
-//! Planted bugs (`failures.md` section 4), and the search for a seed that shows each.
-
-mod list;
+//! Searches the seeds of a standalone broker for a planted bug. `core/src/planted/list.rs` lists the bugs.
 
 use std::time::{Duration, Instant};
 
-use seedlog_core::config::Knobs;
+use seedlog_core::planted::{Bug, Finder, Knobs};
 
 use crate::campaign::cpu_seconds;
 use crate::plan::Plan;
@@ -24,56 +22,28 @@ pub struct Planted {
     pub knobs: Knobs,
 }
 
-macro_rules! planted {
-    ($($name:literal $dotted:literal $knob:ident $what:literal;)*) => {
-        fn named() -> Vec<Planted> {
-            vec![$(Planted {
-                name: $name.into(),
-                dotted: $dotted,
-                what: $what,
-                knobs: Knobs { $knob: true, ..Knobs::default() },
-            }),*]
+impl From<Bug> for Planted {
+    fn from(bug: Bug) -> Planted {
+        Planted {
+            name: bug.label(),
+            dotted: bug.finders().contains(&Finder::SeedClients),
+            what: bug.description(),
+            knobs: Knobs::with(bug),
         }
-    };
+    }
 }
 
-planted! {
-    "M1" true ack_before_sync "acknowledge once appended, before the sync";
-    "M10" false durable_mark_goes_back "completions out of order: the durable mark goes back";
-    "M39" true trust_retried_sync "a failed sync is believed the second time";
-    "M40" true ignore_write_errors "go on after a write error or a short write of a journal's block";
-    "M40b" true ignore_file_errors "go on after a write error or a short write of a partition's files";
-    "M41" true manifest_before_sync "checkpoint before the segment files are synced";
-    "M42" true no_folder_sync "a new segment's folder is not synced";
-    "M43" true stale_closing_block "a stale clean-shutdown mark is honoured";
-    "M44" true bad_block_is_torn_tail "damage below the durable point is cut as a torn tail";
-    "M46" false unreadable_is_absent "a journal that cannot be read is taken for a new one";
-    "M46b" true lost_is_new "a start takes a lost journal for a new one";
-    "M47" false ignore_seal "no seal over topic, partition, offset and epoch";
-    "M48" true next_offset_from_segments "next offset from the emptied segment list";
-    "M61" true forget_producers "the producer table comes up empty";
-    "M63" true producers_before_append "the producer table changes before the append";
-    "M78" false trust_producer_timestamps "retention trusts producers' timestamps";
-    "M79" false ignore_format_version "an unknown format version is read as this one";
-}
-
-/// Every planted bug that this build carries.
+/// Every planted bug that the seeds of a standalone broker find.
 pub fn all() -> Vec<Planted> {
-    let numbered = list::NUMBERED.iter().map(|(number, what)| Planted {
-        name: format!("M{number}"),
-        dotted: false,
-        what,
-        knobs: Knobs {
-            number: *number,
-            ..Knobs::default()
-        },
-    });
-    named().into_iter().chain(numbered).collect()
+    let by_seeds = |it: &Finder| matches!(it, Finder::Seeds | Finder::ManySeeds);
+    let bugs = Bug::ALL.iter().copied();
+    let found = bugs.filter(|bug| bug.finders().iter().any(by_seeds));
+    found.map(Planted::from).collect()
 }
 
-/// The planted bug of this name.
+/// The planted bug with this name, label or number, whatever finds it.
 pub fn by_name(name: &str) -> Option<Planted> {
-    all().into_iter().find(|bug| bug.name == name)
+    Bug::find(name).map(Planted::from)
 }
 
 /// What showed a bug.

@@ -1,0 +1,1 @@
+//! The released names of `seedlog_core::storage`.

@@ -1,0 +1,21 @@
+//! The kinds of checks that find planted bugs.
+
+/// A check that fails when a bug is planted and passes without it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Finder {
+    /// A seed of a standalone broker: `seedlog-sim mutate`.
+    Seeds,
+    /// The same, but the search can take minutes. CI runs it only with `ALL_BUGS`.
+    ManySeeds,
+    /// A seed of a standalone broker, judged by its clients' histories alone.
+    SeedClients,
+    /// A seed of a cluster: `seedlog-sim cluster --planted`.
+    ClusterSeeds,
+    /// A seed of a cluster, judged by its clients' histories alone.
+    ClusterClients,
+    /// The test of this name. It plants the bug itself, and asserts that the bug shows.
+    Test(&'static str),
+    /// The scenario at this path. `cargo test` runs it with and without the bug.
+    Scenario(&'static str),
+}

@@ -1,0 +1,23 @@
+//! `bugs`: prints the list of planted bugs.
+
+use std::process::ExitCode;
+
+use seedlog_core::planted::Bug;
+
+use super::say::say;
+
+/// Prints one row per bug: its label, its name, what finds it, and what goes wrong.
+pub fn list() -> ExitCode {
+    say("| bug | name | found by | what |\n|---|---|---|---|\n");
+    for bug in Bug::ALL {
+        let finders = Vec::from_iter(bug.finders().iter().map(|it| format!("{it:?}")));
+        let (label, finders, what) = (bug.label(), finders.join(", "), bug.description());
+        say(&format!("| {label} | {bug:?} | {finders} | {what} |\n"));
+    }
+    ExitCode::SUCCESS
+}
+
+/// Parses the value of `--bug`.
+pub fn find(text: &str) -> Result<Bug, String> {
+    Bug::find(text).ok_or_else(|| format!("no bug is called {text}; `seedlog-sim bugs` lists them"))
+}
