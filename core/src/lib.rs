@@ -24,6 +24,7 @@
 //! | `api/`, `batch/`, `codec/`, `error_code.rs`, `ids.rs`, `time.rs`, `timers.rs`, `seed.rs` | requests, record batches, encoding, Kafka's codes, small types, randomness |
 //! | `disk.rs`, `work/` | what the disk is asked for, and jobs for other threads |
 //! | `limits.rs`, `pools.rs` | bounds on what clients may ask for, and what they hold |
+//! | `planted/`, `legacy/` | planted bugs; the released names of items that have moved |
 //! | `decoders/` | every decoder of foreign bytes, for fuzzers |
 //!
 //! # A produced record

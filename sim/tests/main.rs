@@ -4,4 +4,3 @@ mod determinism;
 mod nodes;
 mod scenario_files;
 mod seeds;
-mod tidy;

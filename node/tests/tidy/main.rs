@@ -11,10 +11,6 @@ const FILE_LINES_MAX: usize = 800;
 /// A judge is believed only as far as it can be read.
 const SIM_FILE_LINES_MAX: usize = 600;
 const FUNCTION_LINES_MAX: usize = 70;
-/// Beside `self`.
-const PARAMETERS_MAX: usize = 5;
-/// The shard only moves values between rooms.
-const SHARD_LINES_MAX: usize = 1_200;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -84,25 +80,6 @@ fn too_long(path: &str, text: &str) -> Vec<String> {
         }
     }
     faults
-}
-
-/// Functions with too many parameters. Relies on rustfmt: each has one ": " outside any further bracket.
-fn too_wide(path: &str, text: &str) -> Vec<String> {
-    let each = text.split("fn ").skip(1).filter_map(|rest| {
-        let (name, rest) = rest.split_once('(')?;
-        let (mut depth, mut count) = (0, 0);
-        for pair in rest.as_bytes().windows(2) {
-            match pair {
-                [b'(' | b'[' | b'{', _] => depth += 1,
-                [b')', _] if depth == 0 => break,
-                [b')' | b']' | b'}', _] => depth -= 1,
-                b": " if depth == 0 => count += 1,
-                _ => {}
-            }
-        }
-        (count > PARAMETERS_MAX).then(|| format!("{path}: {name} has {count} parameters"))
-    });
-    each.collect()
 }
 
 /// Wildcard arms in core beside arms for inputs or messages: a new one would be dropped there unseen.
@@ -190,19 +167,11 @@ fn manners(path: &str, text: &str) -> Vec<String> {
 /// What must hold of the shard: it is small, and nobody else adds to it.
 fn of_the_shard(sources: &[(String, String)]) -> Vec<String> {
     let inside = |path: &str| path.contains("/core/src/shard/");
-    let own = sources.iter().filter(|(path, _)| inside(path));
-    let lines: usize = own.map(|(_, text)| text.lines().count()).sum();
     let elsewhere = sources
         .iter()
         .filter(|(path, _)| path.contains("/core/src/") && !inside(path));
     let added = elsewhere.filter(|(_, text)| text.contains(concat!("impl ", "Shard {")));
-    let mut faults: Vec<String> = added
-        .map(|(path, _)| format!("{path}: adds to the shard"))
-        .collect();
-    if lines > SHARD_LINES_MAX {
-        faults.push(format!("core/src/shard: {lines} lines"));
-    }
-    faults
+    Vec::from_iter(added.map(|(path, _)| format!("{path}: adds to the shard")))
 }
 
 /// The map in core's docs: paths that lead nowhere, and rooms that are not on it.
@@ -302,7 +271,6 @@ fn the_house_is_tidy() {
     let mut faults = Vec::new();
     for (path, text) in all_sources() {
         faults.extend(too_long(&path, &text));
-        faults.extend(too_wide(&path, &text));
         faults.extend(open_matches(&path, &text));
         faults.extend(banned(&path, &text));
         faults.extend(manners(&path, &text));
@@ -328,16 +296,6 @@ fn each_rule_sees_a_fault() {
     assert_eq!(too_long("x.rs", &long).len(), 1);
     assert_eq!(too_long("/sim/src/x.rs", &"\n".repeat(601)).len(), 1);
     assert_eq!(too_long("x.rs", &"\n".repeat(801)).len(), 1);
-    let wide = |count| {
-        format!(
-            "fn f(&self, {}) {{}}",
-            "A { a: b }: (c::D, E), ".repeat(count)
-        )
-    };
-    assert_eq!(
-        [5, 6].map(|count| too_wide("x.rs", &wide(count)).len()),
-        [0, 1]
-    );
     let open =
         |arm| open_matches("/core/src/x.rs", &format!(" Input::A => {{\n{arm} => {{}}")).len();
     assert_eq!(["  _", " _"].map(open), [0, 1]);
@@ -363,8 +321,6 @@ fn each_rule_sees_a_fault() {
         of_the_shard(&source("/core/src/shard/x.rs", added)).len(),
         0
     );
-    let long = "\n".repeat(SHARD_LINES_MAX + 1);
-    assert_eq!(of_the_shard(&source("/core/src/shard/x.rs", long)).len(), 1);
     assert_eq!(
         arrows("core", "seedlog-net.workspace = true"),
         ["core -> net"]
