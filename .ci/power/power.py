@@ -27,7 +27,7 @@ import wire
 PARTITIONS = 4
 # A ring that wraps often, so that cuts fall into write-behind, manifests and reuse.
 RING = ["--journal-initial-bytes", "262144", "--journal-max-bytes", "1048576"]
-# One that gathers enough for direct appends (DIRECT_FROM in node/src/handle.rs).
+# One that gathers enough for direct appends (DIRECT_FROM in node/src/disk/handle.rs).
 LARGE_RING = ["--journal-initial-bytes", "4194304", "--journal-max-bytes", "4194304"]
 SHARDS = 2
 

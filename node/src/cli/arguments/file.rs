@@ -1,0 +1,44 @@
+//! Reads the file of `--config`, and tells Seedlog's TOML from Kafka's properties.
+
+use std::fs::File;
+use std::io::Read;
+
+use clap::Command;
+
+use super::source::Source;
+use super::{kafka_file, toml_file};
+use crate::config::encoding::{decode, line_after};
+
+const BYTES_MAX: usize = 1 << 20;
+
+/// Reads a file whose keys may be the flags of these commands.
+pub fn read(path: &str, commands: [&Command; 2]) -> Result<Source, String> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|e| format!("{path}: {e}"))?;
+    if bytes.len() > BYTES_MAX {
+        return Err(format!("{path}: a config file has 1 MiB at most"));
+    }
+    let bytes = decode(&bytes).map_err(|why| format!("{path}, {why}"))?;
+    let utf8 = std::str::from_utf8(&bytes);
+    // Java writes properties in Latin-1.
+    let text = utf8.map_or_else(
+        |_| bytes.iter().map(|it| char::from(*it)).collect(),
+        String::from,
+    );
+    let is_kafkas = kafka_file::is_kafkas(&text);
+    if path.ends_with(".properties") || (is_kafkas && !path.ends_with(".toml")) {
+        return kafka_file::read(path, &text);
+    }
+    if let Err(error) = utf8 {
+        let line = line_after(&bytes[..error.valid_up_to()]);
+        return Err(format!(
+            "{path}, line {line}: the text is not UTF-8; save the file as UTF-8"
+        ));
+    }
+    toml_file::read(path, &text, commands).map_err(|why| match is_kafkas {
+        true => format!("{}\nThe file has keys of Kafka's. To have it read as Kafka's file, name it *.properties.", why.trim_end()),
+        false => why,
+    })
+}

@@ -1,0 +1,138 @@
+//! Turns `listeners` and `advertised.listeners` of Kafka's file into flags.
+//!
+//! The controller's listener becomes the peer address, `PLAINTEXT` becomes `--listen`, and each other one a `--listener`.
+
+use crate::config::listeners::HostPort;
+
+/// The name that Kafka gives its one listener by default.
+const DEFAULT: &str = "PLAINTEXT";
+
+/// One `NAME://HOST:PORT`.
+#[derive(Debug)]
+pub struct Endpoint {
+    /// In capitals: Kafka ignores their case.
+    pub name: String,
+    /// Empty for all interfaces.
+    host: String,
+    port: u16,
+}
+
+/// The items of a list with commas.
+pub fn items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|it| !it.is_empty())
+}
+
+/// Parses a list of listeners.
+pub fn endpoints(list: &str) -> Result<Vec<Endpoint>, String> {
+    let endpoint = |text: &str| {
+        let (name, address) = text.split_once("://")?;
+        let (host, port) = address.rsplit_once(':')?;
+        let (name, host, port) = (name.to_uppercase(), host.into(), port.parse().ok()?);
+        Some(Endpoint { name, host, port })
+    };
+    let mut found = Vec::<Endpoint>::new();
+    for text in items(list) {
+        let it = endpoint(text).ok_or_else(|| format!("'{text}' is not NAME://HOST:PORT"))?;
+        if found.iter().any(|other| other.name == it.name) {
+            return Err(format!("the listener {} is named twice", it.name));
+        }
+        found.push(it);
+    }
+    Ok(found)
+}
+
+/// Whether `HOST:PORT` or `ID@HOST:PORT` can only be reached from this machine.
+pub fn is_loopback(address: &str) -> bool {
+    let address = address.split_once('@').map_or(address, |it| it.1);
+    HostPort::parse(address).is_ok_and(|it| it.is_loopback())
+}
+
+impl Endpoint {
+    fn is_wildcard(&self) -> bool {
+        HostPort::parse(&self.bound()).is_ok_and(|it| it.is_unspecified())
+    }
+
+    /// Where to bind.
+    fn bound(&self) -> String {
+        match &self.host[..] {
+            "" => format!("0.0.0.0:{}", self.port),
+            host => format!("{host}:{}", self.port),
+        }
+    }
+
+    /// Where others are sent. Kafka takes the machine's name for an empty host.
+    fn told(&self) -> String {
+        let system = rustix::system::uname();
+        match &self.host[..] {
+            "" => format!("{}:{}", system.nodename().to_string_lossy(), self.port),
+            host => format!("{host}:{}", self.port),
+        }
+    }
+}
+
+/// The listeners of one file.
+#[derive(Debug)]
+pub struct Listeners {
+    pub bound: Vec<Endpoint>,
+    pub advertised: Vec<Endpoint>,
+    /// `controller.listener.names`, in capitals.
+    pub controller_names: Vec<String>,
+}
+
+impl Listeners {
+    fn advertised_as(&self, name: &str) -> Option<&Endpoint> {
+        self.advertised.iter().find(|it| it.name == name)
+    }
+
+    /// The listener for other nodes.
+    pub fn controller(&self) -> Option<&Endpoint> {
+        let named = |name: &String| self.bound.iter().find(|it| it.name == *name);
+        self.controller_names.iter().find_map(named)
+    }
+
+    /// Whether this `HOST:PORT` is the controller listener of this node.
+    pub fn is_own_controller(&self, address: &str) -> bool {
+        self.controller().is_some_and(|own| {
+            let told = self.advertised_as(&own.name).unwrap_or(own).told();
+            told == address
+                || (is_loopback(address) && address.ends_with(&format!(":{}", own.port)))
+        })
+    }
+
+    /// Flags and their values. `own_voter` is where the quorum finds this node, and `is_local` says that the whole
+    /// quorum is on this machine.
+    pub fn flags(&self, own_voter: Option<&str>, is_local: bool) -> Vec<(&'static str, String)> {
+        let (mut flags, mut named) = (Vec::new(), Vec::new());
+        for it in (self.bound.iter()).filter(|it| !self.controller_names.contains(&it.name)) {
+            let (bound, told) = (
+                it.bound(),
+                self.advertised_as(&it.name).unwrap_or(it).told(),
+            );
+            match &it.name[..] {
+                DEFAULT if told == bound => flags.push(("listen", bound)),
+                DEFAULT => flags.extend([("listen", bound), ("advertise", told)]),
+                name if told == bound => named.push(format!("{}://{bound}", name.to_lowercase())),
+                name => named.push(format!(
+                    "{}://{bound}?advertise={told}",
+                    name.to_lowercase()
+                )),
+            }
+        }
+        flags.extend((!named.is_empty()).then(|| ("listener", named.join(","))));
+        let Some(own) = self.controller() else {
+            return flags;
+        };
+        let advertised = self.advertised_as(&own.name).map(Endpoint::told);
+        let told = (advertised.or(own_voter.map(String::from))).unwrap_or_else(|| own.told());
+        // Kafka's stock file binds all interfaces for a quorum on localhost. Off loopback, peers would need a key.
+        let bound = match told.rsplit_once(':') {
+            Some((host, _)) if own.is_wildcard() && is_local && is_loopback(&told) => {
+                format!("{host}:{}", own.port)
+            }
+            _ => own.bound(),
+        };
+        flags.extend((told != bound).then_some(("peer-advertise", told)));
+        flags.push(("peer-listen", bound));
+        flags
+    }
+}

@@ -1,0 +1,306 @@
+//! Builds the command line from the typed words, the `SEEDLOG_*` variables and the file of `--config`, in this order of
+//! precedence.
+//!
+//! Variables and keys become flags before clap parses them. So each value has one parser and one help text.
+
+mod file;
+mod kafka_file;
+mod kafka_listeners;
+mod paths;
+mod properties;
+mod source;
+mod toml_file;
+mod variables;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::ops::Range;
+use std::path::Path;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
+
+use crate::logging::escape;
+use source::{flag, flags, Entry, Key, Source, CONFIG};
+use variables::Environment;
+
+/// Flags of subcommands that may also stand before them. Each takes a value.
+const ANYWHERE: [&str; 5] = ["-b", "--bootstrap", "--bootstrap-server", "-o", "--format"];
+
+/// One value in three units. Any of them overrides all three of a weaker source.
+const RETENTION: [&str; 3] = [
+    "log.retention.ms",
+    "log.retention.minutes",
+    "log.retention.hours",
+];
+
+/// A complete command line.
+#[derive(Debug, Default)]
+pub struct Arguments {
+    /// The program and its subcommands.
+    head: Vec<OsString>,
+    /// The flags and values of the last subcommand.
+    words: Vec<OsString>,
+    /// Where each key comes from that was not typed.
+    origins: BTreeMap<Key, String>,
+    /// What was ignored.
+    pub warnings: Vec<String>,
+}
+
+/// The text of `config default`.
+pub fn documented(mut cli: Command) -> String {
+    cli.build();
+    toml_file::documented(start(&cli))
+}
+
+fn start(cli: &Command) -> &Command {
+    cli.find_subcommand("start").expect("it is defined")
+}
+
+/// Ends the process with a usage error.
+fn refuse(why: &str) -> ! {
+    clap::Error::raw(
+        ErrorKind::InvalidValue,
+        escape::lines(why.trim_end()) + "\n",
+    )
+    .exit()
+}
+
+/// The value that this word joins to the flag, which is empty for the flag alone.
+fn after_flag<'a>(word: &'a OsString, name: &str) -> Option<&'a str> {
+    let rest = word.to_str()?.strip_prefix(name)?;
+    (rest.is_empty() || rest.starts_with('=') || !name.starts_with("--")).then_some(rest)
+}
+
+/// Whether a value of `--config` is a file. The name of a setting has no slash.
+fn is_file(value: &str) -> bool {
+    value.split_once('=').is_none_or(|it| it.0.contains('/'))
+}
+
+impl Arguments {
+    /// Parses the command line of this process, or ends the process with help or a usage error.
+    pub fn parse(cli: fn() -> Command) -> (Arguments, ArgMatches) {
+        let (mut built, mut arguments) = (cli(), Arguments::default());
+        built.build();
+        let command = arguments.split(&built, std::env::args_os());
+        let asks_help = arguments
+            .words
+            .iter()
+            .any(|it| it == "-h" || it == "--help");
+        if !asks_help {
+            let completed = arguments.complete(&built, command, &variables::environment());
+            completed.unwrap_or_else(|why| refuse(&why));
+        }
+        match cli().try_get_matches_from(arguments.head.iter().chain(&arguments.words)) {
+            Ok(matches) => (arguments, matches),
+            Err(error) => arguments.fail(error),
+        }
+    }
+
+    /// Ends the process for a setting that was refused. `why` starts with its name.
+    pub fn refuse_setting(&self, why: &str) -> ! {
+        let name = why.split([' ', ':', '=']).next().unwrap_or_default();
+        match self.origins.get(&Key::Setting(name.into())) {
+            Some(origin) => refuse(&format!("{origin}: {why}")),
+            None => refuse(why),
+        }
+    }
+
+    fn fail(&self, mut error: clap::Error) -> ! {
+        let texts = error.context().filter_map(|(kind, value)| match value {
+            ContextValue::String(text) => Some((kind, ContextValue::String(escape::line(text)))),
+            _ => None,
+        });
+        for (kind, value) in Vec::from_iter(texts) {
+            error.insert(kind, value);
+        }
+        let named = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+        let long = (named.as_deref()).and_then(|it| it.strip_prefix("--")?.split(' ').next());
+        let origin = long.and_then(|it| self.origins.get(&Key::Flag(it.into())));
+        // A misspelt variable may be why a flag is missing.
+        let mut tips = self.warnings.clone();
+        tips.extend(origin.map(|it| format!("the value comes from {it}")));
+        if !tips.is_empty() {
+            let tips = tips.iter().map(|it| escape::line(it).into()).collect();
+            error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
+        }
+        error.exit()
+    }
+
+    /// Separates the subcommands from their flags, and returns the last subcommand.
+    fn split<'a>(
+        &mut self,
+        cli: &'a Command,
+        mut typed: impl Iterator<Item = OsString>,
+    ) -> &'a Command {
+        let mut command = cli;
+        self.head.extend(typed.next());
+        while let Some(word) = command.has_subcommands().then(|| typed.next()).flatten() {
+            if let Some(rest) = ANYWHERE.iter().find_map(|it| after_flag(&word, it)) {
+                let value = rest.is_empty().then(|| typed.next()).flatten();
+                self.words.extend([word].into_iter().chain(value));
+                continue;
+            }
+            let next = command.find_subcommand(&word);
+            self.head.push(word);
+            match next {
+                Some(next) => command = next,
+                None => break,
+            }
+        }
+        self.words.extend(typed);
+        command
+    }
+
+    /// Adds what the variables and the file say.
+    fn complete(
+        &mut self,
+        cli: &Command,
+        command: &Command,
+        environment: &Environment,
+    ) -> Result<(), String> {
+        if flag(command, "bootstrap").is_some() && !command.has_subcommands() {
+            return self.add(command, variables::for_client(environment)?);
+        }
+        if self.head.len() != 2 || !["start", "dev", "format"].contains(&command.get_name()) {
+            return Ok(());
+        }
+        // One file and one environment serve all three commands.
+        let commands = [command, start(cli)];
+        let path = self.take_file()?;
+        for (_, setting) in self.values(CONFIG) {
+            let name = setting.split('=').next().unwrap_or_default();
+            self.origins
+                .insert(Key::Setting(name.into()), format!("--{CONFIG}"));
+        }
+        let typed = self.origins.clone();
+        self.add(command, variables::for_broker(environment, commands)?)?;
+        if let Some(path) = path.as_deref().or(variables::config_file(environment)?) {
+            let path = self.expanded(path, environment)?;
+            self.add(command, file::read(&path, commands)?)?;
+        }
+        self.origins.retain(|key, _| !typed.contains_key(key));
+        self.expand_paths(command, environment)
+    }
+
+    /// The words that give this flag a value, and each value.
+    fn values(&self, long: &str) -> Vec<(Range<usize>, String)> {
+        let name = format!("--{long}");
+        let found =
+            (0..self.words.len()).filter_map(|at| match after_flag(&self.words[at], &name)? {
+                "" => Some((at..at + 2, self.words.get(at + 1)?.to_str()?.into())),
+                rest => Some((at..at + 1, rest[1..].into())),
+            });
+        found.collect()
+    }
+
+    fn take_file(&mut self) -> Result<Option<String>, String> {
+        let mut files = self.values(CONFIG).into_iter().filter(|it| is_file(&it.1));
+        match (files.next(), files.next()) {
+            (Some((_, first)), Some((_, second))) => Err(format!(
+                "--{CONFIG} takes one file and any number of name=value, but {first} and {second} both have no '='"
+            )),
+            (first, _) => Ok(first.map(|(words, path)| {
+                self.words.drain(words);
+                path
+            })),
+        }
+    }
+
+    fn has(&self, flag: &Arg) -> bool {
+        let longs = flag
+            .get_long()
+            .into_iter()
+            .chain(flag.get_all_aliases().unwrap_or_default());
+        let names =
+            (longs.map(|it| format!("--{it}"))).chain(flag.get_short().map(|it| format!("-{it}")));
+        let is_typed = |name: String| self.words.iter().any(|it| after_flag(it, &name).is_some());
+        names.into_iter().any(is_typed)
+    }
+
+    /// Adds the entries of a source whose keys are not set yet.
+    fn add(&mut self, command: &Command, source: Source) -> Result<(), String> {
+        let takes_settings = command
+            .get_arguments()
+            .any(|it| it.get_long() == Some(CONFIG));
+        let mut foreign = Vec::new();
+        let is_retention =
+            |key: &Key| matches!(key, Key::Setting(name) if RETENTION.contains(&&name[..]));
+        let has_retention = self.origins.keys().any(is_retention);
+        for Entry { key, value, origin } in source.entries.into_iter().rev() {
+            let words = match &key {
+                _ if self.origins.contains_key(&key) || (has_retention && is_retention(&key)) => {
+                    continue
+                }
+                Key::Setting(name) if takes_settings => vec![format!("--{CONFIG}={name}={value}")],
+                Key::Setting(_) => continue,
+                Key::Flag(long) => match flag(command, long) {
+                    Some(it) if self.has(it) => continue,
+                    Some(it) => words_for(it, &value).map_err(|why| format!("{origin}: {why}"))?,
+                    None => {
+                        foreign.insert(0, long.clone());
+                        continue;
+                    }
+                },
+            };
+            self.words
+                .splice(0..0, words.into_iter().map(OsString::from));
+            self.origins.insert(key, origin);
+        }
+        // `format` takes only the node's identity, so the rest does not concern it.
+        if takes_settings {
+            self.warnings.extend(source.warnings);
+            let (name, list) = (command.get_name(), foreign.join(", "));
+            let warning =
+                format!("`seedlog {name}` does not have these flags of `start`; ignored: {list}");
+            self.warnings
+                .extend((!foreign.is_empty()).then_some(warning));
+        }
+        let is_missing = |long| flag(command, long).is_some_and(|it| !self.has(it));
+        let missing = source.needs.into_iter().find(|it| is_missing(it.0));
+        missing.map_or(Ok(()), |it| Err(it.1))
+    }
+
+    fn expand_paths(&mut self, command: &Command, environment: &Environment) -> Result<(), String> {
+        for (long, _) in flags(command).filter(|it| it.1.get_value_hint() == ValueHint::AnyPath) {
+            for (words, path) in self.values(long).into_iter().rev() {
+                let origin = self.origins.get(&Key::Flag(long.into())).cloned();
+                let origin = origin.unwrap_or_else(|| format!("--{long}"));
+                let expanded = self.expanded(&path, environment);
+                let expanded = expanded.map_err(|why| format!("{origin}: {why}"))?;
+                if expanded != path {
+                    self.words
+                        .splice(words, [format!("--{long}={expanded}").into()]);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn expanded(&mut self, path: &str, environment: &Environment) -> Result<String, String> {
+        let expanded = paths::expanded(path, environment);
+        // Earlier builds expanded nothing, so a broker's data may be in a folder that is called `~`.
+        if expanded.as_deref() != Ok(path) && Path::new(path).exists() {
+            self.warnings.push(format!(
+                "{path} exists under this very name, so it is used and not expanded"
+            ));
+            return Ok(path.into());
+        }
+        expanded
+    }
+}
+
+/// The words that give a flag this value.
+fn words_for(flag: &Arg, value: &str) -> Result<Vec<String>, String> {
+    let long = flag.get_long().unwrap_or_default();
+    let with = |value| format!("--{long}={value}");
+    match flag.get_action() {
+        ArgAction::Append => Ok(kafka_listeners::items(value).map(with).collect()),
+        ArgAction::SetTrue => match &value.to_lowercase()[..] {
+            "true" | "yes" | "on" | "1" => Ok(vec![format!("--{long}")]),
+            "false" | "no" | "off" | "0" => Ok(Vec::new()),
+            _ => Err(format!("{long} is true or false, not '{value}'")),
+        },
+        _ => Ok(vec![with(value)]),
+    }
+}

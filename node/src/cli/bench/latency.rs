@@ -1,0 +1,127 @@
+//! `bench latency`. Each record is due at a fixed time, and its latency counts from then, not from when it could be sent: else a
+//! broker that stands still for a second would show as one slow record (coordinated omission; Tene, 2013).
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+
+use super::load::Writing;
+use super::report::Report;
+use crate::cli::produce::produce_request;
+use crate::client::connection::{Failure, Line, PATIENCE};
+use crate::client::topics::say;
+use crate::logging::writer::progress;
+
+/// What has become due while a request was under way goes into one batch, of this size at most.
+const BATCH_BYTES: usize = 512 << 10;
+
+#[derive(Args, Debug)]
+pub struct Latency {
+    #[command(flatten)]
+    writing: Writing,
+    /// Records a second.
+    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..))]
+    rate: u32,
+    /// For so long, such as 30s.
+    #[arg(long, default_value = "10s", value_parser = humantime::parse_duration)]
+    duration: Duration,
+}
+
+/// When the record of each offset is due.
+struct Schedule {
+    began: Instant,
+    rate: f64,
+    first: i64,
+    end: i64,
+    /// The producer or the consumer has failed.
+    is_off: AtomicBool,
+}
+
+impl Schedule {
+    fn due(&self, offset: i64) -> Instant {
+        self.began + Duration::from_secs_f64((offset - self.first) as f64 / self.rate)
+    }
+
+    fn goes_on_at(&self, offset: i64) -> bool {
+        offset < self.end && !self.is_off.load(Relaxed)
+    }
+}
+
+/// `bench latency`
+pub fn measure(options: &Latency) -> Result<(), Failure> {
+    let (writing, rate) = (&options.writing, f64::from(options.rate));
+    writing.create_topic()?;
+    let found = writing
+        .subject
+        .leaders(Some(0))?
+        .pop()
+        .and_then(|(line, share)| Some((line, share.get(&0)?.end)));
+    let (producer, first) =
+        found.ok_or_else(|| Failure::failed("the broker tells no offset of partition 0"))?;
+    let consumer = Line::connect(producer.address(), PATIENCE)?;
+    let schedule = Schedule {
+        // Until then the consumer's first fetch waits at the broker.
+        began: Instant::now() + Duration::from_millis(50),
+        rate,
+        first,
+        end: first.saturating_add((options.duration.as_secs_f64() * rate).max(1.0) as i64),
+        is_off: AtomicBool::new(false),
+    };
+    let call_off = |_: &Failure| schedule.is_off.store(true, Relaxed);
+    let report = thread::scope(|scope| {
+        let read = scope.spawn(|| read(writing, consumer, &schedule).inspect_err(call_off));
+        let written = write(writing, producer, &schedule).inspect_err(call_off)?;
+        read.join()
+            .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            .map(|it| written.with(it))
+    })?;
+    say(&report.text(
+        schedule.began.elapsed().max(options.duration),
+        writing.subject.format,
+    ))
+}
+
+fn write(writing: &Writing, mut line: Line, schedule: &Schedule) -> Result<Report, Failure> {
+    let (topic, most) = (&writing.subject.topic, writing.records_in(BATCH_BYTES));
+    let (noise, bar) = (
+        writing.noise(most)?,
+        progress(Some((schedule.end - schedule.first) as u64)),
+    );
+    let (mut next, mut report) = (schedule.first, Report::default());
+    while schedule.goes_on_at(next) {
+        thread::sleep(schedule.due(next).saturating_duration_since(Instant::now()));
+        let now = Instant::now();
+        let dues = (next..schedule.end)
+            .map(|it| schedule.due(it))
+            .take_while(|it| *it <= now);
+        let dues = Vec::from_iter(dues.take(most as usize));
+        let batch = writing.batch(&noise, dues.len() as u64);
+        report.count(dues.len() as u64, batch.len());
+        line.send(&produce_request(topic, 0, batch))?;
+        if writing.subject.acknowledged(&mut line)? != next {
+            return Err(Failure::failed(format!(
+                "somebody else writes to {topic}/0; name another topic"
+            )));
+        }
+        let now = Instant::now();
+        dues.iter().for_each(|due| report.time("ack", now - *due));
+        bar.inc(dues.len() as u64);
+        next += dues.len() as i64;
+    }
+    Ok(report)
+}
+
+fn read(writing: &Writing, mut line: Line, schedule: &Schedule) -> Result<Report, Failure> {
+    let (mut next, mut report) = (BTreeMap::from([(0, schedule.first)]), Report::default());
+    while schedule.goes_on_at(next[&0]) {
+        let from = next[&0];
+        writing.subject.fetch(&mut line, &mut next)?;
+        let now = Instant::now();
+        (from..schedule.end.min(next[&0]))
+            .for_each(|it| report.time("end_to_end", now - schedule.due(it)));
+    }
+    Ok(report)
+}

@@ -1,0 +1,183 @@
+//! The topic of a run, and the requests that are made of it.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use bytesize::ByteSize;
+use clap::Args;
+use seedlog_core::api::*;
+use seedlog_core::batch::{verify, BatchHeader};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_net::records::{self, Record};
+
+use crate::cli::consume::fetch_request;
+use crate::client::connection::{ok, patiently, unexpected, Failure, Line, Target, PATIENCE};
+use crate::client::routing::Client;
+use crate::client::topics::{create_topic, offsets, one_topic, only, topic_ref, EARLIEST, LATEST};
+use crate::logging::writer::Style;
+
+// The flags of every run.
+#[derive(Args, Debug)]
+pub struct Subject {
+    /// Topic. What is written stays there until `seedlog topic rm`.
+    #[arg(default_value = "seedlog-bench")]
+    pub topic: String,
+    /// Output format.
+    #[arg(long, short = 'o', default_value = "text")]
+    pub format: Style,
+    #[command(flatten)]
+    pub target: Target,
+}
+
+// The flags of a run that writes.
+#[derive(Args, Debug)]
+pub struct Writing {
+    #[command(flatten)]
+    pub subject: Subject,
+    /// Size of a record's value, such as 100B.
+    #[arg(long, default_value = "1KiB", value_parser = size)]
+    pub record_size: usize,
+    /// Partitions of the topic. Without it a new one has 6.
+    #[arg(long, short = 'p')]
+    pub partitions: Option<i32>,
+    /// Its replication factor. Without it the cluster chooses.
+    #[arg(long, short = 'r', value_parser = clap::value_parser!(i16).range(1..))]
+    pub replication_factor: Option<i16>,
+}
+
+/// The size of a record or of a batch.
+pub fn size(text: &str) -> Result<usize, String> {
+    match text.parse()? {
+        ByteSize(bytes @ 1..=0x100_0000) => Ok(bytes as usize),
+        _ => Err("from 1B to 16MiB".into()),
+    }
+}
+
+/// A connection to a broker, and the offsets that each partition which it leads had at the beginning.
+pub type Leader = (Line, BTreeMap<i32, Range<i64>>);
+
+impl Subject {
+    /// Those of the topic, or the one of this partition.
+    pub fn leaders(&self, partition: Option<i32>) -> Result<Vec<Leader>, Failure> {
+        let client = &mut Client::connect(&self.target.bootstrap)?;
+        let topic = only(client, &self.topic, partition)?;
+        let (starts, ends) = (
+            offsets(client, &topic, EARLIEST)?,
+            offsets(client, &topic, LATEST)?,
+        );
+        let mut shares = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for ((index, start), end) in starts.into_iter().zip(ends.into_values()) {
+            let address = patiently(|| client.leader_address(&self.topic, index))?;
+            shares.entry(address).or_default().insert(index, start..end);
+        }
+        shares
+            .into_iter()
+            .map(|(address, share)| Ok((Line::connect(&address, PATIENCE)?, share)))
+            .collect()
+    }
+
+    /// Wait for the acknowledgement of the oldest produce on this line. Returns its offset.
+    pub fn acknowledged(&self, line: &mut Line) -> Result<i64, Failure> {
+        let (_, response) = line.receive()?;
+        let Response::Produce(told) = &response else {
+            return unexpected(&response);
+        };
+        let Some(part) = told.topics.first().and_then(|it| it.partitions.first()) else {
+            return unexpected(&response);
+        };
+        ok(
+            part.error,
+            &format!("produce to {}/{}", self.topic, part.index),
+            part.error_message.as_deref(),
+        )?;
+        Ok(part.base_offset)
+    }
+
+    /// Fetch once, and move the `next` offsets over what has come. Returns the head of each batch.
+    pub fn fetch(
+        &self,
+        line: &mut Line,
+        next: &mut BTreeMap<i32, i64>,
+    ) -> Result<Vec<BatchHeader>, Failure> {
+        let told = match line.call(&fetch_request(topic_ref(&self.topic), next))? {
+            Response::Fetch(told) => told,
+            other => return unexpected(&other),
+        };
+        ok(told.error, "fetch", None)?;
+        let mut heads = Vec::new();
+        for part in told.topics.into_iter().flat_map(|it| it.partitions) {
+            let what = format!("fetch of {}/{}", self.topic, part.index);
+            ok(part.error, &what, None)?;
+            let damaged = || Failure::failed(format!("{what}: a batch is damaged"));
+            for piece in part.records {
+                for (_, batch) in records::batches(piece).map_err(|_| damaged())? {
+                    let head = verify(&batch).map_err(|_| damaged())?;
+                    next.entry(part.index)
+                        .and_modify(|it| *it = head.next_offset());
+                    heads.push(head);
+                }
+            }
+        }
+        Ok(heads)
+    }
+}
+
+impl Writing {
+    /// Make the topic, unless it is there. One of another shape is refused: its figures would pass for those that were asked for.
+    pub fn create_topic(&self) -> Result<(), Failure> {
+        let Subject { topic, target, .. } = &self.subject;
+        match create_topic(
+            target,
+            topic,
+            self.partitions.unwrap_or(6),
+            self.replication_factor,
+            &[],
+        ) {
+            Err(failure) if failure.error == ErrorCode::TopicAlreadyExists => {}
+            other => return other.map(drop),
+        }
+        let found = one_topic(&mut Client::connect(&target.bootstrap)?, topic)?.partitions;
+        let (count, factor) = (
+            found.len() as i32,
+            found.first().map_or(0, |it| it.replicas.len() as i16),
+        );
+        if self.partitions.is_some_and(|it| it != count)
+            || self.replication_factor.is_some_and(|it| it != factor)
+        {
+            return Err(Failure::failed(format!("topic {topic} is there, with {count} partitions and replication factor {factor}; name another topic")));
+        }
+        Ok(())
+    }
+
+    /// So many records fit into a batch of this size, and one in any case.
+    pub fn records_in(&self, batch_bytes: usize) -> u64 {
+        /// Of a record without key and headers, at most.
+        const OVERHEAD: usize = 16;
+        (batch_bytes / (self.record_size + OVERHEAD)).max(1) as u64
+    }
+
+    /// Values for so many records, which no disk and no link can compress.
+    pub fn noise(&self, records: u64) -> Result<Bytes, Failure> {
+        let mut noise = vec![0; records as usize * self.record_size];
+        getrandom::fill(&mut noise)
+            .map_err(|e| Failure::failed(format!("no random bytes: {e}")))?;
+        Ok(noise.into())
+    }
+
+    /// A batch of the first so many of these values.
+    pub fn batch(&self, noise: &Bytes, records: u64) -> Bytes {
+        let timestamp = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_millis() as i64;
+        let values = noise.chunks(self.record_size).take(records as usize);
+        let record = |value| Record {
+            timestamp,
+            value: Some(noise.slice_ref(value)),
+            ..Record::default()
+        };
+        records::build(&Vec::from_iter(values.map(record)), None)
+    }
+}

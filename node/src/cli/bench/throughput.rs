@@ -1,0 +1,203 @@
+//! `bench produce` and `bench consume`: one connection and one thread for each leader.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use bytesize::ByteSize;
+use clap::Args;
+
+use super::load::{size, Leader, Subject, Writing};
+use super::report::Report;
+use crate::cli::produce::produce_request;
+use crate::client::connection::{patiently, Failure, PASSING_MAX};
+use crate::client::topics::say;
+use crate::logging::writer::{progress, tell};
+
+/// The pause before the leaders are looked up again.
+const PAUSE: Duration = Duration::from_millis(100);
+
+#[derive(Args, Debug)]
+pub struct Produce {
+    #[command(flatten)]
+    writing: Writing,
+    /// Size of all values together.
+    #[arg(long, default_value = "1GB")]
+    total: ByteSize,
+    /// Size of a batch; a request has one.
+    #[arg(long, default_value = "512KiB", value_parser = size)]
+    batch_size: usize,
+    /// Requests that are under way to one broker.
+    #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=256))]
+    in_flight: u16,
+}
+
+/// Works with all leaders at once, and returns the figures.
+///
+/// The flag of `work` is set when one leader has failed. If that failure may pass, the leaders are looked up again and
+/// `work` continues where it stopped.
+fn with_each(
+    subject: &Subject,
+    mut leaders: Vec<Leader>,
+    work: impl Fn(Leader, &AtomicBool, &mut Report) -> Result<(), Failure> + Sync,
+) -> Result<String, Failure> {
+    let (began, mut all) = (Instant::now(), Report::default());
+    let mut progressed_at = began;
+    loop {
+        let has_failed = AtomicBool::new(false);
+        let work = &|leader| {
+            let mut report = Report::default();
+            let outcome = work(leader, &has_failed, &mut report);
+            has_failed.fetch_or(outcome.is_err(), Relaxed);
+            (report, outcome.err())
+        };
+        let ended = thread::scope(|scope| {
+            let threads =
+                Vec::from_iter(leaders.into_iter().map(|it| scope.spawn(move || work(it))));
+            let joined = threads.into_iter().map(|it| it.join());
+            Vec::from_iter(
+                joined.map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic))),
+            )
+        });
+        let (before, mut failures) = (all.records(), Vec::new());
+        for (report, failure) in ended {
+            all = all.with(report);
+            failures.extend(failure.map(passing));
+        }
+        let Some(failure) = failures.into_iter().min_by_key(|it| it.passes) else {
+            return Ok(all.text(began.elapsed(), subject.format));
+        };
+        let has_progressed = all.records() > before;
+        if has_progressed {
+            progressed_at = Instant::now();
+        }
+        if progressed_at.elapsed() >= failure.passes {
+            return Err(failure);
+        }
+        if has_progressed {
+            tell(&format!(
+                "{}; trying again, and the pause counts in the figures",
+                failure.text
+            ));
+        }
+        thread::sleep(PAUSE);
+        leaders = patiently(|| subject.leaders(None).map_err(passing))?;
+    }
+}
+
+/// Another broker may take the place of one that is gone.
+fn passing(failure: Failure) -> Failure {
+    let passes = if failure.is_unreachable() {
+        PASSING_MAX
+    } else {
+        failure.passes
+    };
+    Failure { passes, ..failure }
+}
+
+/// `bench produce`
+pub fn produce(options: &Produce) -> Result<(), Failure> {
+    let (writing, subject) = (&options.writing, &options.writing.subject);
+    writing.create_topic()?;
+    let (total, most) = (
+        options.total.0.div_ceil(writing.record_size as u64),
+        writing.records_in(options.batch_size),
+    );
+    let (noise, leaders) = (writing.noise(most)?, subject.leaders(None)?);
+    // One batch is sent again and again: making them would cost as much as the broker spends on them.
+    let (full, bar) = (writing.batch(&noise, most), progress(Some(total)));
+    let partitions = leaders.iter().map(|it| it.1.len() as u64).sum::<u64>();
+    let batches = total.div_ceil(most);
+    // The batches that each partition has acknowledged.
+    let done = Vec::from_iter((0..partitions).map(|_| AtomicU64::new(0)));
+    let figures = with_each(subject, leaders, |(mut line, share), has_failed, report| {
+        let done_before = Vec::from_iter(done.iter().map(|it| it.load(Relaxed)));
+        // All partitions take turns, so a slow leader has as much to do as a fast one.
+        let mut due = (0..batches).filter(|nth| {
+            let index = nth % partitions;
+            share.contains_key(&(index as i32)) && nth / partitions >= done_before[index as usize]
+        });
+        let (mut open, mut outcome) = (VecDeque::new(), Ok(()));
+        loop {
+            // After a failure, the open requests are still awaited: an acknowledged batch must not be sent again.
+            let room = if has_failed.load(Relaxed) {
+                0
+            } else {
+                usize::from(options.in_flight) - open.len()
+            };
+            for nth in due.by_ref().take(room) {
+                let (index, records) = (nth % partitions, most.min(total - nth * most));
+                let batch = if records < most {
+                    writing.batch(&noise, records)
+                } else {
+                    full.clone()
+                };
+                open.push_back((Instant::now(), index as usize, records, batch.len()));
+                line.send(&produce_request(&subject.topic, index as i32, batch))?;
+            }
+            let Some((sent_at, index, records, bytes)) = open.pop_front() else {
+                return outcome;
+            };
+            match subject.acknowledged(&mut line) {
+                Ok(_) => {
+                    report.time("ack", sent_at.elapsed());
+                    report.count(records, bytes);
+                    bar.inc(records);
+                    done[index].fetch_add(1, Relaxed);
+                }
+                Err(failure) if failure.is_unreachable() || failure.passes.is_zero() => {
+                    return Err(failure)
+                }
+                Err(failure) => {
+                    has_failed.store(true, Relaxed);
+                    outcome = outcome.and(Err(failure));
+                }
+            }
+        }
+    })?;
+    drop(bar);
+    say(&figures)
+}
+
+/// `bench consume`
+pub fn consume(subject: &Subject) -> Result<(), Failure> {
+    let leaders = subject.leaders(None)?;
+    let total: i64 = leaders
+        .iter()
+        .flat_map(|it| it.1.values())
+        .map(|it| it.end - it.start)
+        .sum();
+    if total == 0 {
+        let topic = &subject.topic;
+        return Err(Failure::failed(format!(
+            "topic {topic} is empty; `seedlog bench produce {topic}` fills it"
+        )));
+    }
+    let bar = progress(Some(total as u64));
+    let ranges = leaders.iter().flat_map(|it| &it.1);
+    // Where each partition goes on, and where it ended at first.
+    let places =
+        BTreeMap::from_iter(ranges.map(|(index, it)| (*index, (AtomicI64::new(it.start), it.end))));
+    let figures = with_each(subject, leaders, |(mut line, share), has_failed, report| {
+        let own = places.iter().filter(|it| share.contains_key(it.0));
+        let mut next = BTreeMap::from_iter(own.map(|(index, it)| (*index, it.0.load(Relaxed))));
+        loop {
+            next.retain(|index, offset| *offset < places[index].1);
+            if next.is_empty() || has_failed.load(Relaxed) {
+                return Ok(());
+            }
+            let asked_at = Instant::now();
+            let heads = subject.fetch(&mut line, &mut next)?;
+            next.iter()
+                .for_each(|(index, offset)| places[index].0.store(*offset, Relaxed));
+            report.time("fetch", asked_at.elapsed());
+            for head in heads {
+                report.count(head.record_count as u64, head.size);
+                bar.inc(head.record_count as u64);
+            }
+        }
+    })?;
+    drop(bar);
+    say(&figures)
+}

@@ -1,0 +1,173 @@
+//! `seedlog cluster`: how a cluster is, who is in it, and where its partitions live.
+
+mod members;
+mod plan;
+mod reassign;
+mod status;
+mod why;
+
+use clap::{Args, Subcommand};
+use seedlog_core::api::*;
+use seedlog_core::ids::NodeId;
+use seedlog_core::metadata::{FEATURE, LEVEL};
+use serde_json::json;
+
+use crate::cli::output::Printing;
+use crate::client::cluster::{self, Named, TIMEOUT_MS};
+use crate::client::connection::{ok, unexpected, Failure, Target};
+use crate::client::routing::Client;
+
+#[derive(Args, Debug)]
+pub struct Operate {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    printing: Printing,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// The controller, the brokers, and every partition that is not as it should be.
+    Status {
+        /// Say what holds back the high watermark of this partition, or of each of this topic's.
+        #[arg(long, value_name = "TOPIC[/PARTITION]")]
+        why: Option<Named>,
+    },
+    /// Voters and observers, and how far each follows the metadata.
+    Members,
+    /// Give a vote to a node that runs as an observer.
+    AddVoter {
+        /// Its id.
+        node: i32,
+    },
+    /// Take a node's vote. It goes on as an observer.
+    RemoveVoter {
+        /// Its id.
+        node: i32,
+    },
+    /// Forget a node that has stopped, and has neither a vote nor replicas.
+    Unregister {
+        /// Its id.
+        node: i32,
+    },
+    /// Move partitions to other brokers, or give them more or fewer replicas.
+    Reassign(reassign::Reassign),
+    /// Have the first replica of each partition lead, where it is in sync.
+    Elect {
+        /// All, if none is named.
+        #[arg(value_name = "TOPIC[/PARTITION]")]
+        partitions: Vec<Named>,
+        /// Where there is no leader, elect the longest log that is up. Acknowledged records that it lacks are lost for
+        /// good: all other replicas delete their logs.
+        #[arg(long, requires = "partitions")]
+        unclean: bool,
+    },
+    /// Raise the feature level, once all nodes run a build that has it.
+    Upgrade {
+        /// The level.
+        #[arg(long, default_value_t = LEVEL)]
+        to: i16,
+    },
+    /// Lower the feature level, so that an older build can run again.
+    Downgrade {
+        /// The level.
+        #[arg(long)]
+        to: i16,
+    },
+}
+
+/// `cluster`
+pub fn run(options: &Operate) -> Result<(), Failure> {
+    let client = &mut Client::connect(&options.target.bootstrap)?;
+    let output = options.printing.output();
+    client.brokers()?;
+    let of_node = |request, node, done: &str| (request, format!("node {node}"), done.to_string());
+    let (request, what, done) = match &options.command {
+        Command::Status { why: None } => return status::status(client, output),
+        Command::Status { why: Some(named) } => return why::why(client, named, output),
+        Command::Members => return members::members(client, output),
+        Command::Reassign(options) => return reassign::reassign(client, options, output),
+        Command::Elect {
+            partitions,
+            unclean,
+        } => return reassign::elect(client, partitions, *unclean, output),
+        Command::AddVoter { node: id } => {
+            let QuorumReplica {
+                node, directory, ..
+            } = member(client, *id)?;
+            let request = AddRaftVoterRequest {
+                timeout_ms: TIMEOUT_MS,
+                node,
+                directory,
+                ..Default::default()
+            };
+            of_node(Request::AddRaftVoter(request), id, "is a voter")
+        }
+        Command::RemoveVoter { node: id } => {
+            let QuorumReplica {
+                node, directory, ..
+            } = member(client, *id)?;
+            let request = RemoveRaftVoterRequest {
+                cluster_id: None,
+                node,
+                directory,
+            };
+            of_node(
+                Request::RemoveRaftVoter(request),
+                id,
+                "is no voter any more",
+            )
+        }
+        Command::Unregister { node } => of_node(
+            Request::UnregisterBroker(UnregisterBrokerRequest {
+                node: NodeId(*node),
+            }),
+            node,
+            "is unregistered",
+        ),
+        Command::Upgrade { to } => level(*to, 1),
+        Command::Downgrade { to } => level(*to, 2),
+    };
+    change(client, &request, &what)?;
+    let text = format!("{what} {done}");
+    output.say(&text, json!({"message": text}))
+}
+
+/// The request for a feature level, its subject, and what to say when it is done.
+fn level(level: i16, upgrade_type: i8) -> (Request, String, String) {
+    let update = FeatureUpdate {
+        feature: FEATURE.into(),
+        level,
+        upgrade_type,
+        allow_downgrade: upgrade_type > 1,
+    };
+    let request = Request::UpdateFeatures(UpdateFeaturesRequest {
+        timeout_ms: TIMEOUT_MS,
+        updates: vec![update],
+        validate_only: false,
+    });
+    (request, FEATURE.to_string(), format!("is {level}"))
+}
+
+fn change(client: &mut Client, request: &Request, what: &str) -> Result<(), Failure> {
+    let (error, why) = match client.call(request)? {
+        Response::AddRaftVoter(it) => (it.error, it.error_message),
+        Response::RemoveRaftVoter(it) => (it.error, it.error_message),
+        Response::UnregisterBroker(it) => (it.error, it.error_message),
+        Response::UpdateFeatures(it) => (it.error, it.error_message),
+        other => return unexpected(&other),
+    };
+    ok(error, what, why.as_deref())
+}
+
+fn member(client: &mut Client, id: i32) -> Result<QuorumReplica, Failure> {
+    let quorum = cluster::quorum(client)?;
+    let found = quorum
+        .voters
+        .into_iter()
+        .chain(quorum.observers)
+        .find(|it| it.node.0 == id);
+    found.ok_or_else(|| Failure::failed(format!("node {id}: the controller does not know it; `seedlog cluster members` lists those that have joined")))
+}

@@ -1,0 +1,353 @@
+//! `cluster reassign` and `cluster elect`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use clap::{ArgGroup, Args};
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::NodeId;
+use seedlog_core::metadata::ThrottleKeys;
+use serde_json::json;
+
+use super::plan::Plan;
+use crate::cli::output::{say_json, Output};
+use crate::cli::topic::alter::configure;
+use crate::client::cluster::{self, call, Key, Named, Partitions, AT_ONCE, TIMEOUT_MS};
+use crate::client::connection::{ok, patiently, Failure};
+use crate::client::routing::Client;
+use crate::client::topics::{ids, say};
+
+const NO_ELECTION: &str = "no election is needed";
+/// How often `--wait` looks.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("which").required(true).args(["partitions", "all"])))]
+#[command(group(ArgGroup::new("where").required(true).multiple(true).args(["replicas", "replication_factor", "without", "cancel"])))]
+pub struct Reassign {
+    /// The topics or partitions to move.
+    #[arg(value_name = "TOPIC[/PARTITION]")]
+    partitions: Vec<Named>,
+    /// Those of all topics, __consumer_offsets too.
+    #[arg(long)]
+    all: bool,
+    /// To these brokers, the preferred leader first: 3,1,2.
+    #[arg(long, value_delimiter = ',', conflicts_with_all = ["replication_factor", "without"])]
+    replicas: Vec<i32>,
+    /// To so many brokers, chosen by racks and load.
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    replication_factor: Option<u16>,
+    /// Away from these brokers.
+    #[arg(long, value_delimiter = ',', value_name = "BROKERS")]
+    without: Vec<i32>,
+    /// Back to where they were, if they are still on their way. The throttle is taken away, unless others move.
+    #[arg(long, conflicts_with_all = ["replicas", "replication_factor", "without", "throttle"])]
+    cancel: bool,
+    /// Bytes a second that a broker sends or fetches for this, such as 50MiB. It waits, and then takes the throttle
+    /// away; if it is interrupted, run it again.
+    #[arg(long, value_name = "BYTES")]
+    throttle: Option<ByteSize>,
+    /// End only once they have arrived.
+    #[arg(long)]
+    wait: bool,
+}
+
+/// Where partitions are to go; `None` cancels.
+type Moves = BTreeMap<Key, Option<Vec<NodeId>>>;
+
+/// `cluster reassign`
+pub fn reassign(client: &mut Client, options: &Reassign, output: Output) -> Result<(), Failure> {
+    let say = |text: &str| output.say(text, json!({"message": text}));
+    let all = cluster::partitions(client)?;
+    let chosen = cluster::chosen(all.clone(), &options.partitions)?;
+    let moves = plan(client, options, &all, &chosen)?;
+    keeps_fit_copies(client, &chosen, &moves)?;
+    if let Some(rate) = options.throttle {
+        throttle(client, &chosen, Some(rate.as_u64()))?;
+    }
+    if let Err(refusal) = begin(client, &moves, output) {
+        match options.throttle {
+            Some(_) if cluster::targets(client)?.is_empty() => throttle(client, &chosen, None)?,
+            Some(_) => {
+                say("the throttle stays for those that move, until a reassign --throttle ends")?
+            }
+            None => {}
+        }
+        return Err(refusal);
+    }
+    // That of an interrupted command would slow down every replica that has to catch up. Kafka's tool takes it away too.
+    if options.cancel && cluster::targets(client)?.is_empty() {
+        throttle(client, &chosen, None)?;
+        say("nothing moves, so any throttle of these topics and of all brokers is taken away")?;
+    }
+    if !options.wait && options.throttle.is_none() {
+        return say(&format!(
+            "{} partitions are changed; `seedlog cluster status` lists those on their way",
+            moves.len()
+        ));
+    }
+    while patiently(|| cluster::targets(client))?
+        .keys()
+        .any(|it| chosen.contains_key(it))
+    {
+        std::thread::sleep(LOOK_EVERY);
+    }
+    let now = cluster::partitions(client)?;
+    if options.throttle.is_some() {
+        throttle(client, &chosen, None)?;
+    }
+    match moves.iter().find(|(key, target)| {
+        target.is_some() && now.get(key).map(|it| &it.replicas) != target.as_ref()
+    }) {
+        Some((key, _)) => Err(Failure::failed(format!(
+            "{key}: somebody has changed it meanwhile"
+        ))),
+        None if moves.is_empty() => say("no partition had to be changed; all have arrived"),
+        None => say("all have arrived"),
+    }
+}
+
+/// The controller knows who is in sync, and not who can read its copy. So no move is asked for that leaves only damaged ones.
+fn keeps_fit_copies(
+    client: &mut Client,
+    chosen: &Partitions,
+    moves: &Moves,
+) -> Result<(), Failure> {
+    let mut shrinking = chosen.clone();
+    shrinking.retain(
+        |key, it| matches!(moves.get(key), Some(Some(target)) if target.len() < it.replicas.len()),
+    );
+    for (key, unfit) in cluster::unfit(client, &shrinking) {
+        let Some(Some(target)) = moves.get(&key) else {
+            continue;
+        };
+        let it = &chosen[&key];
+        let is_damaged = |node: &NodeId| {
+            unfit
+                .iter()
+                .any(|it| it.0 == *node && cluster::is_unreadable(&it.1))
+        };
+        // One that is added must read all of it before the move ends.
+        let is_sound = |node: &NodeId| {
+            !is_damaged(node) && (it.isr.contains(node) || !it.replicas.contains(node))
+        };
+        let is_at_stake = !target.iter().any(is_sound);
+        if let Some((NodeId(node), why)) = unfit
+            .iter()
+            .find(|it| is_at_stake && target.contains(&it.0) && is_damaged(&it.0))
+        {
+            return Err(Failure::failed(format!("{key} would be left without a sound replica: broker {node} {why}; nothing is changed")));
+        }
+    }
+    Ok(())
+}
+
+fn plan(
+    client: &mut Client,
+    options: &Reassign,
+    all: &Partitions,
+    chosen: &Partitions,
+) -> Result<Moves, Failure> {
+    let (targets, mut brokers) = (cluster::targets(client)?, cluster::cluster(client)?.brokers);
+    if options.cancel {
+        return Ok(targets
+            .into_keys()
+            .filter(|it| chosen.contains_key(it))
+            .map(|it| (it, None))
+            .collect());
+    }
+    brokers.retain(|it| !options.without.contains(&it.node.0));
+    let bound_for = |key| {
+        &targets
+            .get(key)
+            .map_or(&all[key].replicas, |it| &it.replicas)[..]
+    };
+    let (mut plan, mut moves) = (Plan::new(brokers, all.keys().map(bound_for)), Moves::new());
+    for key in chosen.keys() {
+        let factor = options
+            .replication_factor
+            .map_or(bound_for(key).len(), usize::from);
+        let too_few = || {
+            Failure::failed(format!(
+                "{key}: too few brokers are up for {factor} replicas"
+            ))
+        };
+        let target = match &options.replicas[..] {
+            [] => plan.replicas(bound_for(key), factor).ok_or_else(too_few)?,
+            named => named.iter().copied().map(NodeId).collect(),
+        };
+        moves.extend((target != bound_for(key)).then(|| (key.clone(), Some(target))));
+    }
+    Ok(moves)
+}
+
+/// Prints what has come of one partition. A refusal becomes the command's `outcome`, and the others go on.
+fn tell(
+    outcome: &mut Result<(), Failure>,
+    key: &Key,
+    result: Result<&str, Failure>,
+    output: Output,
+) -> Result<(), Failure> {
+    let json =
+        |field: &str, text: &str| json!({"topic": key.topic, "partition": key.index, field: text});
+    match result {
+        Ok(done) => output.say(&format!("{key}: {done}"), json("message", done)),
+        Err(failure) if output == Output::Json => {
+            let told = say_json(&json("error", &failure.text));
+            *outcome = Err(failure);
+            told
+        }
+        Err(failure) => {
+            std::mem::replace(outcome, Err(failure)).or_else(|earlier| say(&earlier.text))
+        }
+    }
+}
+
+fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), Failure> {
+    let mut outcome = Ok(());
+    for some in Vec::from_iter(moves).chunks(AT_ONCE) {
+        let topics = some.iter().map(|&(key, replicas)| TopicTargets {
+            name: key.topic.clone(),
+            partitions: vec![PartitionTarget {
+                index: key.index,
+                replicas: replicas.clone(),
+            }],
+        });
+        let request = AlterPartitionReassignmentsRequest {
+            timeout_ms: TIMEOUT_MS,
+            topics: topics.collect(),
+            ..Default::default()
+        };
+        let told = call!(client, AlterPartitionReassignments, request);
+        ok(told.error, "reassignments", told.error_message.as_deref())?;
+        for ((key, target), it) in some
+            .iter()
+            .zip(told.topics.into_iter().flat_map(|it| it.partitions))
+        {
+            let done = target
+                .as_ref()
+                .map_or("cancelled".into(), |it| format!("to {}", ids(it)));
+            let result = ok(it.error, &key.to_string(), it.error_message.as_deref());
+            tell(&mut outcome, key, result.map(|()| &done[..]), output)?;
+        }
+    }
+    outcome
+}
+
+/// Set this rate for all brokers and for these partitions' topics, or take it away.
+fn throttle(
+    client: &mut Client,
+    partitions: &Partitions,
+    rate: Option<u64>,
+) -> Result<(), Failure> {
+    let operation = rate.map_or(OPERATION_DELETE, |_| OPERATION_SET);
+    let change = |name: &str, value| ConfigChange {
+        name: name.into(),
+        operation,
+        value,
+    };
+    let rates = ThrottleKeys::BOTH.map(|it| change(it.rate, rate.map(|it| it.to_string())));
+    configure(client, &[None], &rates)?;
+    let lists = ThrottleKeys::BOTH.map(|it| change(it.replicas, rate.map(|_| "*".into())));
+    let topics = BTreeSet::from_iter(partitions.keys().map(|it| Some(&it.topic[..])));
+    Vec::from_iter(topics)
+        .chunks(AT_ONCE)
+        .try_for_each(|some| configure(client, some, &lists))
+}
+
+/// `cluster elect`
+pub fn elect(
+    client: &mut Client,
+    named: &[Named],
+    unclean: bool,
+    output: Output,
+) -> Result<(), Failure> {
+    let mut chosen = cluster::chosen(cluster::partitions(client)?, named)?;
+    let (election_type, done) = if unclean {
+        chosen.retain(|_, it| it.leader == NodeId::NONE);
+        prefer_longest(client, &chosen, output)?;
+        (ELECTION_UNCLEAN, "it has a leader, and records may be lost")
+    } else {
+        chosen.retain(|_, it| it.replicas.first() != Some(&it.leader));
+        (ELECTION_PREFERRED, "its first replica leads")
+    };
+    let mut outcome = if chosen.is_empty() {
+        output.say(NO_ELECTION, json!({"message": NO_ELECTION}))
+    } else {
+        Ok(())
+    };
+    for some in Vec::from_iter(chosen.keys()).chunks(AT_ONCE) {
+        let topics = some.iter().map(|it| TopicElections {
+            name: it.topic.clone(),
+            partitions: vec![it.index],
+        });
+        let request = ElectLeadersRequest {
+            election_type,
+            topics: Some(topics.collect()),
+            timeout_ms: TIMEOUT_MS,
+        };
+        let told = call!(client, ElectLeaders, request);
+        ok(told.error, "elections", None)?;
+        for (key, it) in some
+            .iter()
+            .zip(told.topics.into_iter().flat_map(|it| it.partitions))
+        {
+            let result = match it.error {
+                ErrorCode::ElectionNotNeeded => Ok(NO_ELECTION),
+                error => ok(error, &key.to_string(), it.error_message.as_deref()).map(|()| done),
+            };
+            tell(&mut outcome, key, result, output)?;
+        }
+    }
+    outcome
+}
+
+/// The controller knows no logs, and elects the first replica that is up: that is to be the one with the latest
+/// epoch, and then the longest log (KIP-966). A former leader's tail may be longer, and was never acknowledged.
+fn prefer_longest(
+    client: &mut Client,
+    partitions: &Partitions,
+    output: Output,
+) -> Result<(), Failure> {
+    let (targets, mut moves) = (cluster::targets(client)?, Moves::new());
+    for (key, it) in partitions {
+        let mut ends = Vec::new();
+        for node in it
+            .replicas
+            .iter()
+            .filter(|node| !it.offline_replicas.contains(node))
+        {
+            let told = patiently(|| cluster::standing(client, *node, key))?;
+            ends.push((
+                *node,
+                (told.epoch, told.end),
+                told.unfit.filter(|it| cluster::is_unreadable(it)),
+            ));
+        }
+        // Of equals the first.
+        let Some((longest, _, damage)) = ends.iter().rev().max_by_key(|it| (it.1, it.2.is_none()))
+        else {
+            // Else one that comes up meanwhile would lead, whatever it holds.
+            return Err(Failure::failed(format!(
+                "{key}: none of its replicas is up; start one, or name the other partitions"
+            )));
+        };
+        if let Some(why) = damage.as_ref().filter(|_| ends.len() > 1) {
+            return Err(Failure::failed(format!("{key}: broker {} has most, but {why}, and the others would delete their copies: wait for its repair, or stop it", longest.0)));
+        }
+        if targets.contains_key(key) {
+            let (first, longest) = (ends[0].0 .0, longest.0);
+            if first != longest {
+                return Err(Failure::failed(format!("{key} is being reassigned, so broker {first} would lead, and broker {longest} has more: stop broker {first} first")));
+            }
+        } else if it.replicas[0] != *longest {
+            // Also before those that are down: one of them may be about to come up empty.
+            let mut replicas = it.replicas.clone();
+            replicas.sort_by_key(|it| it != longest);
+            moves.insert(key.clone(), Some(replicas));
+        }
+    }
+    begin(client, &moves, output)
+}

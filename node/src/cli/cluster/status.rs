@@ -1,0 +1,237 @@
+//! `cluster status`. Without a controller it tells what the broker that it asks last knew.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::*;
+use seedlog_core::ids::NodeId;
+use seedlog_core::metadata::{DATA_LOSS, FEATURE};
+use serde_json::{json, Value};
+
+use crate::cli::output::{json_ids, say_json, Output};
+use crate::client::cluster::{self, Key, Partitions, Target};
+use crate::client::connection::Failure;
+use crate::client::routing::Client;
+use crate::client::topics::{ids, say};
+
+/// A partition's leader and replicas, as text.
+pub fn partition_line(key: &Key, it: &DescribedPartition) -> String {
+    let elr = it.elr.as_deref().filter(|it| !it.is_empty());
+    let elr = elr.map_or(String::new(), |it| format!(" elr={}", ids(it)));
+    let (leader, epoch) = (it.leader.0, it.leader_epoch);
+    let (replicas, isr) = (ids(&it.replicas), ids(&it.isr));
+    format!("{key}  leader={leader} epoch={epoch} replicas={replicas} isr={isr}{elr}")
+}
+
+/// A partition's leader and replicas, as JSON.
+pub fn partition_json(key: &Key, it: &DescribedPartition) -> Value {
+    json!({
+        "topic": key.topic,
+        "partition": key.index,
+        "leader": Some(it.leader.0).filter(|it| *it >= 0),
+        "epoch": it.leader_epoch,
+        "replicas": json_ids(&it.replicas),
+        "isr": json_ids(&it.isr),
+        "elr": json_ids(it.elr.as_deref().unwrap_or_default()),
+    })
+}
+
+/// A partition that is not as it should be.
+struct Trouble {
+    kind: &'static str,
+    key: Key,
+    /// Where it is being reassigned to.
+    target: Option<Vec<NodeId>>,
+    /// Replicas with a disk fault, and the fault.
+    unfit: Vec<(NodeId, String)>,
+}
+
+/// An unclean election.
+struct Loss {
+    key: Key,
+    broker: i32,
+    epoch: i32,
+}
+
+struct Status {
+    cluster: DescribeClusterResponse,
+    level: Option<i16>,
+    quorum: Option<DescribedQuorum>,
+    all: Partitions,
+    troubles: Vec<Trouble>,
+    losses: Vec<Loss>,
+}
+
+/// `cluster status`
+pub fn status(client: &mut Client, output: Output) -> Result<(), Failure> {
+    let (cluster, all) = (cluster::cluster(client)?, cluster::partitions(client)?);
+    // A controller that has only just lost its majority still describes the quorum, and answers nothing else.
+    let (quorum, targets, outcome) =
+        match cluster::quorum(client).and_then(|it| Ok((it, cluster::targets(client)?))) {
+            Ok((quorum, targets)) => (Some(quorum), targets, Ok(())),
+            Err(failure) => (None, BTreeMap::new(), Err(failure)),
+        };
+    let status = Status {
+        cluster,
+        level: client.level_of(FEATURE),
+        quorum,
+        troubles: troubles(client, &all, &targets)?,
+        losses: losses(client, &all)?,
+        all,
+    };
+    match output {
+        Output::Json => say_json(&status.json())?,
+        _ => status.say(output)?,
+    }
+    outcome
+}
+
+fn troubles(
+    client: &mut Client,
+    all: &Partitions,
+    targets: &BTreeMap<Key, Target>,
+) -> Result<Vec<Trouble>, Failure> {
+    let min_isrs = cluster::config(client, all, "min.insync.replicas")?;
+    let mut unfit = cluster::unfit(client, all);
+    let troubles = all.iter().filter_map(|(key, it)| {
+        let min_isr = min_isrs.get(&key.topic).and_then(|it| it.parse().ok());
+        let target = targets.get(key);
+        let replicas = (it.replicas.len()).saturating_sub(target.map_or(0, |it| it.adding));
+        let kind = match it.isr.len() {
+            _ if it.leader == NodeId::NONE => "offline",
+            isr if isr < replicas.min(min_isr.unwrap_or(1)) => "under-min-isr",
+            isr if isr < replicas => "under-replicated",
+            _ if unfit.contains_key(key) => "disk-trouble",
+            _ => target.map(|_| "reassigning")?,
+        };
+        Some(Trouble {
+            kind,
+            key: key.clone(),
+            target: target.map(|it| it.replicas.clone()),
+            unfit: unfit.remove(key).unwrap_or_default(),
+        })
+    });
+    Ok(troubles.collect())
+}
+
+fn losses(client: &mut Client, all: &Partitions) -> Result<Vec<Loss>, Failure> {
+    let mut found = Vec::new();
+    for (topic, losses) in cluster::config(client, all, DATA_LOSS)? {
+        for loss in losses.split(',') {
+            if let [Ok(index), Ok(broker), Ok(epoch)] =
+                Vec::from_iter(loss.split(':').map(str::parse))[..]
+            {
+                let key = Key::new(&topic, index);
+                found.push(Loss { key, broker, epoch });
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn voters(quorum: &DescribedQuorum) -> Vec<NodeId> {
+    quorum.voters.iter().map(|it| it.node).collect()
+}
+
+impl Status {
+    fn brokers(&self, is_fenced: bool) -> Vec<NodeId> {
+        let brokers = self.cluster.brokers.iter();
+        brokers
+            .filter(|it| it.is_fenced == is_fenced)
+            .map(|it| it.node)
+            .collect()
+    }
+
+    fn say(&self, output: Output) -> Result<(), Failure> {
+        if self.quorum.is_none() {
+            say("There is no controller. What follows is what one broker last knew.")?;
+        }
+        let level = self
+            .level
+            .map_or(String::new(), |it| format!("  {FEATURE}={it}"));
+        say(&format!("cluster     {}{level}", self.cluster.cluster_id))?;
+        let (up, fenced) = (self.brokers(false), self.brokers(true));
+        let brokers = if output == Output::Terminal {
+            let named = |nodes: &[NodeId]| match nodes {
+                [] => String::new(),
+                [one] => format!(" (id {})", one.0),
+                _ => format!(" (ids {})", ids(nodes)),
+            };
+            let mut text = format!(
+                "{} of {} up{}",
+                up.len(),
+                up.len() + fenced.len(),
+                named(&up)
+            );
+            if !fenced.is_empty() {
+                text += &format!(", {} fenced{}", fenced.len(), named(&fenced));
+            }
+            text
+        } else {
+            format!("up={} fenced={}", ids(&up), ids(&fenced))
+        };
+        say(&format!("brokers     {brokers}"))?;
+        if let Some(it) = &self.quorum {
+            let (leader, epoch, voters) = (it.leader.0, it.leader_epoch, ids(&voters(it)));
+            let word = if output == Output::Terminal {
+                "node "
+            } else {
+                ""
+            };
+            say(&format!(
+                "controller  {word}{leader}  epoch={epoch} committed={} voters={voters}",
+                it.high_watermark
+            ))?;
+        }
+        let (count, troubled) = (self.all.len(), self.troubles.len());
+        say(&format!(
+            "partitions  {} of {count} are as they should be",
+            count - troubled
+        ))?;
+        for it in &self.troubles {
+            let target =
+                (it.target.as_ref()).map_or(String::new(), |it| format!(" target={}", ids(it)));
+            say(&format!(
+                "  {:16}  {}{target}",
+                it.kind,
+                partition_line(&it.key, &self.all[&it.key])
+            ))?;
+            for (node, why) in &it.unfit {
+                say(&format!("{:20}broker {} {why}", "", node.0))?;
+            }
+        }
+        self.losses
+            .iter()
+            .try_for_each(|Loss { key, broker, epoch }| {
+                say(&format!(
+                    "data loss   {key}: broker {broker} was elected uncleanly, in epoch {epoch}"
+                ))
+            })
+    }
+
+    fn json(&self) -> Value {
+        let controller = self.quorum.as_ref().map(|it| {
+            json!({"id": it.leader.0, "epoch": it.leader_epoch, "committed": it.high_watermark, "voters": json_ids(&voters(it))})
+        });
+        let troubles = self.troubles.iter().map(|it| {
+            let mut object = partition_json(&it.key, &self.all[&it.key]);
+            object["trouble"] = it.kind.into();
+            object["target"] = it.target.as_deref().map(json_ids).into();
+            object["disk_troubles"] = (it.unfit.iter())
+                .map(|(node, why)| json!({"broker": node.0, "why": why}))
+                .collect();
+            object
+        });
+        let losses = self.losses.iter().map(|it| {
+            json!({"topic": it.key.topic, "partition": it.key.index, "broker": it.broker, "epoch": it.epoch})
+        });
+        json!({
+            "cluster_id": self.cluster.cluster_id,
+            "feature_level": self.level,
+            "brokers": {"up": json_ids(&self.brokers(false)), "fenced": json_ids(&self.brokers(true))},
+            "controller": controller,
+            "partitions": self.all.len(),
+            "troubles": Value::from_iter(troubles),
+            "data_losses": Value::from_iter(losses),
+        })
+    }
+}

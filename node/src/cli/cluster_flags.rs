@@ -1,0 +1,288 @@
+//! From the command line to the brokers of a cluster: `format`, `start`, and `dev --brokers`.
+
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use clap::Args;
+use seedlog_core::ids::{NodeId, Uuid};
+
+use crate::config::cluster_id::cluster_id;
+use crate::config::cluster_key::read_key;
+use crate::config::listeners::{self, HostPort, Listener};
+use crate::disk::data_dir::{self, draw_id, stamp_of, Folder};
+use crate::server::broker::{Membership, Options};
+use crate::server::peers::{Identity, Key};
+
+/// Voters at most: each speaks to every other one.
+pub const BROKERS_MAX: u16 = 15;
+
+fn voter(text: &str) -> Result<(NodeId, HostPort), &'static str> {
+    let (id, address) = text.split_once('@').ok_or("it must be ID@HOST:PORT")?;
+    let id = id.parse().ok().filter(|id| *id >= 0);
+    Ok((
+        NodeId(id.ok_or("an id is a number from 0 on")?),
+        HostPort::parse(address)?,
+    ))
+}
+
+fn bind(address: SocketAddr) -> Result<(Arc<TcpListener>, SocketAddr), String> {
+    let bound =
+        TcpListener::bind(address).and_then(|it| it.local_addr().map(|at| (Arc::new(it), at)));
+    bound.map_err(|e| format!("{address}, for peers: {e}"))
+}
+
+// A doc comment here would be taken for that of the command.
+#[derive(Args, Debug)]
+pub struct Format {
+    /// Data folder: empty, or not there.
+    #[arg(long, default_value = "./seedlog-data")]
+    data: PathBuf,
+    /// This node's id.
+    #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
+    node_id: i32,
+    /// The same on all nodes: an id in Kafka's form, or a name from which the id is derived.
+    #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]
+    cluster_id: Uuid,
+}
+
+impl Format {
+    /// A folder that is this node's already stays as it is. Returns what the operator is told.
+    pub fn run(&self) -> Result<String, String> {
+        let was = stamp_of(&self.data)?.map_or("is now", |_| "was already");
+        let owner = Some((self.cluster_id, NodeId(self.node_id)));
+        let Folder { stamp, format, .. } = Folder::open(&self.data, false, owner)?;
+        let older = match format {
+            data_dir::Format::Current => "",
+            _ => "; it has format 2, which the next start migrates",
+        };
+        let [cluster, directory] = [stamp.cluster, stamp.directory].map(|it| it.to_base64());
+        Ok(format!(
+            "{} {was} formatted for node {} of cluster {cluster}, with directory id {directory}{older}",
+            self.data.display(),
+            self.node_id
+        ))
+    }
+}
+
+#[derive(Args, Debug)]
+pub struct Seat {
+    /// This node's id. Without --voters it is that of the data folder, and 0 in a new one.
+    #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
+    node_id: Option<i32>,
+    /// Where to listen for clients. Without it and --listener, 127.0.0.1:9092.
+    #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
+    listen: Option<HostPort>,
+    /// Where clients are told to find this broker, if not at --listen.
+    #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
+    advertise: Option<HostPort>,
+    /// Where to listen for the other brokers. A cluster of one node needs no such port.
+    #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
+    peer_listen: Option<HostPort>,
+    /// Where other nodes find this one, if neither --voters nor --peer-listen says so.
+    #[arg(long, value_name = "HOST:PORT", requires = "peer_listen", value_parser = HostPort::parse)]
+    peer_advertise: Option<HostPort>,
+    /// The nodes that found the cluster, and where they listen for peers; later, whom to ask first. A node that is no
+    /// voter joins as an observer. Without --voters this node is the only voter.
+    #[arg(long, requires_all = ["node_id", "peer_listen"], value_name = "ID@HOST:PORT,...", value_delimiter = ',', value_parser = voter)]
+    voters: Vec<(NodeId, HostPort)>,
+    /// The same on all nodes: an id in Kafka's form, or a name from which the id is derived. A formatted folder knows it.
+    #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]
+    cluster_id: Option<Uuid>,
+    /// Replicas are spread over racks, and consumers may read from their own.
+    #[arg(long)]
+    rack: Option<String>,
+    /// Hold no replicas of topics. A node that was registered as a broker stays one.
+    #[arg(long)]
+    controller_only: bool,
+    /// A file with a secret by which brokers know each other; needed off loopback. It encrypts nothing.
+    #[arg(long)]
+    cluster_key_file: Option<PathBuf>,
+    /// Begin as a new replica if the data folder is empty or not there. Without --data and --voters this is the default.
+    #[arg(long)]
+    format_if_empty: bool,
+}
+
+/// The port of a broker that is told no other.
+const KAFKA_PORT: u16 = 9092;
+
+impl Seat {
+    /// The secret that its peers must know. Only a cluster on loopback needs none.
+    fn key(&self) -> Result<Key, String> {
+        let mut addresses = self
+            .voters
+            .iter()
+            .map(|(_, at)| at)
+            .chain(&self.peer_listen);
+        match (&self.cluster_key_file, addresses.find(|at| !at.is_loopback())) {
+            (Some(path), _) => read_key(path),
+            (None, None) => Ok(Key::default()),
+            (None, Some(at)) => Err(format!("{at} is not on loopback: without --cluster-key-file anybody could speak as a broker")),
+        }
+    }
+
+    /// Who it is among its peers.
+    fn identity(&self, cluster: Uuid, node: NodeId) -> Result<Identity, String> {
+        let mut voters = Vec::from_iter(self.voters.iter().map(|(id, at)| (*id, at.to_string())));
+        voters.sort();
+        if voters.windows(2).any(|pair| pair[0].0 == pair[1].0) || voters.len() > BROKERS_MAX.into()
+        {
+            return Err(format!(
+                "--voters names each broker once, and {BROKERS_MAX} at most"
+            ));
+        }
+        let key = self.key()?;
+        let named = self.voters.iter().find(|it| it.0 == node).map(|it| &it.1);
+        let own = self
+            .peer_advertise
+            .as_ref()
+            .or(named)
+            .or(self.peer_listen.as_ref());
+        let address = own.map(HostPort::to_string).unwrap_or_default();
+        if own.is_some_and(|it| it.is_unspecified() || it.port == 0) {
+            return Err(format!("peers cannot be sent to {address}: --peer-advertise HOST:PORT says where they find this node"));
+        }
+        if voters.is_empty() {
+            voters.push((node, address.clone()));
+        }
+        Ok(Identity {
+            node,
+            cluster,
+            address,
+            voters,
+            key,
+        })
+    }
+
+    /// Why no new replica may begin in this empty folder, if none may.
+    fn refusal_to_format(&self, data: &Path, is_default_folder: bool) -> Option<String> {
+        let (data, has_peers) = (data.display(), !self.voters.is_empty());
+        match (self.format_if_empty, has_peers) {
+            (true, true) if self.cluster_id.is_none() => Some(format!(
+                "--format-if-empty needs --cluster-id, the same on all nodes, to begin a replica in {data}"
+            )),
+            (true, _) => None,
+            (false, false) if is_default_folder => None,
+            (false, _) => Some(format!(
+                "{data}: no broker's data is in it; is its disk mounted? After `seedlog format`, or with --format-if-empty{}, \
+                 a new replica begins here",
+                if has_peers { " and --cluster-id" } else { "" }
+            )),
+        }
+    }
+
+    /// The options of `start`, from those that any broker has. `is_default_folder`: no --data was given.
+    pub fn take(self, mut options: Options, is_default_folder: bool) -> Result<Options, String> {
+        if self.rack.as_ref().is_some_and(|it| it.len() > 255) {
+            return Err("--rack has 255 bytes at most".into());
+        }
+        if self.controller_only && self.peer_listen.is_none() {
+            return Err(
+                "--controller-only needs --peer-listen, where its brokers can join it".into(),
+            );
+        }
+        let stamp = stamp_of(&options.data)?;
+        let cluster = self.cluster_id.or(stamp.map(|it| it.cluster));
+        let node = self.node_id.map(NodeId).or(stamp.map(|it| it.node));
+        let me = self.identity(cluster.map_or_else(draw_id, Ok)?, node.unwrap_or(NodeId(0)))?;
+        if self.listen.is_some() || self.advertise.is_some() || options.listeners.is_empty() {
+            let listen = self
+                .listen
+                .clone()
+                .unwrap_or(HostPort::loopback(KAFKA_PORT));
+            options
+                .listeners
+                .push(Listener::unnamed(listen, self.advertise.clone()));
+        }
+        let listeners = listeners::checked(options.listeners)?;
+        let refusal = self.refusal_to_format(&options.data, is_default_folder);
+        if let (None, Some(why)) = (stamp, &refusal) {
+            return Err(why.clone());
+        }
+        let peer_port = self
+            .peer_listen
+            .map(|it| bind(it.resolve()?[0]))
+            .transpose()?;
+        Ok(Options {
+            listeners,
+            must_exist: refusal.is_some(),
+            cluster: Some(Membership {
+                me,
+                listener: peer_port.map(|it| it.0),
+                rack: self.rack,
+                is_broker: !self.controller_only,
+                in_process: 1,
+            }),
+            ..options
+        })
+    }
+}
+
+/// The port so many above, unless the system is to choose.
+fn above(port: u16, by: u16) -> Result<u16, String> {
+    match port {
+        0 => Ok(0),
+        _ => port
+            .checked_add(by)
+            .ok_or(format!("there are too few ports above {port}")),
+    }
+}
+
+/// The same for both addresses of a listener.
+fn listener_above(mut listener: Listener, by: u16) -> Result<Listener, String> {
+    for address in std::iter::once(&mut listener.listen).chain(&mut listener.advertise) {
+        address.port = above(address.port, by)?;
+    }
+    Ok(listener)
+}
+
+/// Where `dev --brokers` keeps this broker.
+pub fn folder_of(data: &Path, id: u16) -> PathBuf {
+    data.join(format!("broker-{id}"))
+}
+
+/// The options of `dev --brokers`: folders inside that of `options`, and ports from its own on.
+pub fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, String> {
+    let name = options.data.display();
+    if stamp_of(&options.data)?.is_some() {
+        return Err(format!("{name}: it is one broker's folder, which `dev` makes no cluster of; --data names another"));
+    }
+    let folder = |id: u16| folder_of(&options.data, id);
+    let (mut cluster, mut voters, mut listeners) = (None, Vec::new(), Vec::new());
+    for id in 1..=brokers {
+        cluster = cluster.or(stamp_of(&folder(id))?.map(|stamp| stamp.cluster));
+        let (listener, address) = bind((Ipv4Addr::LOCALHOST, 0).into())?;
+        voters.push((NodeId(id.into()), address.to_string()));
+        listeners.push(listener);
+    }
+    let (cluster, key) = (cluster.map_or_else(draw_id, Ok)?, Key(draw_id()?.0.into()));
+    let each = (1..=brokers).zip(listeners).map(|(id, listener)| {
+        let for_clients = options
+            .listeners
+            .iter()
+            .map(|it| listener_above(it.clone(), id - 1));
+        let metrics = options
+            .metrics
+            .map(|at| above(at.port(), id - 1).map(|port| (at.ip(), port).into()));
+        Ok(Options {
+            listeners: for_clients.collect::<Result<_, _>>()?,
+            metrics: metrics.transpose()?,
+            data: folder(id),
+            cluster: Some(Membership {
+                me: Identity {
+                    node: NodeId(id.into()),
+                    cluster,
+                    address: voters[usize::from(id) - 1].1.clone(),
+                    voters: voters.clone(),
+                    key: key.clone(),
+                },
+                listener: Some(listener),
+                rack: None,
+                is_broker: true,
+                in_process: brokers,
+            }),
+            ..options.clone()
+        })
+    });
+    each.collect()
+}

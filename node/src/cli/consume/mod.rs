@@ -1,0 +1,412 @@
+//! `seedlog consume`: a topic's records, printed.
+
+mod member;
+
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use clap::Args;
+use rustix::event::PollFlags;
+use seedlog_core::api::*;
+use seedlog_core::batch::{ATTRIBUTE_CONTROL, HEAD_LEN};
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::work::plain;
+use seedlog_net::records::{self, Record};
+
+use crate::cli::position::Place;
+use crate::cli::record_text::{Format, Printer};
+use crate::client::connection::{ok, patiently, unexpected, Failure, Target};
+use crate::client::groups;
+use crate::client::routing::Client;
+use crate::client::topics::{
+    check_identity, not_written, offsets, one_topic, only, say, EARLIEST, LATEST,
+};
+use crate::logging::nonblocking::is_ready;
+use crate::logging::writer::tell;
+use crate::server::signals::asked_to_stop;
+use member::Member;
+
+/// Bytes a batch may grow to when it is decompressed.
+pub(crate) const PLAIN_BYTES_MAX: u64 = 256 << 20;
+
+#[derive(Args, Debug)]
+pub struct Consume {
+    /// The topic.
+    pub topic: String,
+    /// Where to begin in each partition: start, end, an offset, -10 for the last ten, how long ago (10m, 2h), or a time
+    /// (2026-12-19T18:00:00Z).
+    #[arg(long, default_value = "start", allow_negative_numbers = true)]
+    pub from: Place,
+    /// The same as --from start, which is the default.
+    #[arg(long, conflicts_with = "from")]
+    pub from_beginning: bool,
+    /// Stop after this many records.
+    #[arg(long, short = 'n', visible_alias = "max-messages", value_parser = count)]
+    pub count: Option<u64>,
+    /// Share the partitions with the other members of this group, go on where it has committed, and commit what is
+    /// printed. --from is then for partitions in which it has committed nothing.
+    #[arg(long, short = 'g', conflicts_with = "partition")]
+    pub group: Option<String>,
+    /// Only this partition.
+    #[arg(long, short = 'p')]
+    pub partition: Option<i32>,
+    /// Stop at the end instead of waiting for more.
+    #[arg(long)]
+    pub until_end: bool,
+    /// Print partition, offset, timestamp and key before the value, tab-separated.
+    #[arg(long)]
+    pub meta: bool,
+    /// Print the key before the value, with this between them.
+    #[arg(long, short = 'K', conflicts_with_all = ["meta", "format"], value_parser = crate::cli::record_text::separator)]
+    pub key_separator: Option<String>,
+    /// Output format. On a terminal, control characters are escaped.
+    #[arg(long, short = 'o', default_value = "lines")]
+    pub format: Format,
+    #[command(flatten)]
+    pub target: Target,
+}
+
+fn count(text: &str) -> Result<u64, &'static str> {
+    let count = text.parse().ok().filter(|it| *it > 0);
+    count.ok_or("it is a number from 1 on")
+}
+
+/// A topic may get more partitions: they are looked for after so long.
+const LOOKED_EVERY: Duration = Duration::from_secs(30);
+
+/// In a cluster, what a leader cannot read is repaired, or another replica leads. That is waited for so long.
+const REPAIRED_WITHIN: Duration = Duration::from_secs(10);
+
+/// A member with nothing to read looks so often for what is due.
+const IDLE: Duration = Duration::from_millis(100);
+
+/// What a fetch brought of a partition: its index, the offset after it, its records.
+type Fetched = (i32, i64, Vec<Record>);
+
+/// What a fetch brought: of partitions that can be read, those that do not have the offset any more, and why one
+/// cannot be read.
+type Brought = (Vec<Fetched>, Vec<i32>, Result<(), Failure>);
+
+/// The offset at which each partition last could not be read, and since when.
+#[derive(Debug, Default)]
+struct Repairs(BTreeMap<i32, (i64, Instant)>);
+
+impl Repairs {
+    /// This failure at an offset of a partition may still pass. Other partitions are read meanwhile.
+    fn awaits(&mut self, (index, offset): (i32, i64), failure: &Failure, now: Instant) -> bool {
+        if failure.error != ErrorCode::KafkaStorageError {
+            return false;
+        }
+        if self.0.get(&index).is_none_or(|it| it.0 != offset) {
+            tell(&format!("{}; waiting for its repair", failure.text));
+            self.0.insert(index, (offset, now));
+        }
+        now < self.0[&index].1 + REPAIRED_WITHIN
+    }
+}
+
+/// The state of one `consume`.
+struct Reader<'a> {
+    options: &'a Consume,
+    topic: TopicRef,
+    repairs: Repairs,
+    /// Records that may still be printed.
+    left: u64,
+}
+
+/// `consume`
+pub fn consume(options: &Consume) -> Result<(), Failure> {
+    let client = &mut Client::connect(&options.target.bootstrap)?;
+    let topic = only(client, &options.topic, options.partition)?;
+    let ends = offsets(client, &topic, LATEST)?;
+    let read = TopicRef {
+        name: options.topic.clone(),
+        id: topic.id,
+    };
+    let mut reader = Reader {
+        options,
+        topic: read.clone(),
+        repairs: Repairs::default(),
+        left: options.count.unwrap_or(u64::MAX),
+    };
+    if options.meta && options.format == Format::Lines && io::stdout().is_terminal() {
+        say("PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE")?;
+    }
+    if let Some(group) = &options.group {
+        let group = groups::find(client, group)?;
+        let mut member = Member::new(&group, read, options.from)?;
+        return match take_part(client, &mut reader, &mut member, &ends) {
+            // There is nobody to say good-bye to.
+            Err(failure) if failure.is_unreachable() => Err(failure),
+            Err(failure) if failure.code != 0 => {
+                // The first failure is the one to tell.
+                let _ = member.leave(client);
+                Err(failure)
+            }
+            _ => member.leave(client),
+        };
+    }
+    let mut next = options.from.offsets(client, &topic, &ends)?;
+    let mut looked_at = Instant::now();
+    loop {
+        let all = !options.until_end && options.partition.is_none();
+        if all && looked_at.elapsed() >= LOOKED_EVERY {
+            looked_at = Instant::now();
+            read_new_partitions(client, &options.topic, &mut next)?;
+        }
+        keep_unread(options, &mut next, &ends);
+        if next.is_empty() || reader.left == 0 {
+            return Ok(());
+        }
+        is_still_read()?;
+        print_more(client, &mut reader, &mut next)?;
+    }
+}
+
+/// Read as a member until a signal comes, nobody reads the output, enough is printed, or its partitions are at these ends.
+fn take_part(
+    client: &mut Client,
+    reader: &mut Reader,
+    member: &mut Member,
+    ends: &BTreeMap<i32, i64>,
+) -> Result<(), Failure> {
+    let deaf = |e: io::Error| Failure::failed(format!("signals cannot be heard: {e}"));
+    let (stop, options) = (asked_to_stop().map_err(deaf)?, reader.options);
+    while reader.left > 0 && !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
+        is_still_read()?;
+        member.keep_up(client)?;
+        let mut next = member.next.clone();
+        keep_unread(options, &mut next, ends);
+        if !next.is_empty() {
+            let printed = print_more(client, reader, &mut next);
+            member.next.extend(next);
+            printed?;
+        } else if options.until_end && member.is_settled(client)? {
+            break;
+        } else {
+            thread::sleep(IDLE);
+        }
+    }
+    Ok(())
+}
+
+/// With `--until-end`, partitions that are at their end are asked for no more.
+fn keep_unread(options: &Consume, next: &mut BTreeMap<i32, i64>, ends: &BTreeMap<i32, i64>) {
+    if options.until_end {
+        next.retain(|index, offset| *offset < ends.get(index).copied().unwrap_or(0));
+    }
+}
+
+/// Who reads may have seen enough, and where no more records come no write would tell.
+fn is_still_read() -> Result<(), Failure> {
+    match is_ready(&io::stdout(), PollFlags::empty()) {
+        Ok(true) => Err(not_written(ErrorKind::BrokenPipe.into())),
+        _ => Ok(()),
+    }
+}
+
+/// Fetch once and print it. `next` moves only over what is flushed, for a group commits it.
+fn print_more(
+    client: &mut Client,
+    reader: &mut Reader,
+    next: &mut BTreeMap<i32, i64>,
+) -> Result<(), Failure> {
+    let options = reader.options;
+    let (fetched, gone, unreadable) = fetch(client, &reader.topic, next, &mut reader.repairs)?;
+    if !gone.is_empty() {
+        let topic = only(client, &options.topic, options.partition)?;
+        let starts = offsets(client, &topic, EARLIEST)?;
+        for index in gone {
+            skip_to(next, (&options.topic, index), starts.get(&index).copied())?;
+        }
+    }
+    let printer = Printer {
+        format: options.format,
+        meta: options.meta,
+        separator: options.key_separator.as_deref(),
+        is_terminal: io::stdout().is_terminal(),
+    };
+    let mut out = io::BufWriter::new(io::stdout().lock());
+    for (index, mut after, records) in fetched {
+        for record in records.iter().filter(|it| it.offset >= next[&index]) {
+            if reader.left == 0 {
+                after = record.offset;
+                break;
+            }
+            reader.left -= 1;
+            printer
+                .print(&mut out, index, record)
+                .map_err(not_written)?;
+        }
+        out.flush().map_err(not_written)?;
+        next.insert(index, after.max(next[&index]));
+    }
+    unreadable
+}
+
+/// Partitions that were added since are read from their beginning. Whether the broker can be asked is found out by
+/// the next fetch.
+fn read_new_partitions(
+    client: &mut Client,
+    name: &str,
+    next: &mut BTreeMap<i32, i64>,
+) -> Result<(), Failure> {
+    let found = one_topic(client, name).ok();
+    if let Some(topic) = found.filter(|it| it.partitions.len() > next.len()) {
+        for (index, start) in offsets(client, &topic, EARLIEST)? {
+            next.entry(index).or_insert(start);
+        }
+    }
+    Ok(())
+}
+
+/// Retention, or DeleteRecords, was faster than who reads: reading goes on where the log starts now, as Kafka's own
+/// consumers do, and says so.
+fn skip_to(
+    next: &mut BTreeMap<i32, i64>,
+    (topic, index): (&str, i32),
+    start: Option<i64>,
+) -> Result<(), Failure> {
+    let wanted = next.get(&index).copied().unwrap_or(0);
+    let Some(start) = start.filter(|start| *start > wanted) else {
+        let text =
+            format!("{topic}/{index}: it ends before offset {wanted}, where reading was to go on");
+        return Err(Failure::failed(text));
+    };
+    let last = start - 1;
+    tell(&format!(
+        "{topic}/{index}: records {wanted} to {last} are deleted, and were not read"
+    ));
+    next.insert(index, start);
+    Ok(())
+}
+
+/// For what follows these offsets, by partition.
+pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>) -> Request {
+    let partitions = next.iter().map(|(index, offset)| PartitionFetch {
+        follower: None,
+        index: *index,
+        current_leader_epoch: -1,
+        fetch_offset: *offset,
+        last_fetched_epoch: -1,
+        max_bytes: 4 << 20,
+    });
+    Request::Fetch(FetchRequest {
+        max_wait_ms: 500,
+        min_bytes: 1,
+        max_bytes: 16 << 20,
+        session_epoch: -1,
+        topics: vec![TopicFetch {
+            topic,
+            partitions: partitions.collect(),
+        }],
+        ..FetchRequest::default()
+    })
+}
+
+fn fetch(
+    client: &mut Client,
+    topic: &TopicRef,
+    next: &BTreeMap<i32, i64>,
+    repairs: &mut Repairs,
+) -> Result<Brought, Failure> {
+    let request = fetch_request(topic.clone(), next);
+    // The offsets are held here: what is asked twice is printed once.
+    patiently(|| {
+        let response = match client.call_anew(&request)? {
+            Response::Fetch(response) => response,
+            other => return unexpected(&other),
+        };
+        ok(response.error, "fetch", None)?;
+        if is_in_doubt(&response) {
+            check_identity(client, topic)?;
+        }
+        let parts = response
+            .topics
+            .into_iter()
+            .flat_map(|topic| topic.partitions);
+        let (gone, parts): (Vec<_>, Vec<_>) =
+            parts.partition(|part| part.error == ErrorCode::OffsetOutOfRange);
+        let gone = gone.into_iter().map(|part| part.index).collect();
+        let (mut fetched, mut unreadable) = (Vec::<Fetched>::new(), Ok(()));
+        for part in &parts {
+            let place = (part.index, next[&part.index]);
+            match decoded((&topic.name, place.1), part) {
+                Ok(part) => {
+                    repairs.0.remove(&part.0);
+                    fetched.push(part)
+                }
+                Err(failure)
+                    if client.is_of_cluster()
+                        && repairs.awaits(place, &failure, Instant::now()) => {}
+                Err(failure) if failure.passes > Duration::ZERO => return Err(failure),
+                Err(failure) => unreadable = unreadable.and(Err(failure)),
+            }
+        }
+        // An answer with an error does not wait for records.
+        if fetched.len() < parts.len() && fetched.iter().all(|it| it.2.is_empty()) {
+            thread::sleep(IDLE);
+        }
+        Ok((fetched, gone, unreadable))
+    })
+}
+
+/// The topic may be gone, or this may be of another that has taken its name.
+fn is_in_doubt(response: &FetchResponse) -> bool {
+    response.topics.iter().any(|told| {
+        let is_by_name = told.topic.id.is_zero();
+        (told.partitions.iter())
+            .any(|it| it.error != ErrorCode::None || (is_by_name && it.bytes() > 0))
+    })
+}
+
+/// What was read from this offset on.
+fn decoded((topic, from): (&str, i64), part: &PartitionFetched) -> Result<Fetched, Failure> {
+    let what = format!("fetch of {topic}/{} from offset {from} on", part.index);
+    ok(part.error, &what, None)?;
+    let (mut after, mut found) = (0, Vec::new());
+    let batches = records::batches(Bytes::from(part.records.concat()));
+    for (head, batch) in batches.map_err(|e| Failure::failed(e.0))? {
+        after = head.next_offset();
+        if head.attributes & ATTRIBUTE_CONTROL != 0 || head.record_count == 0 {
+            // The end of a transaction is no record of anybody's, and compaction may leave a head alone.
+            continue;
+        }
+        let inside = batch.slice(HEAD_LEN..);
+        let plain = plain(head.attributes, &inside, PLAIN_BYTES_MAX).map_err(|_| {
+            let at = head.base_offset;
+            Failure::failed(format!("{what} at {at}: it cannot be decompressed"))
+        })?;
+        found.extend(records::read(&head, plain).map_err(|e| Failure::failed(e.0))?);
+    }
+    Ok((part.index, after, found))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_damaged_place_is_waited_for_so_long_whatever_else_is_read() {
+        let (mut repairs, now) = (Repairs::default(), Instant::now());
+        let [damaged, other] = [ErrorCode::KafkaStorageError, ErrorCode::CorruptMessage]
+            .map(|it| Failure::answered(it, "", None));
+        assert!(!repairs.awaits((0, 5), &other, now));
+        assert!(repairs.awaits((0, 5), &damaged, now));
+        let later =
+            [(1, 5), (0, 5), (0, 6)].map(|it| repairs.awaits(it, &damaged, now + REPAIRED_WITHIN));
+        assert_eq!(later, [true, false, true]);
+    }
+
+    #[test]
+    fn reading_goes_on_behind_what_was_deleted_and_never_back() {
+        let mut next = BTreeMap::from([(3, 10)]);
+        assert!(skip_to(&mut next, ("a", 3), Some(10)).is_err());
+        assert!(skip_to(&mut next, ("a", 3), None).is_err());
+        assert!(skip_to(&mut next, ("a", 3), Some(12)).is_ok());
+        assert_eq!(next[&3], 12);
+    }
+}

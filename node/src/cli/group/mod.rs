@@ -1,0 +1,99 @@
+//! `group`: consumer groups of both protocols, for who looks after them.
+
+mod describe;
+mod reset;
+
+use clap::Subcommand;
+use seedlog_core::api::{DeleteGroupsRequest, Request, Response};
+use seedlog_core::error_code::ErrorCode;
+use serde_json::json;
+
+use crate::cli::output::{say_json, say_table, Output};
+use crate::client::connection::{ok, patiently, unexpected, Failure, Target};
+use crate::client::groups;
+use crate::client::routing::Client;
+use crate::client::topics::say;
+use crate::logging::escape;
+
+#[derive(Debug, Subcommand)]
+pub enum Group {
+    /// List groups.
+    #[command(visible_alias = "list")]
+    Ls {
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Show a group's members, and how far it has read.
+    Describe {
+        /// The group.
+        name: String,
+        /// Tell who has not joined, synced or revoked, and for how long.
+        #[arg(long)]
+        why: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Set where a group without members goes on. Nothing is changed without --execute.
+    Reset(reset::Reset),
+    /// Delete a group without members, and its offsets.
+    #[command(visible_alias = "delete")]
+    Rm {
+        /// The group.
+        name: String,
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+/// `group`
+pub fn run(command: &Group, output: Output) -> Result<(), Failure> {
+    match command {
+        Group::Ls { target } => list(target, output),
+        Group::Describe { name, why, target } => describe::describe(target, name, *why, output),
+        Group::Reset(options) => reset::reset(options, output),
+        Group::Rm { name, target } => remove(target, name, output),
+    }
+}
+
+fn list(target: &Target, output: Output) -> Result<(), Failure> {
+    let client = &mut Client::connect(&target.bootstrap)?;
+    let mut groups = groups::list(client)?;
+    for broker in client.brokers()? {
+        groups.extend(groups::list(&mut Client::connect(&broker)?)?);
+    }
+    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    groups.dedup_by(|a, b| a.group_id == b.group_id);
+    if output == Output::Json {
+        let each = (groups.iter())
+            .map(|it| json!({"name": it.group_id, "protocol": it.group_type, "state": it.state}));
+        return say_json(&each.collect());
+    }
+    let mut rows =
+        (groups.into_iter()).map(|it| [escape::name(&it.group_id), it.group_type, it.state]);
+    match output {
+        Output::Terminal => say_table(["GROUP", "PROTOCOL", "STATE"], rows),
+        _ => rows.try_for_each(|it| say(&it.join("\t"))),
+    }
+}
+
+fn remove(target: &Target, typed: &str, output: Output) -> Result<(), Failure> {
+    let client = &mut Client::connect(&target.bootstrap)?;
+    let name = &groups::find(client, typed)?;
+    let request = Request::DeleteGroups(DeleteGroupsRequest {
+        groups: vec![name.to_string()],
+    });
+    patiently(|| match client.call(&request)? {
+        Response::DeleteGroups(response) => {
+            response.groups.iter().try_for_each(|it| match it.error {
+                ErrorCode::GroupIdNotFound => Err(describe::not_found(name)),
+                ErrorCode::NonEmptyGroup => Err(reset::has_members(name)),
+                error => ok(error, &format!("group {name}"), None),
+            })
+        }
+        other => unexpected(&other),
+    })?;
+    output.say(
+        &format!("deleted {}", escape::name(name)),
+        json!({"deleted": name}),
+    )
+}

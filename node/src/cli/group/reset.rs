@@ -1,0 +1,132 @@
+//! `group reset`: where a group without members goes on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::{ArgGroup, Args};
+use seedlog_core::error_code::ErrorCode;
+use serde_json::{json, Value};
+
+use crate::cli::output::{or_dash, say_json, say_table, Output};
+use crate::cli::position::Place;
+use crate::client::connection::{Failure, Target};
+use crate::client::groups::{self, Offsets};
+use crate::client::routing::Client;
+use crate::client::topics::{offsets, only, say, EARLIEST, LATEST};
+use crate::logging::escape;
+
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("where").required(true).args(["to", "shift"])))]
+pub struct Reset {
+    /// The group.
+    name: String,
+    /// earliest, latest, an offset, -10 for ten before the end, how long ago (10m, 2h), or a time (2026-12-19T18:00:00Z).
+    #[arg(long, allow_negative_numbers = true)]
+    to: Option<Place>,
+    /// So many offsets on from what is committed; back if negative.
+    #[arg(long, allow_negative_numbers = true)]
+    shift: Option<i64>,
+    /// This topic; may be repeated. Without it, all in which the group has committed.
+    #[arg(long = "topic")]
+    topics: Vec<String>,
+    /// Only this partition.
+    #[arg(long, short = 'p', requires = "topics")]
+    partition: Option<i32>,
+    /// Do it, instead of telling what would be done.
+    #[arg(long)]
+    execute: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// Its members would commit over whatever is changed.
+pub fn has_members(name: &str) -> Failure {
+    let name = escape::name(name);
+    Failure::failed(format!(
+        "group {name} has members: stop them first; `seedlog group describe {name}` shows them"
+    ))
+}
+
+/// `group reset`
+pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
+    let client = &mut Client::connect(&options.target.bootstrap)?;
+    let name = &groups::find(client, &options.name)?;
+    if groups::describe_one(client, name, false)?.is_some_and(|it| !it.members.is_empty()) {
+        return Err(has_members(name));
+    }
+    let committed = groups::committed_by(client, name)?;
+    let topics: BTreeSet<&String> = match options.topics.is_empty() {
+        true => committed.keys().map(|(topic, _)| topic).collect(),
+        false => options.topics.iter().collect(),
+    };
+    let mut planned = Offsets::new();
+    for topic in topics {
+        let plan = plan(client, options, topic, &committed)?.into_iter();
+        planned.extend(plan.map(|(index, offset)| ((topic.clone(), index), offset)));
+    }
+    if planned.is_empty() {
+        return Err(Failure::failed(format!(
+            "group {name} has no committed offset to begin with; --topic NAME --to PLACE gives it some"
+        )));
+    }
+    if options.execute {
+        let done = groups::commit(client, name, ("", -1), &planned, None);
+        done.map_err(|failure| match failure.error {
+            // One has joined since it was looked at.
+            ErrorCode::UnknownMemberId => has_members(name),
+            _ => failure,
+        })?;
+    }
+    let rows = (planned.iter()).map(|(it, after)| (&it.0, it.1, committed.get(it), after));
+    match output {
+        Output::Json => {
+            let rows = rows.map(|(topic, index, before, after)| {
+                json!({"topic": topic, "partition": index, "before": before, "after": after})
+            });
+            let offsets = Value::from_iter(rows);
+            return say_json(
+                &json!({"group": name, "executed": options.execute, "offsets": offsets}),
+            );
+        }
+        Output::Terminal => {
+            let rows = rows.map(|(topic, index, before, after)| {
+                [
+                    topic.clone(),
+                    index.to_string(),
+                    or_dash(before),
+                    after.to_string(),
+                ]
+            });
+            say_table(["TOPIC", "PARTITION", "BEFORE", "AFTER"], rows)?;
+        }
+        Output::Piped => {
+            for (topic, index, before, after) in rows {
+                say(&format!("{topic}/{index}  {} -> {after}", or_dash(before)))?;
+            }
+        }
+    }
+    match options.execute {
+        true => say(&format!("reset {}", escape::name(name))),
+        false => say("nothing was changed; --execute does it"),
+    }
+}
+
+/// The new offsets in a topic, none of them outside its logs. A shift leaves out partitions without a commit.
+fn plan(
+    client: &mut Client,
+    options: &Reset,
+    name: &str,
+    committed: &Offsets,
+) -> Result<BTreeMap<i32, i64>, Failure> {
+    let topic = only(client, name, options.partition)?;
+    let ends = offsets(client, &topic, LATEST)?;
+    if let Some(place) = options.to {
+        return place.offsets(client, &topic, &ends);
+    }
+    let starts = offsets(client, &topic, EARLIEST)?.into_iter();
+    let shifted = starts.filter_map(|(index, start)| {
+        let before = committed.get(&(name.to_string(), index))?;
+        let after = before.saturating_add(options.shift?);
+        Some((index, after.min(*ends.get(&index)?).max(start)))
+    });
+    Ok(shifted.collect())
+}

@@ -1,0 +1,81 @@
+//! How `topic`, `group` and `cluster` print: tables on a terminal, stable lines in a pipe, or JSON.
+
+use std::io::{self, IsTerminal};
+
+use clap::Args;
+use seedlog_core::ids::NodeId;
+use serde_json::Value;
+
+use crate::client::connection::Failure;
+use crate::client::topics::say;
+use crate::logging::escape;
+use crate::logging::writer::Style;
+
+#[derive(Args, Debug)]
+pub struct Printing {
+    /// Output format. Text has headings on a terminal, and none in a pipe.
+    #[arg(long, short = 'o', default_value = "text", global = true)]
+    format: Style,
+}
+
+/// Who reads the output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Output {
+    Terminal,
+    /// Scripts parse these lines, so their form is fixed.
+    Piped,
+    Json,
+}
+
+impl Printing {
+    /// The output that the flag and the kind of standard output ask for.
+    pub fn output(&self) -> Output {
+        match self.format {
+            Style::Json => Output::Json,
+            Style::Text if io::stdout().is_terminal() => Output::Terminal,
+            Style::Text => Output::Piped,
+        }
+    }
+}
+
+impl Output {
+    /// Prints one line, as text or as JSON.
+    pub fn say(self, text: &str, json: Value) -> Result<(), Failure> {
+        match self {
+            Output::Json => say_json(&json),
+            _ => say(&escape::line(text)),
+        }
+    }
+}
+
+/// Prints a JSON value on one line.
+pub fn say_json(value: &Value) -> Result<(), Failure> {
+    say(&escape::json(&value.to_string()))
+}
+
+/// Brokers as a JSON array.
+pub fn json_ids(nodes: &[NodeId]) -> Value {
+    nodes.iter().map(|it| it.0).collect()
+}
+
+/// A cell for a value that may be unknown.
+pub fn or_dash(value: Option<impl ToString>) -> String {
+    value.map_or("-".into(), |it| it.to_string())
+}
+
+/// Prints rows in aligned columns under their headings.
+pub fn say_table<const N: usize>(
+    headings: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> Result<(), Failure> {
+    let rows = rows.into_iter().map(|row| row.map(|it| escape::line(&it)));
+    let rows = Vec::from_iter([headings.map(String::from)].into_iter().chain(rows));
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let widths: [usize; N] = std::array::from_fn(|it| width(it).unwrap_or(0));
+    rows.iter().try_for_each(|row| {
+        let padded = |(cell, width): (&String, usize)| {
+            cell.clone() + &" ".repeat(width + 2 - cell.chars().count())
+        };
+        say(String::from_iter(row.iter().zip(widths).map(padded)).trim_end())
+    })
+}

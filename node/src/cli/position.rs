@@ -1,0 +1,129 @@
+//! Where in a topic reading begins, as it is said on the command line.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use seedlog_core::api::TopicMetadata;
+
+use crate::client::connection::Failure;
+use crate::client::routing::Client;
+use crate::client::topics::{offsets, EARLIEST};
+
+/// A place in each partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    /// The first record.
+    Start,
+    /// After the last one.
+    End,
+    /// This offset.
+    Offset(i64),
+    /// This many offsets before the end.
+    BeforeEnd(i64),
+    /// The first record from this time on, in ms since 1970.
+    Time(i64),
+}
+
+impl Place {
+    /// The offset in each partition that is this place, never one outside its log.
+    pub fn offsets(
+        self,
+        client: &mut Client,
+        topic: &TopicMetadata,
+        ends: &BTreeMap<i32, i64>,
+    ) -> Result<BTreeMap<i32, i64>, Failure> {
+        match self {
+            Place::Start => offsets(client, topic, EARLIEST),
+            Place::End => Ok(ends.clone()),
+            Place::Offset(number) | Place::BeforeEnd(number) => {
+                // Not every partition has it: one that begins later is read from there, one that ends before waits.
+                let mut starts = offsets(client, topic, EARLIEST)?;
+                for (index, start) in &mut starts {
+                    let end = ends.get(index).copied().unwrap_or(0);
+                    let offset = if self == Place::Offset(number) {
+                        number
+                    } else {
+                        end.saturating_sub(number)
+                    };
+                    *start = offset.min(end).max(*start);
+                }
+                Ok(starts)
+            }
+            Place::Time(time) => {
+                let mut found = offsets(client, topic, time)?;
+                for (index, offset) in &mut found {
+                    // No record is that young.
+                    if *offset < 0 {
+                        *offset = ends.get(index).copied().unwrap_or(0);
+                    }
+                }
+                Ok(found)
+            }
+        }
+    }
+}
+
+impl FromStr for Place {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Place, &'static str> {
+        let since_1970 = |time: SystemTime| {
+            let passed = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+            Place::Time(passed.as_millis() as i64)
+        };
+        if let Ok(offset) = text.parse::<i64>() {
+            return Ok(match text.starts_with('-') {
+                true => Place::BeforeEnd(offset.saturating_neg()),
+                false => Place::Offset(offset),
+            });
+        }
+        match text {
+            "start" | "earliest" | "beginning" => return Ok(Place::Start),
+            "end" | "latest" => return Ok(Place::End),
+            _ => {}
+        }
+        let ago = humantime::parse_duration(text);
+        let ago = ago.ok().and_then(|ago| SystemTime::now().checked_sub(ago));
+        let written = |text: &str| humantime::parse_rfc3339_weak(text).ok();
+        let time = ago
+            .or(written(text))
+            .or(written(&format!("{text} 00:00:00")));
+        time.map(since_1970).ok_or(
+            "it is start, end, an offset, -N for the last N, how long ago (10m, 2h, 3days) or a time in UTC (2026-12-19T18:00:00Z)",
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_place_is_a_word_an_offset_or_a_time() {
+        for (text, place) in [
+            ("start", Place::Start),
+            ("end", Place::End),
+            ("0", Place::Offset(0)),
+            ("-10", Place::BeforeEnd(10)),
+            ("-0", Place::BeforeEnd(0)),
+            ("9223372036854775807", Place::Offset(i64::MAX)),
+            ("1970-01-02T00:00:00Z", Place::Time(86_400_000)),
+            ("1970-01-02", Place::Time(86_400_000)),
+            ("1970-01-02 00:00:01", Place::Time(86_401_000)),
+        ] {
+            assert_eq!(text.parse(), Ok(place), "{text}");
+        }
+        let (hour, now) = ("1h".parse(), "0s".parse());
+        let (Ok(Place::Time(hour)), Ok(Place::Time(now))) = (hour, now) else {
+            panic!("{hour:?} {now:?}");
+        };
+        assert!(
+            (3_600_000..3_660_000).contains(&(now - hour)),
+            "{hour} {now}"
+        );
+        for text in ["", "-", "begin", "12 bananas", "2026-13-01T00:00:00Z"] {
+            assert!(text.parse::<Place>().is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! `seedlog produce`: lines of standard input become records.
+//!
+//! Input that can be read twice is checked to its end before the first record is sent, so a mended file can be sent again
+//! without duplicates. A stream is sent up to its first bad line.
+
+mod input;
+mod rules;
+mod sender;
+
+use std::io::{self, Write};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use clap::Args;
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+
+use crate::cli::record_json::{self, Parsed};
+use crate::cli::record_text::{self, Format};
+use crate::client::connection::{Failure, Target};
+use crate::client::routing::Client;
+use crate::client::topics::{metadata, not_written, topic_ref};
+use crate::config::encoding::UTF8_MARK;
+use input::{Content, Halt, Input, Lines};
+pub use sender::produce_request;
+use sender::Sender;
+
+#[derive(Args, Debug)]
+pub struct Produce {
+    /// The topic.
+    topic: String,
+    /// What separates key and value in a line, such as : or '\t'; without it a line is a value.
+    #[arg(long, short = 'K', conflicts_with = "format", value_parser = record_text::separator)]
+    key_separator: Option<String>,
+    /// Send a line without the separator as a record without a key, instead of refusing it.
+    #[arg(long, requires = "key_separator")]
+    allow_keyless: bool,
+    /// Send all records to this partition.
+    #[arg(long, short = 'p')]
+    partition: Option<i32>,
+    /// A header of every record, as name=value; may be repeated.
+    #[arg(long = "header", short = 'H', value_parser = header)]
+    headers: Vec<(String, String)>,
+    /// Send only full batches, and the rest at the end: for a file that comes through a slow pipe. Else what has been read is
+    /// sent whenever the input pauses.
+    #[arg(long)]
+    batch: bool,
+    /// Input format.
+    #[arg(
+        long,
+        short = 'f',
+        short_alias = 'o',
+        alias = "input-format",
+        default_value = "lines"
+    )]
+    format: Format,
+    /// Keep a byte order mark, and do not decode UTF-16: for lines of binary data.
+    #[arg(long)]
+    raw: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+fn header(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("it must be name=value")?;
+    Ok((name.into(), value.into()))
+}
+
+/// `produce`
+pub fn produce(options: &Produce) -> Result<(), Failure> {
+    let mut client = Client::connect(&options.target.bootstrap)?;
+    let found = metadata(&mut client, Some(&options.topic))?;
+    let is_new = found
+        .iter()
+        .any(|it| it.error == ErrorCode::UnknownTopicOrPartition);
+    let content = match (options.format, &options.key_separator) {
+        _ if options.raw => Content::Raw,
+        (Format::Lines, None) => Content::Values,
+        _ => Content::Fields,
+    };
+    let input = Input::open(content).map_err(none_sent)?;
+    if is_new {
+        // A bad file must not leave an empty topic behind.
+        check(&input, options, |_| Ok(())).map_err(none_sent)?;
+        client.call(&Request::Metadata(MetadataRequest {
+            topics: Some(vec![topic_ref(&options.topic).into()]),
+            allow_auto_topic_creation: true,
+            ..MetadataRequest::default()
+        }))?;
+    }
+    let mut sender = Sender::new(client, &options.topic)?;
+    let sent = check(&input, options, |it| sender.check(it, now()))
+        .and_then(|()| send(&mut sender, options, &input));
+    let told = report(sender.finish());
+    sent.and(told)
+}
+
+fn none_sent(failure: Failure) -> Failure {
+    // The first failure is the one to tell.
+    let _ = report(0);
+    failure
+}
+
+/// Says how many records are safe, however the command ended.
+fn report(acknowledged: u64) -> Result<(), Failure> {
+    writeln!(io::stderr(), "{acknowledged} records acknowledged").map_err(not_written)
+}
+
+fn now() -> i64 {
+    let wall = SystemTime::now().duration_since(UNIX_EPOCH);
+    wall.unwrap_or_default().as_millis() as i64
+}
+
+/// Reads all of an input that can be read again, and sends nothing.
+fn check(
+    input: &Input,
+    options: &Produce,
+    mut admit: impl FnMut(&Parsed) -> Result<(), String>,
+) -> Result<(), Failure> {
+    if !input.is_repeatable() {
+        return Ok(());
+    }
+    let mut lines = input.lines()?;
+    let mut check_all = || {
+        while let Some(line) = lines.next(|| Ok(()))? {
+            let parsed = parse(line, options).map_err(Halt::BadLine)?;
+            parsed
+                .iter()
+                .try_for_each(&mut admit)
+                .map_err(Halt::BadLine)?;
+        }
+        Ok(())
+    };
+    check_all().map_err(|halt| failure(halt, lines.number, "; nothing was sent"))
+}
+
+fn failure(halt: Halt, line: u64, consequence: &str) -> Failure {
+    match halt {
+        Halt::BadLine(why) => {
+            Failure::failed(format!("line {line} of the input: {why}{consequence}"))
+        }
+        Halt::Failed(failure) => failure,
+    }
+}
+
+fn send(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), Failure> {
+    let mut lines = input.lines()?;
+    let halt = match send_lines(sender, options, &mut lines) {
+        Ok(()) => return sender.flush_all(),
+        Err(Halt::Failed(failure)) if failure.is_unreachable() => return Err(failure),
+        Err(halt) => halt,
+    };
+    // A stream cannot be read again, so the lines before the fault are sent.
+    Err(match sender.flush_all() {
+        Ok(()) if lines.number == 1 => failure(halt, 1, "; nothing was sent"),
+        Ok(()) => failure(halt, lines.number, "; the lines before it were sent"),
+        Err(then) => {
+            let first = failure(halt, lines.number, "");
+            let text = format!("{}; and then {}", first.text, then.text);
+            Failure { text, ..first }
+        }
+    })
+}
+
+fn send_lines(sender: &mut Sender, options: &Produce, lines: &mut Lines) -> Result<(), Halt> {
+    // Someone who types a line expects it to be sent at once.
+    while let Some(line) = lines.next(|| {
+        if options.batch {
+            Ok(())
+        } else {
+            sender.flush_all()
+        }
+    })? {
+        if let Some(mut parsed) = parse(line, options).map_err(Halt::BadLine)? {
+            let now = now();
+            sender.check(&parsed, now).map_err(Halt::BadLine)?;
+            parsed.record.timestamp = parsed.timestamp.unwrap_or(now);
+            sender.add(parsed)?;
+        }
+    }
+    Ok(())
+}
+
+/// The record that a line stands for. With keys or JSON, a blank line stands for none.
+fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, String> {
+    // Files that were joined have a mark inside. A plain value keeps it, because it may be the value's own.
+    let unmarked = line
+        .strip_prefix(UTF8_MARK)
+        .filter(|_| !options.raw)
+        .unwrap_or(line);
+    let is_blank = unmarked.trim_ascii().is_empty();
+    let of = |key: Option<&[u8]>, value| {
+        Parsed::of(
+            key.map(Bytes::copy_from_slice),
+            Bytes::copy_from_slice(value),
+        )
+    };
+    let mut parsed = match (options.format, &options.key_separator) {
+        (Format::Json, _) if is_blank => return Ok(None),
+        (Format::Json, _) => record_json::parse(unmarked)?,
+        (Format::Lines, None) => of(None, line),
+        (Format::Lines, Some(separator)) => match split_once(unmarked, separator.as_bytes()) {
+            Some((key, value)) => of(Some(key), value),
+            None if is_blank => return Ok(None),
+            None if options.allow_keyless => of(None, line),
+            None => {
+                return Err(format!(
+                    "it has no key separator '{separator}'; --allow-keyless sends such a line without a key"
+                ))
+            }
+        },
+    };
+    parsed.partition = options.partition.or(parsed.partition);
+    let headers =
+        (options.headers.iter()).map(|(name, value)| (name.clone(), Some(value.clone().into())));
+    parsed.record.headers.extend(headers);
+    Ok(Some(parsed))
+}
+
+/// What stands before the first separator and what stands after it. A line is bytes, of any encoding.
+fn split_once<'a>(line: &'a [u8], separator: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
+    let mut places = 0..=line.len().checked_sub(separator.len())?;
+    let at = places.find(|at| line[*at..].starts_with(separator))?;
+    Some((&line[..at], &line[at + separator.len()..]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::split_once;
+
+    #[test]
+    fn a_line_is_split_at_the_first_separator() {
+        let split = |line: &'static str, separator: &str| {
+            let (key, value) = split_once(line.as_bytes(), separator.as_bytes())?;
+            Some((
+                std::str::from_utf8(key).ok()?,
+                std::str::from_utf8(value).ok()?,
+            ))
+        };
+        for (line, separator) in [
+            ("key=value", "="),
+            ("key=va=lue", "="),
+            ("=value", "="),
+            ("key=", "="),
+            ("key::value", "::"),
+            ("key:value", "::"),
+            (":", "::"),
+            ("", "="),
+            ("value", ""),
+        ] {
+            assert_eq!(split(line, separator), line.split_once(separator), "{line}");
+        }
+        assert_eq!(
+            split_once(b"\xff:\xfe", b":"),
+            Some((&b"\xff"[..], &b"\xfe"[..]))
+        );
+    }
+}

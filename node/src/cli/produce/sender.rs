@@ -1,0 +1,255 @@
+//! Gathers records into batches and sends them, each exactly once.
+
+use std::collections::BTreeMap;
+use std::io::{self, IsTerminal};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use indicatif::ProgressBar;
+use seedlog_core::api::*;
+use seedlog_core::batch::sequence_after;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_net::records::{self, Record};
+
+use super::rules::Rules;
+use crate::cli::record_json::Parsed;
+use crate::client::connection::{ok, patiently, unexpected, Failure, PASSING_MAX};
+use crate::client::routing::Client;
+use crate::client::topics::topic_ref;
+use crate::logging::writer::progress;
+
+/// Bytes of records gathered for a partition before they are sent.
+const BATCH_BYTES: usize = 512 << 10;
+/// A topic may get more partitions meanwhile: they are counted again after so long.
+const COUNTED_EVERY: Duration = Duration::from_secs(60);
+
+/// Kafka's murmur2 (`Utils.java`): keyed records go to the same partition as with every client.
+fn murmur2(data: &[u8]) -> u32 {
+    const M: u32 = 0x5bd1_e995;
+    let mut hash: u32 = 0x9747_b28c ^ data.len() as u32;
+    let mut chunks = data.chunks_exact(4);
+    for chunk in &mut chunks {
+        let word = u32::from_le_bytes([chunk[0], chunk[1], chunk[2], chunk[3]]).wrapping_mul(M);
+        hash = hash.wrapping_mul(M) ^ (word ^ (word >> 24)).wrapping_mul(M);
+    }
+    let rest = chunks.remainder();
+    for (index, byte) in rest.iter().enumerate() {
+        hash ^= u32::from(*byte) << (8 * index);
+    }
+    if !rest.is_empty() {
+        hash = hash.wrapping_mul(M);
+    }
+    hash ^= hash >> 13;
+    hash = hash.wrapping_mul(M);
+    hash ^ (hash >> 15)
+}
+
+/// One batch, to be acknowledged by all in-sync replicas.
+pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {
+    let partitions = vec![PartitionProduce {
+        index,
+        records: Some(batch),
+    }];
+    Request::Produce(ProduceRequest {
+        transactional_id: None,
+        acks: -1,
+        timeout_ms: 30_000,
+        zstd_allowed: true,
+        by_id: false,
+        topics: vec![TopicProduce {
+            topic: topic_ref(topic),
+            partitions,
+        }],
+    })
+}
+
+/// An idempotent producer for one topic.
+pub struct Sender<'a> {
+    client: Client,
+    topic: &'a str,
+    rules: Rules,
+    /// When `rules` were last asked for.
+    asked_at: Instant,
+    producer: (i64, i16),
+    sequences: BTreeMap<i32, i32>,
+    pending: BTreeMap<i32, (Vec<Record>, usize)>,
+    /// Records so far with neither key nor partition.
+    keyless: u32,
+    /// Records that are acknowledged.
+    sent: ProgressBar,
+}
+
+impl Sender<'_> {
+    /// A producer for a topic that must exist.
+    pub fn new(mut client: Client, topic: &str) -> Result<Sender<'_>, Failure> {
+        Ok(Sender {
+            rules: Rules::of(&mut client, topic)?,
+            asked_at: Instant::now(),
+            producer: new_producer(&mut client)?,
+            client,
+            topic,
+            sequences: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            keyless: 0,
+            // The bar would stand among the typed lines.
+            sent: match io::stdin().is_terminal() {
+                true => ProgressBar::hidden(),
+                false => progress(None),
+            },
+        })
+    }
+
+    /// Returns the number of acknowledged records.
+    pub fn finish(self) -> u64 {
+        self.sent.position()
+    }
+
+    /// Keeps the old rules if the broker cannot be asked now.
+    fn ask_for_rules(&mut self) {
+        if let Ok(rules) = Rules::of(&mut self.client, self.topic) {
+            self.rules = rules;
+        }
+        self.asked_at = Instant::now();
+    }
+
+    /// Says why the topic would refuse this record. The topic may have changed, so it is asked again before a refusal.
+    pub fn check(&mut self, parsed: &Parsed, now: i64) -> Result<(), String> {
+        self.rules.check(parsed, now).or_else(|_| {
+            self.ask_for_rules();
+            self.rules.check(parsed, now)
+        })
+    }
+
+    fn partition_for(&mut self, key: Option<&Bytes>) -> i32 {
+        if self.asked_at.elapsed() >= COUNTED_EVERY {
+            self.ask_for_rules();
+        }
+        let number = key.map(|it| murmur2(it) & 0x7fff_ffff).unwrap_or_else(|| {
+            self.keyless = self.keyless.wrapping_add(1);
+            // Keyless lines stay with a partition for a while: fewer, larger batches.
+            self.keyless / 1000
+        });
+        (number % self.rules.partitions) as i32
+    }
+
+    /// Adds a record to its partition's batch, and sends the batch if it is full.
+    pub fn add(&mut self, parsed: Parsed) -> Result<(), Failure> {
+        let (added, record) = (parsed.weight(), parsed.record);
+        let partition =
+            (parsed.partition).unwrap_or_else(|| self.partition_for(record.key.as_ref()));
+        let waiting = self.pending.get(&partition).map_or(0, |(_, size)| *size);
+        if waiting + added > BATCH_BYTES {
+            // A batch is refused as a whole: a record that may be too large takes no other with it.
+            self.flush(partition)?;
+        }
+        let (records, size) = self.pending.entry(partition).or_default();
+        *size += added;
+        records.push(record);
+        match *size >= BATCH_BYTES {
+            true => self.flush(partition),
+            false => Ok(()),
+        }
+    }
+
+    /// Send what every partition has; the first error, if there is one, holds none back, unless the broker is
+    /// gone.
+    pub fn flush_all(&mut self) -> Result<(), Failure> {
+        let mut first = Ok(());
+        while let Some(partition) = self.pending.keys().next().copied() {
+            let flushed = self.flush(partition);
+            let gone = flushed.as_ref().is_err_and(Failure::is_unreachable);
+            first = first.and(flushed);
+            if gone {
+                break;
+            }
+        }
+        first
+    }
+
+    fn flush(&mut self, partition: i32) -> Result<(), Failure> {
+        match self.pending.remove(&partition) {
+            Some((records, _)) => self.send(partition, &records),
+            None => Ok(()),
+        }
+    }
+
+    /// Send records as one batch, or as two, where that is more than the topic takes at once or one of them takes the
+    /// others with it.
+    fn send(&mut self, partition: i32, records: &[Record]) -> Result<(), Failure> {
+        match self.send_batch(partition, records) {
+            Err(Failure {
+                error: ErrorCode::MessageTooLarge | ErrorCode::InvalidTimestamp,
+                ..
+            }) if records.len() > 1 => {
+                let (first, second) = records.split_at(records.len() / 2);
+                self.send(partition, first)?;
+                self.send(partition, second)
+            }
+            sent => sent,
+        }
+    }
+
+    fn send_batch(&mut self, partition: i32, records: &[Record]) -> Result<(), Failure> {
+        let sequence = self.sequences.entry(partition).or_default();
+        let (id, epoch) = self.producer;
+        let batch = records::build(records, Some((id, epoch, *sequence)));
+        let (client, topic, request) = (
+            &mut self.client,
+            self.topic,
+            produce_request(self.topic, partition, batch),
+        );
+        // A batch that is sent again is known by its sequence.
+        patiently(|| match client.call_anew(&request)? {
+            Response::Produce(response) => {
+                for part in response.topics.iter().flat_map(|topic| &topic.partitions) {
+                    let what = format!("produce to {}/{}", topic, part.index);
+                    let taken = ok(part.error, &what, part.error_message.as_deref());
+                    taken.map_err(|failure| match failure.error {
+                        // The disk is full: somebody may be making room.
+                        ErrorCode::KafkaStorageError => Failure {
+                            passes: PASSING_MAX,
+                            ..failure
+                        },
+                        _ => failure,
+                    })?;
+                }
+                Ok(())
+            }
+            other => unexpected(&other),
+        })?;
+        // One that was refused has used up none.
+        *sequence = sequence_after(*sequence, records.len() as i32);
+        self.sent.inc(records.len() as u64);
+        Ok(())
+    }
+}
+
+/// An idempotent producer's id and epoch.
+fn new_producer(client: &mut Client) -> Result<(i64, i16), Failure> {
+    let request = InitProducerIdRequest {
+        transactional_id: None,
+        producer_id: -1,
+        producer_epoch: -1,
+    };
+    let request = Request::InitProducerId(request);
+    patiently(|| match client.call(&request)? {
+        Response::InitProducerId(response) => {
+            ok(response.error, "a producer id", None)?;
+            Ok((response.producer_id, response.producer_epoch))
+        }
+        other => unexpected(&other),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::murmur2;
+
+    #[test]
+    fn keys_land_where_kafkas_clients_put_them() {
+        // Values of the Java client's own hash for these keys.
+        assert_eq!(murmur2(b"21") as i32, -973_932_308);
+        assert_eq!(murmur2(b"foobar") as i32, -790_332_482);
+        assert_eq!(murmur2(b"a-little-bit-long-string") as i32, -985_981_536);
+    }
+}

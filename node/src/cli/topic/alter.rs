@@ -1,0 +1,114 @@
+//! `topic alter`: a topic's configs, and more partitions.
+
+use clap::{ArgGroup, Args};
+use seedlog_core::api::*;
+use serde_json::json;
+
+use crate::cli::output::Output;
+use crate::client::connection::{ok, unexpected, Failure, Target};
+use crate::client::routing::Client;
+use crate::client::topics::name_and_value;
+
+#[derive(Args, Debug)]
+#[command(group(
+    ArgGroup::new("change").required(true).multiple(true).args(["configs", "deleted", "partitions"])
+))]
+pub struct Alter {
+    /// The topic.
+    name: String,
+    /// A config to set, such as retention.ms=7d; may be repeated.
+    #[arg(long = "config", short = 'c')]
+    configs: Vec<String>,
+    /// A config that is to have its default again; may be repeated.
+    #[arg(long = "delete-config", value_name = "NAME")]
+    deleted: Vec<String>,
+    /// Partitions that it is to have in all. Keys then go to other partitions than before.
+    #[arg(long, short = 'p')]
+    partitions: Option<i32>,
+    #[command(flatten)]
+    target: Target,
+}
+
+/// `topic alter`
+pub fn alter(options: &Alter, output: Output) -> Result<(), Failure> {
+    let change = |name: &str, operation, value: Option<&str>| ConfigChange {
+        name: name.to_string(),
+        operation,
+        value: value.map(str::to_string),
+    };
+    let mut changes = Vec::new();
+    for config in &options.configs {
+        let (name, value) = name_and_value(config)?;
+        changes.push(change(name, OPERATION_SET, Some(&value)));
+    }
+    changes.extend(
+        options
+            .deleted
+            .iter()
+            .map(|name| change(name, OPERATION_DELETE, None)),
+    );
+    let (client, name) = (
+        &mut Client::connect(&options.target.bootstrap)?,
+        &options.name,
+    );
+    // These are two requests. The second is tried out first, so that a refusal of either has changed nothing.
+    if let Some(total) = options.partitions {
+        grow(client, name, total, true)?;
+    }
+    if !changes.is_empty() {
+        configure(client, &[Some(name)], &changes)?;
+    }
+    if let Some(total) = options.partitions {
+        grow(client, name, total, false)?;
+    }
+    output.say(&format!("altered {name}"), json!({"altered": name}))
+}
+
+/// Make the same changes to the configs of these topics; `None` stands for all brokers.
+pub fn configure(
+    client: &mut Client,
+    topics: &[Option<&str>],
+    configs: &[ConfigChange],
+) -> Result<(), Failure> {
+    let resources = topics.iter().map(|topic| ConfigChanges {
+        resource_type: topic.map_or(RESOURCE_BROKER, |_| RESOURCE_TOPIC),
+        resource_name: topic.unwrap_or_default().into(),
+        configs: configs.to_vec(),
+    });
+    let request = IncrementalAlterConfigsRequest {
+        resources: resources.collect(),
+        validate_only: false,
+    };
+    match client.call(&Request::IncrementalAlterConfigs(request))? {
+        Response::IncrementalAlterConfigs(response) => response.results.iter().try_for_each(|it| {
+            let what = match it.resource_type {
+                RESOURCE_TOPIC => &format!("topic {}", it.resource_name),
+                _ => "all brokers",
+            };
+            ok(it.error, what, it.error_message.as_deref())
+        }),
+        other => unexpected(&other),
+    }
+}
+
+fn grow(client: &mut Client, name: &str, total: i32, validate_only: bool) -> Result<(), Failure> {
+    let request = CreatePartitionsRequest {
+        topics: vec![TopicGrowth {
+            name: name.to_string(),
+            total,
+            assignments: None,
+        }],
+        timeout_ms: 30_000,
+        validate_only,
+    };
+    match client.call(&Request::CreatePartitions(request))? {
+        Response::CreatePartitions(response) => (response.topics.iter()).try_for_each(|it| {
+            ok(
+                it.error,
+                &format!("topic {name}"),
+                it.error_message.as_deref(),
+            )
+        }),
+        other => unexpected(&other),
+    }
+}

@@ -1,0 +1,296 @@
+//! `seedlog topic`: list, create, describe and delete topics.
+
+pub mod alter;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytesize::ByteSize;
+use clap::Subcommand;
+use seedlog_core::api::*;
+use serde_json::{json, Value};
+
+use crate::cli::output::{json_ids, or_dash, say_json, say_table, Output};
+use crate::client::connection::{ok, unexpected, Failure, Target};
+use crate::client::routing::Client;
+use crate::client::topics::{
+    create_topic, ids, metadata, offsets, one_topic, say, topic_configs, topic_ref, EARLIEST,
+    LATEST,
+};
+use alter::Alter;
+
+#[derive(Debug, Subcommand)]
+pub enum Topic {
+    /// List topics.
+    #[command(visible_alias = "list")]
+    Ls {
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Create a topic.
+    Create {
+        /// The topic.
+        name: String,
+        /// Number of partitions.
+        #[arg(long, short = 'p', default_value_t = 1)]
+        partitions: i32,
+        /// Brokers that hold each partition. Without it the cluster chooses: 3, or as many as it has.
+        #[arg(long, short = 'r', value_parser = clap::value_parser!(i16).range(1..))]
+        replication_factor: Option<i16>,
+        /// A config, such as retention.ms=7d or segment.bytes=100MiB; may be repeated.
+        #[arg(long = "config", short = 'c')]
+        configs: Vec<String>,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Change a topic's configs, or give it more partitions.
+    Alter(Alter),
+    /// Show a topic's partitions, and the configs that are set for it.
+    Describe {
+        /// The topic.
+        name: String,
+        /// Also show the configs that the topic inherits, and where each comes from.
+        #[arg(long)]
+        all: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Delete a topic.
+    #[command(visible_alias = "delete")]
+    Rm {
+        /// The topic.
+        name: String,
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+/// `topic`
+pub fn run(command: &Topic, output: Output) -> Result<(), Failure> {
+    match command {
+        Topic::Ls { target } => list(target, output),
+        Topic::Create {
+            name,
+            partitions,
+            replication_factor,
+            configs,
+            target,
+        } => {
+            let made = create_topic(target, name, *partitions, *replication_factor, configs)?;
+            let json = json!({"created": name, "partitions": made});
+            output.say(&format!("created {name} with {made} partitions"), json)
+        }
+        Topic::Alter(options) => alter::alter(options, output),
+        Topic::Describe { name, all, target } => describe(target, name, *all, output),
+        Topic::Rm { name, target } => remove(target, name, output),
+    }
+}
+
+fn list(target: &Target, output: Output) -> Result<(), Failure> {
+    let client = &mut Client::connect(&target.bootstrap)?;
+    let topics = metadata(client, None)?;
+    if output == Output::Piped {
+        let line =
+            |it: &TopicMetadata| format!("{}\t{} partitions", it.name(), it.partitions.len());
+        return topics.iter().try_for_each(|it| say(&line(it)));
+    }
+    let sizes = partition_sizes(client, &topics);
+    let rows = topics.iter().map(|topic| {
+        let (name, partitions) = (topic.name(), &topic.partitions);
+        let replicas = partitions.iter().map(|it| it.replicas.len()).max();
+        let each = partitions
+            .iter()
+            .map(|it| sizes.get(&(name.into(), it.index)));
+        (name, partitions.len(), replicas, each.sum::<Option<u64>>())
+    });
+    if output == Output::Json {
+        return say_json(&Value::from_iter(rows.map(|(name, partitions, replicas, bytes)| {
+            json!({"name": name, "partitions": partitions, "replication_factor": replicas, "bytes": bytes})
+        })));
+    }
+    let rows = rows.map(|(name, partitions, replicas, bytes)| {
+        [
+            name.into(),
+            partitions.to_string(),
+            or_dash(replicas),
+            or_dash(bytes.map(ByteSize)),
+        ]
+    });
+    say_table(["NAME", "PARTITIONS", "REPLICAS", "SIZE"], rows)
+}
+
+/// The size of each partition's largest replica, on the brokers that answer.
+fn partition_sizes(client: &mut Client, topics: &[TopicMetadata]) -> BTreeMap<(String, i32), u64> {
+    let partitions = topics.iter().flat_map(|it| &it.partitions);
+    let up = partitions.flat_map(|it| {
+        it.replicas
+            .iter()
+            .filter(|node| !it.offline_replicas.contains(node))
+    });
+    let request = Request::DescribeLogDirs(DescribeLogDirsRequest { topics: None });
+    let mut sizes = BTreeMap::new();
+    for node in BTreeSet::from_iter(up) {
+        let Ok(Response::DescribeLogDirs(told)) = client.call_at(*node, &request) else {
+            continue;
+        };
+        for topic in told.dirs.iter().flat_map(|it| &it.topics) {
+            for it in &topic.partitions {
+                let size = sizes
+                    .entry((topic.topic.name.clone(), it.index))
+                    .or_insert(0);
+                *size = u64::try_from(it.size).unwrap_or(0).max(*size);
+            }
+        }
+    }
+    sizes
+}
+
+fn remove(target: &Target, name: &str, output: Output) -> Result<(), Failure> {
+    let request = DeleteTopicsRequest {
+        topics: vec![topic_ref(name).into()],
+        topic_names: Vec::new(),
+        timeout_ms: 30_000,
+    };
+    match Client::connect(&target.bootstrap)?.call(&Request::DeleteTopics(request))? {
+        Response::DeleteTopics(response) => response.topics.iter().try_for_each(|told| {
+            ok(
+                told.error,
+                &format!("topic {name}"),
+                told.error_message.as_deref(),
+            )?;
+            output.say(&format!("deleted {name}"), json!({"deleted": name}))
+        }),
+        other => unexpected(&other),
+    }
+}
+
+/// Where a config's value is set.
+fn source(config: &DescribedConfig) -> &'static str {
+    match config.source {
+        SOURCE_TOPIC => "topic",
+        SOURCE_CLUSTER => "cluster",
+        SOURCE_BROKER | SOURCE_STATIC => "broker",
+        SOURCE_DEFAULT => "default",
+        _ => "unknown",
+    }
+}
+
+/// What `topic describe` shows.
+struct Description {
+    topic: TopicMetadata,
+    /// Partitions without a leader are missing from both.
+    starts: BTreeMap<i32, i64>,
+    ends: BTreeMap<i32, i64>,
+}
+
+fn describe(target: &Target, name: &str, all: bool, output: Output) -> Result<(), Failure> {
+    let client = &mut Client::connect(&target.bootstrap)?;
+    let topic = one_topic(client, name)?;
+    // A partition without a leader is what an operator most needs to see.
+    let mut led = topic.clone();
+    led.partitions.retain(|it| it.leader.0 >= 0);
+    let (starts, ends) = (
+        offsets(client, &led, EARLIEST)?,
+        offsets(client, &led, LATEST)?,
+    );
+    let description = Description {
+        topic,
+        starts,
+        ends,
+    };
+    if output == Output::Json {
+        return say_json(&description.json(&topic_configs(client, name)?));
+    }
+    say(&format!("{name}  id={}", description.topic.id.to_base64()))?;
+    match output {
+        Output::Terminal => description.say_table()?,
+        _ => description.say_lines()?,
+    }
+    let mut configs = topic_configs(client, name)?;
+    configs.retain(|it| all || it.source == SOURCE_TOPIC);
+    let rows = (configs.iter()).map(|it| {
+        [
+            it.name.clone(),
+            it.value.clone().unwrap_or_default(),
+            source(it).into(),
+        ]
+    });
+    if output == Output::Piped {
+        return rows
+            .into_iter()
+            .try_for_each(|[name, value, source]| match &source[..] {
+                "topic" => say(&format!("  config {name}={value}")),
+                _ => say(&format!("  inherited {name}={value} source={source}")),
+            });
+    }
+    say("")?;
+    match configs.is_empty() {
+        true => say("No config is set for this topic; --all shows the inherited ones."),
+        false => say_table(["CONFIG", "VALUE", "SOURCE"], rows),
+    }
+}
+
+impl Description {
+    fn say_lines(&self) -> Result<(), Failure> {
+        self.topic.partitions.iter().try_for_each(|it| {
+            let (index, leader, epoch) = (it.index, it.leader.0, it.leader_epoch);
+            let [start, end] =
+                [&self.starts, &self.ends].map(|marks| marks.get(&index).unwrap_or(&-1));
+            let copies = match it.replicas == [it.leader] {
+                true => String::new(),
+                false => format!(" replicas={} isr={}", ids(&it.replicas), ids(&it.isr)),
+            };
+            say(&format!(
+                "  {index}  leader={leader} epoch={epoch} start={start} end={end}{copies}"
+            ))
+        })
+    }
+
+    fn say_table(&self) -> Result<(), Failure> {
+        let rows = self.topic.partitions.iter().map(|it| {
+            [
+                it.index.to_string(),
+                or_dash(Some(it.leader.0).filter(|it| *it >= 0)),
+                it.leader_epoch.to_string(),
+                ids(&it.replicas),
+                ids(&it.isr),
+                or_dash(self.starts.get(&it.index)),
+                or_dash(self.ends.get(&it.index)),
+            ]
+        });
+        say("")?;
+        say_table(
+            [
+                "PARTITION",
+                "LEADER",
+                "EPOCH",
+                "REPLICAS",
+                "ISR",
+                "START",
+                "END",
+            ],
+            rows,
+        )
+    }
+
+    fn json(&self, configs: &[DescribedConfig]) -> Value {
+        let partitions = self.topic.partitions.iter().map(|it| {
+            json!({
+                "partition": it.index,
+                "leader": Some(it.leader.0).filter(|it| *it >= 0),
+                "epoch": it.leader_epoch,
+                "replicas": json_ids(&it.replicas),
+                "isr": json_ids(&it.isr),
+                "start": self.starts.get(&it.index),
+                "end": self.ends.get(&it.index),
+            })
+        });
+        let configs =
+            (configs.iter()).map(|it| (&it.name, json!({"value": it.value, "source": source(it)})));
+        json!({
+            "name": self.topic.name(),
+            "id": self.topic.id.to_base64(),
+            "partitions": Value::from_iter(partitions),
+            "configs": Value::from_iter(configs),
+        })
+    }
+}

@@ -1,0 +1,319 @@
+//! What the commands for a cluster ask of it.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::NodeId;
+
+use crate::client::connection::{ok, Failure};
+use crate::client::routing::Client;
+use crate::client::topics::topic_ref;
+
+/// How long the controller may take.
+pub const TIMEOUT_MS: i32 = 15_000;
+/// Topics or partitions in one request.
+pub const AT_ONCE: usize = 200;
+
+/// The answer to a request of this API.
+macro_rules! call {
+    ($client:expr, $api:ident, $request:expr) => {
+        match $client.call(&Request::$api($request))? {
+            Response::$api(it) => it,
+            other => return $crate::client::connection::unexpected(&other),
+        }
+    };
+}
+pub(crate) use call;
+
+/// A topic or one of its partitions, as the user names it.
+#[derive(Clone, Debug)]
+pub struct Named(String, Option<i32>);
+
+impl FromStr for Named {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Named, Self::Err> {
+        Ok(match text.split_once('/') {
+            Some((topic, index)) => {
+                let index = index
+                    .parse()
+                    .or(Err("a partition is a number, as in clicks/0"))?;
+                Named(topic.into(), Some(index))
+            }
+            None => Named(text.into(), None),
+        })
+    }
+}
+
+/// A partition.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Key {
+    pub topic: String,
+    pub index: i32,
+}
+
+impl Key {
+    pub fn new(topic: &str, index: i32) -> Key {
+        Key {
+            topic: topic.into(),
+            index,
+        }
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, to: &mut fmt::Formatter) -> fmt::Result {
+        write!(to, "{}/{}", self.topic, self.index)
+    }
+}
+
+pub type Partitions = BTreeMap<Key, DescribedPartition>;
+
+/// All of them.
+pub fn partitions(client: &mut Client) -> Result<Partitions, Failure> {
+    let (mut all, mut cursor) = (Partitions::new(), None);
+    loop {
+        let page = call!(
+            client,
+            DescribeTopicPartitions,
+            DescribeTopicPartitionsRequest {
+                cursor,
+                ..Default::default()
+            }
+        );
+        for topic in page.topics {
+            let name = topic.name.unwrap_or_default();
+            all.extend(
+                topic
+                    .partitions
+                    .into_iter()
+                    .map(|it| (Key::new(&name, it.index), it)),
+            );
+        }
+        cursor = page.next_cursor;
+        if cursor.is_none() {
+            return Ok(all);
+        }
+    }
+}
+
+/// Those that are named; all, if none is.
+pub fn chosen(mut all: Partitions, named: &[Named]) -> Result<Partitions, Failure> {
+    let means = |Named(topic, index): &Named, key: &Key| {
+        *topic == key.topic && index.is_none_or(|it| it == key.index)
+    };
+    if let Some(Named(topic, _)) = named
+        .iter()
+        .find(|it| !all.keys().any(|key| means(it, key)))
+    {
+        return Err(Failure::failed(format!(
+            "{topic}: no such topic or partition; `seedlog topic ls` lists those there are"
+        )));
+    }
+    all.retain(|key, _| named.is_empty() || named.iter().any(|it| means(it, key)));
+    Ok(all)
+}
+
+/// The cluster's id and brokers, fenced ones too.
+pub fn cluster(client: &mut Client) -> Result<DescribeClusterResponse, Failure> {
+    let told = call!(
+        client,
+        DescribeCluster,
+        DescribeClusterRequest {
+            include_fenced_brokers: true,
+            ..Default::default()
+        }
+    );
+    ok(told.error, "the cluster", told.error_message.as_deref())?;
+    Ok(told)
+}
+
+const NO_CONTROLLER: &str = "no controller answers: most voters must reach each other";
+
+fn only_quorum(response: Response, what: &str) -> Result<DescribedQuorum, Failure> {
+    let Response::DescribeQuorum(told) = response else {
+        return crate::client::connection::unexpected(&response);
+    };
+    let quorum = told.topics.into_iter().flat_map(|it| it.partitions).next();
+    match quorum.as_ref().map_or(told.error, |it| it.error) {
+        ErrorCode::RequestTimedOut => Err(Failure::failed(NO_CONTROLLER)),
+        error => quorum
+            .filter(|_| error == ErrorCode::None)
+            .ok_or_else(|| Failure::answered(error, what, None)),
+    }
+}
+
+/// The metadata quorum, as the controller sees it.
+pub fn quorum(client: &mut Client) -> Result<DescribedQuorum, Failure> {
+    only_quorum(
+        client.call(&Request::DescribeQuorum(
+            DescribeQuorumRequest::of_metadata(),
+        ))?,
+        "the quorum",
+    )
+}
+
+/// How far a replica is.
+pub struct Standing {
+    pub high_watermark: i64,
+    pub synced: i64,
+    pub end: i64,
+    /// While nobody leads: that of its last batch.
+    pub epoch: i32,
+    /// Of a leader: a line for each thing that its high watermark waits for.
+    pub held_back_by: Option<String>,
+    /// What is wrong with its disk: the rest of a sentence about its broker.
+    pub unfit: Option<String>,
+}
+
+/// The line of a replica's message about its disk, and the others.
+fn split_unfit(message: Option<String>) -> (Option<String>, Option<String>) {
+    let Some(text) = message.as_ref().and_then(|it| it.strip_prefix(UNFIT)) else {
+        return (None, message);
+    };
+    let mut parts = text.splitn(2, '\n').map(String::from);
+    (parts.next(), parts.next())
+}
+
+/// Such a line tells of records that are damaged, and not of a disk that takes no more.
+pub fn is_unreadable(why: &str) -> bool {
+    why.starts_with("cannot read")
+}
+
+fn about<'a>(keys: impl Iterator<Item = &'a Key>) -> Request {
+    let topic = |key: &Key| {
+        QuorumTopic::new(
+            topic_ref(&key.topic),
+            vec![QuorumPartition { index: key.index }],
+        )
+    };
+    Request::DescribeQuorum(DescribeQuorumRequest {
+        topics: keys.map(topic).collect(),
+    })
+}
+
+/// Why replicas of these partitions are unfit, of the brokers that are up and answer.
+pub fn unfit(client: &mut Client, partitions: &Partitions) -> BTreeMap<Key, Vec<(NodeId, String)>> {
+    let (mut hosted, mut found) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
+    for (key, it) in partitions {
+        for node in it
+            .replicas
+            .iter()
+            .filter(|node| !it.offline_replicas.contains(node))
+        {
+            hosted.entry(*node).or_default().push(key);
+        }
+    }
+    for (node, keys) in hosted {
+        for some in keys.chunks(AT_ONCE) {
+            let Ok(Response::DescribeQuorum(told)) =
+                client.call_at(node, &about(some.iter().copied()))
+            else {
+                break;
+            };
+            for (&key, it) in some
+                .iter()
+                .zip(told.topics.into_iter().flat_map(|it| it.partitions))
+            {
+                if let (Some(why), _) = split_unfit(it.error_message) {
+                    found.entry(key.clone()).or_default().push((node, why));
+                }
+            }
+        }
+    }
+    found
+}
+
+/// That of this broker's replica, in its own words.
+pub fn standing(client: &mut Client, node: NodeId, key: &Key) -> Result<Standing, Failure> {
+    let told = only_quorum(
+        client.call_at(node, &about([key].into_iter()))?,
+        "it has no log",
+    )?;
+    let (unfit, held_back_by) = split_unfit(told.error_message);
+    let own = |all: &[QuorumReplica]| {
+        all.iter()
+            .find(|it| it.node == node)
+            .map_or(-1, |it| it.log_end_offset)
+    };
+    Ok(Standing {
+        high_watermark: told.high_watermark,
+        synced: own(&told.voters),
+        epoch: told.leader_epoch,
+        end: own(&told.observers),
+        held_back_by,
+        unfit,
+    })
+}
+
+/// Where a partition is going.
+pub struct Target {
+    pub replicas: Vec<NodeId>,
+    /// So many of them are new.
+    pub adding: usize,
+}
+
+/// That of each partition which is being reassigned.
+pub fn targets(client: &mut Client) -> Result<BTreeMap<Key, Target>, Failure> {
+    let request = ListPartitionReassignmentsRequest {
+        timeout_ms: TIMEOUT_MS,
+        topics: None,
+    };
+    let told = call!(client, ListPartitionReassignments, request);
+    ok(
+        told.error,
+        "reassignments",
+        (told.error == ErrorCode::RequestTimedOut).then_some(NO_CONTROLLER),
+    )?;
+    let target = |it: &Reassignment| Target {
+        replicas: it
+            .replicas
+            .iter()
+            .copied()
+            .filter(|node| !it.removing.contains(node))
+            .collect(),
+        adding: it.adding.len(),
+    };
+    Ok(told
+        .topics
+        .iter()
+        .flat_map(|topic| {
+            topic
+                .partitions
+                .iter()
+                .map(|it| (Key::new(&topic.name, it.index), target(it)))
+        })
+        .collect())
+}
+
+/// The value of this config for each of these partitions' topics that has it.
+pub fn config(
+    client: &mut Client,
+    partitions: &Partitions,
+    name: &str,
+) -> Result<BTreeMap<String, String>, Failure> {
+    let query = |it: &Key| ConfigQuery {
+        resource_type: RESOURCE_TOPIC,
+        resource_name: it.topic.clone(),
+        keys: Some(vec![name.into()]),
+    };
+    let (mut all, mut values) = (
+        Vec::from_iter(partitions.keys().map(query)),
+        BTreeMap::new(),
+    );
+    all.dedup();
+    for some in all.chunks(AT_ONCE) {
+        let request = DescribeConfigsRequest {
+            resources: some.to_vec(),
+            ..Default::default()
+        };
+        let results = call!(client, DescribeConfigs, request).results.into_iter();
+        values.extend(
+            results.filter_map(|mut it| Some((it.resource_name, it.configs.pop()?.value?))),
+        );
+    }
+    Ok(values)
+}

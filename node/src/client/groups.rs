@@ -1,0 +1,311 @@
+//! What is asked of a group's coordinator, with the two protocols made to look alike.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::group::embedded;
+
+use crate::client::connection::{ok, patiently, unexpected, Failure};
+use crate::client::routing::Client;
+use crate::client::topics::{check_identity, offsets, one_topic, topic_ref, LATEST};
+use crate::logging::escape;
+
+/// An offset for each of some partitions, by topic and index.
+pub type Offsets = BTreeMap<(String, i32), i64>;
+
+/// A group of either protocol.
+#[derive(Debug)]
+pub struct Described {
+    /// Its id.
+    pub id: String,
+    /// `classic` or `consumer`.
+    pub protocol: &'static str,
+    /// Such as Stable.
+    pub state: String,
+    /// Its members.
+    pub members: Vec<Participant>,
+}
+
+/// A member of it.
+#[derive(Debug)]
+pub struct Participant {
+    /// Its id.
+    pub id: String,
+    /// What its client calls itself.
+    pub client: String,
+    /// Where it is connected from.
+    pub host: String,
+    /// Its partitions, by topic and index.
+    pub owned: Vec<(String, i32)>,
+    /// It has not got yet what it is to have.
+    pub is_behind: bool,
+    /// What it keeps the group waiting for, if that was asked.
+    pub why: String,
+}
+
+fn pairs(topic: String, indexes: Vec<i32>) -> impl Iterator<Item = (String, i32)> {
+    indexes.into_iter().map(move |index| (topic.clone(), index))
+}
+
+impl From<DescribedConsumerGroup> for Described {
+    fn from(group: DescribedConsumerGroup) -> Described {
+        let members = group.members.into_iter().map(|member| Participant {
+            is_behind: member.member_epoch != group.group_epoch
+                || member.assignment != member.target_assignment,
+            id: member.member_id,
+            client: member.client_id,
+            host: member.client_host,
+            owned: (member.assignment.topics.into_iter())
+                .flat_map(|it| pairs(it.topic_name, it.partitions))
+                .collect(),
+            why: member.why,
+        });
+        Described {
+            id: group.group_id,
+            protocol: "consumer",
+            state: group.state,
+            members: members.collect(),
+        }
+    }
+}
+
+impl From<DescribedGroup> for Described {
+    fn from(group: DescribedGroup) -> Described {
+        let members = group.members.into_iter().map(|member| {
+            // What workers of Connect and others are given is no list of partitions.
+            let given = embedded::read::<embedded::Assignment>(&member.assignment)
+                .filter(|_| group.protocol_type == embedded::CONSUMER);
+            Participant {
+                id: member.member_id,
+                client: member.client_id,
+                host: member.client_host,
+                owned: (given.into_iter().flat_map(|it| it.topics))
+                    .flat_map(|it| pairs(it.topic, it.partitions))
+                    .collect(),
+                is_behind: group.state != "Stable",
+                why: member.why,
+            }
+        });
+        Described {
+            members: members.collect(),
+            id: group.group_id,
+            protocol: "classic",
+            state: group.state,
+        }
+    }
+}
+
+/// The groups that one broker coordinates, in the order of their ids.
+pub fn list(client: &mut Client) -> Result<Vec<ListedGroup>, Failure> {
+    let request = Request::ListGroups(ListGroupsRequest::default());
+    let mut groups = patiently(|| match client.call(&request)? {
+        Response::ListGroups(it) => ok(it.error, "list of groups", None).map(|()| it.groups),
+        other => unexpected(&other),
+    })?;
+    groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
+    Ok(groups)
+}
+
+/// Those of these groups that there are.
+pub fn describe(client: &mut Client, ids: &[String], why: bool) -> Result<Vec<Described>, Failure> {
+    patiently(|| {
+        let mut found = consumer_groups(client, ids, why)?;
+        let others = ids.iter().filter(|id| found.iter().all(|it| it.id != **id));
+        let groups: Vec<String> = others.cloned().collect();
+        if groups.is_empty() {
+            return Ok(found);
+        }
+        let request = DescribeGroupsRequest {
+            groups,
+            why,
+            ..DescribeGroupsRequest::default()
+        };
+        let groups = match client.call_anew(&Request::DescribeGroups(request))? {
+            Response::DescribeGroups(response) => response.groups,
+            other => return unexpected(&other),
+        };
+        for group in groups {
+            if group.error != ErrorCode::GroupIdNotFound {
+                let what = format!("group {}", group.group_id);
+                ok(group.error, &what, group.error_message.as_deref())?;
+                found.extend((group.state != "Dead").then(|| group.into()));
+            }
+        }
+        Ok(found)
+    })
+}
+
+fn consumer_groups(
+    client: &mut Client,
+    ids: &[String],
+    why: bool,
+) -> Result<Vec<Described>, Failure> {
+    let request = Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest {
+        groups: ids.to_vec(),
+        operations: false,
+        why,
+    });
+    let mut found = Vec::new();
+    if !client.is_served(&request) {
+        return Ok(found);
+    }
+    let groups = match client.call_anew(&request)? {
+        Response::ConsumerGroupDescribe(response) => response.groups,
+        other => return unexpected(&other),
+    };
+    for group in groups {
+        if group.error != ErrorCode::GroupIdNotFound {
+            let what = format!("group {}", group.group_id);
+            ok(group.error, &what, group.error_message.as_deref())?;
+            found.push(group.into());
+        }
+    }
+    Ok(found)
+}
+
+/// Finds the coordinator of the group that the user means, and returns the group's id.
+///
+/// `typed` may be a name as `group ls` prints it. A group whose id is exactly `typed` comes first.
+pub fn find(client: &mut Client, typed: &str) -> Result<String, Failure> {
+    if let Some(unescaped) = escape::unescaped_name(typed).filter(|it| it != typed) {
+        for id in [typed, &unescaped] {
+            client.find_coordinator(id)?;
+            if describe_one(client, id, false)?.is_some() {
+                return Ok(id.into());
+            }
+        }
+    }
+    client.find_coordinator(typed).map(|()| typed.into())
+}
+
+/// The group, if there is one.
+pub fn describe_one(
+    client: &mut Client,
+    id: &str,
+    why: bool,
+) -> Result<Option<Described>, Failure> {
+    Ok(describe(client, &[id.to_string()], why)?.pop())
+}
+
+/// All that these groups have committed, by group.
+pub fn committed(
+    client: &mut Client,
+    ids: &[String],
+) -> Result<BTreeMap<String, Offsets>, Failure> {
+    let queries = ids.iter().map(|id| GroupOffsetQuery {
+        group_id: id.clone(),
+        topics: None,
+        ..GroupOffsetQuery::default()
+    });
+    let request = Request::OffsetFetch(OffsetFetchRequest {
+        groups: queries.collect(),
+        ..OffsetFetchRequest::default()
+    });
+    patiently(|| {
+        let groups = match client.call_anew(&request)? {
+            Response::OffsetFetch(response) => response.groups,
+            other => return unexpected(&other),
+        };
+        let mut found = BTreeMap::new();
+        // Older versions know one group, and do not name it.
+        for (asked, group) in ids.iter().zip(groups) {
+            let id = Some(group.group_id).filter(|id| !id.is_empty());
+            let id = id.unwrap_or_else(|| asked.clone());
+            let (what, mut offsets) = (format!("offsets of group {id}"), Offsets::new());
+            ok(group.error, &what, None)?;
+            for topic in &group.topics {
+                for part in &topic.partitions {
+                    ok(part.error, &what, None)?;
+                    if part.offset >= 0 {
+                        offsets.insert((topic.topic.name.clone(), part.index), part.offset);
+                    }
+                }
+            }
+            found.insert(id, offsets);
+        }
+        Ok(found)
+    })
+}
+
+/// All that one group has committed.
+pub fn committed_by(client: &mut Client, id: &str) -> Result<Offsets, Failure> {
+    let mut found = committed(client, &[id.to_string()])?;
+    Ok(found.remove(id).unwrap_or_default())
+}
+
+/// Commit, as the member with this id and epoch; `("", -1)` is nobody. If all offsets are `of` one topic, no other of its name
+/// gets them.
+pub fn commit(
+    client: &mut Client,
+    group: &str,
+    (member, epoch): (&str, i32),
+    offsets: &Offsets,
+    of: Option<&TopicRef>,
+) -> Result<(), Failure> {
+    let mut topics: BTreeMap<&str, Vec<PartitionCommit>> = BTreeMap::new();
+    for ((topic, index), offset) in offsets {
+        topics.entry(topic).or_default().push(PartitionCommit {
+            index: *index,
+            offset: *offset,
+            ..PartitionCommit::default()
+        });
+    }
+    let topics = topics.into_iter().map(|(name, partitions)| TopicCommit {
+        topic: of.cloned().unwrap_or_else(|| topic_ref(name)),
+        partitions,
+    });
+    let request = Request::OffsetCommit(OffsetCommitRequest {
+        group_id: group.to_string(),
+        epoch,
+        member_id: member.to_string(),
+        topics: topics.collect(),
+        ..OffsetCommitRequest::default()
+    });
+    if let Some(topic) = of.filter(|_| !client.sends_ids(&request)) {
+        check_identity(client, topic)?;
+    }
+    patiently(|| match client.call_anew(&request)? {
+        Response::OffsetCommit(response) => response.topics.iter().try_for_each(|told| {
+            let topic = of.unwrap_or(&told.topic);
+            told.partitions.iter().try_for_each(|part| {
+                if part.error == ErrorCode::UnknownTopicId {
+                    check_identity(client, topic)?;
+                }
+                let (name, index) = (&topic.name, part.index);
+                ok(
+                    part.error,
+                    &format!("commit of {name}/{index} in group {group}"),
+                    None,
+                )
+            })
+        }),
+        other => unexpected(&other),
+    })
+}
+
+/// Where the partitions of these topics end. A topic that was deleted meanwhile is left out.
+pub fn ends<'a>(
+    client: &mut Client,
+    topics: impl IntoIterator<Item = &'a str>,
+) -> Result<Offsets, Failure> {
+    let mut found = Offsets::new();
+    for name in BTreeSet::from_iter(topics) {
+        match one_topic(client, name).and_then(|topic| offsets(client, &topic, LATEST)) {
+            Ok(ends) => {
+                found.extend(
+                    ends.into_iter()
+                        .map(|(index, end)| ((name.to_string(), index), end)),
+                );
+            }
+            Err(failure) if failure.error == ErrorCode::UnknownTopicOrPartition => {}
+            Err(failure) => return Err(failure),
+        }
+    }
+    Ok(found)
+}
+
+/// Offsets between a commit and the end. Anybody may commit an offset that is not there yet: that is no lag.
+pub fn lag(committed: i64, end: i64) -> i64 {
+    end.saturating_sub(committed).max(0)
+}

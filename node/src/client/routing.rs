@@ -1,0 +1,351 @@
+//! The command line's client: it takes each request to the broker that can answer it.
+//!
+//! Leaders and the coordinator are learnt from the answers that pass through, and forgotten at an error; the caller
+//! asks again. A lone broker is only ever asked at the address that was given, which may be a tunnel's.
+
+use std::collections::btree_map::{BTreeMap, Entry};
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{NodeId, Uuid};
+
+use crate::client::connection::{
+    ok, patiently, unexpected, Failure, Line, PASSING_MAX, PATIENCE, PULSE,
+};
+
+/// Leaders are fetched from in turn, so all of them together park a Fetch no longer than this.
+const ROUND_MS: i32 = 100;
+
+/// A client of a broker, or of its whole cluster.
+#[derive(Debug)]
+pub struct Client {
+    /// For what any broker answers.
+    home: Line,
+    lines: BTreeMap<NodeId, Line>,
+    /// As last told; empty as long as no more than one was.
+    brokers: BTreeMap<NodeId, String>,
+    leaders: BTreeMap<String, BTreeMap<i32, NodeId>>,
+    /// The group that the command is about. Without one, `home` is asked about those that it coordinates.
+    group: Option<String>,
+    coordinator: Option<NodeId>,
+    /// The last Fetch brought records: an idle leader must not hold up a busy one.
+    is_busy: bool,
+}
+
+/// In a cluster another broker takes the place of one that is gone.
+fn passing(failure: Failure) -> Failure {
+    match failure.is_unreachable() {
+        true => Failure {
+            passes: PASSING_MAX,
+            ..failure
+        },
+        false => failure,
+    }
+}
+
+fn first_that_answers<'a>(addresses: impl Iterator<Item = &'a str>) -> Result<Line, Failure> {
+    let mut line = Err(Failure::unreachable("no broker is known"));
+    for address in addresses {
+        line = line.or_else(|_| Line::connect(address, PULSE));
+    }
+    line
+}
+
+/// It may have been asked of the wrong broker.
+fn has_error(response: &Response) -> bool {
+    macro_rules! of_partitions {
+        ($it:ident) => {
+            ($it.topics.iter().flat_map(|it| &it.partitions)).any(|it| it.error != ErrorCode::None)
+        };
+    }
+    match response {
+        Response::Produce(it) => of_partitions!(it),
+        Response::Fetch(it) => of_partitions!(it),
+        Response::ListOffsets(it) => of_partitions!(it),
+        Response::OffsetCommit(it) => of_partitions!(it),
+        Response::ConsumerGroupHeartbeat(it) => it.error != ErrorCode::None,
+        // The others are asked so seldom that the coordinator may as well be looked up each time.
+        _ => true,
+    }
+}
+
+impl Client {
+    /// Connect to the first that answers of these addresses, which have commas between them.
+    pub fn connect(addresses: &str) -> Result<Client, Failure> {
+        Ok(Client {
+            home: match addresses.contains(',') {
+                true => first_that_answers(addresses.split(','))?,
+                false => Line::connect(addresses, PATIENCE)?,
+            },
+            lines: BTreeMap::new(),
+            brokers: BTreeMap::new(),
+            leaders: BTreeMap::new(),
+            group: None,
+            coordinator: None,
+            is_busy: true,
+        })
+    }
+
+    /// See [`Line::version_of`].
+    pub fn version_of(&self, key: i16) -> i16 {
+        self.home.version_of(key)
+    }
+
+    /// See [`Line::level_of`].
+    pub fn level_of(&mut self, feature: &str) -> Option<i16> {
+        self.home.level_of(feature)
+    }
+
+    /// See [`Line::is_served`].
+    pub fn is_served(&self, request: &Request) -> bool {
+        self.home.is_served(request)
+    }
+
+    /// See [`Line::sends_ids`]: it holds of all brokers that it is connected to, which may be of different builds.
+    pub fn sends_ids(&self, request: &Request) -> bool {
+        self.home.sends_ids(request) && self.lines.values().all(|it| it.sends_ids(request))
+    }
+
+    /// The address of each broker of the cluster; none if the broker is alone.
+    pub fn brokers(&mut self) -> Result<Vec<String>, Failure> {
+        self.look_up(None)?;
+        Ok(self.brokers.values().cloned().collect())
+    }
+
+    /// Wait until the group has a coordinator, which gets all about groups from now on. The first such question makes
+    /// `__consumer_offsets`.
+    pub fn find_coordinator(&mut self, group: &str) -> Result<(), Failure> {
+        (self.group, self.coordinator) = (Some(group.into()), None);
+        patiently(|| self.coordinator().map(drop))
+    }
+
+    /// Ask, and wait for the answer. One about partitions is about one topic.
+    pub fn call(&mut self, request: &Request) -> Result<Response, Failure> {
+        self.route(request, Line::call)
+    }
+
+    /// The same of this broker, which is not fenced.
+    pub fn call_at(&mut self, node: NodeId, request: &Request) -> Result<Response, Failure> {
+        match self.brokers.is_empty() {
+            true => self.home.call(request),
+            false => self.ask(node, request),
+        }
+    }
+
+    /// Where this partition's leader listens.
+    pub fn leader_address(&mut self, topic: &str, index: i32) -> Result<String, Failure> {
+        let leader = self.leader(topic, index)?;
+        Ok(self
+            .brokers
+            .get(&leader)
+            .map_or(self.home.address(), String::as_str)
+            .into())
+    }
+
+    /// It knows of other brokers than the one that it was given.
+    pub fn is_of_cluster(&self) -> bool {
+        !self.brokers.is_empty()
+    }
+
+    /// [`Client::call`] for what may be asked twice: see [`Line::call_anew`].
+    pub fn call_anew(&mut self, request: &Request) -> Result<Response, Failure> {
+        self.route(request, Line::call_anew)
+    }
+
+    fn route(
+        &mut self,
+        request: &Request,
+        call: fn(&mut Line, &Request) -> Result<Response, Failure>,
+    ) -> Result<Response, Failure> {
+        let response = match request {
+            _ if self.brokers.is_empty() => call(&mut self.home, request),
+            Request::Produce(it) => {
+                let topic = &it.topics[0];
+                let leader = self.leader(&topic.topic.name, topic.partitions[0].index)?;
+                self.ask(leader, request)
+            }
+            Request::Fetch(it) => self.fetch(it),
+            Request::ListOffsets(it) => self.list_offsets(it),
+            Request::OffsetCommit(_)
+            | Request::OffsetFetch(_)
+            | Request::ConsumerGroupHeartbeat(_)
+            | Request::ConsumerGroupDescribe(_)
+            | Request::DescribeGroups(_)
+            | Request::DeleteGroups(_)
+                if self.group.is_some() =>
+            {
+                let coordinator = self.coordinator()?;
+                self.ask(coordinator, request)
+            }
+            Request::Metadata(_)
+            | Request::FindCoordinator(_)
+            | Request::InitProducerId(_)
+            | Request::ListPartitionReassignments(_) => self.ask_any(request),
+            _ => call(&mut self.home, request),
+        }?;
+        if let Response::Metadata(metadata) = &response {
+            self.learn(metadata);
+            if !self.brokers.is_empty() {
+                self.home.set_patience(PULSE)?;
+            }
+        }
+        Ok(response)
+    }
+
+    fn learn(&mut self, metadata: &MetadataResponse) {
+        if metadata.brokers.len() > usize::from(self.brokers.is_empty()) {
+            let each =
+                metadata
+                    .brokers
+                    .iter()
+                    .map(|it| match it.host.as_deref().unwrap_or_default() {
+                        host if host.contains(':') => (it.node, format!("[{host}]:{}", it.port)),
+                        host => (it.node, format!("{host}:{}", it.port)),
+                    });
+            self.brokers = each.collect();
+        }
+        for topic in &metadata.topics {
+            let leaders = topic.partitions.iter().map(|it| (it.index, it.leader));
+            self.leaders.insert(topic.name().into(), leaders.collect());
+        }
+    }
+
+    fn look_up(&mut self, topic: Option<&str>) -> Result<(), Failure> {
+        let topic = topic.map(|name| TopicRef {
+            name: name.into(),
+            id: Uuid::ZERO,
+        });
+        let request = Request::Metadata(MetadataRequest {
+            topics: Some(topic.into_iter().map(Into::into).collect()),
+            allow_auto_topic_creation: false,
+            ..MetadataRequest::default()
+        });
+        self.call_anew(&request).map(drop)
+    }
+
+    fn leader(&mut self, topic: &str, index: i32) -> Result<NodeId, Failure> {
+        if !self.leaders.contains_key(topic) {
+            self.look_up(Some(topic))?;
+        }
+        let error = match self.leaders.get(topic).and_then(|it| it.get(&index)) {
+            Some(leader) if leader.0 >= 0 => return Ok(*leader),
+            Some(_) => ErrorCode::LeaderNotAvailable,
+            None => ErrorCode::UnknownTopicOrPartition,
+        };
+        self.leaders.remove(topic);
+        Err(Failure::answered(error, &format!("{topic}/{index}"), None))
+    }
+
+    fn coordinator(&mut self) -> Result<NodeId, Failure> {
+        if let Some(known) = self.coordinator {
+            return Ok(known);
+        }
+        let group = self.group.clone().unwrap_or_default();
+        let what = format!("coordinator of group {group}");
+        let request = Request::FindCoordinator(FindCoordinatorRequest {
+            keys: vec![group],
+            ..FindCoordinatorRequest::default()
+        });
+        let found = match self.call_anew(&request)? {
+            Response::FindCoordinator(mut it) if it.coordinators.len() == 1 => {
+                it.coordinators.remove(0)
+            }
+            other => return unexpected(&other),
+        };
+        ok(found.error, &what, found.error_message.as_deref())?;
+        self.look_up(None)?;
+        Ok(*self.coordinator.insert(found.node))
+    }
+
+    fn ask_any(&mut self, request: &Request) -> Result<Response, Failure> {
+        match self.home.call(request) {
+            Err(failure) if failure.is_unreachable() => {
+                self.move_home()?;
+                self.home.call(request).map_err(passing)
+            }
+            answered => answered,
+        }
+    }
+
+    /// The present one is tried last: a broker that stands still takes long to fail.
+    fn move_home(&mut self) -> Result<(), Failure> {
+        let home = self.home.address();
+        let others = self
+            .brokers
+            .values()
+            .map(String::as_str)
+            .filter(|it| *it != home);
+        self.home = first_that_answers(others.chain([home])).map_err(passing)?;
+        Ok(())
+    }
+
+    fn ask(&mut self, node: NodeId, request: &Request) -> Result<Response, Failure> {
+        let address = self.brokers.get(&node);
+        let answer = match self.lines.entry(node) {
+            Entry::Occupied(line) => line.into_mut().call(request),
+            Entry::Vacant(place) => first_that_answers(address.map(String::as_str).into_iter())
+                .and_then(|line| place.insert(line).call(request)),
+        };
+        if answer.as_ref().map_or(true, has_error) {
+            self.leaders.clear();
+            self.coordinator = None;
+        }
+        if answer.is_err() {
+            self.lines.remove(&node);
+            if address.is_some_and(|it| it == self.home.address()) {
+                self.move_home()?;
+            }
+        }
+        answer.map_err(passing)
+    }
+
+    fn by_leader<P: Clone>(
+        &mut self,
+        topic: &TopicRef,
+        partitions: &[P],
+        index: fn(&P) -> i32,
+    ) -> Result<BTreeMap<NodeId, Vec<P>>, Failure> {
+        let mut shares = BTreeMap::<_, Vec<P>>::new();
+        for partition in partitions {
+            let leader = self.leader(&topic.name, index(partition))?;
+            shares.entry(leader).or_default().push(partition.clone());
+        }
+        Ok(shares)
+    }
+
+    fn list_offsets(&mut self, request: &ListOffsetsRequest) -> Result<Response, Failure> {
+        let (topic, mut all) = (&request.topics[0], ListOffsetsResponse::default());
+        for (leader, share) in self.by_leader(&topic.topic, &topic.partitions, |it| it.index)? {
+            let mut part = request.clone();
+            part.topics[0].partitions = share;
+            match self.ask(leader, &Request::ListOffsets(part))? {
+                Response::ListOffsets(it) => all.topics.extend(it.topics),
+                other => return Ok(other),
+            }
+        }
+        Ok(Response::ListOffsets(all))
+    }
+
+    fn fetch(&mut self, request: &FetchRequest) -> Result<Response, Failure> {
+        let (topic, mut all) = (&request.topics[0], FetchResponse::default());
+        let shares = self.by_leader(&topic.topic, &topic.partitions, |it| it.index)?;
+        let max_wait_ms = match shares.len() {
+            ..=1 => request.max_wait_ms,
+            _ if self.is_busy => 0,
+            leaders => ROUND_MS / leaders as i32,
+        };
+        for (leader, share) in shares {
+            let mut part = request.clone();
+            (part.max_wait_ms, part.topics[0].partitions) = (max_wait_ms, share);
+            match self.ask(leader, &Request::Fetch(part))? {
+                Response::Fetch(it) if it.error == ErrorCode::None => all.topics.extend(it.topics),
+                other => return Ok(other),
+            }
+        }
+        let partitions = all.topics.iter().flat_map(|it| &it.partitions);
+        self.is_busy = partitions
+            .flat_map(|it| &it.records)
+            .any(|it| !it.is_empty());
+        Ok(Response::Fetch(all))
+    }
+}

@@ -1,0 +1,221 @@
+//! What the commands that speak to a broker share.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+
+use seedlog_core::api::*;
+use seedlog_core::ids::{NodeId, Uuid};
+
+use crate::client::connection::{ok, patiently, unexpected, Failure, Target};
+use crate::client::routing::Client;
+use crate::config::units;
+use crate::logging::escape;
+
+/// CreateTopics' key, and its first version in which a broker chooses the replication factor (KIP-464).
+const CREATE_TOPICS: i16 = 19;
+const CHOOSES_REPLICAS: i16 = 4;
+
+/// The time by which ListOffsets knows a log's start.
+pub(crate) const EARLIEST: i64 = -2;
+/// The time by which ListOffsets knows a log's end.
+pub(crate) const LATEST: i64 = -1;
+
+/// Standard output or standard error is gone.
+pub(crate) fn not_written(error: io::Error) -> Failure {
+    match error.kind() {
+        // Who reads has seen enough: `consume clicks | head`.
+        io::ErrorKind::BrokenPipe => Failure {
+            code: 0,
+            ..Failure::failed("")
+        },
+        _ => Failure::failed(format!("what was asked for cannot be written: {error}")),
+    }
+}
+
+/// Prints a line. Control characters other than tabs and line ends are escaped.
+pub(crate) fn say(text: &str) -> Result<(), Failure> {
+    writeln!(io::stdout(), "{}", escape::lines(text)).map_err(not_written)
+}
+
+/// Brokers, with commas between them.
+pub(crate) fn ids(nodes: &[NodeId]) -> String {
+    Vec::from_iter(nodes.iter().map(|it| it.0.to_string())).join(",")
+}
+
+/// A topic by its name.
+pub(crate) fn topic_ref(name: &str) -> TopicRef {
+    TopicRef {
+        name: name.to_string(),
+        id: Uuid::ZERO,
+    }
+}
+
+/// One topic or all of them. No topic is created.
+pub(crate) fn metadata(
+    client: &mut Client,
+    topic: Option<&str>,
+) -> Result<Vec<TopicMetadata>, Failure> {
+    let topics = topic.map(|name| vec![topic_ref(name).into()]);
+    let request = MetadataRequest {
+        topics,
+        allow_auto_topic_creation: false,
+        ..MetadataRequest::default()
+    };
+    match client.call_anew(&Request::Metadata(request))? {
+        Response::Metadata(response) => Ok(response.topics),
+        other => unexpected(&other),
+    }
+}
+
+/// A topic that must exist.
+pub(crate) fn one_topic(client: &mut Client, name: &str) -> Result<TopicMetadata, Failure> {
+    patiently(|| {
+        let topic = metadata(client, Some(name))?.into_iter().next();
+        let topic = topic.ok_or_else(|| Failure::failed(format!("topic {name}: no answer")))?;
+        ok(topic.error, &format!("topic {name}"), None)?;
+        Ok(topic)
+    })
+}
+
+/// The topic of this name still has this id: offsets of one topic mean nothing in another. It is for brokers that take fetches and
+/// commits only by name, and to tell the user why an id is unknown.
+pub(crate) fn check_identity(client: &mut Client, topic: &TopicRef) -> Result<(), Failure> {
+    let name = &topic.name;
+    match one_topic(client, name)?.id == topic.id {
+        true => Ok(()),
+        false => Err(Failure::failed(format!(
+            "topic {name} was deleted and created anew; `seedlog consume {name}` reads the new one"
+        ))),
+    }
+}
+
+/// A topic that must exist, with this partition alone if one is named.
+pub(crate) fn only(
+    client: &mut Client,
+    name: &str,
+    partition: Option<i32>,
+) -> Result<TopicMetadata, Failure> {
+    let mut topic = one_topic(client, name)?;
+    if let Some(only) = partition {
+        topic.partitions.retain(|partition| partition.index == only);
+        if topic.partitions.is_empty() {
+            return Err(Failure::failed(format!("{name}/{only}: no such partition; `seedlog topic describe {name}` lists those there are")));
+        }
+    }
+    Ok(topic)
+}
+
+/// The halves of what follows `--config`, the value without units.
+pub(crate) fn name_and_value(config: &str) -> Result<(&str, String), Failure> {
+    units::name_and_value(config).map_err(Failure::usage)
+}
+
+/// Make a topic. Returns how many partitions it has.
+pub fn create_topic(
+    target: &Target,
+    name: &str,
+    partitions: i32,
+    replication_factor: Option<i16>,
+    configs: &[String],
+) -> Result<i32, Failure> {
+    let split =
+        |config: &String| name_and_value(config).map(|(key, value)| NewConfig::new(key, &value));
+    let mut client = Client::connect(&target.bootstrap)?;
+    let chooses = client.version_of(CREATE_TOPICS) >= CHOOSES_REPLICAS;
+    let topic = NewTopic {
+        name: name.to_string(),
+        partitions,
+        replication_factor: replication_factor.unwrap_or(if chooses { -1 } else { 1 }),
+        assignments: Vec::new(),
+        configs: configs.iter().map(split).collect::<Result<_, _>>()?,
+    };
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        timeout_ms: 30_000,
+        validate_only: false,
+    };
+    match client.call(&Request::CreateTopics(request))? {
+        Response::CreateTopics(response) if response.topics.len() == 1 => {
+            let topic = &response.topics[0];
+            ok(
+                topic.error,
+                &format!("topic {name}"),
+                topic.error_message.as_deref(),
+            )?;
+            Ok(match topic.partitions {
+                // Older brokers do not say.
+                ..=0 => partitions,
+                made => made,
+            })
+        }
+        other => unexpected(&other),
+    }
+}
+
+/// The offset of each partition at a time, which may be one of [`PartitionOffsetQuery::timestamp`].
+pub(crate) fn offsets(
+    client: &mut Client,
+    topic: &TopicMetadata,
+    timestamp: i64,
+) -> Result<BTreeMap<i32, i64>, Failure> {
+    let name = topic.name();
+    let queries = topic
+        .partitions
+        .iter()
+        .map(|partition| PartitionOffsetQuery {
+            index: partition.index,
+            current_leader_epoch: -1,
+            timestamp,
+        });
+    let request = ListOffsetsRequest {
+        topics: vec![TopicOffsetQuery::new(topic_ref(name), queries.collect())],
+        timeout_ms: 30_000,
+        isolation: 0,
+    };
+    let request = Request::ListOffsets(request);
+    patiently(|| match client.call(&request)? {
+        Response::ListOffsets(response) => {
+            let mut offsets = BTreeMap::new();
+            for part in response
+                .topics
+                .into_iter()
+                .flat_map(|topic| topic.partitions)
+            {
+                ok(
+                    part.error,
+                    &format!("offsets of {name}/{}", part.index),
+                    None,
+                )?;
+                offsets.insert(part.index, part.offset);
+            }
+            Ok(offsets)
+        }
+        other => unexpected(&other),
+    })
+}
+
+/// All configs of a topic, the inherited ones too.
+pub(crate) fn topic_configs(
+    client: &mut Client,
+    name: &str,
+) -> Result<Vec<DescribedConfig>, Failure> {
+    let request = DescribeConfigsRequest {
+        resources: vec![ConfigQuery {
+            resource_type: RESOURCE_TOPIC,
+            resource_name: name.to_string(),
+            keys: None,
+        }],
+        ..DescribeConfigsRequest::default()
+    };
+    let results = match client.call(&Request::DescribeConfigs(request))? {
+        Response::DescribeConfigs(response) => response.results,
+        other => return unexpected(&other),
+    };
+    let mut configs = Vec::new();
+    for result in results {
+        let what = format!("configs of {name}");
+        ok(result.error, &what, result.error_message.as_deref())?;
+        configs.extend(result.configs);
+    }
+    Ok(configs)
+}

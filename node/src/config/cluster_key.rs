@@ -1,0 +1,50 @@
+//! Reads `--cluster-key-file`, the secret by which brokers know each other.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use tracing::Level;
+
+use crate::config::encoding::Encoding;
+use crate::logging::writer::log;
+use crate::server::peers::Key;
+
+/// Bytes of a cluster key.
+const KEY_MIN: usize = 16;
+const KEY_MAX: usize = 4096;
+
+/// Reads the key without the white space that editors and `echo` add around it.
+///
+/// A byte order mark stays part of the key. Dropping it would split a running cluster during an upgrade.
+pub fn read_key(path: &Path) -> Result<Key, String> {
+    let (name, mut bytes) = (path.display(), Vec::new());
+    File::open(path)
+        .and_then(|file| file.take(KEY_MAX as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|e| format!("{name}: {e}"))?;
+    if let Some((encoding, _)) = Encoding::marked(&bytes) {
+        let warning = format!(
+            "{name}: the file starts with a {encoding} byte order mark, which counts as part of the cluster key; \
+             every broker needs a copy with the same bytes"
+        );
+        log(Level::WARN, &warning);
+    }
+    match bytes.trim_ascii() {
+        key if key.len() >= KEY_MIN && bytes.len() <= KEY_MAX => Ok(Key(key.into())),
+        _ => Err(format!(
+            "{name}: a cluster key has {KEY_MIN} to {KEY_MAX} bytes; `head -c 32 /dev/urandom | base64` makes one"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_byte_order_mark_stays_part_of_the_key() {
+        let path = std::env::temp_dir().join(format!("seedlog-key-{}", std::process::id()));
+        std::fs::write(&path, "\u{feff}0123456789abcdef\r\n").expect("written");
+        let key = super::read_key(&path).expect("a key");
+        std::fs::remove_file(&path).expect("removed");
+        assert_eq!(key.0, "\u{feff}0123456789abcdef".as_bytes());
+    }
+}

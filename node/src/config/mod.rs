@@ -1,0 +1,11 @@
+//! The configuration of a broker: settings, listeners, and the cluster's id and key.
+//!
+//! This module validates values. `cli/arguments` collects them from flags, variables and files.
+
+pub mod cluster_id;
+pub mod cluster_key;
+pub mod encoding;
+pub mod listeners;
+pub mod settings;
+pub mod suggest;
+pub mod units;

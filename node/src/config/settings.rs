@@ -1,0 +1,272 @@
+//! What an operator has set with `--config`, under Kafka's names.
+
+use std::ops::RangeInclusive;
+
+use seedlog_core::config::{check_batch_size, number, Config, Settings, TopicDefaults};
+use seedlog_core::limits::Limits;
+use seedlog_core::metadata::{broker_name_of, ADDED_MAX};
+
+use crate::config::suggest::closest;
+use crate::config::units::name_and_value;
+use crate::logging::escape;
+
+const AUTO_CREATE: &str = "auto.create.topics.enable";
+const PARTITIONS: &str = "num.partitions";
+const FETCH_MAX: &str = "fetch.max.bytes";
+const REQUEST_MAX: &str = "socket.request.max.bytes";
+const IDLE: &str = "connections.max.idle.ms";
+const JOURNAL_MEMORY: &str = "journal.memory.bytes";
+const JOURNAL_BYPASS: &str = "journal.bypass.bytes";
+
+/// Bytes of an answer to a Fetch unless the operator says otherwise. Kafka allows 55 MiB, but librdkafka takes one
+/// buffer for an answer, and pauses for a second once it holds 100,000 records: it reads smaller answers faster (BENCHMARKS.md).
+const FETCH_MAX_DEFAULT: usize = 8 << 20;
+/// Or so many for each shard, up to twice that: one whose share is less than a batch reads that in vain.
+const FETCH_MAX_PER_SHARD: usize = 2 << 20;
+/// From Kafka's least value (`ServerConfigs.java`) to its default, which core's pools are sized for.
+const FETCH_MAX_RANGE: RangeInclusive<u64> = 1024..=Limits::DEFAULT.fetch_max_bytes as u64;
+
+/// All of it, checked.
+#[derive(Clone, Debug)]
+pub struct Chosen {
+    auto_create_topics: bool,
+    default_partitions: u32,
+    fetch_max_bytes: Option<usize>,
+    limits: Limits,
+    settings: Settings,
+}
+
+/// The command that changes a default for the topics of a running cluster.
+fn alter_command(name: &str, value: &str) -> String {
+    format!(
+        "`kafka-configs.sh --bootstrap-server HOST:PORT --entity-type brokers --entity-default --alter \
+         --add-config {name}={value}`"
+    )
+}
+
+/// The warning for a setting that differs from the cluster's value.
+pub fn overridden(name: &str, wanted: &str, in_force: &str) -> String {
+    let command = match wanted.contains(',') {
+        true => alter_command(name, &format!("[{wanted}]")),
+        false => alter_command(name, wanted),
+    };
+    format!(
+        "this broker's settings ask for {name}={wanted}, but the cluster's value {in_force} stays in force; \
+         change it for all brokers with {command}"
+    )
+}
+
+/// The error for a name that is no setting, with the way that works if there is one.
+fn unknown(name: &str) -> String {
+    let names = Vec::from_iter(Chosen::list().into_iter().map(|it| it.0));
+    let nearest = closest(name.trim(), &names);
+    let hint = match (broker_name_of(name), nearest) {
+        (Some(it), _) if names.contains(&it) => format!("; the default for all topics is {it}"),
+        (Some(it), _) => format!(
+            "; set it for all topics with {}",
+            alter_command(it, "VALUE")
+        ),
+        (None, Some(it)) => format!("; the nearest is {it}"),
+        (None, None) => String::new(),
+    };
+    format!("{name} is no setting of this broker{hint}; `seedlog dev --help` lists all")
+}
+
+/// Kafka reads booleans in any case.
+fn boolean(name: &str, value: &str) -> Result<bool, String> {
+    let parsed = value.trim().to_ascii_lowercase().parse();
+    parsed.map_err(|_| format!("{name} is true or false, not '{}'", escape::line(value)))
+}
+
+impl Chosen {
+    /// From texts of the form `name=value`. The error says which is wrong and why.
+    pub fn parse(texts: &[String]) -> Result<Chosen, String> {
+        let mut chosen = Chosen {
+            auto_create_topics: true,
+            default_partitions: 1,
+            fetch_max_bytes: None,
+            limits: Limits::DEFAULT,
+            settings: Settings::DEFAULT,
+        };
+        for text in texts {
+            let (name, value) = name_and_value(text)?;
+            chosen.set(name, &value)?;
+        }
+        chosen
+            .settings
+            .fault()
+            .map_or(Ok(chosen), |why| Err(why.into()))
+    }
+
+    fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+        let within = |range| number(name, value, range);
+        match name {
+            AUTO_CREATE => self.auto_create_topics = boolean(name, value)?,
+            PARTITIONS => self.default_partitions = within(1..=ADDED_MAX)? as u32,
+            FETCH_MAX => self.fetch_max_bytes = Some(within(FETCH_MAX_RANGE)? as usize),
+            REQUEST_MAX => self.limits.request_max_bytes = within(1..=i32::MAX as u64)? as usize,
+            IDLE if value.trim() == "-1" => self.limits.idle_ms = u64::MAX,
+            IDLE => self.limits.idle_ms = within(1..=i64::MAX as u64)?,
+            JOURNAL_MEMORY => self.limits.tail_bytes = within(1 << 20..=1 << 40)?,
+            JOURNAL_BYPASS => self.limits.through_bytes = within(0..=1 << 30)?,
+            _ if Self::list().iter().all(|it| it.0 != name) => return Err(unknown(name)),
+            _ => self.settings = self.settings.with(name, value)?,
+        }
+        Ok(())
+    }
+
+    /// `max.connections`.
+    pub fn max_connections(&self) -> u64 {
+        self.settings.max_connections
+    }
+
+    /// Checks that a journal of this largest size holds the batches that `message.max.bytes` allows.
+    pub fn check_journal(&self, max_bytes: u64) -> Result<(), String> {
+        let bytes = self.settings.topic_defaults.message_max_bytes();
+        bytes.map_or(Ok(()), |it| {
+            check_batch_size("message.max.bytes", it, max_bytes)
+        })
+    }
+
+    /// A shard's config with these.
+    pub fn applied_to(&self, config: Config) -> Config {
+        let by_shards = (FETCH_MAX_PER_SHARD * usize::from(config.shards))
+            .clamp(FETCH_MAX_DEFAULT, 2 * FETCH_MAX_DEFAULT);
+        let limits = Limits {
+            fetch_max_bytes: self.fetch_max_bytes.unwrap_or(by_shards),
+            ..self.limits
+        };
+        Config {
+            auto_create_topics: self.auto_create_topics,
+            default_partitions: self.default_partitions,
+            settings: self.settings,
+            limits: limits.for_shards(config.shards),
+            ..config
+        }
+    }
+
+    /// Every name, its default and its meaning.
+    pub fn list() -> Vec<(&'static str, String, &'static str)> {
+        let own = [
+            (
+                AUTO_CREATE,
+                "true".into(),
+                "Topics are made when they are first named.",
+            ),
+            (
+                PARTITIONS,
+                "1".into(),
+                "Partitions of a topic that names no number.",
+            ),
+            (
+                FETCH_MAX,
+                FETCH_MAX_DEFAULT.to_string(),
+                "The largest answer to a Fetch, its first batch excepted. Unless it is set, up to twice that with more than 4 shards.",
+            ),
+            (
+                REQUEST_MAX,
+                Limits::DEFAULT.request_max_bytes.to_string(),
+                "The largest request. The broker closes the connection of a larger one.",
+            ),
+            (
+                IDLE,
+                Limits::DEFAULT.idle_ms.to_string(),
+                "The broker closes a connection that has been idle for so long; -1 for never.",
+            ),
+            (
+                JOURNAL_MEMORY,
+                Limits::DEFAULT.tail_bytes.to_string(),
+                "Memory for the newest batches, which are in the journal and not yet in segments.",
+            ),
+            (
+                JOURNAL_BYPASS,
+                Limits::DEFAULT.through_bytes.to_string(),
+                "Once so much of one partition waits for the disk it is synced in its segment, and not written to the journal too. 0 for never.",
+            ),
+        ];
+        let settings = Settings::DEFAULT
+            .list()
+            .into_iter()
+            .map(|it| (it.name, it.default.to_string(), it.documentation));
+        let of_topics =
+            TopicDefaults::LIST.map(|(name, default, meaning)| (name, default.into(), meaning));
+        of_topics.into_iter().chain(own).chain(settings).collect()
+    }
+
+    /// The same for `--help`.
+    pub fn help() -> String {
+        let lines = Self::list()
+            .into_iter()
+            .map(|(name, default, meaning)| format!("  {name}={default}\n      {meaning}\n"));
+        format!(
+            "Settings for --config, with their defaults:\n{}",
+            String::from_iter(lines)
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(text: &str) -> Result<Chosen, String> {
+        Chosen::parse(&[text.into()])
+    }
+
+    #[test]
+    fn every_setting_takes_its_default_and_is_documented() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/configuration.md");
+        let page = std::fs::read_to_string(path).expect("the page");
+        for (name, default, _) in Chosen::list() {
+            parse(&format!("{name}={default}")).expect(name);
+            assert!(
+                page.contains(&format!("| `{name}` | {default} |")),
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_boolean_is_read_in_any_case() {
+        let chosen = parse("auto.create.topics.enable=FALSE").expect("taken");
+        assert!(!chosen.auto_create_topics);
+    }
+
+    #[test]
+    fn only_a_close_name_is_suggested() {
+        for (name, hint) in [
+            (
+                "log.retention.hour",
+                "broker; the nearest is log.retention.hours;",
+            ),
+            (
+                "LOG_RETENTION_MS",
+                "broker; the nearest is log.retention.ms;",
+            ),
+            (
+                "retention.ms",
+                "broker; the default for all topics is log.retention.ms;",
+            ),
+            (
+                "log.roll.ms",
+                "--entity-default --alter --add-config log.roll.ms=VALUE",
+            ),
+            (
+                "log.retention.check.interval.ms",
+                "broker; `seedlog dev --help`",
+            ),
+            ("metrics-port", "broker; `seedlog dev --help`"),
+        ] {
+            let why = parse(&format!("{name}=1")).expect_err(name);
+            assert!(why.contains(hint), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_batch_limit_beyond_the_journal_names_the_flag() {
+        let chosen = parse("message.max.bytes=25MiB").expect("taken");
+        let why = chosen.check_journal(128 << 20).expect_err("too small");
+        assert!(why.contains("`--journal-max-bytes 200MiB`"), "{why}");
+        assert_eq!(chosen.check_journal(200 << 20), Ok(()));
+    }
+}

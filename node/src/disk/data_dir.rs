@@ -1,0 +1,625 @@
+//! The data folder: locked by one process, and stamped with who it belongs to.
+//!
+//! The stamp stands in two checksummed copies. An unknown or unreadable stamp is refused, never
+//! formatted over; a folder is formatted only when it is empty.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{ErrorKind, Read, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{flock, FlockOperation};
+use rustix::io::Errno;
+use seedlog_core::ids::{NodeId, Uuid};
+use seedlog_core::log::frame::METADATA_DIR;
+use seedlog_core::shard::{shards_to_run, LOCAL_STORE};
+use tracing::Level;
+
+use crate::logging::writer::log;
+
+const MAGIC: &[u8; 8] = b"SEEDLOG\x01";
+const LEN: usize = 8 + 4 + 16 + 16 + 4 + 4;
+/// The files that hold the stamp.
+pub const COPIES: [&str; 2] = ["stamp.a", "stamp.b"];
+const LOCK: &str = "lock";
+/// A new file system has this folder in it.
+const LOST_FOUND: &str = "lost+found";
+/// The id of a broker that is alone. Those of a cluster begin with 1.
+const LONE: NodeId = NodeId(0);
+/// Shards of a broker at most: each is five threads.
+pub const SHARDS_MAX: u16 = 256;
+
+/// The version of the folder as a whole: `docs/formats.md`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// A start migrates it.
+    Two = 2,
+    Current = 3,
+    /// The files of format 2 are being replaced. No older build knows this number, so none opens the folder.
+    Migrating = 2003,
+}
+
+/// What the two copies of the stamp say.
+struct Stamped {
+    stamp: Stamp,
+    format: Format,
+    /// The copy that says something else.
+    bad: Option<&'static str>,
+}
+
+/// Who a data folder belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stamp {
+    /// Cluster.
+    pub cluster: Uuid,
+    /// This folder.
+    pub directory: Uuid,
+    /// The broker.
+    pub node: NodeId,
+}
+
+impl Stamp {
+    /// Its cluster and broker, unless that is alone.
+    pub fn owner(&self) -> Option<(Uuid, NodeId)> {
+        (self.node != LONE).then_some((self.cluster, self.node))
+    }
+}
+
+fn named(owner: Option<(Uuid, NodeId)>) -> String {
+    match owner {
+        Some((cluster, node)) => format!("broker {} of cluster {}", node.0, cluster.to_base64()),
+        None => "a lone broker".into(),
+    }
+}
+
+/// A random id.
+pub fn draw_id() -> Result<Uuid, String> {
+    let mut id = [0; 16];
+    getrandom::fill(&mut id).map_err(|e| format!("no randomness: {e}"))?;
+    Ok(Uuid(id))
+}
+
+/// The stamp of a folder, if it has one. Nothing is locked.
+pub fn stamp_of(path: &Path) -> Result<Option<Stamp>, String> {
+    Ok(read_stamp(path)?.map(|it| it.stamp))
+}
+
+/// An open data folder; the lock is held as long as it lives.
+#[derive(Debug)]
+pub struct Folder {
+    /// Where it is.
+    pub path: PathBuf,
+    /// Who it belongs to.
+    pub stamp: Stamp,
+    /// The format in which it was found.
+    pub format: Format,
+    lock: File,
+}
+
+/// What names in a data folder led to when they were first looked at. It is held open: where a file system makes inode
+/// numbers up, those of open files stay.
+#[derive(Debug, Default)]
+pub struct Seen(BTreeMap<String, File>);
+
+/// This name still leads to the open file. What cannot be looked at is not gone.
+fn leads_to(path: &Path, held: &File) -> bool {
+    let found = match fs::metadata(path) {
+        Ok(found) => found,
+        Err(e) => return e.kind() != ErrorKind::NotFound,
+    };
+    let same = |held: fs::Metadata| (found.dev(), found.ino()) == (held.dev(), held.ino());
+    held.metadata().map_or(true, same)
+}
+
+impl Folder {
+    /// The folder is still where it was, and this process's, and so are the journals of so many shards and the topics.
+    /// An open file outlives its name: records would be acknowledged that no start finds, and without the lock a
+    /// second broker would come in. `seen` is what was there before.
+    ///
+    /// # Errors
+    /// Says what is gone, or another one.
+    pub fn is_still_there(&self, seen: &mut Seen, shards: u16) -> Result<(), String> {
+        self.is_still_locked()?;
+        let quorum = (shards > 0).then(|| "metadata".to_string());
+        let owners = (0..shards)
+            .map(|shard| format!("shard-{shard}"))
+            .chain(quorum);
+        let files = owners.flat_map(|owner| {
+            ["ring", "checkpoints0", "checkpoints1"].map(|kind| format!("journal/{owner}.{kind}"))
+        });
+        for name in ["journal", "topics", METADATA_DIR, LOCAL_STORE]
+            .map(String::from)
+            .into_iter()
+            .chain(files)
+        {
+            let path = self.path.join(&name);
+            match seen.0.get(&name) {
+                Some(held) if !leads_to(&path, held) => {
+                    return Err(format!(
+                        "{}: it was removed, moved or unmounted while the broker ran; what is acknowledged from here on \
+                         would be lost",
+                        path.display()
+                    ));
+                }
+                Some(_) => {}
+                None => seen
+                    .0
+                    .extend(File::open(&path).ok().map(|held| (name, held))),
+            }
+        }
+        Ok(())
+    }
+
+    fn is_still_locked(&self) -> Result<(), String> {
+        match leads_to(&self.path.join(LOCK), &self.lock) {
+            true => Ok(()),
+            false => Err(format!(
+                "{}: the data folder or its lock was removed while the broker ran; what is \
+                 acknowledged from here on would be lost",
+                self.path.display()
+            )),
+        }
+    }
+
+    /// Without a journal: there never was one. The shards look for the local store as well, which they write, but
+    /// only once their new journals stand where the old ones may yet come back (a disk that was not mounted).
+    fn has_had_none(&self) -> Result<(), String> {
+        for name in [LOCAL_STORE, "topics"] {
+            let path = self.path.join(name);
+            match fs::symlink_metadata(&path) {
+                Err(e) if e.kind() == ErrorKind::NotFound => {}
+                Err(e) => return Err(format!("{}: {e}", path.display())),
+                Ok(_) => {
+                    return Err(format!(
+                        "{}: no journal is in it, and {name} says that there was one: it is lost, or its \
+                         disk is not mounted; nothing is made in its place",
+                        self.path.join("journal").display()
+                    ))
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Shards that must run where so many are wanted.
+    pub fn shards_to_run(&self, wanted: u16) -> Result<u16, String> {
+        let path = self.path.join("journal");
+        let names: Vec<String> = match fs::read_dir(&path) {
+            Ok(entries) => entries
+                .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
+                .collect::<std::io::Result<_>>()
+                .map_err(|e| format!("{}: {e}", path.display()))?,
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => Vec::new(),
+            Err(e) => return Err(format!("{}: {e}", path.display())),
+        };
+        if !names.iter().any(|name| name.ends_with(".ring")) {
+            self.has_had_none()?;
+        }
+        let running = shards_to_run(wanted, names.iter().map(String::as_str));
+        match running {
+            0..=SHARDS_MAX => Ok(running),
+            _ => Err(format!(
+                "{}: shard-{}.ring: there are {SHARDS_MAX} shards at most",
+                path.display(),
+                running - 1
+            )),
+        }
+    }
+
+    /// Lock the folder and read its stamp, and write nothing. Returns the name of a copy that is bad as well.
+    ///
+    /// # Errors
+    /// If it is in use, or no data folder.
+    pub fn look(path: &Path) -> Result<(Folder, Option<&'static str>), String> {
+        let name = path.display();
+        let Stamped { stamp, format, bad } =
+            read_stamp(path)?.ok_or_else(|| format!("{name}: no data folder"))?;
+        let lock = match File::open(path.join(LOCK)) {
+            // A copy may have been made without it.
+            Err(e) if e.kind() == ErrorKind::NotFound => File::open(path),
+            other => other,
+        };
+        let mut lock = lock.map_err(|e| format!("{name}: {e}"))?;
+        // A file that is open for reading only cannot be locked otherwise on NFS.
+        take(&mut lock, path, FlockOperation::NonBlockingLockShared)?;
+        let path = path.to_path_buf();
+        Ok((
+            Folder {
+                path,
+                stamp,
+                format,
+                lock,
+            },
+            bad,
+        ))
+    }
+
+    /// Lock the folder and read its stamp. One that is not there is made, and an empty one formatted, unless it
+    /// `must_exist`. `owner` is a cluster and one of its brokers, or none for a lone broker.
+    pub fn open(
+        path: &Path,
+        must_exist: bool,
+        owner: Option<(Uuid, NodeId)>,
+    ) -> Result<Folder, String> {
+        let name = path.display();
+        if must_exist && read_stamp(path)?.is_none() {
+            return Err(format!(
+                "{name}: no broker's data is in it; is its disk mounted? Without --must-exist a new broker \
+                 would begin here"
+            ));
+        }
+        make(path).map_err(|e| format!("{name}: cannot be made: {e}"))?;
+        let lock = lock(path)?;
+        let (stamp, format) = match read_stamp(path)? {
+            Some(Stamped { stamp, format, bad }) => {
+                // A lone broker may go on as node 0 of a cluster.
+                if stamp.owner() != owner && owner != Some((stamp.cluster, stamp.node)) {
+                    let (found, wanted) = (named(stamp.owner()), named(owner));
+                    return Err(format!(
+                        "{name}: it belongs to {found}, not to {wanted}; it is left untouched"
+                    ));
+                }
+                if let Some(bad) = bad {
+                    log(
+                        Level::WARN,
+                        &format!("{name}: one copy of the stamp was bad and is written anew"),
+                    );
+                    write_stamp(path, &encode(&stamp, format), &[bad])?;
+                }
+                (stamp, format)
+            }
+            None => (format(path, owner)?, Format::Current),
+        };
+        Ok(Folder {
+            path: path.to_path_buf(),
+            stamp,
+            format,
+            lock,
+        })
+    }
+}
+
+/// Make the folder if there is none: records are nobody's business but its owner's.
+fn make(path: &Path) -> std::io::Result<()> {
+    if path.is_dir() {
+        return Ok(());
+    }
+    let new = path.ancestors().take_while(|folder| !folder.exists());
+    let parents: Vec<&Path> = new.filter_map(Path::parent).collect();
+    if let Some(parent) = path.parent().filter(|parent| *parent != Path::new("")) {
+        fs::create_dir_all(parent)?;
+    }
+    DirBuilder::new().mode(0o700).create(path)?;
+    // Their names must be there after a power cut as well, or the next start would begin anew.
+    for parent in parents {
+        let parent = match parent == Path::new("") {
+            true => Path::new("."),
+            false => parent,
+        };
+        File::open(parent)?.sync_all()?;
+    }
+    Ok(())
+}
+
+fn lock(path: &Path) -> Result<File, String> {
+    let file = path.join(LOCK);
+    let open = OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(&file);
+    let mut lock = open.map_err(|e| format!("{}: {e}", file.display()))?;
+    take(&mut lock, path, FlockOperation::NonBlockingLockExclusive)?;
+    // It is there for people. On a full disk it may have no room, and a start may be what makes some.
+    let _ = lock
+        .set_len(0)
+        .and_then(|()| writeln!(lock, "{}", std::process::id()));
+    Ok(lock)
+}
+
+/// Be alone in the folder, or with others who only look, as long as this file is open.
+fn take(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(), String> {
+    let name = path.display();
+    match flock(&*lock, operation) {
+        Ok(()) => Ok(()),
+        Err(Errno::WOULDBLOCK) => {
+            let mut owner = String::new();
+            let _ = lock.read_to_string(&mut owner);
+            let owner = owner.trim();
+            // Who only looks does not write its own down.
+            Err(format!(
+                "{name}: in use by another process (the last broker in it had pid {owner}); stop that, or name another folder"
+            ))
+        }
+        Err(error) => Err(format!("{name}: it cannot be locked: {error}")),
+    }
+}
+
+/// The stamp; none where there is no copy at all.
+fn read_stamp(path: &Path) -> Result<Option<Stamped>, String> {
+    let name = path.display();
+    let found = |(stamp, format), bad| Ok(Some(Stamped { stamp, format, bad }));
+    match COPIES.map(|copy| read_copy(&path.join(copy))) {
+        [Ok(Some(a)), Ok(Some(b))] if a.0 != b.0 => Err(format!(
+            "{name}: stamp.a and stamp.b disagree; neither is trusted"
+        )),
+        [Ok(Some(a)), Ok(Some(b))] if a == b => found(a, None),
+        // A migration replaces no file before both copies say `Migrating`, and every file before one says `Current`.
+        [Ok(Some(a)), Ok(Some(b))] if a.1 == Format::Migrating || b.1 == Format::Current => {
+            found(b, Some(COPIES[0]))
+        }
+        [Ok(Some(a)), _] => found(a, Some(COPIES[1])),
+        [_, Ok(Some(b))] => found(b, Some(COPIES[0])),
+        [Ok(None), Ok(None)] => Ok(None),
+        [Err(reason), _] | [_, Err(reason)] => {
+            Err(format!("{name}: {reason}; it is left untouched"))
+        }
+    }
+}
+
+fn read_copy(path: &Path) -> Result<Option<(Stamp, Format)>, String> {
+    // What is no file may have no end, or nobody who writes into it.
+    let kind = match fs::metadata(path) {
+        Ok(metadata) => metadata.file_type(),
+        Err(e) if e.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(e) => return Err(format!("the stamp cannot be read: {e}")),
+    };
+    if !kind.is_file() {
+        return Err("the stamp is not a file".into());
+    }
+    let mut bytes = Vec::with_capacity(LEN + 1);
+    File::open(path)
+        .and_then(|file| file.take(LEN as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|e| format!("the stamp cannot be read: {e}"))?;
+    if bytes.len() < 12 || &bytes[..8] != MAGIC {
+        return Err("the stamp is damaged or of another program".into());
+    }
+    let word =
+        |at: usize| u32::from_be_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
+    let known = [Format::Two, Format::Current, Format::Migrating];
+    let format = known.into_iter().find(|it| *it as u32 == word(8));
+    let format = format.ok_or(format!(
+        "format version {} is unknown to this build",
+        word(8)
+    ))?;
+    if bytes.len() != LEN || word(LEN - 4) != crc32c::crc32c(&bytes[..LEN - 4]) {
+        return Err("the stamp is damaged".into());
+    }
+    let id = |at: usize| {
+        let mut id = [0; 16];
+        id.copy_from_slice(&bytes[at..at + 16]);
+        Uuid(id)
+    };
+    let stamp = Stamp {
+        cluster: id(12),
+        directory: id(28),
+        node: NodeId(word(44) as i32),
+    };
+    Ok(Some((stamp, format)))
+}
+
+/// The bytes of one copy of the stamp.
+pub fn encode(stamp: &Stamp, format: Format) -> Vec<u8> {
+    let mut out = Vec::with_capacity(LEN);
+    out.extend_from_slice(MAGIC);
+    out.extend_from_slice(&(format as u32).to_be_bytes());
+    out.extend_from_slice(&stamp.cluster.0);
+    out.extend_from_slice(&stamp.directory.0);
+    out.extend_from_slice(&stamp.node.0.to_be_bytes());
+    out.extend_from_slice(&crc32c::crc32c(&out).to_be_bytes());
+    out
+}
+
+/// The journals' folder before the first start: made to set attributes (`chattr +C`), or to mount a disk of their own.
+/// Anything in it may be a journal.
+fn is_blank_journal(entry: &fs::DirEntry) -> bool {
+    let is_own = |inside: std::io::Result<fs::DirEntry>| {
+        inside.is_ok_and(|inside| inside.file_name() == LOST_FOUND)
+    };
+    entry.file_name() == "journal"
+        && fs::read_dir(entry.path()).is_ok_and(|mut entries| entries.all(is_own))
+}
+
+fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
+    let name = path.display();
+    let entries = fs::read_dir(path).map_err(|e| format!("{name}: {e}"))?;
+    let strangers = entries.flatten().filter(|entry| {
+        // A crash while formatting leaves half-written stamps, and nothing else.
+        let file = entry.file_name();
+        let is_known =
+            file == LOCK || file == LOST_FOUND || file.to_string_lossy().ends_with(".new");
+        !is_known && !is_blank_journal(entry)
+    });
+    if let Some(stranger) = strangers.into_iter().next() {
+        let file = stranger.file_name();
+        return Err(format!(
+            "{name}: it has no stamp but is not empty ({}); it is left untouched: name a broker's folder, or an empty one",
+            file.to_string_lossy()
+        ));
+    }
+    // As one that is made here. A volume that is another user's stays as that user has made it.
+    if let Some(own) = fs::metadata(path)
+        .ok()
+        .filter(|it| it.uid() == rustix::process::geteuid().as_raw())
+    {
+        // Some file systems have no modes.
+        let _ = fs::set_permissions(path, fs::Permissions::from_mode(own.mode() & !0o077));
+    }
+    let (cluster, node) = match owner {
+        Some(owner) => owner,
+        None => (draw_id()?, LONE),
+    };
+    let stamp = Stamp {
+        cluster,
+        directory: draw_id()?,
+        node,
+    };
+    write_stamp(path, &encode(&stamp, Format::Current), &COPIES)?;
+    Ok(stamp)
+}
+
+/// Write these copies. Each gets its name only once its bytes are durable, so a power cut leaves it whole or as it was.
+fn write_stamp(path: &Path, stamp: &[u8], copies: &[&str]) -> Result<(), String> {
+    for copy in copies {
+        let (file, fresh) = (path.join(copy), path.join(format!("{copy}.new")));
+        let write = || -> std::io::Result<()> {
+            // What has that name may be a link out of here, or a pipe.
+            match fs::remove_file(&fresh) {
+                Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
+                _ => {}
+            }
+            let mut out = File::create_new(&fresh)?;
+            out.write_all(stamp)?;
+            out.sync_all()?;
+            fs::rename(&fresh, &file)
+        };
+        write().map_err(|e| format!("{}: {e}", file.display()))?;
+    }
+    let synced = File::open(path).and_then(|folder| folder.sync_all());
+    synced.map_err(|e| format!("{}: {e}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn folder(name: &str) -> PathBuf {
+        let path =
+            std::env::temp_dir().join(format!("seedlog-folder-{}-{name}", std::process::id()));
+        let _ = fs::remove_dir_all(&path);
+        path
+    }
+
+    #[test]
+    fn a_stamp_is_kept_and_one_bad_copy_is_mended() {
+        let path = folder("kept");
+        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
+        let mode = fs::metadata(&path).expect("there").mode();
+        assert_eq!(mode & 0o777, 0o700, "others may look into it");
+        fs::write(path.join("stamp.a"), b"junk").expect("written");
+        assert_eq!(
+            Folder::open(&path, false, None).expect("mended").stamp,
+            stamp
+        );
+        fs::write(path.join("stamp.b"), b"junk").expect("written");
+        assert_eq!(
+            Folder::open(&path, false, None).expect("mended").stamp,
+            stamp
+        );
+        fs::remove_dir_all(&path).expect("removed");
+    }
+
+    #[test]
+    fn an_empty_folder_that_is_formatted_becomes_its_owners_alone() {
+        let path = folder("mode");
+        fs::create_dir(&path)
+            .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o775)))
+            .expect("made");
+        Folder::open(&path, false, None).expect("formatted");
+        assert_eq!(fs::metadata(&path).expect("there").mode() & 0o777, 0o700);
+        fs::remove_dir_all(&path).expect("removed");
+    }
+
+    #[test]
+    fn what_is_not_understood_is_refused_and_left_alone() {
+        let path = folder("refused");
+        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
+        let mut newer = encode(&stamp, Format::Current);
+        newer[11] = 9;
+        for copy in COPIES {
+            fs::write(path.join(copy), &newer).expect("written");
+        }
+        let refusal = Folder::open(&path, false, None).expect_err("unknown version");
+        assert!(refusal.contains("version 9"), "{refusal}");
+        for copy in COPIES {
+            assert_eq!(fs::read(path.join(copy)).expect("read"), newer);
+            fs::remove_file(path.join(copy)).expect("removed");
+        }
+        fs::write(path.join("precious"), b"data").expect("written");
+        let refusal = Folder::open(&path, false, None).expect_err("not empty");
+        assert!(refusal.contains("precious"), "{refusal}");
+        fs::remove_dir_all(&path).expect("removed");
+    }
+
+    #[test]
+    fn what_must_exist_is_not_made() {
+        let path = folder("exists");
+        let refusal = Folder::open(&path, true, None).expect_err("nothing is there");
+        assert!(refusal.contains("--must-exist"), "{refusal}");
+        assert!(!path.exists());
+        fs::create_dir_all(path.join("lost+found")).expect("made");
+        Folder::open(&path, true, None).expect_err("nothing is in it");
+        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
+        assert_eq!(Folder::open(&path, true, None).expect("there").stamp, stamp);
+        fs::remove_dir_all(&path).expect("removed");
+    }
+
+    #[test]
+    fn the_journals_may_be_given_a_folder_before_the_first_start() {
+        let path = folder("prepared");
+        let journal = path.join("journal");
+        fs::create_dir_all(journal.join("lost+found")).expect("made");
+        let ring = journal.join("shard-0.ring");
+        fs::write(&ring, b"").expect("written");
+        let refusal = Folder::open(&path, false, None).expect_err("a journal without a stamp");
+        assert!(refusal.contains("(journal)"), "{refusal}");
+        fs::remove_file(&ring).expect("removed");
+        let opened = Folder::open(&path, false, None).expect("formatted");
+        assert_eq!(opened.shards_to_run(2), Ok(2));
+        fs::remove_dir_all(&path).expect("removed");
+    }
+
+    #[test]
+    fn a_folder_has_one_owner() {
+        let path = folder("owner");
+        let first = Folder::open(&path, false, None).expect("formatted");
+        let refusal = Folder::open(&path, false, None).expect_err("locked");
+        assert!(
+            refusal.contains(&std::process::id().to_string()),
+            "{refusal}"
+        );
+        drop(first);
+        Folder::open(&path, false, None).expect("free again");
+        fs::remove_dir_all(&path).expect("removed");
+    }
+
+    #[test]
+    fn a_journal_that_is_gone_is_not_taken_for_one_that_never_was() {
+        let path = folder("gone");
+        let opened = Folder::open(&path, false, None).expect("formatted");
+        assert_eq!(opened.shards_to_run(2), Ok(2), "a first start");
+        for witness in [LOCAL_STORE, "topics"] {
+            fs::write(path.join(witness), b"").expect("written");
+            let refusal = opened.shards_to_run(2).expect_err("lost");
+            assert!(
+                refusal.contains("journal: no journal is in it"),
+                "{refusal}"
+            );
+            fs::create_dir_all(path.join("journal")).expect("made");
+            assert!(opened.shards_to_run(2).is_err(), "nor an empty folder");
+            fs::write(path.join("journal/shard-2.ring"), b"").expect("written");
+            assert_eq!(opened.shards_to_run(2), Ok(3));
+            fs::remove_dir_all(path.join("journal")).expect("removed");
+            fs::remove_file(path.join(witness)).expect("removed");
+        }
+        fs::remove_dir_all(&path).expect("removed");
+    }
+
+    #[test]
+    fn a_mended_stamp_does_not_follow_links() {
+        let path = folder("links");
+        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
+        let (precious, fresh) = (path.join("precious"), path.join("stamp.a.new"));
+        fs::write(&precious, b"data").expect("written");
+        std::os::unix::fs::symlink(&precious, &fresh).expect("linked");
+        fs::write(path.join("stamp.a"), b"junk").expect("written");
+        assert_eq!(
+            Folder::open(&path, false, None).expect("mended").stamp,
+            stamp
+        );
+        assert_eq!(fs::read(&precious).expect("read"), b"data");
+        fs::remove_dir_all(&path).expect("removed");
+    }
+}

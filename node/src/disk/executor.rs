@@ -1,0 +1,287 @@
+//! The disk threads of a shard, and which of them an operation goes to. What a thread does is in `disk.rs`.
+//!
+//! One owns the journal, where a write and its sync are one job; one syncs what write-behind wrote, and writes
+//! checkpoints; others share the rest by file, so that one file's mutations complete in issue order. Segments are read
+//! by threads that do nothing else (`reads.rs`). Such a read may overtake appends, of whose bytes it wants none. It is never overtaken
+//! by the end of its file: the core knows files by name, and a replica that comes back has the same names.
+//!
+//! What is written through has threads of its own, too. Acknowledgements wait for it, so it must not stand behind a paced append or
+//! the unlink of a gigabyte; and syncs that run at once share a flush of the device.
+
+use std::cell::{Cell, OnceCell};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{channel, Sender};
+use std::thread;
+
+use seedlog_core::disk::{DiskOp, DiskRequest};
+use tokio::sync::mpsc::UnboundedSender;
+
+use crate::disk::planted::has_bug;
+use crate::disk::reads::Recent;
+use crate::disk::worker::{path_of, Device, Job, Worker};
+use crate::server::event::Event;
+
+/// Threads beside the journal's that open segments and keep them open.
+pub const BACKGROUND: usize = 2;
+/// Threads that write through: the batches and the rows of three logs at once (BENCHMARKS.md).
+pub const THROUGH: usize = 6;
+/// The journal's thread keeps its file open, and one that is being made; the one that syncs keeps the checkpoints.
+const JOURNAL_FILES: usize = 2;
+
+/// Where a shard sends its operations.
+#[derive(Debug)]
+pub struct Executor {
+    journal: Sender<Job>,
+    syncs: Sender<Job>,
+    background: Vec<Sender<Job>>,
+    /// One beside each of those, begun at its first read, since threads are a third of a start. If it cannot be, that one reads.
+    readers: [OnceCell<Option<Sender<Job>>>; BACKGROUND],
+    /// Begun in the same way. They take turns, so that batches and rows, which come in pairs, keep to their own: only the
+    /// first need a large buffer.
+    through: [OnceCell<Option<Sender<Job>>>; THROUGH],
+    next_through: Cell<usize>,
+    shared: Shared,
+}
+
+/// What all threads of a shard are given.
+#[derive(Clone, Debug)]
+struct Shared {
+    root: PathBuf,
+    shard: u16,
+    done: UnboundedSender<Event>,
+    device: Device,
+    recent: Recent,
+}
+
+impl Shared {
+    /// A thread that keeps so many `files` open.
+    fn spawn(&self, name: String, files: usize) -> io::Result<Sender<Job>> {
+        let (send, receive) = channel();
+        let (worker, it) = (Worker::new(&self.root, files)?, self.clone());
+        let run = move || worker.run(it.device, it.recent, &receive, &it.done);
+        thread::Builder::new().name(name).spawn(run)?;
+        Ok(send)
+    }
+}
+
+impl Executor {
+    /// Start the threads; completions go to `done`. Each background thread keeps `files` open at most
+    /// (`limits.rs`).
+    pub fn start(
+        root: &Path,
+        (shard, is_quorum): (u16, bool),
+        files: usize,
+        done: &UnboundedSender<Event>,
+        device: &Device,
+    ) -> io::Result<Executor> {
+        let shared = Shared {
+            root: root.into(),
+            shard,
+            done: done.clone(),
+            device: device.clone(),
+            recent: Recent::default(),
+        };
+        let journal = shared.spawn(format!("journal-{shard}"), JOURNAL_FILES)?;
+        let syncs = shared.spawn(format!("syncs-{shard}"), 1)?;
+        let background = match is_quorum {
+            // It has one small log.
+            true => vec![syncs.clone()],
+            false => (0..BACKGROUND)
+                .map(|n| shared.spawn(format!("disk-{shard}-{n}"), files))
+                .collect::<io::Result<_>>()?,
+        };
+        Ok(Executor {
+            journal,
+            syncs,
+            background,
+            readers: Default::default(),
+            through: Default::default(),
+            next_through: Cell::new(0),
+            shared,
+        })
+    }
+
+    /// The `nth` background thread, or its reader.
+    fn lane_of_segments(&self, nth: usize, request: &DiskRequest) -> &Sender<Job> {
+        let (writer, reader) = (&self.background[nth], &self.readers[nth]);
+        match (request, reader.get()) {
+            (
+                DiskRequest::Read {
+                    file,
+                    past_cache: false,
+                    ..
+                },
+                _,
+            ) if file.ends_with(".log") || file.ends_with(".seal") => {
+                let begin = || {
+                    self.shared
+                        .spawn(format!("reads-{}-{nth}", self.shared.shard), 0)
+                        .ok()
+                };
+                reader.get_or_init(begin).as_ref().unwrap_or(writer)
+            }
+            (
+                DiskRequest::Unlink { .. }
+                | DiskRequest::Rename { .. }
+                | DiskRequest::Truncate { .. },
+                Some(Some(reader)),
+            ) => {
+                let (signal, awaited) = channel();
+                let _ = (
+                    reader.send(Job::Signal(signal)),
+                    writer.send(Job::Await(awaited)),
+                );
+                writer
+            }
+            _ => writer,
+        }
+    }
+
+    /// The next of the threads that write through, or else the one that syncs.
+    fn lane_to_write_through(&self) -> &Sender<Job> {
+        let nth = self.next_through.get();
+        self.next_through.set((nth + 1) % THROUGH);
+        let name = || format!("through-{}-{nth}", self.shared.shard);
+        let lane = self.through[nth].get_or_init(|| self.shared.spawn(name(), 1).ok());
+        lane.as_ref().unwrap_or(&self.syncs)
+    }
+
+    /// Hand out one operation.
+    pub fn submit(&self, op: DiskOp) {
+        let path = path_of(&op.request);
+        let many = matches!(op.request, DiskRequest::SyncMany { .. });
+        let lane = match path == "journal"
+            || (path.starts_with("journal/") && path.contains(".ring"))
+        {
+            true => &self.journal,
+            false if op.request.is_write_through() && !has_bug("through-behind-others") => {
+                self.lane_to_write_through()
+            }
+            // A checkpoint follows the sync of its segments, and must not wait behind the next ones' writes.
+            false if many || (path.starts_with("journal/") && path.contains(".checkpoints")) => {
+                &self.syncs
+            }
+            false => {
+                // The name without its ending, so that a segment and its rows share a thread.
+                let stem = path.rsplit_once('.').map_or(path, |(stem, _)| stem);
+                let sum = stem
+                    .bytes()
+                    .fold(0usize, |sum, byte| sum.wrapping_mul(31) + usize::from(byte));
+                self.lane_of_segments(sum % self.background.len(), &op.request)
+            }
+        };
+        // A worker ends only with the process.
+        let _ = lane.send(Job::Op(op));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use seedlog_core::contract::Input;
+    use seedlog_core::ids::OpId;
+
+    use super::*;
+
+    #[test]
+    fn a_read_overtakes_a_slow_append_and_no_unlink_overtakes_a_read() {
+        const READS: u64 = 2_000;
+        let root = std::env::temp_dir().join(format!("seedlog-lanes-{}", std::process::id()));
+        std::fs::create_dir_all(&root).expect("made");
+        let (done, mut events) = tokio::sync::mpsc::unbounded_channel();
+        let executor = Executor::start(
+            &root,
+            (0, false),
+            1,
+            &done,
+            &Device {
+                throttle: crate::disk::slow_disk::Throttle::new(Some(1)),
+                ..Device::default()
+            },
+        )
+        .expect("started");
+        let submit = |op, request| {
+            executor.submit(DiskOp {
+                op: OpId(op),
+                request,
+            })
+        };
+        let read = || DiskRequest::Read {
+            file: "0.log".into(),
+            offset: 0,
+            len: 4,
+            past_cache: false,
+        };
+        let mut next = || match events.blocking_recv() {
+            Some(Event::Input(Input::Disk { op, result: Ok(_) })) => op.0,
+            other => panic!("{other:?}"),
+        };
+        std::fs::write(root.join("0.log"), "four").expect("written");
+        (0..READS).for_each(|op| submit(op, read()));
+        submit(
+            READS,
+            DiskRequest::Unlink {
+                file: "0.log".into(),
+            },
+        );
+        (0..=READS).for_each(|op| assert_eq!(next(), op));
+
+        std::fs::write(root.join("0.log"), "four").expect("written");
+        // It takes a second for each byte.
+        let pieces = vec![vec![0; 300].into()];
+        submit(
+            0,
+            DiskRequest::Write {
+                file: "0.log".into(),
+                offset: 4,
+                pieces,
+                sync: false,
+            },
+        );
+        submit(1, read());
+        assert_eq!(next(), 1);
+        std::fs::remove_dir_all(&root).expect("removed");
+    }
+
+    #[test]
+    fn what_is_written_through_waits_for_no_other_thread_and_keeps_no_file_open() {
+        let root = std::env::temp_dir().join(format!("seedlog-through-{}", std::process::id()));
+        std::fs::create_dir_all(&root).expect("made");
+        let (done, mut events) = tokio::sync::mpsc::unbounded_channel();
+        let executor =
+            Executor::start(&root, (0, false), 1, &done, &Device::default()).expect("started");
+        // These threads stand still to the end.
+        let others = executor.background.iter().chain([&executor.syncs]);
+        let held = Vec::from_iter(others.map(|lane| {
+            let (signal, awaited) = channel();
+            lane.send(Job::Await(awaited)).expect("it runs");
+            signal
+        }));
+        for round in 0..=THROUGH as u8 {
+            // Another thread has unlinked it, and a replica that came back has begun it anew.
+            let _ = std::fs::remove_file(root.join("0.log"));
+            std::fs::write(root.join("0.log"), "four").expect("written");
+            let request = DiskRequest::Write {
+                file: "0.log".into(),
+                offset: 4,
+                pieces: vec![vec![b'0' + round].into()],
+                sync: true,
+            };
+            executor.submit(DiskOp {
+                op: OpId(0),
+                request,
+            });
+            assert!(
+                executor.through[0].get().is_some(),
+                "it would wait for ever"
+            );
+            let event = events.blocking_recv();
+            let is_done = matches!(event, Some(Event::Input(Input::Disk { result: Ok(_), .. })));
+            assert!(is_done, "{event:?}");
+            let text = std::fs::read_to_string(root.join("0.log")).expect("read");
+            assert_eq!(text, format!("four{round}"));
+        }
+        drop(held);
+        std::fs::remove_dir_all(&root).expect("removed");
+    }
+}

@@ -1,0 +1,184 @@
+//! Direct reads, and read-ahead for them: the kernel does none past the page cache.
+//!
+//! A consumer has one fetch in flight, so disk, broker and client would take turns. When a read begins where another has just
+//! ended, as much again is read while its thread has nothing else to do. The core verifies those bytes like all others.
+//!
+//! Invariant: a read that is asked for after a change of its file was answered gets no bytes from before that change. A window is
+//! listed before its file is opened, every change takes it off the list before it is answered, and only a listed one keeps bytes.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use seedlog_core::disk::{DiskRequest, Path as Name};
+
+use crate::disk::huge_pages::{Buffer, Pool, ALIGNED};
+use crate::disk::planted::has_bug;
+
+/// For the direct reads of all shards. While it is used up, reads go through the page cache.
+pub static BUFFERS: Pool = Pool::new(48 << 20);
+/// Read-ahead leaves so many bytes of it to reads that somebody waits for.
+pub const RESERVE: usize = 16 << 20;
+/// A window that nobody has come for in so long gives its buffer back.
+pub const KEPT_FOR: Duration = Duration::from_secs(1);
+
+/// A buffer for a file's bytes from an offset on, and the whole blocks that it has so far.
+#[derive(Debug)]
+pub struct Blocks {
+    buffer: Buffer,
+    offset: u64,
+    filled: usize,
+}
+
+/// Bytes of its first block that stand before this read, and bytes of all blocks that it touches.
+fn span(offset: u64, len: usize) -> (usize, usize) {
+    let before = (offset % ALIGNED as u64) as usize;
+    (before, (before + len).next_multiple_of(ALIGNED))
+}
+
+impl Blocks {
+    /// With room for `len` bytes, if [`BUFFERS`] has `reserve` more.
+    pub fn new(offset: u64, len: usize, reserve: usize) -> Option<Blocks> {
+        let buffer = BUFFERS.take(span(offset, len).1, reserve)?;
+        Some(Blocks {
+            buffer,
+            offset,
+            filled: 0,
+        })
+    }
+
+    /// Read what it lacks of `len` bytes. `None` if they do not fit, or do not all come.
+    pub fn fill(mut self, direct: &File, len: usize) -> Option<Blocks> {
+        let (before, blocks) = span(self.offset, len);
+        if self.filled >= blocks {
+            return Some(self);
+        }
+        let room = self.buffer.as_mut().get_mut(self.filled..blocks)?;
+        let at = self.offset - before as u64 + self.filled as u64;
+        let end = self.filled + direct.read_at(room, at).ok()?;
+        // The file's last block may have more by the next time.
+        self.filled = if has_bug("partial-block-kept") {
+            blocks
+        } else {
+            end - end % ALIGNED
+        };
+        // Behind what was read stand the records of the buffer's last user.
+        (end >= before + len || has_bug("stale-buffer-sent")).then_some(self)
+    }
+
+    /// [`Blocks::fill`], and those bytes.
+    pub fn read(self, direct: &File, len: usize) -> Option<Bytes> {
+        let before = if has_bug("read-from-block-start") {
+            0
+        } else {
+            span(self.offset, len).0
+        };
+        Some(Bytes::from_owner(self.fill(direct, len)?.buffer).slice(before..before + len))
+    }
+}
+
+#[derive(Debug)]
+struct Window {
+    name: Name,
+    range: Range<u64>,
+    since: Instant,
+    /// `None` while they are being read.
+    blocks: Option<Blocks>,
+}
+
+/// What is read ahead for a shard, by number. Each has a buffer, so they are few.
+#[derive(Debug, Default)]
+pub struct Windows {
+    listed: BTreeMap<u64, Window>,
+    begun: u64,
+}
+
+impl Windows {
+    /// These bytes are about to be read. Returns the number for [`Windows::end`].
+    pub fn begin(&mut self, name: Name, range: Range<u64>, since: Instant) -> u64 {
+        self.begun += 1;
+        self.listed.insert(
+            self.begun,
+            Window {
+                name,
+                range,
+                since,
+                blocks: None,
+            },
+        );
+        self.begun
+    }
+
+    /// They were, or could not be.
+    pub fn end(&mut self, number: u64, blocks: Option<Blocks>) {
+        match self.listed.get_mut(&number) {
+            Some(window) if blocks.is_some() => window.blocks = blocks,
+            _ => drop(self.listed.remove(&number)),
+        }
+    }
+
+    /// What was read ahead from exactly this offset.
+    pub fn take(&mut self, name: &Name, offset: u64, now: Instant) -> Option<Blocks> {
+        self.expire(now);
+        let is_meant = |it: &Window| {
+            it.range.start == offset && (it.name == *name || has_bug("window-of-another-file"))
+        };
+        let number = *self.listed.iter().find(|it| is_meant(it.1))?.0;
+        self.listed.remove(&number)?.blocks
+    }
+
+    /// Forget what this operation, which has ended or failed, may have changed.
+    pub fn after(&mut self, request: &DiskRequest) {
+        self.listed
+            .retain(|_, Window { name, range, .. }| match request {
+                DiskRequest::Write { file, offset, .. } => {
+                    file != name
+                        || *offset >= range.end.next_multiple_of(ALIGNED as u64)
+                        || has_bug("window-outlives-a-write")
+                }
+                DiskRequest::Truncate { file, .. } | DiskRequest::Unlink { file } => file != name,
+                DiskRequest::Rename { from, to } => {
+                    from != name && (to != name || has_bug("window-outlives-a-rename"))
+                }
+                DiskRequest::List { .. }
+                | DiskRequest::Read { .. }
+                | DiskRequest::Sync { .. }
+                | DiskRequest::SyncMany { .. }
+                | DiskRequest::SyncDir { .. }
+                | DiskRequest::Allocate { .. }
+                | DiskRequest::RemoveDir { .. } => true,
+            });
+    }
+
+    /// Forget those that are older than [`KEPT_FOR`]. True if any is left.
+    pub fn expire(&mut self, now: Instant) -> bool {
+        self.listed.retain(|_, it| now < it.since + KEPT_FOR);
+        !self.listed.is_empty()
+    }
+}
+
+/// A test that uses up [`BUFFERS`] would send the reads of the others through the page cache.
+#[cfg(test)]
+pub static POOL_USER: std::sync::Mutex<()> = std::sync::Mutex::new(());
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_window_whose_file_changes_while_it_is_read_is_not_kept() {
+        let _alone = POOL_USER.lock();
+        let (mut windows, name, now) = (Windows::default(), Name::from("0.log"), Instant::now());
+        for (changed, is_kept) in [("0.log", false), ("1.log", true)] {
+            let number = windows.begin(name.clone(), 7..9, now);
+            windows.after(&DiskRequest::Unlink {
+                file: changed.into(),
+            });
+            windows.end(number, Blocks::new(7, 2, 0));
+            assert_eq!(windows.take(&name, 7, now).is_some(), is_kept);
+        }
+    }
+}

@@ -1,0 +1,746 @@
+//! One thread that carries out disk operations (`executor.rs`). An error is the answer, never retried.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use memmap2::MmapMut;
+use rustix::fs::{fallocate, FallocateFlags, OFlags};
+use rustix::io::Errno;
+use seedlog_core::contract::Input;
+use seedlog_core::disk::{DiskDone, DiskError, DiskOp, DiskRequest, DiskResult};
+use tokio::sync::mpsc::UnboundedSender;
+use tracing::Level;
+
+use crate::disk::handle::{no_file, open_to_read, read_exact, Failure, Handle, WriteBuffer};
+use crate::disk::huge_pages::ALIGNED;
+use crate::disk::journal_zeroing::Unwritten;
+use crate::disk::open_files::OpenFiles;
+use crate::disk::pacing::Pace;
+use crate::disk::planted::has_bug;
+use crate::disk::reads::{Reader, Recent};
+use crate::disk::slow_disk::Throttle;
+use crate::disk::syncs::Syncs;
+use crate::logging::writer::Rarely;
+use crate::server::event::Event;
+use crate::server::memory::check_fits;
+
+/// One line at most in so long about what a thread's operations met.
+const TELL_EVERY: Duration = Duration::from_secs(10);
+/// A shard has six threads that take a huge page for their writes, and a load that has ended needs none of them.
+const BUFFER_KEPT_FOR: Duration = Duration::from_millis(500);
+/// Zeroes of one write where a file system takes no room otherwise.
+const ZEROES_AT_ONCE: usize = 1 << 20;
+
+/// What an operation is about.
+pub fn path_of(request: &DiskRequest) -> &str {
+    match request {
+        DiskRequest::List { dir } | DiskRequest::SyncDir { dir } => dir,
+        DiskRequest::Read { file, .. }
+        | DiskRequest::Write { file, .. }
+        | DiskRequest::Sync { file }
+        | DiskRequest::Allocate { file, .. }
+        | DiskRequest::Truncate { file, .. }
+        | DiskRequest::Unlink { file } => file,
+        DiskRequest::RemoveDir { dir } => dir,
+        DiskRequest::Rename { from, .. } => from,
+        DiskRequest::SyncMany { .. } => "",
+    }
+}
+
+fn call_of(request: &DiskRequest) -> &'static str {
+    match request {
+        DiskRequest::List { .. } => "list",
+        DiskRequest::Read { .. } => "read",
+        DiskRequest::Write { .. } => "write",
+        DiskRequest::Sync { .. } | DiskRequest::SyncDir { .. } => "sync",
+        DiskRequest::SyncMany { .. } => "sync of written segments",
+        DiskRequest::Allocate { .. } => "allocate",
+        DiskRequest::Truncate { .. } => "truncate",
+        DiskRequest::Rename { .. } => "rename",
+        DiskRequest::Unlink { .. } | DiskRequest::RemoveDir { .. } => "remove",
+    }
+}
+
+/// What a thread is given.
+#[derive(Debug)]
+pub enum Job {
+    Op(DiskOp),
+    /// Another thread is told that all before this is done.
+    Signal(Sender<()>),
+    /// Nothing after this begins before another thread has told that.
+    Await(Receiver<()>),
+}
+
+/// What the threads of all shards share, since they write to one device.
+#[derive(Clone, Debug, Default)]
+pub struct Device {
+    pub throttle: Throttle,
+    pub pace: Pace,
+}
+
+/// One thread's part.
+pub struct Worker {
+    root: PathBuf,
+    syncs: Syncs,
+    open: OpenFiles,
+    /// A failed growth of the journal was told that something written before is lost: nobody else will be.
+    lost: bool,
+    buffer: WriteBuffer,
+    device: Device,
+    reader: Reader,
+    unwritten: Unwritten,
+    /// A disk that fails fails many operations.
+    told: Rarely,
+}
+
+type Outcome = Result<DiskDone, Failure>;
+
+/// Whether so many bytes of a file can be read into memory. Of a ring of this `size` all is kept, though it is read in pieces.
+pub fn check_memory(name: &str, size: u64, wanted: usize) -> io::Result<()> {
+    check_fits(if name.ends_with(".ring") {
+        size as usize
+    } else {
+        wanted
+    })
+}
+
+/// A new journal would take the link's place, and the old one would be lost.
+fn leads_nowhere(name: &str) -> io::Error {
+    io::Error::other(format!(
+        "{name} is a link to a file that is not there: is its disk mounted?"
+    ))
+}
+
+/// Names and sizes of the files directly in a folder of the data folder `root`, sorted; none where there is no
+/// such folder.
+pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, Failure> {
+    let entries = match fs::read_dir(root.join(dir)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        other => other?,
+    };
+    let mut files = Vec::new();
+    for entry in entries {
+        let entry = entry?;
+        // Shards share the journal's folder: another one may rename or unlink its own file between
+        // the entry and the look at it, and then there is nothing to list.
+        let Ok(name) = entry.file_name().into_string() else {
+            // None of ours, and it could not be named to be unlinked: its folder stays, which an operator is told.
+            continue;
+        };
+        let is_journal = dir == "journal" && name.ends_with(".ring");
+        let meta = match fs::metadata(entry.path()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                if is_journal && entry.path().is_symlink() {
+                    return Err(leads_nowhere(&name).into());
+                }
+                continue;
+            }
+            other => other?,
+        };
+        if meta.is_file() {
+            files.push((name, meta.len()));
+        } else if is_journal {
+            // Whatever has a journal's name may not be taken for none. A disk's own `lost+found` may stand
+            // beside them.
+            return Err(no_file(&name).into());
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+impl Failure {
+    /// What the core is told, and what the operator is told beside it: absence is an answer, no fault.
+    pub fn split(self) -> (DiskError, Option<String>) {
+        match self {
+            Failure::Short(written) => (
+                DiskError::Short(written),
+                Some(format!("it ended after {written} bytes")),
+            ),
+            Failure::System(error) => match error.kind() {
+                io::ErrorKind::NotFound => (DiskError::NotFound, None),
+                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+                    (DiskError::NoSpace, Some(error.to_string()))
+                }
+                _ => (DiskError::Io, Some(error.to_string())),
+            },
+        }
+    }
+}
+
+impl Worker {
+    /// Nothing is open yet; `files` may be.
+    pub fn new(root: &Path, files: usize) -> io::Result<Worker> {
+        Ok(Worker {
+            root: root.to_path_buf(),
+            syncs: Syncs::of(root)?,
+            open: OpenFiles::new(files),
+            lost: false,
+            buffer: WriteBuffer::default(),
+            device: Device::default(),
+            reader: Reader::default(),
+            unwritten: Unwritten::default(),
+            told: Rarely::every(TELL_EVERY),
+        })
+    }
+
+    /// Carry out operations in the order in which they come, until the shard is gone.
+    pub fn run(
+        mut self,
+        device: Device,
+        recent: Recent,
+        receive: &Receiver<Job>,
+        done: &UnboundedSender<Event>,
+    ) {
+        (self.device, self.reader) = (device, Reader::new(recent));
+        while let Some(job) = self.next_job(receive) {
+            let goes_on = match job {
+                Job::Op(DiskOp { op, request }) => {
+                    let result = self.answer(&request);
+                    done.send(Event::Input(Input::Disk { op, result })).is_ok()
+                }
+                Job::Signal(other) => other.send(()).is_ok(),
+                Job::Await(other) => other.recv().is_ok(),
+            };
+            if !goes_on {
+                return;
+            }
+        }
+    }
+
+    fn next_job(&mut self, receive: &Receiver<Job>) -> Option<Job> {
+        self.wind_down(receive).or_else(|| receive.recv().ok())
+    }
+
+    /// Read ahead, and later give the buffer back, unless a job comes first.
+    fn wind_down(&mut self, receive: &Receiver<Job>) -> Option<Job> {
+        while let Some(wait) = self.reader.idle_after() {
+            match receive.recv_timeout(wait) {
+                Err(RecvTimeoutError::Timeout) => self.reader.idle(&self.root, Instant::now()),
+                other => return other.ok(),
+            }
+        }
+        if self.buffer.is_large() {
+            match receive.recv_timeout(BUFFER_KEPT_FOR) {
+                Err(RecvTimeoutError::Timeout) => self.buffer = WriteBuffer::default(),
+                other => return other.ok(),
+            }
+        }
+        None
+    }
+
+    /// Carry it out, and tell the operator why it failed.
+    pub fn answer(&mut self, request: &DiskRequest) -> DiskResult {
+        let outcome = self.carry_out(request);
+        self.unwritten.after(request, outcome.is_ok());
+        self.reader.recent().after(request);
+        outcome.map_err(|failure| {
+            let (error, told) = failure.split();
+            if let Some(told) = told {
+                let (call, name) = (call_of(request), path_of(request));
+                self.told
+                    .log(Level::WARN, &format!("{call} {name}: {told}"));
+            }
+            error
+        })
+    }
+
+    fn carry_out(&mut self, request: &DiskRequest) -> Outcome {
+        let done = match request {
+            DiskRequest::List { dir } => return list(&self.root, dir).map(DiskDone::Listing),
+            DiskRequest::Read {
+                file,
+                offset,
+                len,
+                past_cache,
+            } => {
+                return Ok(DiskDone::Data(match past_cache {
+                    true => self.read_from_device(file, *offset, *len)?,
+                    false => self.reader.read(
+                        &self.root,
+                        file,
+                        *offset..offset.saturating_add(*len),
+                        Instant::now(),
+                    )?,
+                }))
+            }
+            DiskRequest::Write {
+                file,
+                offset,
+                pieces,
+                sync,
+            } => {
+                let done = self.write(file, *offset, pieces, *sync);
+                // This thread does not hear when another unlinks the file.
+                if request.is_write_through() && !has_bug("through-file-kept") {
+                    self.open.remove(file);
+                }
+                return done;
+            }
+            DiskRequest::Sync { file } => self
+                .handle(file, false)
+                .and_then(|it| it.file().sync_data()),
+            DiskRequest::SyncMany { files, dirs } => self.syncs.many(files, dirs),
+            DiskRequest::SyncDir { dir } => self.syncs.dir(dir),
+            DiskRequest::Allocate { file, len } => {
+                let mut lost = false;
+                let done = self
+                    .handle(file, true)
+                    .and_then(|it| allocate_all(it.buffered()?, *len, &mut lost));
+                self.lost |= lost;
+                done.map(|before| self.unwritten.allocated(file, before..*len))
+            }
+            DiskRequest::Truncate { file, len } => self
+                .handle(file, false)
+                .and_then(|it| it.file().set_len(*len)),
+            DiskRequest::Rename { from, to } => {
+                self.open.remove(from);
+                self.open.remove(to);
+                fs::rename(self.root.join(&**from), self.root.join(&**to))
+            }
+            DiskRequest::RemoveDir { dir } => match fs::remove_dir(self.root.join(&**dir)) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+                other => other,
+            },
+            DiskRequest::Unlink { file } => {
+                self.open.remove(file);
+                match fs::remove_file(self.root.join(&**file)) {
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+                    other => other,
+                }
+            }
+        };
+        done.map(|()| DiskDone::Done).map_err(Failure::from)
+    }
+
+    fn handle(&mut self, name: &str, create: bool) -> io::Result<&mut Handle> {
+        open(&mut self.open, &self.root, name, create)
+    }
+
+    fn read_from_device(&self, name: &str, offset: u64, len: u64) -> io::Result<Bytes> {
+        if offset.is_multiple_of(ALIGNED as u64) {
+            if let Some(bytes) = self.read_direct(name, offset, len) {
+                return Ok(bytes);
+            }
+        }
+        let (file, size) = open_to_read(&self.root.join(name), OFlags::NONBLOCK)?;
+        // Clean pages are dropped, so that the bytes come from the device.
+        rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+        let wanted = len.min(size.saturating_sub(offset)) as usize;
+        check_memory(name, size, wanted)?;
+        Ok(read_exact(&file, offset, wanted)?.into())
+    }
+
+    /// Read past the page cache. `None` where that does not work: the caller reads otherwise, and it
+    /// is that read whose error counts.
+    fn read_direct(&self, name: &str, offset: u64, len: u64) -> Option<Bytes> {
+        let (file, size) =
+            open_to_read(&self.root.join(name), OFlags::DIRECT | OFlags::NONBLOCK).ok()?;
+        let wanted = usize::try_from(len.min(size.saturating_sub(offset))).ok()?;
+        check_memory(name, size, wanted).ok()?;
+        // A mapping goes back to the system when it is dropped. The allocator would keep the memory of all rings for a
+        // second, which is when a start builds its logs.
+        let mut buffer = MmapMut::map_anon(wanted.next_multiple_of(ALIGNED)).ok()?;
+        let mut taken = 0;
+        while taken < wanted {
+            let rest = buffer.get_mut(taken..)?;
+            match file.read_at(rest, offset + taken as u64).ok()? {
+                0 => return None,
+                more => taken += more,
+            }
+        }
+        Some(Bytes::from_owner(buffer).slice(..wanted))
+    }
+
+    fn write(&mut self, name: &str, offset: u64, pieces: &[Bytes], sync: bool) -> Outcome {
+        let size: usize = pieces.iter().map(Bytes::len).sum();
+        self.device.throttle.wait(size as u64);
+        if sync && self.lost {
+            let text = "what was written before is lost";
+            return Err(io::Error::other(text).into());
+        }
+        // Acknowledgements wait for batches that are written through as they do for blocks.
+        let is_through = sync && name.ends_with(".log");
+        if is_through || name.ends_with(".ring") {
+            self.device.pace.note_block(size, Instant::now());
+        }
+        let whole = size.is_multiple_of(ALIGNED) && offset.is_multiple_of(ALIGNED as u64);
+        let handle = open(&mut self.open, &self.root, name, true)?;
+        if name.ends_with(".log") || name.ends_with(".seal") {
+            check_continues(handle.file(), offset)?;
+        }
+        if name.ends_with(".log") {
+            handle.append(
+                offset,
+                pieces,
+                &mut self.buffer,
+                self.reader.recent().is_followed(name, Instant::now()),
+                Some(&self.device.pace).filter(|_| !is_through),
+            )?;
+        } else if whole && sync && name.ends_with(".ring") {
+            let zeroes = self
+                .unwritten
+                .zeroes_behind(name, offset..offset + size as u64);
+            let pieces = Vec::from_iter(pieces.iter().cloned().chain(zeroes));
+            handle.write_blocks(offset, &pieces, &mut self.buffer)?;
+        } else {
+            handle.write(offset, pieces)?;
+        }
+        if sync {
+            handle.file().sync_data()?;
+        }
+        Ok(DiskDone::Done)
+    }
+}
+
+/// The open file; `create` makes it, and its folders, when absent.
+fn open<'a>(
+    files: &'a mut OpenFiles,
+    root: &Path,
+    name: &str,
+    create: bool,
+) -> io::Result<&'a mut Handle> {
+    if files.get(name).is_none() {
+        files.make_room();
+        let path = root.join(name);
+        let mut options = OpenOptions::new();
+        // Opened this way a pipe makes nobody wait.
+        options
+            .read(true)
+            .write(true)
+            .create(create)
+            .truncate(false);
+        let file = match options.open(&path) {
+            Err(error) if create && error.kind() == io::ErrorKind::NotFound => {
+                fs::create_dir_all(path.parent().unwrap_or(root))?;
+                options.open(&path)?
+            }
+            other => other?,
+        };
+        if !file.metadata()?.is_file() {
+            return Err(no_file(name));
+        }
+        files.keep(name, Handle::new(file));
+    }
+    files
+        .get(name)
+        .ok_or_else(|| io::ErrorKind::NotFound.into())
+}
+
+/// A segment's file is still there, with all that was written before `offset`. Records that went on into one which
+/// somebody has removed would be lost with it, once the journal is freed of them.
+fn check_continues(file: &File, offset: u64) -> io::Result<()> {
+    let meta = file.metadata()?;
+    match meta.nlink() > 0 && meta.len() >= offset {
+        true => Ok(()),
+        false => Err(io::Error::other("it was removed or cut short")),
+    }
+}
+
+/// Make a file so long, or leave it as it was: ext4 keeps what it found before the disk was full, and nothing else
+/// could be written any more.
+///
+/// Returns its length before. `lost` is set if it turns out that something else which was written to it is lost.
+fn allocate_all(file: &File, len: u64, lost: &mut bool) -> io::Result<u64> {
+    let before = file.metadata()?.len();
+    allocate(file, len).map(|()| before).inspect_err(|_| {
+        // Where that fails too, the disk is as full as it was. Zeroes that found no room are an error that the next
+        // sync would tell: of the next block of the journal.
+        let _ = file.set_len(before);
+        let full = [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
+        *lost = file
+            .sync_all()
+            .is_err_and(|error| !full.contains(&error.kind()));
+    })
+}
+
+/// Take the room of a file on the disk, up to `len`.
+fn allocate(file: &File, len: u64) -> io::Result<()> {
+    match fallocate(file, FallocateFlags::empty(), 0, len) {
+        // 9p, and NFS before 4.2.
+        Err(Errno::OPNOTSUPP | Errno::NOSYS) => fill_up(file, len)?,
+        done => done?,
+    }
+    file.sync_all()
+}
+
+/// Write zeroes from the end of a file up to `len`: what a file system without `fallocate` takes room for.
+fn fill_up(file: &File, len: u64) -> io::Result<()> {
+    let zeroes = vec![0; ZEROES_AT_ONCE];
+    let mut at = file.metadata()?.len();
+    while at < len {
+        let piece = (len - at).min(ZEROES_AT_ONCE as u64);
+        file.write_all_at(&zeroes[..piece as usize], at)?;
+        at += piece;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod background_tests;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use seedlog_core::disk::Path as DiskPath;
+    use seedlog_core::ids::OpId;
+    use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+    #[test]
+    fn what_is_written_past_the_cache_lands_in_the_file_it_names() {
+        let root = std::env::temp_dir().join(format!("seedlog-direct-{}", std::process::id()));
+        let _ = fs::remove_dir_all(&root);
+        fs::create_dir_all(root.join("journal")).expect("made");
+        let mut worker = Worker::new(&root, 1).expect("open");
+        let page = |byte: u8| Bytes::from(vec![byte; ALIGNED]);
+        let mut write = |name: &str, byte: u8| {
+            let pieces = vec![page(byte)];
+            let file: DiskPath = format!("journal/{name}").into();
+            let len = ALIGNED as u64;
+            // A direct write creates nothing.
+            let made = worker.answer(&DiskRequest::Allocate {
+                file: file.clone(),
+                len,
+            });
+            let written = worker.answer(&DiskRequest::Write {
+                file,
+                offset: 0,
+                pieces,
+                sync: true,
+            });
+            assert_eq!((made, written), (Ok(DiskDone::Done), Ok(DiskDone::Done)));
+        };
+        for (name, byte) in [("a.ring", 1), ("a.ring", 2), ("b.ring", 3), ("note", 4)] {
+            write(name, byte);
+        }
+        for (name, byte) in [("a.ring", 2), ("b.ring", 3), ("note", 4)] {
+            let held = fs::read(root.join("journal").join(name)).expect("read");
+            assert!(held == page(byte), "{name} holds {:?}", held.first());
+        }
+        fs::remove_dir_all(&root).expect("removed");
+    }
+
+    #[test]
+    fn a_huge_page_is_kept_while_jobs_come_and_no_longer() {
+        let mut worker = Worker::new(&std::env::temp_dir(), 1).expect("open");
+        worker.buffer = WriteBuffer::large();
+        let (send, receive) = std::sync::mpsc::channel();
+        let job = Job::Signal(std::sync::mpsc::channel().0);
+        send.send(job).expect("sent");
+        assert!(worker.wind_down(&receive).is_some() && worker.buffer.is_large());
+        assert!(worker.wind_down(&receive).is_none() && !worker.buffer.is_large());
+    }
+
+    #[test]
+    fn a_segment_that_was_removed_or_cut_is_not_written_on() {
+        let root = std::env::temp_dir().join(format!("seedlog-gone-{}", std::process::id()));
+        fs::create_dir_all(&root).expect("made");
+        let mut worker = Worker::new(&root, 1).expect("open");
+        let mut write = |name: &str, offset| {
+            worker.answer(&DiskRequest::Write {
+                file: name.into(),
+                offset,
+                pieces: vec![Bytes::from("four")],
+                sync: false,
+            })
+        };
+        let (done, failed) = (Ok(DiskDone::Done), Err(DiskError::Io));
+        for name in ["0.seal", "0.log"] {
+            assert_eq!(
+                [write(name, 0), write(name, 4)],
+                [done.clone(), done.clone()]
+            );
+            fs::remove_file(root.join(name)).expect("removed");
+        }
+        // The first is still open, and the second is not.
+        assert_eq!(write("0.log", 8), failed);
+        assert_eq!(write("0.seal", 8), failed);
+        fs::remove_dir_all(&root).expect("removed");
+    }
+
+    #[test]
+    fn a_file_is_filled_up_with_zeroes_and_keeps_what_it_holds() {
+        let path = std::env::temp_dir().join(format!("seedlog-fill-{}", std::process::id()));
+        fs::write(&path, b"held").expect("written");
+        let file = OpenOptions::new().write(true).open(&path).expect("open");
+        let len = 2 * ZEROES_AT_ONCE + 100;
+        // What is longer than that stays so.
+        for asked in [len, 10] {
+            fill_up(&file, asked as u64).expect("filled");
+            let held = fs::read(&path).expect("read");
+            assert_eq!((held.len(), &held[..4]), (len, &b"held"[..]));
+            assert!(held[4..].iter().all(|byte| *byte == 0));
+        }
+        fs::remove_file(&path).expect("removed");
+    }
+
+    #[test]
+    fn the_operator_hears_why_and_absence_is_no_fault() {
+        let split = |error: rustix::io::Errno| Failure::from(io::Error::from(error)).split();
+        assert_eq!(split(Errno::NOENT), (DiskError::NotFound, None));
+        for (errno, told, why) in [
+            (Errno::NOSPC, DiskError::NoSpace, "No space left"),
+            (Errno::DQUOT, DiskError::NoSpace, "quota"),
+            (Errno::IO, DiskError::Io, "Input/output error"),
+            (Errno::ROFS, DiskError::Io, "Read-only"),
+        ] {
+            let (error, text) = split(errno);
+            assert_eq!(error, told, "{errno}");
+            assert!(text.is_some_and(|text| text.contains(why)), "{errno}");
+        }
+        assert_eq!(Failure::Short(7).split().0, DiskError::Short(7));
+    }
+
+    #[test]
+    fn an_empty_folder_goes_and_a_gone_one_counts_as_synced() {
+        let root = std::env::temp_dir().join(format!("seedlog-rmdir-{}", std::process::id()));
+        let _ = fs::remove_dir_all(&root);
+        fs::create_dir_all(root.join("topics")).expect("made");
+        let mut worker = Worker::new(&root, 1).expect("open");
+        let (dir, file): (DiskPath, DiskPath) = ("topics/a-0".into(), "topics/a-0/x.log".into());
+        let pieces = vec![Bytes::from_static(b"x")];
+        let write = DiskRequest::Write {
+            file: file.clone(),
+            offset: 0,
+            pieces,
+            sync: false,
+        };
+        let remove = DiskRequest::RemoveDir { dir: dir.clone() };
+        let sync = DiskRequest::SyncMany {
+            files: vec![file.clone()],
+            dirs: vec![dir.clone()],
+        };
+        let steps = [
+            (remove.clone(), Ok(DiskDone::Done)),
+            (write, Ok(DiskDone::Done)),
+            (remove.clone(), Err(DiskError::Io)),
+            (DiskRequest::Unlink { file }, Ok(DiskDone::Done)),
+            (remove, Ok(DiskDone::Done)),
+            (DiskRequest::List { dir }, Ok(DiskDone::Listing(Vec::new()))),
+            (sync, Ok(DiskDone::Done)),
+        ];
+        for (step, (request, wanted)) in steps.into_iter().enumerate() {
+            assert_eq!(worker.answer(&request), wanted, "step {step}");
+        }
+        assert!(!root.join("topics/a-0").exists());
+        fs::remove_dir_all(&root).expect("removed");
+    }
+
+    #[test]
+    fn a_listing_outlives_what_other_shards_rename_meanwhile() {
+        let root = std::env::temp_dir().join(format!("seedlog-list-{}", std::process::id()));
+        let _ = fs::remove_dir_all(&root);
+        let journal = root.join("journal");
+        fs::create_dir_all(&journal).expect("made");
+        fs::write(journal.join("shard-0.ring"), b"mine").expect("written");
+        // As many as make it likely that one goes between its entry and the look at it.
+        let theirs: Vec<_> = (1..64)
+            .map(|n| journal.join(format!("shard-{n}.ring.new")))
+            .collect();
+        let renamed = AtomicUsize::new(0);
+        let listed = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                while !listed.load(Ordering::Relaxed) {
+                    for file in &theirs {
+                        fs::write(file, b"").expect("written");
+                        fs::rename(file, file.with_extension("")).expect("renamed");
+                        renamed.fetch_add(1, Ordering::Relaxed);
+                    }
+                }
+            });
+            let mut worker = Worker::new(&root, 1).expect("open");
+            let mine = ("shard-0.ring".to_string(), 4);
+            let dir: DiskPath = "journal".into();
+            let mut answers = Vec::new();
+            while answers.len() < 300 || renamed.load(Ordering::Relaxed) < 2000 {
+                answers.push(worker.answer(&DiskRequest::List { dir: dir.clone() }));
+            }
+            listed.store(true, Ordering::Relaxed);
+            for answer in answers {
+                let lists_mine =
+                    matches!(&answer, Ok(DiskDone::Listing(files)) if files.contains(&mine));
+                assert!(lists_mine, "{answer:?}");
+            }
+        });
+        fs::remove_dir_all(&root).expect("removed");
+    }
+
+    #[test]
+    fn operations_on_one_file_end_in_order_and_do_what_they_say() {
+        let root = std::env::temp_dir().join(format!("seedlog-disk-{}", std::process::id()));
+        let _ = fs::remove_dir_all(&root);
+        fs::create_dir_all(&root).expect("made");
+        let (send, mut receive) = tokio::sync::mpsc::unbounded_channel();
+        let executor =
+            crate::disk::executor::Executor::start(&root, (0, false), 1, &send, &Device::default())
+                .expect("started");
+        let file: seedlog_core::disk::Path = "topics/a-0/x".into();
+        let pieces = vec![Bytes::from_static(b"hello "), Bytes::from_static(b"world")];
+        let requests = [
+            DiskRequest::Read {
+                file: file.clone(),
+                offset: 0,
+                len: 9,
+                past_cache: false,
+            },
+            DiskRequest::Write {
+                file: file.clone(),
+                offset: 2,
+                pieces,
+                sync: true,
+            },
+            DiskRequest::Read {
+                file: file.clone(),
+                offset: 0,
+                len: 100,
+                past_cache: false,
+            },
+            DiskRequest::Truncate {
+                file: file.clone(),
+                len: 4,
+            },
+            DiskRequest::Read {
+                file: file.clone(),
+                offset: 1,
+                len: 100,
+                past_cache: false,
+            },
+            DiskRequest::Unlink { file: file.clone() },
+            DiskRequest::Unlink { file: file.clone() },
+            DiskRequest::Read {
+                file,
+                offset: 0,
+                len: 1,
+                past_cache: true,
+            },
+        ];
+        for (op, request) in (0..).map(OpId).zip(requests) {
+            executor.submit(DiskOp { op, request });
+        }
+        let mut results = Vec::new();
+        while results.len() < 8 {
+            match receive.blocking_recv() {
+                Some(Event::Input(Input::Disk { op, result })) => {
+                    assert_eq!(op, OpId(results.len() as u64));
+                    results.push(result);
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+        assert_eq!(results[0], Err(DiskError::NotFound));
+        assert_eq!(
+            results[2],
+            Ok(DiskDone::Data(Bytes::from_static(b"\0\0hello world")))
+        );
+        assert_eq!(results[4], Ok(DiskDone::Data(Bytes::from_static(b"\0he"))));
+        assert_eq!(results[6], Ok(DiskDone::Done));
+        assert_eq!(results[7], Err(DiskError::NotFound));
+        fs::remove_dir_all(&root).expect("removed");
+    }
+}

@@ -1,0 +1,219 @@
+//! The metrics of the groups that this broker coordinates. Nothing is kept between scrapes.
+//!
+//! FindCoordinator is never sent: it would create `__consumer_offsets`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::mpsc::{channel, Receiver};
+use std::time::{Duration, Instant};
+
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use tokio::sync::mpsc::UnboundedSender;
+
+use crate::client::groups::lag;
+use crate::logging::escape;
+use crate::server::event::{Event, Inquiry, Partition};
+
+/// Groups in one request, so that its answer stays small.
+const GROUPS_AT_ONCE: usize = 100;
+/// How long a shard may take for one answer, and groups to load.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
+/// A leader that is silent for so long leaves its partitions without a lag.
+const LEADERS_WITHIN: Duration = Duration::from_secs(2);
+const LOADING_PAUSE: Duration = Duration::from_millis(50);
+
+type Gauges = Family<Vec<(&'static str, String)>, Gauge>;
+
+/// The groups' part of `/metrics`.
+pub struct Scraped {
+    /// In the OpenMetrics format, with its last line.
+    pub text: String,
+    /// Every committed offset has its lag.
+    pub is_complete: bool,
+}
+
+/// A terminal that shows the page would obey control characters. The encoder itself escapes line ends.
+fn label(value: &str) -> String {
+    Vec::from_iter(value.split('\n').map(escape::line)).join("\n")
+}
+
+fn set(gauges: &Gauges, labels: &[(&'static str, &str)], value: i64) {
+    let labels = labels.iter().map(|(name, value)| (*name, label(value)));
+    gauges.get_or_create(&labels.collect()).set(value);
+}
+
+fn check(error: ErrorCode) -> Result<(), String> {
+    match error {
+        ErrorCode::None => Ok(()),
+        error => Err(format!("the groups cannot be read: {}", error.name())),
+    }
+}
+
+/// One of the broker's shards, asked from another thread.
+struct Broker<'a>(&'a UnboundedSender<Event>);
+
+impl Broker<'_> {
+    fn inquire<T>(
+        &self,
+        inquiry: impl FnOnce(std::sync::mpsc::Sender<T>) -> Inquiry,
+    ) -> Receiver<T> {
+        let (answer, answers) = channel();
+        // A shard that is gone drops the sender.
+        let _ = self.0.send(Event::Inquiry(inquiry(answer)));
+        answers
+    }
+
+    fn call(&self, request: Request) -> Result<Response, String> {
+        let answers = self.inquire(|answer| Inquiry::Call(Box::new(request), answer));
+        let answer = answers.recv_timeout(ANSWERED_WITHIN);
+        answer.map_err(|_| "the broker does not answer about its groups".into())
+    }
+
+    fn groups(&self) -> Result<Vec<ListedGroup>, String> {
+        let began = Instant::now();
+        loop {
+            let Response::ListGroups(listed) =
+                self.call(Request::ListGroups(Default::default()))?
+            else {
+                return Err("ListGroups got another answer".into());
+            };
+            if listed.error != ErrorCode::CoordinatorLoadInProgress
+                || began.elapsed() > ANSWERED_WITHIN
+            {
+                return check(listed.error).map(|()| listed.groups);
+            }
+            std::thread::sleep(LOADING_PAUSE);
+        }
+    }
+
+    /// How many members each of these groups has. One that was deleted meanwhile has none.
+    fn members(&self, groups: &[ListedGroup]) -> Result<BTreeMap<String, usize>, String> {
+        let ids = |kind| {
+            let of_kind = groups.iter().filter(|it| it.group_type == kind);
+            Vec::from_iter(of_kind.map(|it| it.group_id.clone()))
+        };
+        let classic = Request::DescribeGroups(DescribeGroupsRequest {
+            groups: ids("classic"),
+            ..Default::default()
+        });
+        let consumer = Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest {
+            groups: ids("consumer"),
+            ..Default::default()
+        });
+        let (Response::DescribeGroups(classic), Response::ConsumerGroupDescribe(consumer)) =
+            (self.call(classic)?, self.call(consumer)?)
+        else {
+            return Err("a description of groups got another answer".into());
+        };
+        let classic = classic
+            .groups
+            .into_iter()
+            .map(|it| (it.error, it.group_id, it.members.len()));
+        let consumer = consumer
+            .groups
+            .into_iter()
+            .map(|it| (it.error, it.group_id, it.members.len()));
+        let found = classic
+            .chain(consumer)
+            .filter(|it| it.0 != ErrorCode::GroupIdNotFound);
+        found
+            .map(|(error, id, count)| check(error).map(|()| (id, count)))
+            .collect()
+    }
+
+    /// What these groups have committed: group, partition and offset.
+    fn committed(&self, groups: &[ListedGroup]) -> Result<Vec<(String, Partition, i64)>, String> {
+        let queries = groups.iter().map(|it| GroupOffsetQuery {
+            group_id: it.group_id.clone(),
+            topics: None,
+            ..Default::default()
+        });
+        let request = Request::OffsetFetch(OffsetFetchRequest {
+            groups: queries.collect(),
+            ..Default::default()
+        });
+        let Response::OffsetFetch(fetched) = self.call(request)? else {
+            return Err("OffsetFetch got another answer".into());
+        };
+        let mut found = Vec::new();
+        for group in fetched.groups {
+            check(group.error)?;
+            for topic in group.topics {
+                for it in topic.partitions {
+                    check(it.error)?;
+                    let partition = (topic.topic.name.clone(), it.index);
+                    found.extend(
+                        (it.offset >= 0).then(|| (group.group_id.clone(), partition, it.offset)),
+                    );
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    fn high_watermarks(&self, partitions: BTreeSet<Partition>) -> BTreeMap<Partition, i64> {
+        let answers = self.inquire(|it| Inquiry::HighWatermarks(Vec::from_iter(partitions), it));
+        std::iter::from_fn(|| answers.recv_timeout(LEADERS_WITHIN).ok()).collect()
+    }
+}
+
+/// Asks the broker through this shard.
+pub fn scrape(shard: &UnboundedSender<Event>) -> Result<Scraped, String> {
+    let mut registry = Registry::with_prefix("seedlog_group");
+    let [members, states, offsets, lags] = [
+        ("members", "Members of a group"),
+        ("state", "1 for the state that a group is in"),
+        (
+            "committed_offset",
+            "The offset that a group has committed in a partition",
+        ),
+        (
+            "lag",
+            "Offsets between a group's commit and the partition's high watermark",
+        ),
+    ]
+    .map(|(name, help)| {
+        let gauges = Gauges::default();
+        registry.register(name, help, gauges.clone());
+        gauges
+    });
+    let (broker, mut committed) = (Broker(shard), Vec::new());
+    for groups in broker.groups()?.chunks(GROUPS_AT_ONCE) {
+        let counts = broker.members(groups)?;
+        for it in groups {
+            let group = ("group", it.group_id.as_str());
+            set(
+                &members,
+                &[group],
+                counts.get(&it.group_id).map_or(0, |it| *it as i64),
+            );
+            set(
+                &states,
+                &[group, ("protocol", &it.group_type), ("state", &it.state)],
+                1,
+            );
+        }
+        committed.extend(broker.committed(groups)?);
+    }
+    let ends = broker.high_watermarks(committed.iter().map(|it| it.1.clone()).collect());
+    for (group, partition, offset) in &committed {
+        let index = partition.1.to_string();
+        let labels = [
+            ("group", &group[..]),
+            ("topic", &partition.0),
+            ("partition", &index),
+        ];
+        set(&offsets, &labels, *offset);
+        if let Some(end) = ends.get(partition) {
+            set(&lags, &labels, lag(*offset, *end));
+        }
+    }
+    let mut text = String::new();
+    encode(&mut text, &registry).map_err(|e| format!("metrics: {e}"))?;
+    let is_complete = committed.iter().all(|it| ends.contains_key(&it.1));
+    Ok(Scraped { text, is_complete })
+}

@@ -1,0 +1,281 @@
+//! The metrics port: `/metrics`, `/livez`, `/readyz` and `/readyz/in-sync` over HTTP/1, on a thread of its own.
+
+mod cluster_metrics;
+mod group_metrics;
+mod shard_queries;
+
+pub use shard_queries::Inquiries;
+
+use std::convert::Infallible;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use hyper::body::Incoming;
+use hyper::header::{HeaderValue, CONTENT_TYPE};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::net::TcpListener;
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::{watch, Mutex, Semaphore};
+use tracing::Level;
+
+use crate::logging::writer::log;
+use crate::server::event::Event;
+
+/// Connections at a time. Others wait in the system's queue.
+const CONNECTIONS_MAX: usize = 16;
+/// Descriptors that the port takes at most: those, its runtime and its listener.
+pub const DESCRIPTORS: u64 = CONNECTIONS_MAX as u64 + 8;
+/// How long a request may take to come, and a connection to end: each serves one request.
+const REQUEST_WITHIN: Duration = Duration::from_secs(5);
+const OVER_WITHIN: Duration = Duration::from_secs(30);
+/// Where all places are taken, who has sent no request for so long gives way: a probe must not wait for those.
+const PRESSED_WITHIN: Duration = Duration::from_millis(100);
+/// Bytes of a request's head at most.
+const HEAD_BYTES_MAX: usize = 16 << 10;
+/// After an accept failed the next one waits this long.
+const PAUSE: Duration = Duration::from_millis(100);
+/// So long a cluster's metrics wait for those of its group_metrics; Prometheus gives up after 10 s.
+const GROUPS_WITHIN: Duration = Duration::from_secs(5);
+const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// What the broker's main loop tells of itself.
+#[derive(Debug, Default)]
+pub struct Health {
+    /// All shards have recovered, and clients are accepted.
+    pub serves: AtomicBool,
+    /// It was asked to stop.
+    pub stops: AtomicBool,
+    /// Only where a cluster's node serves metrics.
+    pub cluster: Option<cluster_metrics::Seen>,
+    /// The shard that answers a scrape's inquiries.
+    pub shard: watch::Sender<Option<UnboundedSender<Event>>>,
+}
+
+struct Port {
+    health: Arc<Health>,
+    /// One scrape at a time: however many ask, the shards have one more caller.
+    scraping: Arc<Mutex<()>>,
+}
+
+/// Serves the broker's metrics and health at `listen`, until the process ends.
+pub fn start(listen: SocketAddr, health: Arc<Health>) -> io::Result<()> {
+    let listener = std::net::TcpListener::bind(listen)?;
+    listener.set_nonblocking(true)?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let listener = {
+        let _inside = runtime.enter();
+        TcpListener::from_std(listener)?
+    };
+    let local = listener.local_addr()?;
+    let port = Arc::new(Port {
+        health,
+        scraping: Arc::default(),
+    });
+    let run = move || runtime.block_on(accept(listener, port, (REQUEST_WITHIN, OVER_WITHIN)));
+    thread::Builder::new().name("metrics".into()).spawn(run)?;
+    log(
+        Level::INFO,
+        &format!("metrics are at http://{local}/metrics"),
+    );
+    Ok(())
+}
+
+async fn accept(listener: TcpListener, port: Arc<Port>, within: (Duration, Duration)) {
+    let (request_within, over_within) = within;
+    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    while let Ok(place) = places.clone().acquire_owned().await {
+        let Ok((stream, _)) = listener.accept().await else {
+            tokio::time::sleep(PAUSE).await;
+            continue;
+        };
+        let (port, asked) = (port.clone(), Arc::new(AtomicBool::new(false)));
+        let gives_way = gives_way(places.clone(), asked.clone());
+        let service = service_fn(move |request| {
+            asked.store(true, Relaxed);
+            let port = port.clone();
+            async move { Ok::<_, Infallible>(port.answer(request).await) }
+        });
+        let connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(request_within)
+            .max_buf_size(HEAD_BYTES_MAX)
+            .keep_alive(false)
+            .serve_connection(TokioIo::new(stream), service);
+        tokio::spawn(async move {
+            // How a connection ends is its client's business.
+            tokio::select! {
+                biased;
+                _ = tokio::time::timeout(over_within, connection) => {}
+                () = gives_way => {}
+            }
+            drop(place);
+        });
+    }
+}
+
+/// Ends once all places are taken, unless the connection has `asked` something by then.
+async fn gives_way(places: Arc<Semaphore>, asked: Arc<AtomicBool>) {
+    loop {
+        tokio::time::sleep(PRESSED_WITHIN).await;
+        if places.available_permits() == 0 && !asked.load(Relaxed) {
+            return;
+        }
+    }
+}
+
+fn text(status: StatusCode, body: impl Into<String>) -> Response<String> {
+    let mut response = Response::new(body.into());
+    *response.status_mut() = status;
+    let plain = HeaderValue::from_static("text/plain; charset=utf-8");
+    response.headers_mut().insert(CONTENT_TYPE, plain);
+    response
+}
+
+/// A check's name, whether it passes, and what its failure means.
+type Check = (&'static str, bool, &'static str);
+
+/// In the form of Kubernetes' own: a failure always lists the checks.
+fn verdict(checks: &[Check], verbose: bool) -> Response<String> {
+    let lines = String::from_iter(checks.iter().map(|(name, passes, why)| match passes {
+        true => format!("[+]{name} ok\n"),
+        false => format!("[-]{name} failed: {why}\n"),
+    }));
+    match (checks.iter().all(|(_, passes, _)| *passes), verbose) {
+        (true, false) => text(StatusCode::OK, "ok\n"),
+        (true, true) => text(StatusCode::OK, lines + "readyz check passed\n"),
+        (false, _) => text(
+            StatusCode::SERVICE_UNAVAILABLE,
+            lines + "readyz check failed\n",
+        ),
+    }
+}
+
+impl Port {
+    async fn answer(&self, request: Request<Incoming>) -> Response<String> {
+        if ![Method::GET, Method::HEAD].contains(request.method()) {
+            return text(
+                StatusCode::METHOD_NOT_ALLOWED,
+                "only GET and HEAD are answered\n",
+            );
+        }
+        let mut words = request.uri().query().unwrap_or_default().split(['&', '=']);
+        let verbose = words.any(|word| word == "verbose");
+        match request.uri().path() {
+            "/livez" => text(StatusCode::OK, "ok\n"),
+            "/readyz" => verdict(&self.readiness(), verbose),
+            "/readyz/in-sync" => verdict(
+                &[&self.readiness()[..], &[self.in_sync()]].concat(),
+                verbose,
+            ),
+            "/metrics" => self.scrape().await,
+            _ => text(
+                StatusCode::NOT_FOUND,
+                "there are /metrics, /livez, /readyz/in-sync and /readyz?verbose\n",
+            ),
+        }
+    }
+
+    fn readiness(&self) -> [Check; 2] {
+        [
+            (
+                "shards",
+                self.health.serves.load(Relaxed),
+                "they recover, partitions move, or the cluster forms",
+            ),
+            (
+                "shutdown",
+                !self.health.stops.load(Relaxed),
+                "the broker stops",
+            ),
+        ]
+    }
+
+    /// A rollout may stop the next broker once this passes.
+    fn in_sync(&self) -> Check {
+        let passes = self
+            .health
+            .cluster
+            .as_ref()
+            .is_none_or(|it| it.is_in_sync());
+        (
+            "in-sync",
+            passes,
+            "a replica of this broker is not in its ISR, or no controller is heard",
+        )
+    }
+
+    async fn groups(&self) -> Result<group_metrics::Scraped, String> {
+        let turn = self.scraping.clone().lock_owned().await;
+        let shard = self.health.shard.borrow().clone().ok_or("no shard runs")?;
+        let scraped = tokio::task::spawn_blocking(move || {
+            // It is held until the work is over, also where who asked has gone.
+            let _turn = turn;
+            group_metrics::scrape(&shard)
+        });
+        scraped.await.unwrap_or_else(|error| Err(error.to_string()))
+    }
+
+    async fn scrape(&self) -> Response<String> {
+        let ready = verdict(&self.readiness(), false);
+        if ready.status() != StatusCode::OK {
+            return ready;
+        }
+        let scraped = match &self.health.cluster {
+            None => self.groups().await.map(|it| it.text),
+            // They are needed most while no leader answers.
+            Some(cluster) => match tokio::time::timeout(GROUPS_WITHIN, self.groups()).await {
+                Ok(Ok(groups)) => Ok(cluster.text(groups.is_complete) + &groups.text),
+                _ => Ok(cluster.text(false) + "# EOF\n"),
+            },
+        };
+        match scraped {
+            Ok(body) => {
+                let mut response = text(StatusCode::OK, body);
+                let kind = HeaderValue::from_static(OPEN_METRICS);
+                response.headers_mut().insert(CONTENT_TYPE, kind);
+                response
+            }
+            Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, why + "\n"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::TcpStream;
+
+    use super::*;
+
+    /// No deadline passes here, so only giving way can free a place.
+    #[tokio::test]
+    async fn a_probe_is_answered_while_more_are_silent_than_there_are_places() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("an address");
+        let port = Arc::new(Port {
+            health: Arc::default(),
+            scraping: Arc::default(),
+        });
+        let day = Duration::from_secs(86_400);
+        tokio::spawn(accept(listener, port, (day, day)));
+        let probe = tokio::task::spawn_blocking(move || {
+            let connect = |()| TcpStream::connect(address).expect("connected");
+            let _silent = [(); 3 * CONNECTIONS_MAX].map(connect);
+            let (mut stream, mut answer) = (connect(()), String::new());
+            stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+            stream.write_all(b"GET /livez HTTP/1.1\r\nHost: test\r\n\r\n")?;
+            stream.read_to_string(&mut answer).map(|_| answer)
+        });
+        let answer = probe.await.expect("no panic").expect("an answer");
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    }
+}

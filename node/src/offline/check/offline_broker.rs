@@ -1,0 +1,234 @@
+//! A broker without threads, sockets or a clock of its own: its shards on a disk that keeps what they change in
+//! memory.
+//!
+//! What a start would do is not described a second time here: the same core does it.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::mem;
+
+use seedlog_core::api::{Request, Response};
+use seedlog_core::config::Config;
+use seedlog_core::contract::{Effects, Halt, Input, Note};
+use seedlog_core::ids::{CallId, ConnId, ShardId};
+use seedlog_core::shard::{shards_to_run, Shard, OTHER_VOTERS};
+use seedlog_core::time::{Instant, Now};
+use seedlog_core::work;
+
+use super::overlay::Overlay;
+use crate::logging::events;
+
+/// What takes longer by the broker's clock, which runs on whenever there is nothing to do, never ends.
+const PATIENCE_MS: u64 = 600_000;
+/// The only client.
+const CLIENT: ConnId = ConnId(1);
+
+/// A broker that only this thread runs.
+#[derive(Debug)]
+pub struct Offline {
+    /// The data folder, and what a start changes in it.
+    pub disk: Overlay,
+    /// What an operator would be told.
+    pub told: BTreeSet<String>,
+    /// Its shards.
+    pub shards: Vec<Shard>,
+    inputs: VecDeque<(ShardId, Input)>,
+    now: Now,
+    ready: usize,
+    calls: u64,
+    answer: Option<Response>,
+    over: Vec<Halt>,
+}
+
+impl Offline {
+    /// Start the broker and wait until it serves; one of a cluster, until it has recovered.
+    /// `config` is that of a shard, with so many that run and as many
+    /// that are wanted.
+    ///
+    /// # Errors
+    /// Why it does not come up.
+    pub fn start(
+        disk: Overlay,
+        wanted: u16,
+        config: impl Fn(ShardId, u16) -> Config,
+    ) -> Result<Offline, String> {
+        let mut this = Offline {
+            disk,
+            told: BTreeSet::new(),
+            shards: Vec::new(),
+            inputs: VecDeque::new(),
+            // Long before any record, so that nothing has expired: all that is there is looked at.
+            now: Now::default(),
+            ready: 0,
+            calls: 0,
+            answer: None,
+            over: Vec::new(),
+        };
+        loop {
+            let journals = this.disk.list("journal").map_err(|e| format!("{e:?}"))?;
+            let names = journals.iter().map(|(name, _)| name.as_str());
+            let running = shards_to_run(wanted, names);
+            this.boot((0..=running).map(|shard| config(ShardId(shard), running)));
+            if !config(ShardId(0), running).is_alone() {
+                // The voters are not known here. A start compares them only once it has found nothing lost.
+                return match this.run_until(|it| it.inputs.is_empty() && it.over.is_empty()) {
+                    Err(reason) if !reason.ends_with(OTHER_VOTERS) => Err(reason),
+                    Ok(()) | Err(_) => Ok(this),
+                };
+            }
+            let up = |it: &Offline| it.ready >= usize::from(wanted);
+            this.run_until(|it| up(it) || it.over.len() == it.shards.len())?;
+            if up(&this) {
+                return Ok(this);
+            }
+            // Partitions had been moving to another number of shards when the broker stopped.
+        }
+    }
+
+    fn boot(&mut self, configs: impl Iterator<Item = Config>) {
+        self.shards.clear();
+        self.inputs.clear();
+        self.over.clear();
+        self.ready = 0;
+        for config in configs {
+            let (me, mut out) = (config.shard, Effects::default());
+            // Nobody can guess at anything here: no secret is drawn from it.
+            let seed = [0; 32];
+            self.shards
+                .push(Shard::boot(config, seed, self.now, &mut out));
+            self.hand_out(me, out);
+        }
+    }
+
+    /// Ask as a client does, and wait for the answer.
+    ///
+    /// # Errors
+    /// If the broker stops, or never answers.
+    pub fn ask(&mut self, request: Request) -> Result<Response, String> {
+        let home = ShardId(0);
+        if self.calls == 0 {
+            self.inputs
+                .push_back((home, Input::Connect { conn: CLIENT }));
+        }
+        self.calls += 1;
+        let asked = Input::Client {
+            conn: CLIENT,
+            call: CallId(self.calls),
+            request,
+            held: 0,
+        };
+        self.inputs.push_back((home, asked));
+        self.run_until(|it| it.answer.is_some())?;
+        let answer = self.answer.take().ok_or("no answer")?;
+        let taken = Input::Sent {
+            conn: CLIENT,
+            bytes: answer.held_bytes(),
+        };
+        self.inputs.push_back((home, taken));
+        Ok(answer)
+    }
+
+    /// Files in folders of partitions that no journal lists: a line for each folder with some.
+    pub fn unlisted(&self) -> Vec<String> {
+        let replicas = self.shards.iter().flat_map(Shard::replicas);
+        let lines = replicas.filter_map(|replica| {
+            let names = replica
+                .log()
+                .segments()
+                .iter()
+                .map(|segment| segment.name());
+            let names = names.chain(
+                replica
+                    .log()
+                    .to_drop()
+                    .iter()
+                    .chain(replica.log().gone())
+                    .copied(),
+            );
+            let known = names.flat_map(|name| {
+                [
+                    replica.log().segment_path(name),
+                    replica.log().rows_path(name),
+                ]
+            });
+            let known: BTreeSet<_> = known.collect();
+            let files = self.disk.stored(replica.log().dir());
+            let unlisted = files
+                .filter(|name| !known.contains(format!("{}/{name}", replica.log().dir()).as_str()));
+            let unlisted: Vec<String> = unlisted.collect();
+            (!unlisted.is_empty()).then(|| {
+                format!(
+                    "{}: not listed by the journal: {}",
+                    replica.log().dir(),
+                    unlisted.join(" ")
+                )
+            })
+        });
+        lines.collect()
+    }
+
+    fn run_until(&mut self, done: impl Fn(&Offline) -> bool) -> Result<(), String> {
+        let patience = self.now.mono.plus_millis(PATIENCE_MS);
+        while !done(self) {
+            let stopped = self.over.iter().find_map(|halt| match halt {
+                Halt::Fatal(reason) => Some(reason.clone()),
+                Halt::Clean | Halt::Again => None,
+            });
+            if let Some(reason) = stopped {
+                return Err(reason);
+            }
+            if self.now.mono > patience {
+                let stages = self.shards.iter().map(Shard::stage_name);
+                let stages = stages.collect::<Vec<_>>().join("; ");
+                return Err(format!("the broker does not get on: {stages}"));
+            }
+            self.turn();
+        }
+        Ok(())
+    }
+
+    /// A turn of every shard that has something to do; the clock moves on when none has.
+    fn turn(&mut self) {
+        let due = |shard: &Shard, now: Now| shard.next_deadline().is_some_and(|at| at <= now.mono);
+        if self.inputs.is_empty() && !self.shards.iter().any(|shard| due(shard, self.now)) {
+            let next = self.shards.iter().filter_map(Shard::next_deadline).min();
+            self.now.mono = next.unwrap_or(Instant(u64::MAX));
+        }
+        let mut outs: Vec<Effects> = Vec::new();
+        outs.resize_with(self.shards.len(), Effects::default);
+        for (to, input) in mem::take(&mut self.inputs) {
+            let at = usize::from(to.0);
+            self.shards[at].handle(self.now, input, &mut outs[at]);
+        }
+        for (at, mut out) in outs.into_iter().enumerate() {
+            self.shards[at].settle(self.now, &mut out);
+            self.hand_out(ShardId(at as u16), out);
+        }
+        self.now.mono.0 += 1;
+    }
+
+    fn hand_out(&mut self, me: ShardId, out: Effects) {
+        for op in out.disk {
+            let result = self.disk.answer(&op.request);
+            self.inputs
+                .push_back((me, Input::Disk { op: op.op, result }));
+        }
+        for job in out.work {
+            let result = work::run(&job.request);
+            self.inputs
+                .push_back((me, Input::Work { id: job.id, result }));
+        }
+        for (to, message) in out.neighbours {
+            self.inputs
+                .push_back((to, Input::Neighbour { from: me, message }));
+        }
+        for (_, _, response) in out.replies {
+            self.answer = Some(response);
+        }
+        for note in out.notes {
+            self.ready += usize::from(note == Note::Ready);
+            self.told
+                .extend(events::text(self.shards[usize::from(me.0)].config(), &note));
+        }
+        self.over.extend(out.halt);
+    }
+}

@@ -1,0 +1,39 @@
+//! Reads the logs of a folder of format 2, as its migration would.
+
+use std::path::Path;
+
+use super::partitions::Contents;
+use crate::offline::format2::{Damage, Log, SegmentReader};
+
+/// Reads every batch of a log.
+///
+/// # Errors
+/// If the migration would refuse one of its files.
+pub fn read(root: &Path, log: &Log) -> Result<Contents, String> {
+    let (mut found, mut damage) = (Contents::default(), Damage::default());
+    let mut count = |base: i64, next: i64, size: usize| {
+        if next > log.start {
+            found.records += (next - base.max(log.start)) as u64;
+            found.bytes += size as u64;
+        }
+    };
+    for segment in log.segments() {
+        let mut reader = SegmentReader::open(root, log, segment)?;
+        while let Some(batch) = reader.next_batch()? {
+            damage.note(log, &batch);
+            if batch.is_whole {
+                count(batch.base, batch.next, batch.size as usize);
+            }
+        }
+    }
+    for (head, _) in log.tail() {
+        count(head.base_offset, head.next_offset(), head.size);
+    }
+    let why = "the batches fail their checksums";
+    let faults = damage.ranges.into_iter();
+    Ok(Contents {
+        range: (log.start, log.end),
+        faults: faults.map(|(from, to)| (from, to, why.into())).collect(),
+        ..found
+    })
+}

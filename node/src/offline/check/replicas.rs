@@ -1,0 +1,48 @@
+//! The folder of a cluster's broker. Without its peers that serves no client, so its segments are walked as its scrubber
+//! would. Recovery has verified what the journals have whole.
+
+use bytes::Bytes;
+use seedlog_core::batch::header_alone;
+use seedlog_core::log::{Found, Log, Walk};
+
+use super::overlay::Overlay;
+use super::partitions::{Contents, READ_BYTES};
+
+/// Read all of a log, committed or not.
+pub fn read(log: &Log, disk: &mut Overlay) -> Contents {
+    let (mut records, mut bytes) = (0, 0);
+    let mut count = |batch: &Bytes| {
+        if let Ok(head) = header_alone(batch) {
+            records += head.record_count as u64;
+            bytes += head.size as u64;
+        }
+    };
+    let mut faults: Vec<(i64, i64, String)> = Vec::new();
+    let mut walk = Walk::new(log.start(), READ_BYTES as u64);
+    while let Some(read) = walk.next_read(log) {
+        match walk.read_done(log, &read, disk.answer(&read.request())) {
+            Found::Nothing => {}
+            Found::Whole(_, batches) => batches.iter().for_each(&mut count),
+            Found::Faulty(range) => {
+                walk.skip_to(range.to);
+                match faults.last_mut() {
+                    Some((_, to, file)) if *to == range.from && **file == **read.file() => {
+                        *to = range.to
+                    }
+                    _ => faults.push((range.from, range.to, read.file().to_string())),
+                }
+            }
+        }
+    }
+    log.tail()
+        .iter()
+        .skip(log.passed())
+        .filter(|it| !log.is_cold(it))
+        .for_each(|it| count(&it.pieces[0]));
+    Contents {
+        range: (log.start(), log.end()),
+        records,
+        bytes,
+        faults,
+    }
+}

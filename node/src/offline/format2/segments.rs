@@ -1,0 +1,227 @@
+//! Reads the files of a log: each batch of a segment against its row, and the files that no manifest lists.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufReader, Read};
+use std::path::Path;
+
+use bytes::Buf;
+use rustix::fs::OFlags;
+use seedlog_core::batch::{crc_holds, header_alone, BatchHeader, HEAD_LEN};
+use seedlog_core::log::SegmentName;
+
+use super::frame::Segment;
+use super::journal::Version;
+use super::log::Log;
+use crate::disk::handle::open_to_read;
+use crate::disk::worker;
+
+const ROW_LEN: usize = 44;
+const READ_BYTES: usize = 1 << 20;
+
+/// A batch in a segment, as its row describes it.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredBatch {
+    pub base: i64,
+    /// The offset after its last record.
+    pub next: i64,
+    pub size: u32,
+    pub max_timestamp: i64,
+    /// The head in the segment; `None` if that does not match the row's seal.
+    pub head: Option<BatchHeader>,
+    /// Head and records are as they were written.
+    pub is_whole: bool,
+}
+
+/// The offsets of a log that cannot be read.
+#[derive(Debug, Default)]
+pub struct Damage {
+    /// First offsets, each with the offset after the last.
+    pub ranges: Vec<(i64, i64)>,
+}
+
+impl Damage {
+    /// Notes the batch if it is damaged and the log start has not passed it.
+    pub fn note(&mut self, log: &Log, batch: &StoredBatch) {
+        match self.ranges.last_mut() {
+            _ if batch.is_whole || batch.next <= log.start => {}
+            Some((_, end)) if *end == batch.base => *end = batch.next,
+            _ => self.ranges.push((batch.base.max(log.start), batch.next)),
+        }
+    }
+}
+
+/// Names and sizes of the files in a folder.
+pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, String> {
+    worker::list(root, dir).map_err(|failure| {
+        let why = failure.split().1.unwrap_or_default();
+        format!("{dir}: cannot be listed: {why}")
+    })
+}
+
+/// A file that is read from its beginning on.
+struct Input {
+    name: String,
+    reader: BufReader<File>,
+}
+
+impl Input {
+    fn open(root: &Path, name: String, needed: u64) -> Result<Input, String> {
+        let opened = open_to_read(&root.join(&name), OFlags::NONBLOCK);
+        let (file, size) = opened.map_err(|e| format!("{name}: {e}"))?;
+        if size < needed {
+            return Err(format!("{name}: it has {size} of its {needed} bytes"));
+        }
+        let reader = BufReader::with_capacity(READ_BYTES.min(needed as usize), file);
+        Ok(Input { name, reader })
+    }
+
+    fn fill(&mut self, bytes: &mut [u8]) -> Result<(), String> {
+        let read = self.reader.read_exact(bytes);
+        read.map_err(|e| format!("{}: cannot be read: {e}", self.name))
+    }
+}
+
+/// Reads one segment, a batch at a time. A damaged batch is returned as such. A damaged row, or a file that is short
+/// or missing, is an error: nothing else says where the batches stand.
+pub struct SegmentReader<'a> {
+    log: &'a Log,
+    segment: &'a Segment,
+    rows: Input,
+    batches: Input,
+    /// What the checksum of each row begins with.
+    owner: u32,
+    /// Offset, position and row of the next batch.
+    next: i64,
+    position: u64,
+    row: u64,
+    buffer: Vec<u8>,
+}
+
+impl<'a> SegmentReader<'a> {
+    pub fn open(root: &Path, log: &'a Log, segment: &'a Segment) -> Result<Self, String> {
+        let stem = format!("{}/{}", log.dir, SegmentName::at(segment.base));
+        let row_bytes = segment.row_count.saturating_mul(ROW_LEN as u64);
+        let index = log.id.index.to_be_bytes();
+        let identity = [&log.cluster.0[..], &log.id.topic.0, &index].concat();
+        Ok(SegmentReader {
+            log,
+            segment,
+            rows: Input::open(root, format!("{stem}.seal"), row_bytes)?,
+            batches: Input::open(root, format!("{stem}.log"), segment.size)?,
+            owner: match log.version {
+                Version::Four => 0,
+                Version::Eight => crc32c::crc32c(&identity),
+            },
+            next: segment.base,
+            position: 0,
+            row: 0,
+            buffer: Vec::new(),
+        })
+    }
+
+    /// The next batch; `None` after the last.
+    pub fn next_batch(&mut self) -> Result<Option<StoredBatch>, String> {
+        let segment = self.segment;
+        if self.row == segment.row_count {
+            return match (self.next, self.position) == (segment.end, segment.size) {
+                true => Ok(None),
+                false => Err(self.bad_row()),
+            };
+        }
+        let mut row = [0; ROW_LEN];
+        self.rows.fill(&mut row)?;
+        let mut fields = &row[..];
+        let (base, next, position) = (fields.get_i64(), fields.get_i64(), fields.get_u64());
+        let (size, max_timestamp, seal) = (fields.get_u32(), fields.get_i64(), fields.get_u32());
+        let is_sound = fields.get_u32() == crc32c::crc32c_append(self.owner, &row[..ROW_LEN - 4])
+            && (base, position) == (self.next, self.position)
+            && (base + 1..=segment.end).contains(&next)
+            && (HEAD_LEN as u64..=segment.size - position).contains(&size.into());
+        if !is_sound {
+            return Err(self.bad_row());
+        }
+        self.buffer.resize(size as usize, 0);
+        self.batches.fill(&mut self.buffer)?;
+        (self.next, self.position, self.row) = (next, position + u64::from(size), self.row + 1);
+        let head = header_alone(&self.buffer).ok().filter(|head| {
+            (head.base_offset, head.next_offset(), head.size) == (base, next, size as usize)
+                && self.log.seal(head) == seal
+        });
+        Ok(Some(StoredBatch {
+            base,
+            next,
+            size,
+            max_timestamp,
+            head,
+            is_whole: head.is_some() && crc_holds(&self.buffer, size as usize),
+        }))
+    }
+
+    fn bad_row(&self) -> String {
+        format!(
+            "{}: the row for offset {} is damaged",
+            self.rows.name, self.next
+        )
+    }
+}
+
+/// The files of a segment that the log does not have.
+#[derive(Debug)]
+pub struct Unlisted {
+    pub name: SegmentName,
+    /// Their paths below the data folder.
+    pub files: Vec<String>,
+    /// The log start has passed its records, or the journal has them too.
+    pub is_redundant: bool,
+}
+
+impl Unlisted {
+    /// Finds them among the `files` of the log's folder.
+    pub fn find(root: &Path, log: &Log, files: &[(String, u64)]) -> Result<Vec<Unlisted>, String> {
+        let segments = log.segments();
+        let first = segments.first().map_or(log.tail_start(), |it| it.base);
+        let mut found = BTreeMap::new();
+        for (file, size) in files {
+            let is_listed = |base| segments.binary_search_by_key(&base, |it| it.base).is_ok();
+            let name = SegmentName::of_file(file).filter(|it| it.cleaning == 0);
+            let Some(name) = name.filter(|it| !is_listed(it.base)) else {
+                continue;
+            };
+            let path = format!("{}/{file}", log.dir);
+            let is_redundant = match log.tail_from(name.base) {
+                Some(tail) if file.ends_with(".log") => {
+                    let batches = tail.iter().map(|it| &it.1[..]);
+                    is_copy(Input::open(root, path.clone(), *size)?, *size, batches)?
+                }
+                Some(_) => true,
+                None => name.base < first,
+            };
+            let unlisted = found.entry(name).or_insert(Unlisted {
+                name,
+                files: Vec::new(),
+                is_redundant,
+            });
+            unlisted.is_redundant &= is_redundant;
+            unlisted.files.push(path);
+        }
+        Ok(found.into_values().collect())
+    }
+}
+
+/// The file holds nothing but the first of these batches. A loss of power may have left zeroes in it.
+fn is_copy<'a>(
+    mut file: Input,
+    mut size: u64,
+    batches: impl Iterator<Item = &'a [u8]>,
+) -> Result<bool, String> {
+    for batch in batches {
+        let mut found = vec![0; size.min(batch.len() as u64) as usize];
+        file.fill(&mut found)?;
+        size -= found.len() as u64;
+        if found.iter().zip(batch).any(|(a, b)| a != b && *a != 0) {
+            return Ok(false);
+        }
+    }
+    Ok(size == 0)
+}

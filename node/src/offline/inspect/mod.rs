@@ -1,0 +1,58 @@
+//! `inspect`: what stands in one file of a data folder. It is only read, and a broker may be running.
+
+mod journal;
+mod segment;
+
+use std::fs::File;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+
+use crate::client::connection::Failure;
+use crate::client::topics::not_written;
+
+#[derive(Debug, Subcommand)]
+pub enum Inspect {
+    /// Show the batches of a segment, and whether their checksums hold. The youngest may be in the journal only.
+    Segment {
+        /// A file such as seedlog-data/topics/clicks-0.ID/00000000000000000000.log
+        file: PathBuf,
+        /// Show the records too; those of __consumer_offsets decoded.
+        #[arg(long)]
+        records: bool,
+    },
+    /// Show the blocks of a journal, and the frames in them.
+    Journal {
+        /// A file such as seedlog-data/journal/shard-0.ring
+        file: PathBuf,
+        /// Show also blocks that are no longer needed, and not overwritten yet.
+        #[arg(long)]
+        all: bool,
+    },
+}
+
+/// `inspect`
+pub fn run(command: &Inspect) -> Result<(), Failure> {
+    let (Inspect::Segment { file: path, .. } | Inspect::Journal { file: path, .. }) = command;
+    let file = File::open(path).map_err(|error| unreadable(path, &error))?;
+    let damaged = match command {
+        Inspect::Segment { records, .. } => segment::show(&file, path, *records),
+        Inspect::Journal { all, .. } => journal::show(&file, *all),
+    };
+    match damaged {
+        Ok(0) => Ok(()),
+        Ok(count) => Err(Failure::failed(format!(
+            "{}: damaged or half written in {count} places; `seedlog check` tells what a start makes of its folder",
+            path.display()
+        ))),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+            Err(not_written(error))
+        }
+        Err(error) => Err(unreadable(path, &error)),
+    }
+}
+
+fn unreadable(path: &Path, error: &io::Error) -> Failure {
+    Failure::failed(format!("{}: {error}", path.display()))
+}

@@ -1,0 +1,133 @@
+//! A segment: Kafka's batches, one after the other.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+
+use bytes::Bytes;
+use seedlog_core::batch::{self, BatchHeader, HEAD_LEN};
+use seedlog_core::group;
+use seedlog_core::metadata::OFFSETS_TOPIC;
+use seedlog_core::work::plain;
+use seedlog_net::records::{self, Record};
+
+use crate::cli::consume::PLAIN_BYTES_MAX;
+
+/// Attribute bits, and what they are called.
+const FLAGS: [(i16, &str); 4] = [
+    (batch::ATTRIBUTE_LOG_APPEND_TIME, " log-append-time"),
+    (batch::ATTRIBUTE_TRANSACTIONAL, " transactional"),
+    (batch::ATTRIBUTE_CONTROL, " control"),
+    (batch::ATTRIBUTE_DELETE_HORIZON, " delete-horizon"),
+];
+
+/// Print it. Returns in how many places it is damaged.
+pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
+    let mut out = io::BufWriter::new(io::stdout().lock());
+    let (len, of_groups) = (file.metadata()?.len(), is_of_groups(path));
+    let (mut at, mut batches, mut count, mut damaged) = (0, 0, 0, 0);
+    while at < len {
+        let (head, bytes) = match batch_at(file, at, len - at)? {
+            Ok(found) => found,
+            Err(why) => {
+                // Only a batch's length leads to the next one.
+                writeln!(
+                    out,
+                    "at={at}  DAMAGED: no batch in the last {} bytes: {why:?}",
+                    len - at
+                )?;
+                damaged += 1;
+                break;
+            }
+        };
+        let holds = batch::crc_holds(&bytes, head.size);
+        let verdict = if holds { "ok" } else { "BAD" };
+        writeln!(out, "at={at}  {} crc={verdict}", told(&head))?;
+        damaged += u64::from(!holds);
+        if holds && with_records && head.record_count > 0 {
+            let inside = plain(head.attributes, &bytes.slice(HEAD_LEN..), PLAIN_BYTES_MAX).ok();
+            match inside.and_then(|it| records::read(&head, it).ok()) {
+                Some(records) => (records.iter())
+                    .try_for_each(|it| writeln!(out, "  {}", record_line(it, of_groups)))?,
+                None => {
+                    writeln!(out, "  DAMAGED: its records cannot be read")?;
+                    damaged += 1;
+                }
+            }
+        }
+        at += head.size as u64;
+        (batches, count) = (batches + 1, count + i64::from(head.record_count));
+    }
+    writeln!(
+        out,
+        "batches={batches} damaged={damaged} records={count} bytes={len}"
+    )?;
+    out.flush().map(|()| damaged)
+}
+
+/// It stands in a folder of `__consumer_offsets`, which is called NAME-INDEX.ID.
+fn is_of_groups(path: &Path) -> bool {
+    let path = path.canonicalize().unwrap_or_default();
+    let folder = path.parent().and_then(Path::file_name).unwrap_or_default();
+    (folder.to_string_lossy().rsplit_once('-')).is_some_and(|(name, _)| name == OFFSETS_TOPIC)
+}
+
+fn batch_at(
+    file: &File,
+    at: u64,
+    left: u64,
+) -> io::Result<Result<(BatchHeader, Bytes), batch::BatchError>> {
+    let mut bytes = vec![0; left.min(HEAD_LEN as u64) as usize];
+    file.read_exact_at(&mut bytes, at)?;
+    let head = match batch::header_alone(&bytes) {
+        Ok(head) if head.size as u64 <= left => head,
+        Ok(_) => return Ok(Err(batch::BatchError::Truncated)),
+        Err(why) => return Ok(Err(why)),
+    };
+    bytes.resize(head.size, 0);
+    file.read_exact_at(&mut bytes, at)?;
+    Ok(Ok((head, bytes.into())))
+}
+
+/// A batch's head, for people.
+pub fn told(head: &BatchHeader) -> String {
+    let codecs = ["none", "gzip", "snappy", "lz4", "zstd"];
+    let codec = codecs.get((head.attributes & batch::ATTRIBUTE_COMPRESSION) as usize);
+    let mut text = format!(
+        "offsets={}..{} records={} bytes={} epoch={} time={} compression={}",
+        head.base_offset,
+        head.last_offset(),
+        head.record_count,
+        head.size,
+        head.leader_epoch,
+        head.max_timestamp,
+        codec.unwrap_or(&"unknown"),
+    );
+    if head.has_producer() {
+        let (id, epoch, sequence) = (head.producer_id, head.producer_epoch, head.base_sequence);
+        text += &format!(" producer={id}/{epoch} sequence={sequence}");
+    }
+    let flags = FLAGS.iter().filter(|(bit, _)| head.attributes & bit != 0);
+    text.extend(flags.map(|(_, name)| *name));
+    text
+}
+
+fn record_line(record: &Record, of_groups: bool) -> String {
+    let (key, value) = (record.key.as_deref(), record.value.as_deref());
+    let mut text = format!("{}  time={}", record.offset, record.timestamp);
+    let decoded = key
+        .filter(|_| of_groups)
+        .map(|key| group::Record::decode(key, value));
+    if let Some(Ok(group::Record { group, change })) = decoded {
+        return format!("{text} group={group:?} {change:?}");
+    }
+    let shown = |bytes: Option<&[u8]>| {
+        bytes.map_or("null".into(), |it| format!("\"{}\"", it.escape_ascii()))
+    };
+    text += &format!(" key={} value={}", shown(key), shown(value));
+    for (name, value) in &record.headers {
+        text += &format!(" header {name:?}={}", shown(value.as_deref()));
+    }
+    text
+}

@@ -1,0 +1,223 @@
+//! Migrates a data folder from format 2 to the current format, before the broker starts on it.
+//!
+//! The `.log` files of segments stay as they are. Their `.seal` files and the journals are replaced, and the records
+//! that only a journal has become a new segment. The stamp says how far the migration is, so that a start can resume:
+//!
+//! | stamp | the next start |
+//! |---|---|
+//! | [`Format::Two`] | writes each new file as `NAME.format-3` (`staging.rs`), and a [`Plan`] that lists them |
+//! | [`Format::Migrating`] | renames each old `NAME` to `NAME.format-2`, and gives its name to the new file |
+//! | [`Format::Current`] | removes the old files, and the plan last |
+//!
+//! Until the stamp changes, the old build still opens the folder. While it says `Migrating`, no older build does.
+
+mod journals;
+mod metadata;
+mod staging;
+#[cfg(test)]
+mod tests;
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::time::SystemTime;
+
+use seedlog_core::disk::DiskRequest;
+use serde::{Deserialize, Serialize};
+use tracing::Level;
+
+use crate::disk::data_dir::{self, draw_id, Folder, Format, Stamp};
+use crate::disk::worker::{path_of, Worker};
+use crate::logging::writer::log;
+use crate::offline::format2;
+use staging::{dir_of, Disk, Stage, STAGED};
+
+/// The file that holds the [`Plan`].
+const PLAN: &str = "migration";
+/// What the name of a replaced file ends with until it is removed.
+const REPLACED: &str = ".format-2";
+/// Files that the migration keeps open.
+const OPEN_FILES: usize = 8;
+
+/// What is left to do once the stamp has changed.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Plan {
+    /// The names that staged files get.
+    files: Vec<String>,
+    /// The folders of deleted topics.
+    empty_dirs: Vec<String>,
+}
+
+struct Migration<'a> {
+    root: &'a Path,
+    stamp: Stamp,
+    /// The size of each new journal.
+    journal_bytes: u64,
+    now_ms: i64,
+    /// The id of the first new ring. A client that knew it could forge a block in its records.
+    ring_id: u64,
+}
+
+/// Brings the folder to the current format, from whichever step an earlier start has reached.
+///
+/// # Errors
+/// If the old folder is damaged, or the disk fails.
+pub fn run(folder: &Folder, journal_bytes: u64) -> Result<(), String> {
+    let (root, name) = (&folder.path, folder.path.display());
+    if !is_due(folder) {
+        return Ok(());
+    }
+    log(
+        Level::INFO,
+        &format!("{name}: migrating it from format 2, which reads every segment once"),
+    );
+    let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let migration = Migration {
+        root,
+        stamp: folder.stamp,
+        journal_bytes,
+        now_ms: since_1970.as_millis() as i64,
+        ring_id: u128::from_be_bytes(draw_id()?.0) as u64,
+    };
+    let mut worker = Worker::new(root, OPEN_FILES).map_err(|e| format!("{name}: {e}"))?;
+    let mut disk = |request: DiskRequest| match worker.answer(&request) {
+        Ok(_) => Ok(()),
+        Err(error) => Err(format!(
+            "{}: cannot be changed: {error:?}",
+            path_of(&request)
+        )),
+    };
+    let resumed = migration.resume(folder.format, &mut disk);
+    resumed.map_err(|why| format!("{name}: the migration from format 2 has failed: {why}"))?;
+    log(Level::INFO, &format!("{name}: it is migrated"));
+    Ok(())
+}
+
+fn is_due(folder: &Folder) -> bool {
+    folder.format != Format::Current || folder.path.join(PLAN).exists()
+}
+
+impl Migration<'_> {
+    fn resume(&self, format: Format, disk: &mut Disk) -> Result<(), String> {
+        if format == Format::Two {
+            self.prepare(disk).map_err(|why| {
+                format!("{why}; the folder stays at format 2, for the build that wrote it")
+            })?;
+            self.write_stamp(Format::Migrating, disk)?;
+        } else {
+            // The last start may have been killed before its stamp was durable.
+            disk(DiskRequest::SyncDir { dir: "".into() })?;
+        }
+        let plan = fs::read(self.root.join(PLAN)).map_err(|e| format!("{PLAN}: {e}"))?;
+        let plan = serde_json::from_slice(&plan).map_err(|e| format!("{PLAN}: {e}"))?;
+        if format != Format::Current {
+            self.install(&plan, disk)?;
+            self.write_stamp(Format::Current, disk)?;
+        }
+        self.remove_old_files(&plan, disk)
+    }
+
+    /// Makes the new files and the plan durable. After a failure it removes the new files again.
+    fn prepare(&self, disk: &mut Disk) -> Result<(), String> {
+        let old = format2::read(self.root, &self.stamp, self.now_ms)?;
+        old.warnings.iter().for_each(|it| log(Level::WARN, it));
+        let mut stage = Stage::new(self.root, self.stamp.cluster, disk);
+        let staged = self.stage_all(&old, &mut stage).and_then(|()| {
+            let plan = Plan {
+                files: stage.finish()?,
+                empty_dirs: old.empty_dirs,
+            };
+            let bytes = serde_json::to_vec(&plan).map_err(|e| format!("{PLAN}: {e}"))?;
+            write_file(PLAN, bytes, stage.disk)?;
+            (stage.disk)(DiskRequest::SyncDir { dir: "".into() })
+        });
+        staged.inspect_err(|_| stage.discard())
+    }
+
+    fn stage_all(&self, old: &format2::Contents, stage: &mut Stage) -> Result<(), String> {
+        let metadata = metadata::MetadataLog::of(old, &self.stamp, self.now_ms)?;
+        let mut journals = journals::Journals::new(self.stamp, old.shards);
+        journals.list(stage.new_log(metadata.batches(), self.now_ms)?)?;
+        for log in old.logs.values() {
+            let seen = metadata.seen(old.metadata.has(log.id));
+            journals.list(stage.old_log(log, seen, self.now_ms)?)?;
+        }
+        for (id, dir) in &old.deleted {
+            journals.list_deleted(*id, dir);
+        }
+        journals.write(stage, self.journal_bytes, self.ring_id, self.now_ms)?;
+        stage.local_store(&self.stamp, old.shards, metadata.epoch())
+    }
+
+    /// Gives every staged file its name. A file that is no longer staged has got it from an earlier start.
+    fn install(&self, plan: &Plan, disk: &mut Disk) -> Result<(), String> {
+        let exists = |name: &str| match fs::symlink_metadata(self.root.join(name)) {
+            Err(e) if e.kind() == ErrorKind::NotFound => Ok(false),
+            other => other.map(|_| true).map_err(|e| format!("{name}: {e}")),
+        };
+        let rename = |from: &str, to: &str| DiskRequest::Rename {
+            from: from.into(),
+            to: to.into(),
+        };
+        for name in &plan.files {
+            let staged = format!("{name}{STAGED}");
+            match (exists(&staged)?, exists(name)?) {
+                (false, false) => return Err(format!("{name} is missing; is its disk mounted?")),
+                (false, true) => continue,
+                (true, true) => disk(rename(name, &format!("{name}{REPLACED}")))?,
+                (true, false) => {}
+            }
+            disk(rename(&staged, name))?;
+        }
+        sync_dirs(plan, disk)
+    }
+
+    fn remove_old_files(&self, plan: &Plan, disk: &mut Disk) -> Result<(), String> {
+        let replaced = plan.files.iter().map(|name| format!("{name}{REPLACED}"));
+        for file in replaced.chain(format2::FOUNDED.map(String::from)) {
+            disk(DiskRequest::Unlink { file: file.into() })?;
+        }
+        for dir in &plan.empty_dirs {
+            // One that stays does no harm, and the disk has logged the reason.
+            let _ = disk(DiskRequest::RemoveDir {
+                dir: dir.as_str().into(),
+            });
+        }
+        sync_dirs(plan, disk)?;
+        disk(DiskRequest::Unlink { file: PLAN.into() })?;
+        disk(DiskRequest::SyncDir { dir: "".into() })
+    }
+
+    /// Replaces one copy after the other, so that a crash spares one.
+    fn write_stamp(&self, format: Format, disk: &mut Disk) -> Result<(), String> {
+        for copy in data_dir::COPIES {
+            let draft = format!("{copy}.new");
+            write_file(&draft, data_dir::encode(&self.stamp, format), disk)?;
+            disk(DiskRequest::Rename {
+                from: draft.into(),
+                to: copy.into(),
+            })?;
+            disk(DiskRequest::SyncDir { dir: "".into() })?;
+        }
+        Ok(())
+    }
+}
+
+/// Replaces a file's contents durably.
+fn write_file(name: &str, bytes: Vec<u8>, disk: &mut Disk) -> Result<(), String> {
+    disk(DiskRequest::Unlink { file: name.into() })?;
+    disk(DiskRequest::Write {
+        file: name.into(),
+        offset: 0,
+        pieces: vec![bytes.into()],
+        sync: true,
+    })
+}
+
+/// Makes the names in the folders of the plan's files durable, and those in the folders above them.
+fn sync_dirs(plan: &Plan, disk: &mut Disk) -> Result<(), String> {
+    let mut dirs = Vec::from_iter(plan.files.iter().map(|it| dir_of(it).into()));
+    dirs.dedup();
+    let files = Vec::new();
+    disk(DiskRequest::SyncMany { files, dirs })
+}

@@ -1,0 +1,298 @@
+//! Writes the files of the current format beside those of format 2, under names that no broker reads.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use bytes::{Bytes, BytesMut};
+use seedlog_core::batch::BatchHeader;
+use seedlog_core::disk::{DiskRequest, Path as DiskPath};
+use seedlog_core::ids::{PartitionId, Uuid};
+use seedlog_core::limits::Limits;
+use seedlog_core::log::checkpoint::Manifest;
+use seedlog_core::log::frame::{seal, METADATA_DIR};
+use seedlog_core::log::rows::{Owner, Row};
+use seedlog_core::log::{Segment, SegmentName, SET_ASIDE};
+use seedlog_core::metadata::METADATA;
+use seedlog_core::shard::{lone_local_store, LOCAL_STORE};
+use tracing::Level;
+
+use crate::disk::data_dir::Stamp;
+use crate::logging::writer::log;
+use crate::offline::format2::{self, Damage, SegmentReader, StoredBatch, Unlisted};
+
+/// What the name of a new file ends with until it replaces the old one.
+pub const STAGED: &str = ".format-3";
+/// The sequence of a ring's first block.
+pub const FIRST_BLOCK: u64 = 1;
+/// Rows are written once so many bytes of them are in memory.
+const WRITE_BYTES: usize = 1 << 20;
+
+/// Makes one change in the data folder. Every change of a migration goes through it.
+pub type Disk<'a> = dyn FnMut(DiskRequest) -> Result<(), String> + 'a;
+
+/// The folder of a file, below the data folder.
+pub fn dir_of(file: &str) -> &str {
+    file.rsplit_once('/').map_or("", |it| it.0)
+}
+
+/// The files that are staged so far.
+pub struct Stage<'a, 'b> {
+    root: &'a Path,
+    cluster: Uuid,
+    pub disk: &'a mut Disk<'b>,
+    /// The names that they will get.
+    files: Vec<String>,
+    /// Unlisted files that may hold records, each with the name that it is kept under.
+    set_aside: Vec<(String, String)>,
+}
+
+/// A segment whose rows are being written.
+struct Rows {
+    id: PartitionId,
+    segment: Segment,
+    file: DiskPath,
+    written: u64,
+    pending: BytesMut,
+    rows_per_page: u64,
+}
+
+impl<'a, 'b> Stage<'a, 'b> {
+    pub fn new(root: &'a Path, cluster: Uuid, disk: &'a mut Disk<'b>) -> Self {
+        Stage {
+            root,
+            cluster,
+            disk,
+            files: Vec::new(),
+            set_aside: Vec::new(),
+        }
+    }
+
+    /// Begins the file that will get this name, and returns the name that it has until then.
+    pub fn create(&mut self, name: &str) -> Result<DiskPath, String> {
+        self.files.push(name.into());
+        let file = DiskPath::from(format!("{name}{STAGED}"));
+        // An interrupted migration may have left a longer one.
+        (self.disk)(DiskRequest::Unlink { file: file.clone() })?;
+        Ok(file)
+    }
+
+    pub fn write(&mut self, file: &DiskPath, at: u64, pieces: Vec<Bytes>) -> Result<(), String> {
+        (self.disk)(DiskRequest::Write {
+            file: file.clone(),
+            offset: at,
+            pieces,
+            sync: false,
+        })
+    }
+
+    pub fn allocate(&mut self, file: &DiskPath, len: u64) -> Result<(), String> {
+        let file = file.clone();
+        (self.disk)(DiskRequest::Allocate { file, len })
+    }
+
+    pub fn local_store(&mut self, stamp: &Stamp, shards: u16, starts: i32) -> Result<(), String> {
+        let file = self.create(LOCAL_STORE)?;
+        let bytes = lone_local_store(stamp.node, stamp.directory, shards, starts);
+        self.write(&file, 0, vec![bytes])
+    }
+
+    /// Stages the metadata log, which has these batches.
+    pub fn new_log(
+        &mut self,
+        batches: &[(BatchHeader, Bytes)],
+        now_ms: i64,
+    ) -> Result<(PartitionId, Manifest), String> {
+        let segment = self.new_segment(METADATA, METADATA_DIR, batches, now_ms)?;
+        let end = segment.as_ref().map_or(0, |it| it.end);
+        let first = batches.first().map(|(head, _)| (head.leader_epoch, 0));
+        let manifest = Manifest {
+            seen: -1,
+            segments: Vec::from_iter(segment),
+            epochs: first.into_iter().collect(),
+            ..manifest(METADATA_DIR, end)
+        };
+        Ok((METADATA, manifest))
+    }
+
+    /// Stages new rows for the segments of a log, and a segment for its tail. Damaged batches stay, and are reported.
+    pub fn old_log(
+        &mut self,
+        old: &format2::Log,
+        seen: i64,
+        now_ms: i64,
+    ) -> Result<(PartitionId, Manifest), String> {
+        let mut dropped = self.sort_out_files(old)?;
+        let (mut segments, mut damage) = (Vec::new(), Damage::default());
+        for segment in old.segments() {
+            let mut reader = SegmentReader::open(self.root, old, segment)?;
+            let mut rows = self.begin_rows(old.id, &old.dir, segment.base)?;
+            while let Some(batch) = reader.next_batch()? {
+                damage.note(old, &batch);
+                self.add_row(&mut rows, &batch)?;
+            }
+            segments.push(self.end_rows(rows, segment.begun_ms, segment.last_ms)?);
+        }
+        for (from, to) in damage.ranges {
+            let (dir, last) = (&old.dir, to - 1);
+            let text = format!("{dir}: offsets {from} to {last} are damaged, and cannot be read");
+            log(Level::WARN, &text);
+        }
+        if let Some(tail) = self.new_segment(old.id, &old.dir, old.tail(), now_ms)? {
+            dropped.remove(&tail.name());
+            segments.push(tail);
+        }
+        let manifest = Manifest {
+            log_start: old.start,
+            seen,
+            segments,
+            dropped,
+            epochs: old.epochs.iter().copied().collect(),
+            producers: old.producers.clone(),
+            ..manifest(&old.dir, old.end)
+        };
+        Ok((old.id, manifest))
+    }
+
+    /// Returns the segments in the log's folder that the broker may remove, and notes the files to set aside.
+    fn sort_out_files(&mut self, old: &format2::Log) -> Result<BTreeSet<SegmentName>, String> {
+        let files = format2::list(self.root, &old.dir)?;
+        let paths = files.iter().map(|it| format!("{}/{}", old.dir, it.0));
+        let paths = BTreeSet::from_iter(paths);
+        // The old build may have run since a migration was interrupted, so that other files are staged now.
+        for file in paths.iter().filter(|it| it.ends_with(STAGED)) {
+            let file = file.as_str().into();
+            (self.disk)(DiskRequest::Unlink { file })?;
+        }
+        let mut redundant = BTreeSet::new();
+        for unlisted in Unlisted::find(self.root, old, &files)? {
+            if unlisted.is_redundant {
+                redundant.insert(unlisted.name);
+                continue;
+            }
+            for file in unlisted.files {
+                let (mut aside, mut number) = (format!("{file}{SET_ASIDE}"), 1);
+                while paths.contains(&aside) {
+                    number += 1;
+                    aside = format!("{file}{SET_ASIDE}{number}");
+                }
+                self.set_aside.push((file, aside));
+            }
+        }
+        Ok(redundant)
+    }
+
+    /// Stages a segment with these batches, if there are any.
+    fn new_segment(
+        &mut self,
+        id: PartitionId,
+        dir: &str,
+        batches: &[(BatchHeader, Bytes)],
+        now_ms: i64,
+    ) -> Result<Option<Segment>, String> {
+        let Some(base) = batches.first().map(|(head, _)| head.base_offset) else {
+            return Ok(None);
+        };
+        let file = self.create(&format!("{dir}/{}.log", SegmentName::at(base)))?;
+        self.write(&file, 0, batches.iter().map(|it| it.1.clone()).collect())?;
+        let mut rows = self.begin_rows(id, dir, base)?;
+        for (head, _) in batches {
+            let batch = StoredBatch {
+                base: head.base_offset,
+                next: head.next_offset(),
+                size: head.size as u32,
+                max_timestamp: head.max_timestamp,
+                head: Some(*head),
+                is_whole: true,
+            };
+            self.add_row(&mut rows, &batch)?;
+        }
+        self.end_rows(rows, now_ms, now_ms).map(Some)
+    }
+
+    fn begin_rows(&mut self, id: PartitionId, dir: &str, base: i64) -> Result<Rows, String> {
+        Ok(Rows {
+            id,
+            segment: Segment::empty(base, 0),
+            file: self.create(&format!("{dir}/{}.seal", SegmentName::at(base)))?,
+            written: 0,
+            pending: BytesMut::new(),
+            rows_per_page: Limits::default().rows_per_page,
+        })
+    }
+
+    fn add_row(&mut self, rows: &mut Rows, batch: &StoredBatch) -> Result<(), String> {
+        // A head that failed its old seal must not get a valid new one.
+        let sealed = batch.head.map(|it| seal(self.cluster, rows.id, 0, &it));
+        let row = Row {
+            base: batch.base,
+            next: batch.next,
+            position: rows.segment.size,
+            size: batch.size,
+            max_timestamp: batch.max_timestamp,
+            seal: sealed.unwrap_or(0),
+            generation: 0,
+        };
+        row.encode(Owner::of(self.cluster, rows.id), &mut rows.pending);
+        rows.segment.add(&row, 0, rows.rows_per_page);
+        match rows.pending.len() >= WRITE_BYTES {
+            true => self.write_rows(rows),
+            false => Ok(()),
+        }
+    }
+
+    fn write_rows(&mut self, rows: &mut Rows) -> Result<(), String> {
+        let (at, bytes) = (rows.written, rows.pending.split().freeze());
+        rows.written += bytes.len() as u64;
+        self.write(&rows.file, at, vec![bytes])
+    }
+
+    fn end_rows(&mut self, mut rows: Rows, begun_ms: i64, last_ms: i64) -> Result<Segment, String> {
+        self.write_rows(&mut rows)?;
+        Ok(Segment {
+            begun_ms,
+            last_ms,
+            ..rows.segment
+        })
+    }
+
+    /// Removes what is staged, so that a full disk gets its room back.
+    pub fn discard(&mut self) {
+        for name in std::mem::take(&mut self.files) {
+            let file = format!("{name}{STAGED}").into();
+            // The failure that led here is the one to report, and the next attempt removes the file too.
+            let _ = (self.disk)(DiskRequest::Unlink { file });
+        }
+    }
+
+    /// Sets the unlisted files aside and makes everything durable. Returns the names that the staged files will get.
+    pub fn finish(&mut self) -> Result<Vec<String>, String> {
+        for (file, aside) in &self.set_aside {
+            let text = format!("{file}: no journal lists it, so it is kept as {aside}");
+            log(Level::WARN, &text);
+            (self.disk)(DiskRequest::Rename {
+                from: file.as_str().into(),
+                to: aside.as_str().into(),
+            })?;
+        }
+        let changed = self.set_aside.iter().map(|it| &it.0).chain(&self.files);
+        let dirs = BTreeSet::from_iter(changed.map(|it| dir_of(it).into()));
+        let files = self.files.iter().map(|it| format!("{it}{STAGED}").into());
+        (self.disk)(DiskRequest::SyncMany {
+            files: files.collect(),
+            dirs: dirs.into_iter().collect(),
+        })?;
+        Ok(self.files.clone())
+    }
+}
+
+/// The manifest of a log that has no tail, and is committed up to its `end`.
+fn manifest(dir: &str, end: i64) -> Manifest {
+    Manifest {
+        whole: true,
+        since: FIRST_BLOCK,
+        end,
+        committed: end,
+        dir: dir.into(),
+        ..Manifest::default()
+    }
+}

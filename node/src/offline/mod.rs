@@ -1,0 +1,7 @@
+//! Code that works on a data directory without a running broker: `seedlog check`, `seedlog inspect`, and the migration
+//! from format 2.
+
+pub mod check;
+pub mod format2;
+pub mod inspect;
+pub mod migration;

@@ -1,0 +1,327 @@
+//! The client ports: bound at the start, open only while the broker serves, and with a bound on connections.
+//!
+//! A port that is bound but closed refuses connections, so a client goes on to its next bootstrap address at once.
+//! At the bound nobody is accepted: new clients wait in the kernel's queue until another leaves.
+
+use std::future::poll_fn;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use rustix::io::Errno;
+use seedlog_core::config::ClientListener;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::Notify;
+use tracing::Level;
+
+use crate::config::listeners::Listener;
+use crate::logging::writer::Rarely;
+
+/// Connections that may wait to be accepted; the system's own bound (`net.core.somaxconn`) is below.
+const BACKLOG: u32 = 4096;
+/// After an accept failed the next one waits this long.
+const PAUSE: Duration = Duration::from_millis(100);
+/// A broker whose clients come and go at its limit says so no more often than this.
+const TOLD_EVERY: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Default)]
+struct Count {
+    /// Open connections, by listener.
+    taken: Vec<AtomicUsize>,
+    freed: Notify,
+}
+
+impl Count {
+    fn of(&self, listener: usize) -> usize {
+        self.taken[listener].load(Ordering::Relaxed)
+    }
+
+    fn total(&self) -> usize {
+        (0..self.taken.len()).map(|it| self.of(it)).sum()
+    }
+}
+
+/// A connection's place among those that may be open at a time; free again when this is dropped.
+#[derive(Debug)]
+pub struct Place {
+    count: Arc<Count>,
+    /// The index of the listener that accepted it.
+    pub listener: usize,
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.count.taken[self.listener].fetch_sub(1, Ordering::Relaxed);
+        self.count.freed.notify_one();
+    }
+}
+
+/// One address of one listener.
+#[derive(Debug)]
+struct Port<Socket> {
+    listener: usize,
+    address: SocketAddr,
+    socket: Socket,
+}
+
+/// What accepts connections.
+#[derive(Debug)]
+pub struct Acceptor {
+    listeners: Vec<Listener>,
+    /// The first address of each.
+    addresses: Vec<SocketAddr>,
+    closed: Vec<Port<TcpSocket>>,
+    open: Vec<Port<TcpListener>>,
+    /// `max.connections`.
+    most: usize,
+    count: Arc<Count>,
+    told: bool,
+    lines: Rarely,
+}
+
+fn not_bound(address: SocketAddr, error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::AddrInUse => {
+            format!("{address}: {error}; stop what listens there, or choose another port")
+        }
+        _ => format!("{address}: {error}"),
+    }
+}
+
+fn bind_one(listener: usize, address: SocketAddr) -> io::Result<Port<TcpSocket>> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    let address = socket.local_addr()?;
+    Ok(Port {
+        listener,
+        address,
+        socket,
+    })
+}
+
+/// Binds every address of a name to one port, and at least one. A hosts file may list `::1` on a host without IPv6.
+fn bind_all(listener: usize, addresses: Vec<SocketAddr>) -> Result<Vec<Port<TcpSocket>>, String> {
+    let (mut ports, mut lacking) = (Vec::<Port<_>>::new(), None);
+    let is_lacking = |error: &io::Error| {
+        matches!(
+            Errno::from_io_error(error),
+            Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT)
+        )
+    };
+    for mut address in addresses {
+        address.set_port(ports.first().map_or(address, |it| it.address).port());
+        match bind_one(listener, address) {
+            Ok(port) => ports.push(port),
+            Err(error) if is_lacking(&error) => {
+                lacking = lacking.or(Some(not_bound(address, &error)))
+            }
+            Err(error) => return Err(not_bound(address, &error)),
+        }
+    }
+    match ports.is_empty() {
+        true => Err(lacking.unwrap_or_default()),
+        false => Ok(ports),
+    }
+}
+
+impl Acceptor {
+    /// Binds these listeners, so that a port in use stops a start early. They refuse clients until [`Acceptor::open`].
+    pub fn bind(listeners: &[Listener]) -> Result<Acceptor, String> {
+        let (mut closed, mut addresses) = (Vec::new(), Vec::new());
+        for (index, listener) in listeners.iter().enumerate() {
+            let ports = bind_all(index, listener.listen.resolve()?)?;
+            addresses.push(ports[0].address);
+            closed.extend(ports);
+        }
+        let taken = listeners.iter().map(|_| AtomicUsize::new(0)).collect();
+        Ok(Acceptor {
+            listeners: listeners.to_vec(),
+            addresses,
+            closed,
+            open: Vec::new(),
+            most: 0,
+            count: Arc::new(Count {
+                taken,
+                freed: Notify::new(),
+            }),
+            told: false,
+            lines: Rarely::every(TOLD_EVERY),
+        })
+    }
+
+    /// Begins to listen. So many connections may be open at a time.
+    pub fn open(&mut self, most: usize) -> Result<(), String> {
+        self.most = most;
+        for Port {
+            listener,
+            address,
+            socket,
+        } in self.closed.drain(..)
+        {
+            let socket = socket.listen(BACKLOG).map_err(|e| not_bound(address, &e))?;
+            self.open.push(Port {
+                listener,
+                address,
+                socket,
+            });
+        }
+        Ok(())
+    }
+
+    /// Refuses new clients for good. Open connections stay.
+    pub fn close(&mut self) {
+        self.closed.clear();
+        self.open.clear();
+    }
+
+    /// The first listener's address.
+    pub fn address(&self) -> SocketAddr {
+        self.addresses[0]
+    }
+
+    /// The listeners, with the ports that the system has chosen.
+    pub fn listeners(&self) -> Vec<ClientListener> {
+        let each = self
+            .listeners
+            .iter()
+            .zip(&self.addresses)
+            .map(|(it, bound)| {
+                let told = it.advertised();
+                let port = if told.port == 0 {
+                    bound.port()
+                } else {
+                    told.port
+                };
+                ClientListener {
+                    name: it.name.clone(),
+                    bound: (it.listen.host.clone(), bound.port()),
+                    advertised: (told.host.clone(), port),
+                }
+            });
+        each.collect()
+    }
+
+    fn is_full(&self, listener: usize) -> bool {
+        self.count.of(listener) >= self.listeners[listener].connections_max
+    }
+
+    /// The next connection of any listener that has room.
+    async fn accept_any(&self) -> io::Result<(TcpStream, usize)> {
+        poll_fn(|context| {
+            for port in self.open.iter().filter(|it| !self.is_full(it.listener)) {
+                if let Poll::Ready(accepted) = port.socket.poll_accept(context) {
+                    return Poll::Ready(accepted.map(|(stream, _)| (stream, port.listener)));
+                }
+            }
+            Poll::Pending
+        })
+        .await
+    }
+
+    /// The next connection. It never comes while the ports are closed.
+    pub async fn accept(&mut self) -> (TcpStream, Place) {
+        if self.open.is_empty() {
+            return std::future::pending().await;
+        }
+        // A flood on one listener must not keep the others waiting.
+        self.open.rotate_left(1);
+        loop {
+            let (count, most) = (self.count.clone(), self.most);
+            let freed = count.freed.notified();
+            if count.total() >= most {
+                self.tell_once(&format!(
+                    "{most} connections are open (max.connections): others wait"
+                ));
+                freed.await;
+                continue;
+            }
+            let full = (0..self.listeners.len()).find(|it| self.is_full(*it));
+            if let Some(name) = full.map(|it| self.listeners[it].name.clone()) {
+                self.tell_once(&format!(
+                    "the listener {name} has its max of connections: others wait"
+                ));
+            }
+            let accepted = tokio::select! {
+                accepted = self.accept_any() => accepted,
+                () = freed => continue,
+            };
+            match accepted {
+                Ok((stream, listener)) => {
+                    count.taken[listener].fetch_add(1, Ordering::Relaxed);
+                    // One who leaves and one who comes in its place are no news.
+                    self.told &= count.total() >= most - most / 8;
+                    return (
+                        stream,
+                        Place {
+                            count: self.count.clone(),
+                            listener,
+                        },
+                    );
+                }
+                Err(error) => {
+                    self.tell_once(&format!(
+                        "a connection cannot be accepted: {error}; it is tried again"
+                    ));
+                    tokio::time::sleep(PAUSE).await;
+                }
+            }
+        }
+    }
+
+    fn tell_once(&mut self, text: &str) {
+        if !std::mem::replace(&mut self.told, true) {
+            self.lines.log(Level::WARN, text);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn every_address_of_a_name_is_bound_to_one_port() {
+        let parsed = |texts: &[&str]| Vec::from_iter(texts.iter().map(|it| it.parse().expect(it)));
+        // 192.0.2.1 is reserved for documentation, so no host has it.
+        let ports =
+            bind_all(0, parsed(&["127.0.0.1:0", "192.0.2.1:0", "127.0.0.2:0"])).expect("bound");
+        let port = ports[0].address.port();
+        let bound = Vec::from_iter(ports.iter().map(|it| it.address.to_string()));
+        assert_eq!(bound, [1, 2].map(|it| format!("127.0.0.{it}:{port}")));
+        assert!(bind_all(0, parsed(&["192.0.2.1:0"])).is_err());
+    }
+
+    #[tokio::test]
+    async fn a_full_listener_keeps_no_other_waiting_and_a_closed_one_refuses() {
+        let listeners =
+            ["a://127.0.0.1:0?max=1", "b://127.0.0.1:0"].map(|it| Listener::parse(it).expect(it));
+        let mut acceptor = Acceptor::bind(&listeners).expect("bound");
+        let [a, b] = [0, 1].map(|it| acceptor.addresses[it]);
+        let connect = |at| std::net::TcpStream::connect(at).map_err(|it| it.kind());
+        assert_eq!(connect(a).err(), Some(io::ErrorKind::ConnectionRefused));
+        acceptor.open(10).expect("open");
+        let _clients = [a, a].map(|it| connect(it).expect("connected"));
+        let first = acceptor.accept().await;
+        let _other = connect(b).expect("connected");
+        assert_eq!(acceptor.accept().await.1.listener, 1);
+        let polled = std::future::Future::poll(
+            pin!(acceptor.accept()),
+            &mut Context::from_waker(Waker::noop()),
+        );
+        assert!(polled.is_pending());
+        drop(first);
+        assert_eq!(acceptor.accept().await.1.listener, 0);
+        acceptor.close();
+        assert_eq!(connect(b).err(), Some(io::ErrorKind::ConnectionRefused));
+    }
+}

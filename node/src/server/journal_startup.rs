@@ -1,0 +1,80 @@
+//! What a start does for each journal before its shard reads it: it reserves the disk space and waits for memory.
+
+use std::fs::{self, OpenOptions};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use rustix::fs::{fallocate, FallocateFlags};
+use rustix::io::Errno;
+use seedlog_core::config::Config;
+use seedlog_core::shard::LOCAL_STORE;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tracing::Level;
+
+use crate::logging::writer::log;
+
+/// Mebibytes of journals that are read at once, unless memory is scarcer.
+const AT_ONCE_MIB: u64 = 128;
+
+/// Bounds the journals in memory during a start. A shard reads its journal whole, and a host may have 64 shards.
+#[derive(Clone, Debug)]
+pub struct Rings {
+    mebibytes: u32,
+    free: Arc<Semaphore>,
+}
+
+impl Rings {
+    /// For a process that may use so many bytes of memory.
+    pub fn within(memory: u64) -> Rings {
+        let mebibytes = ((memory / 4) >> 20).clamp(1, AT_ONCE_MIB) as u32;
+        let free = Arc::new(Semaphore::new(mebibytes as usize));
+        Rings { mebibytes, free }
+    }
+
+    /// Waits until this shard may read its journal. The shard drops the permit once it has recovered. A journal that is
+    /// larger than the bound is read alone.
+    pub async fn admit(&self, config: &Config) -> Option<OwnedSemaphorePermit> {
+        let folder = Path::new(&config.data_dir);
+        let ring = folder.join(format!("journal/{}.ring", config.shard_name()));
+        if config.is_quorum() {
+            reserve(&folder.join(LOCAL_STORE));
+        }
+        let mebibytes = reserve(&ring).div_ceil(1 << 20).min(self.mebibytes.into());
+        self.free
+            .clone()
+            .acquire_many_owned(mebibytes as u32)
+            .await
+            .ok()
+    }
+}
+
+/// Gives a file that is overwritten in place blocks of its own, and returns its size. A copy may be sparse or share its
+/// extents, and a write to it would then fail on a full disk. Recovery reports a file that is missing or no file.
+fn reserve(path: &Path) -> u64 {
+    let size = fs::metadata(path)
+        .ok()
+        .filter(|it| it.is_file())
+        .map_or(0, |it| it.len());
+    let allocate = || -> io::Result<()> {
+        let file = OpenOptions::new().write(true).open(path)?;
+        let unshared = fallocate(&file, FallocateFlags::UNSHARE_RANGE, 0, size);
+        match unshared.or_else(|error| match error {
+            Errno::OPNOTSUPP | Errno::INVAL => fallocate(&file, FallocateFlags::empty(), 0, size),
+            error => Err(error),
+        }) {
+            Ok(()) | Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    };
+    // The broker starts all the same: it may be needed to delete a topic.
+    if let Some(error) = (size > 0)
+        .then(allocate)
+        .and_then(Result::err)
+        .filter(|it| it.kind() == io::ErrorKind::StorageFull)
+    {
+        let name = path.display();
+        log(Level::WARN, &format!("{name}: its disk space cannot be reserved: {error}. A full disk can stop the broker until it restarts with more room"));
+    }
+    size
+}

@@ -1,0 +1,16 @@
+//! The running broker: it drives the sans-IO core with threads, sockets and timers.
+//!
+//! Start with `broker.rs`, which starts and stops the shards, and `shard_loop.rs`, which runs one of them.
+
+pub mod acceptor;
+pub mod broker;
+pub mod cpu_pool;
+pub mod descriptors;
+pub mod event;
+pub mod journal_startup;
+pub mod memory;
+pub mod panics;
+pub mod peers;
+pub mod shard_loop;
+pub mod signals;
+pub mod sockets;

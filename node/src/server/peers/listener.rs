@@ -1,0 +1,110 @@
+//! The receiving end of links: who calls is met, and then read as fast as the shards take it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use seedlog_net::peer::{decode, Hello};
+use tokio::io::BufReader;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
+use tokio::task::{yield_now, AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+use tracing::Level;
+
+use super::handshake::{is_refusal, malformed, read_frame, refusal, MET_WITHIN};
+use super::links::{Link, Peers};
+use crate::logging::writer::{Once, Rarely};
+
+/// Connections that have proven nothing yet. The oldest gives way, so that silent ones keep no peer out.
+pub const STRANGERS_MAX: usize = 64;
+/// After an accept failed the next one waits this long.
+const PAUSE: Duration = Duration::from_millis(100);
+/// Bad frames are told of no more often than this.
+const TOLD_EVERY: Duration = Duration::from_secs(60);
+
+/// Accept for good. Links for bulk are read by that runtime.
+pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
+    let (mut meetings, mut strangers) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
+    let (mut readers, mut current) = (JoinSet::new(), BTreeMap::<_, (AbortHandle, String)>::new());
+    let (mut refusals, mut faults) = (Once::default(), Rarely::every(TOLD_EVERY));
+    loop {
+        tokio::select! {
+            biased;
+            Some(met) = meetings.join_next() => match met {
+                Ok((host, Ok((hello, stream)))) => {
+                    let Hello { from, is_bulk, address, .. } = hello;
+                    let id = (from, is_bulk);
+                    // The connection of a process that is gone ends within seconds.
+                    if let Some((_, first)) = current.get(&id).filter(|(old, at)| !old.is_finished() && *at != address) {
+                        refusals.log(Level::ERROR, format!("a peer from {host} is refused: broker {} is at {first}, and a second one at {address}", from.0));
+                        continue;
+                    }
+                    let link = peers.locate(from, &address)[usize::from(is_bulk)].clone();
+                    let runtime = if is_bulk { bulk.clone() } else { Handle::current() };
+                    let reading = read(peers.clone(), link.clone(), stream);
+                    let reader = readers.spawn_on(async move { (id.0, reading.await) }, &runtime);
+                    // A peer dials anew only when it has given the old connection up.
+                    if let Some((old, _)) = current.insert(id, (reader, address)) {
+                        old.abort();
+                    }
+                    link.called.notify_one();
+                }
+                Ok((host, Err(error))) if is_refusal(&error) => {
+                    refusals.log(Level::WARN, format!("a peer from {host} is refused: {error}"));
+                }
+                _ => {}
+            },
+            Some(ended) = readers.join_next() => match ended {
+                Ok((node, Err(error))) if is_refusal(&error) => {
+                    faults.log(Level::ERROR, &format!("broker {}: its connection is closed: {error}", node.0));
+                }
+                _ => {}
+            },
+            accepted = listener.accept() => {
+                let Ok((stream, from)) = accepted else {
+                    sleep(PAUSE).await;
+                    continue;
+                };
+                let meeting = meet(peers.clone(), stream);
+                strangers.retain(|it| !it.is_finished());
+                strangers.push_back(meetings.spawn(async move { (from.ip(), meeting.await) }));
+                let excess = strangers.len().saturating_sub(STRANGERS_MAX);
+                strangers.drain(..excess).for_each(|oldest| oldest.abort());
+                // That one's socket is closed before another is opened.
+                yield_now().await;
+            }
+        }
+    }
+}
+
+async fn meet(
+    peers: Arc<Peers>,
+    mut stream: TcpStream,
+) -> io::Result<(Hello, std::net::TcpStream)> {
+    let hello = timeout(MET_WITHIN, peers.me.answer(&mut stream)).await??;
+    Ok((hello, stream.into_std()?))
+}
+
+/// Until the connection breaks.
+async fn read(
+    peers: Arc<Peers>,
+    link: Arc<Link>,
+    stream: std::net::TcpStream,
+) -> io::Result<Infallible> {
+    let mut stream = BufReader::new(TcpStream::from_std(stream)?);
+    loop {
+        let frame = read_frame(&mut stream, peers.frame_max).await?;
+        let bytes = frame.len();
+        let datagram = decode(frame).map_err(malformed)?;
+        if (datagram.from.node, datagram.is_bulk()) != link.id || datagram.to.node != peers.me.node
+        {
+            return Err(refusal(
+                "a datagram names another sender or receiver than its connection",
+            ));
+        }
+        peers.deliver(&link, datagram, bytes).await;
+    }
+}

@@ -1,0 +1,60 @@
+//! The connections between the brokers of a cluster. A lone broker starts none of this.
+//!
+//! A broker dials each peer twice, for control and for bulk, and only sends on those connections (`dialer.rs`); it
+//! receives on the two that the peer dials (`listener.rs`). Control and bulk have a thread each, so that no heartbeat
+//! waits behind records. Queues are bounded in bytes (`links.rs`): a full outgoing one drops, a full incoming one stops
+//! the reading.
+
+mod dialer;
+mod handshake;
+mod links;
+mod listener;
+mod resolver;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::{io, thread};
+
+use tokio::net::TcpListener;
+use tokio::runtime::{Builder, Handle};
+
+pub use handshake::{Identity, Key};
+pub use links::Peers;
+
+/// Descriptors that it takes in a cluster of 16 nodes at most: four connections with each peer, strangers, the listener and two runtimes.
+pub fn descriptors(me: &Identity) -> u64 {
+    (4 * me.voters.len().max(16) + listener::STRANGERS_MAX + 12) as u64
+}
+
+/// Listen and dial until the process ends.
+pub fn start(
+    me: Identity,
+    listener: &std::net::TcpListener,
+    frame_max: usize,
+) -> io::Result<Arc<Peers>> {
+    let (control, bulk) = (runtime("peers-control")?, runtime("peers-bulk")?);
+    listener.set_nonblocking(true)?;
+    let listener = {
+        let _inside = control.enter();
+        TcpListener::from_std(listener.try_clone()?)?
+    };
+    let (peers, mut links) = Peers::new(me, frame_max);
+    let peers = Arc::new(peers);
+    let (dialing, runtimes) = (peers.clone(), [control.clone(), bulk.clone()]);
+    control.spawn(async move {
+        while let Some((link, queue)) = links.recv().await {
+            runtimes[usize::from(link.id.1)].spawn(dialer::run(dialing.clone(), link, queue));
+        }
+    });
+    control.spawn(listener::run(peers.clone(), listener, bulk));
+    Ok(peers)
+}
+
+fn runtime(name: &str) -> io::Result<Handle> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let handle = runtime.handle().clone();
+    let run = move || runtime.block_on(crate::server::memory::purge_this_thread());
+    thread::Builder::new().name(name.into()).spawn(run)?;
+    Ok(handle)
+}

@@ -1,0 +1,179 @@
+//! Broker 1's side of the links is the real one; the tests play broker 2, and strangers.
+
+use std::future::Future;
+use std::time::Duration;
+
+use seedlog_core::contract::peer::{Address, Datagram, Forwarded, PeerMessage, QUORUM_SHARD};
+use seedlog_core::contract::Input;
+use seedlog_core::ids::{NodeId, Uuid};
+use seedlog_net::peer::encode;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver};
+use tokio::time::timeout;
+
+use super::*;
+use crate::server::event::Event;
+
+const FRAME_MAX: usize = 1 << 20;
+
+struct Scene {
+    one: Arc<Peers>,
+    events: UnboundedReceiver<Event>,
+    two: Identity,
+    port_of_two: TcpListener,
+}
+
+async fn soon<T>(future: impl Future<Output = T>) -> T {
+    timeout(Duration::from_secs(60), future)
+        .await
+        .expect("in time")
+}
+
+impl Scene {
+    async fn new() -> Scene {
+        let port = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let port_of_two = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let addresses =
+            [port.local_addr(), port_of_two.local_addr()].map(|it| it.expect("bound").to_string());
+        let identity = |node| Identity {
+            node: NodeId(node),
+            address: addresses[node as usize - 1].clone(),
+            cluster: Uuid([1; 16]),
+            voters: (1..).map(NodeId).zip(addresses.clone()).collect(),
+            key: Key(b"secret".into()),
+        };
+        let one = start(identity(1), &port, FRAME_MAX).expect("started");
+        let (lane, events) = unbounded_channel();
+        one.deliver_to(&[lane]);
+        Scene {
+            one,
+            events,
+            two: identity(2),
+            port_of_two,
+        }
+    }
+
+    async fn connect(&self) -> TcpStream {
+        TcpStream::connect(&self.two.voters[0].1)
+            .await
+            .expect("connected")
+    }
+
+    async fn call(&self) -> TcpStream {
+        let mut stream = self.connect().await;
+        self.two
+            .call(&mut stream, NodeId(1), false)
+            .await
+            .expect("met");
+        stream
+    }
+}
+
+fn datagram(from: i32, to: i32, bytes: usize) -> Datagram {
+    let address = |node| Address {
+        node: NodeId(node),
+        incarnation: 1,
+        shard: QUORUM_SHARD,
+    };
+    let body = vec![7; bytes].into();
+    let message = PeerMessage::Request(Forwarded {
+        body,
+        ..Forwarded::default()
+    });
+    Datagram {
+        from: address(from),
+        to: address(to),
+        message,
+    }
+}
+
+#[tokio::test]
+async fn a_peer_is_heard_under_its_own_name_alone() {
+    let mut scene = Scene::new().await;
+    let mut stream = scene.call().await;
+    let frames = [2, 3].map(|from| encode(&datagram(from, 1, 100_000)).concat());
+    stream.write_all(&frames.concat()).await.expect("sent");
+    soon(stream.read_u8()).await.expect_err("closed");
+    assert!(
+        matches!(scene.events.try_recv(), Ok(Event::Peer(it, _)) if *it == datagram(2, 1, 100_000))
+    );
+    assert!(scene.events.is_empty());
+}
+
+#[tokio::test]
+async fn another_key_is_refused_at_both_ends() {
+    let mut scene = Scene::new().await;
+    scene.two.key = Key(b"a guess".into());
+    let mut stream = scene.connect().await;
+    let told = scene.two.call(&mut stream, NodeId(1), false).await;
+    assert!(told
+        .expect_err("refused")
+        .to_string()
+        .contains("cluster key"));
+    let _ = stream.write_all(&encode(&datagram(2, 1, 1)).concat()).await;
+    soon(stream.read_u8()).await.expect_err("closed");
+    assert!(scene.events.is_empty());
+}
+
+#[tokio::test]
+async fn silent_strangers_keep_no_peer_out_and_do_not_stay() {
+    let scene = Scene::new().await;
+    let mut silent = Vec::new();
+    for _ in 0..listener::STRANGERS_MAX + 8 {
+        silent.push(scene.connect().await);
+    }
+    scene.call().await;
+    let oldest = scene.two.call(&mut silent[0], NodeId(1), false).await;
+    oldest.expect_err("it has given way");
+    for mut stream in silent {
+        soon(stream.read_u8()).await.expect_err("closed");
+    }
+}
+
+#[tokio::test]
+async fn the_shards_of_the_present_life_hear_of_a_peer_that_is_gone() {
+    let scene = Scene::new().await;
+    let (lane, mut events) = unbounded_channel();
+    scene.one.deliver_to(&[unbounded_channel().0, lane]);
+    loop {
+        let (mut stream, _) = soon(scene.port_of_two.accept()).await.expect("a call");
+        if scene
+            .two
+            .answer(&mut stream)
+            .await
+            .is_ok_and(|it| !it.is_bulk)
+        {
+            break;
+        }
+    }
+    assert!(events.is_empty());
+    drop(scene.port_of_two);
+    let heard = soon(events.recv()).await;
+    assert!(matches!(
+        heard,
+        Some(Event::Input(Input::PeerLost(NodeId(2))))
+    ));
+}
+
+#[tokio::test]
+async fn queues_are_bounded_in_bytes() {
+    let (two, mut links) = Peers::new(Scene::new().await.two, FRAME_MAX);
+    let (link, mut queue) = links.try_recv().expect("a link");
+    for _ in 0..2 {
+        (0..100).for_each(|_| two.send(datagram(2, 1, 100_000)));
+        assert_eq!(std::iter::from_fn(|| queue.try_recv().ok()).count(), 20);
+    }
+    let (lane, mut events) = unbounded_channel();
+    two.deliver_to(&[lane]);
+    let deliver = || {
+        timeout(
+            Duration::ZERO,
+            two.deliver(&link, datagram(1, 2, 1), 5 << 20),
+        )
+    };
+    deliver().await.expect("there is room");
+    deliver().await.expect_err("there is none");
+    drop(events.recv().await);
+    deliver().await.expect("there is room again");
+}
