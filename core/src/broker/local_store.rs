@@ -13,7 +13,7 @@ use crate::contract::peer::VoterSet;
 use crate::contract::Note;
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult};
 use crate::ids::{NodeId, OpId, Uuid};
-use crate::log::journal::PAGE;
+use crate::log::format::ring::PAGE;
 use crate::schema;
 use crate::turn::Turn;
 

@@ -11,8 +11,8 @@ use crate::batch::{
     ATTRIBUTE_LOG_APPEND_TIME, ATTRIBUTE_TRANSACTIONAL, HEAD_LEN,
 };
 use crate::error_code::ErrorCode;
-use crate::log::frame::{seal, OFFSET_MAX};
-use crate::log::rows::Row;
+use crate::log::format::batch_index::Row;
+use crate::log::format::frame::{seal, OFFSET_MAX};
 
 /// The last of Kafka's codecs: zstd.
 const CODEC_MAX: i16 = 4;

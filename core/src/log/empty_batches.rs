@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 
-use super::rows::Row;
+use super::format::batch_index::Row;
 use super::{Log, OffsetRange, Page, Prefix};
 use crate::batch::{header_alone, HEAD_LEN};
 

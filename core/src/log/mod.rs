@@ -18,51 +18,38 @@
 
 mod append;
 mod append_times;
-pub mod checkpoint;
 mod compaction;
-mod damage;
 mod empty_batches;
 mod epochs;
-pub mod frame;
-mod job;
-pub mod journal;
-mod journaled;
+pub mod format;
 mod look;
-mod manifest;
-pub mod pieces;
-mod producers;
+mod max_timestamp;
+mod persist;
+mod producer;
 mod read;
-pub mod recovery;
-mod refused;
-mod replay;
-mod retain;
-pub mod rows;
+mod retention;
 mod segment;
 mod state;
-mod strays;
-
 mod through;
 mod truncate;
-mod walk;
-mod write_behind;
-mod write_through;
-mod youngest;
 
+#[doc(hidden)]
+pub use crate::legacy::log::*;
 pub use append::{
     admit_checked, is_compressed, is_transactional, is_zstd, unfit_at_sight, Admitted, AppendError,
     Appended,
 };
-pub use compaction::Cleaning;
-pub use job::Job;
-pub use journaled::Position;
-pub use producers::{Producer, Producers, Verdict, PRODUCER_WINDOW};
+pub use compaction::rewrite::Cleaning;
+pub use persist::journaled::Position;
+pub use producer::refused::Refused;
+pub use producer::table::{Producer, Producers, Verdict, PRODUCER_WINDOW};
 pub use read::{ColdRead, Place, Prefix, ReadPlan};
-pub use refused::Refused;
-pub use retain::{Ages, Retention};
+pub use retention::{Ages, Retention};
+pub use segment::orphans::{Looked, SET_ASIDE};
+pub use segment::verify::{Found, Walk};
+pub use segment::writer::Job;
 pub use segment::{IndexEntry, OffsetRange, Page, Segment, SegmentName};
-pub use strays::{Looked, SET_ASIDE};
 pub use truncate::Committed;
-pub use walk::{Found, Walk};
 
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
@@ -71,7 +58,7 @@ use crate::batch::{header_alone, BatchHeader};
 use crate::config::Knobs;
 use crate::disk::Path;
 use crate::ids::{PartitionId, Uuid};
-use crate::log::rows::Row;
+use crate::log::format::batch_index::Row;
 use crate::metadata::TopicConfig;
 use crate::time::Instant;
 use segment::LoadedRows;

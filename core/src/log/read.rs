@@ -6,8 +6,8 @@ use super::{Log, OffsetRange, Page, SegmentName, TailBatch};
 use crate::batch::{header_alone, verify, BatchHeader, HEAD_LEN};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;
-use crate::log::frame::seal;
-use crate::log::rows::{decode_rows, Owner, Row, ROW_LEN};
+use crate::log::format::batch_index::{decode_rows, Owner, Row, ROW_LEN};
+use crate::log::format::frame::seal;
 use crate::time::Instant;
 
 /// A read that needs the disk.

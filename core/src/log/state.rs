@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::rows::Row;
+use super::format::batch_index::Row;
 use super::{Job, Log, OffsetRange, Producers, Segment, SegmentName, TailBatch};
 use crate::config::Knobs;
 use crate::ids::{PartitionId, Uuid};

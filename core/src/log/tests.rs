@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::checkpoint::{Entry, Manifest};
-use super::frame::{Fact, Frame, OFFSET_MAX};
+use super::format::checkpoint::{Entry, Manifest};
+use super::format::frame::{Fact, Frame, OFFSET_MAX};
 use super::*;
 use crate::batch::{build_batch, place, BatchSpec};
 use crate::codec::{Form, Reader};
@@ -287,7 +287,7 @@ impl Stored {
     /// A bit of this row of the first segment flips.
     fn rot_row(&mut self, row: usize) {
         let file = self.files.get_mut(&self.log.rows_path(SegmentName::at(0)));
-        file.expect("written")[row * rows::ROW_LEN + 20] ^= 1;
+        file.expect("written")[row * format::batch_index::ROW_LEN + 20] ^= 1;
     }
 }
 

@@ -6,7 +6,7 @@
 //! behind and keep older producer tables; then a truncation would have to read segments, and to cut and rename files
 //! in steps that survive a crash. The price here is that an uncommitted tail stays in the journal.
 
-use super::frame::Fact;
+use super::format::frame::Fact;
 use super::{Log, OffsetRange};
 
 /// The offset is among the committed records, which end at this one. Nothing has changed.

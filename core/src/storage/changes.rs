@@ -9,7 +9,7 @@ use super::journal::Change;
 use super::{Released, Storage};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
-use crate::log::frame::{Fact, Frame};
+use crate::log::format::frame::{Fact, Frame};
 use crate::log::{Admitted, Committed, Log, OffsetRange};
 use crate::partition::{Leadership, Replica, Watermark};
 use crate::turn::Turn;

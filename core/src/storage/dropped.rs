@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::Path;
 use crate::ids::PartitionId;
-use crate::log::checkpoint::{Entry, Tombstone};
+use crate::log::format::checkpoint::{Entry, Tombstone};
 use crate::time::Instant;
 use crate::timers::Timers;
 

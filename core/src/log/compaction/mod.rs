@@ -1,0 +1,3 @@
+//! Compaction of one log.
+
+pub(super) mod rewrite;

@@ -1,0 +1,454 @@
+//! Frames: what a journal block holds. Every change of a log since its last checkpoint is one.
+//!
+//! Departure from the design: no frame swaps segments. A new segment comes with its index, which has no bound, and
+//! nothing without a bound may need the ring. A swap is a manifest, which can already replace a log's segments from any
+//! one on; compaction and repair will be the first to write such a one.
+
+use bytes::{BufMut, Bytes, BytesMut};
+
+use super::batch_index::Row;
+use crate::batch::{crc_over_records, BatchHeader, HEAD_LEN};
+use crate::codec::{Form, Malformed, Reader, Wire};
+use crate::ids::{PartitionId, Uuid};
+
+/// Kind, version, topic id, partition index, generation, length of the body.
+const HEADER_LEN: usize = 30;
+/// The first of [`batch_pieces`]: the header, two offsets, the seal and the batch's head.
+const BATCH_FRONT_LEN: usize = HEADER_LEN + 20 + HEAD_LEN;
+/// Fewer bytes are read sooner than a checksum is moved over them.
+const COMBINED_FROM: usize = 4 << 10;
+/// A frame of another version, or of an unknown kind, refuses the start.
+const VERSION: u8 = 1;
+/// The kind of [`Fact::Extent`].
+const EXTENT: u8 = 11;
+/// Folder of all partitions' folders, below the data folder.
+pub const TOPICS: &str = "topics";
+/// Folder of the metadata log's segments.
+pub const METADATA_DIR: &str = "journal/metadata";
+/// No log comes near this offset: one that does was not written by a broker, and sums with it would
+/// overflow.
+pub const OFFSET_MAX: i64 = i64::MAX / 2;
+
+/// One change of one log.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Frame {
+    /// The partition.
+    pub partition: PartitionId,
+    /// How often its log had been truncated. Within one generation an offset names one record.
+    pub generation: u32,
+    /// What happened.
+    pub fact: Fact,
+}
+
+/// What a frame says.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Fact {
+    /// The partition exists on this shard from here on.
+    Create {
+        /// Metadata offset at which its topic was seen: see [`crate::log::Log::seen`].
+        seen: i64,
+        /// Folder of its segments, below the data folder.
+        dir: String,
+    },
+    /// A record batch was appended.
+    Batch {
+        /// The log's end before it. The batch may begin later: that is the only legal gap in a log.
+        after: i64,
+        /// Everything below is committed once this frame is durable.
+        committed: i64,
+        /// See [`seal`].
+        seal: u32,
+        /// The whole batch.
+        batch: Bytes,
+    },
+    /// A record batch was appended, and only its head is here. It stands in the files of the last segment, and so do all
+    /// batches between that segment's listed end and this one (`write_through.rs`). Since feature level 3.
+    Extent {
+        /// As of a batch.
+        after: i64,
+        /// As of a batch.
+        committed: i64,
+        /// As of a batch.
+        seal: u32,
+        /// Its first [`HEAD_LEN`] bytes.
+        head: Bytes,
+    },
+    /// The log starts at this offset.
+    LogStart(i64),
+    /// This leader epoch begins at this offset, though it has no record yet.
+    EpochStart(i32, i64),
+    /// The log ends at this offset, and the frame's generation begins.
+    Truncate(i64),
+    /// A new segment begins at this offset.
+    Roll(i64),
+    /// The offsets from the first up to the second cannot be read from their segment.
+    Faulty(i64, i64),
+    /// They were read after all.
+    Readable(i64, i64),
+    /// All batches from this offset on follow once more, so that their earlier blocks can be freed.
+    Carried(i64),
+    /// The partition is gone from this journal, and this folder is to be removed. It is empty if the partition moved
+    /// to another journal.
+    Drop(String),
+}
+
+/// A check over a batch's identity: who it belongs to and where it stands. Kafka's CRC covers
+/// neither base offset, length and epoch nor the topic, so a misdirected write passes it.
+pub fn seal(cluster: Uuid, partition: PartitionId, generation: u32, head: &BatchHeader) -> u32 {
+    let mut identity = [0u8; 60];
+    let mut out = &mut identity[..];
+    out.put_slice(&cluster.0);
+    out.put_slice(&partition.topic.0);
+    out.put_u32(partition.index);
+    out.put_u32(generation);
+    out.put_i64(head.base_offset);
+    out.put_i32(head.leader_epoch);
+    out.put_u32(head.size as u32);
+    out.put_u32(head.crc);
+    crc32c::crc32c(&identity)
+}
+
+/// A frame's header and these parts of its body, which has `more` bytes behind them.
+fn framed(
+    kind: u8,
+    (partition, generation): (PartitionId, u32),
+    body: &[&[u8]],
+    more: usize,
+) -> Bytes {
+    let len: usize = body.iter().map(|part| part.len()).sum();
+    let mut out = BytesMut::with_capacity(HEADER_LEN + len);
+    out.put_slice(&[kind, VERSION]);
+    out.put_slice(&partition.topic.0);
+    out.put_u32(partition.index);
+    out.put_u32(generation);
+    out.put_u32((len + more) as u32);
+    body.iter().for_each(|part| out.put_slice(part));
+    out.freeze()
+}
+
+/// The frame of a batch, in pieces: a small one with the batch's head, then the records, which are not copied.
+pub fn batch_pieces(
+    partition: PartitionId,
+    row: &Row,
+    committed: i64,
+    [head, records]: &[Bytes; 2],
+) -> [Bytes; 2] {
+    let body: [&[u8]; 4] = [
+        &row.base.to_be_bytes(),
+        &committed.to_be_bytes(),
+        &row.seal.to_be_bytes(),
+        head,
+    ];
+    [
+        framed(2, (partition, row.generation), &body, records.len()),
+        records.clone(),
+    ]
+}
+
+/// This piece of a block is the frame of an extent, or a client's records that look like one.
+pub fn may_be_extent(piece: &[u8]) -> bool {
+    piece.len() == BATCH_FRONT_LEN && piece[0] == EXTENT
+}
+
+/// The CRC-32C of frames, each of which is one piece or [`batch_pieces`]. What large records add to it follows from their
+/// batch's own CRC, which was verified when it came.
+pub fn checksum(frames: &[Bytes]) -> u32 {
+    let (mut crc, mut pieces) = (0, frames.iter());
+    while let Some(piece) = pieces.next() {
+        crc = crc32c::crc32c_append(crc, piece);
+        if let Some((head, records)) =
+            head_of_front(piece).and_then(|it| Some((it, pieces.next()?)))
+        {
+            crc = match records.len() {
+                len @ COMBINED_FROM.. => crc_over_records(crc, head, len),
+                _ => crc32c::crc32c_append(crc, records),
+            };
+        }
+    }
+    crc
+}
+
+/// The batch's head, if a frame begins with this piece and has its records in the next.
+fn head_of_front(piece: &[u8]) -> Option<&[u8; HEAD_LEN]> {
+    let alone = ((BATCH_FRONT_LEN - HEADER_LEN) as u32).to_be_bytes();
+    let goes_on = piece.len() == BATCH_FRONT_LEN
+        && piece[..2] == [2, VERSION]
+        && !piece[..HEADER_LEN].ends_with(&alone);
+    piece.last_chunk().filter(|_| goes_on)
+}
+
+/// This can be a log's folder. What is in it is written and removed, so a forged one must not lead elsewhere.
+pub fn is_folder(dir: &str) -> bool {
+    let name = dir.strip_prefix(TOPICS).and_then(|it| it.strip_prefix('/'));
+    let stays = |name: &str| !matches!(name, "" | "." | "..") && !name.contains(['/', '\0']);
+    name.is_some_and(stays) || dir == METADATA_DIR
+}
+
+fn offset(body: &mut Reader) -> Result<i64, Malformed> {
+    match i64::read(body)? {
+        offset @ 0..=OFFSET_MAX => Ok(offset),
+        _ => Err(Malformed("no log has this offset")),
+    }
+}
+
+fn folder(body: &mut Reader) -> Result<String, Malformed> {
+    let name = String::from_utf8(body.raw(body.remaining())?.to_vec()).ok();
+    name.filter(|it| is_folder(it))
+        .ok_or(Malformed("no partition's folder"))
+}
+
+impl Frame {
+    /// The frame's bytes.
+    pub fn encode(&self) -> Bytes {
+        let of = |kind, body: &[&[u8]]| framed(kind, (self.partition, self.generation), body, 0);
+        let long = |number: &i64| number.to_be_bytes();
+        match &self.fact {
+            Fact::Create { seen, dir } => of(1, &[&long(seen), dir.as_bytes()]),
+            Fact::Batch {
+                after,
+                committed,
+                seal,
+                batch,
+            } => of(
+                2,
+                &[&long(after), &long(committed), &seal.to_be_bytes(), batch],
+            ),
+            Fact::Extent {
+                after,
+                committed,
+                seal,
+                head,
+            } => of(
+                EXTENT,
+                &[&long(after), &long(committed), &seal.to_be_bytes(), head],
+            ),
+            Fact::LogStart(offset) => of(3, &[&long(offset)]),
+            Fact::EpochStart(epoch, offset) => of(4, &[&epoch.to_be_bytes(), &long(offset)]),
+            Fact::Truncate(offset) => of(5, &[&long(offset)]),
+            Fact::Roll(offset) => of(6, &[&long(offset)]),
+            Fact::Faulty(from, to) => of(7, &[&long(from), &long(to)]),
+            Fact::Readable(from, to) => of(8, &[&long(from), &long(to)]),
+            Fact::Carried(offset) => of(9, &[&long(offset)]),
+            Fact::Drop(dir) => of(10, &[dir.as_bytes()]),
+        }
+    }
+
+    /// The next frame.
+    ///
+    /// # Errors
+    /// If neither this build nor an older one can have written it.
+    pub fn read(reader: &mut Reader) -> Result<Frame, Malformed> {
+        let kind = u8::read(reader)?;
+        if u8::read(reader)? != VERSION {
+            return Err(Malformed("its version is unknown"));
+        }
+        let (topic, index) = (Uuid::read(reader)?, u32::read(reader)?);
+        let (generation, len) = (u32::read(reader)?, u32::read(reader)?);
+        let body = &mut Reader::new(reader.raw(len as usize)?, 0, Form::Stored);
+        let fact = match kind {
+            1 => Fact::Create {
+                seen: i64::read(body)?,
+                dir: folder(body)?,
+            },
+            2 => Fact::Batch {
+                after: offset(body)?,
+                committed: offset(body)?,
+                seal: u32::read(body)?,
+                batch: body.raw(body.remaining())?,
+            },
+            3 => Fact::LogStart(offset(body)?),
+            4 => Fact::EpochStart(i32::read(body)?, offset(body)?),
+            5 => Fact::Truncate(offset(body)?),
+            6 => Fact::Roll(offset(body)?),
+            7 => Fact::Faulty(offset(body)?, offset(body)?),
+            8 => Fact::Readable(offset(body)?, offset(body)?),
+            9 => Fact::Carried(offset(body)?),
+            10 if len == 0 => Fact::Drop(String::new()),
+            10 => Fact::Drop(folder(body)?),
+            EXTENT => Fact::Extent {
+                after: offset(body)?,
+                committed: offset(body)?,
+                seal: u32::read(body)?,
+                head: body.raw(HEAD_LEN)?,
+            },
+            _ => return Err(Malformed("its kind is unknown")),
+        };
+        let partition = PartitionId { topic, index };
+        match body.remaining() {
+            0 => Ok(Frame {
+                partition,
+                generation,
+                fact,
+            }),
+            _ => Err(Malformed("bytes follow its fields")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::{build_batch, parse_header, BatchSpec};
+
+    const ID: PartitionId = PartitionId {
+        topic: Uuid(*b"0123456789abcdef"),
+        index: 3,
+    };
+
+    fn frame(fact: Fact) -> Frame {
+        Frame {
+            partition: ID,
+            generation: 6,
+            fact,
+        }
+    }
+
+    fn read(bytes: Bytes) -> Option<Frame> {
+        Frame::read(&mut Reader::new(bytes, 0, Form::Stored)).ok()
+    }
+
+    /// A round trip does not see what changes in both directions at once.
+    #[test]
+    fn frames_that_are_on_disks_keep_their_meaning() {
+        let ([one, two], nine) = ([1, 2].map(i64::to_be_bytes), 9u32.to_be_bytes());
+        let (dir, batch) = ("topics/a-3", Bytes::from_static(b"batch"));
+        let stored: [(u8, Fact, &[&[u8]]); 12] = [
+            (
+                1,
+                Fact::Create {
+                    seen: 1,
+                    dir: dir.into(),
+                },
+                &[&one, dir.as_bytes()],
+            ),
+            (
+                2,
+                Fact::Batch {
+                    after: 1,
+                    committed: 2,
+                    seal: 9,
+                    batch,
+                },
+                &[&one, &two, &nine, b"batch"],
+            ),
+            (3, Fact::LogStart(1), &[&one]),
+            (4, Fact::EpochStart(9, 1), &[&nine, &one]),
+            (5, Fact::Truncate(1), &[&one]),
+            (6, Fact::Roll(1), &[&one]),
+            (7, Fact::Faulty(1, 2), &[&one, &two]),
+            (8, Fact::Readable(1, 2), &[&one, &two]),
+            (9, Fact::Carried(1), &[&one]),
+            (10, Fact::Drop(dir.into()), &[dir.as_bytes()]),
+            (10, Fact::Drop(String::new()), &[]),
+            (
+                11,
+                Fact::Extent {
+                    after: 1,
+                    committed: 2,
+                    seal: 9,
+                    head: vec![7; 61].into(),
+                },
+                &[&one, &two, &nine, &[7; 61]],
+            ),
+        ];
+        for (kind, fact, body) in stored {
+            let (frame, body) = (frame(fact), body.concat());
+            let of = b"0123456789abcdef\0\0\0\x03\0\0\0\x06\0\0\0";
+            let with = |version| [&[kind, version][..], of, &[body.len() as u8], &body].concat();
+            let bytes = frame.encode();
+            assert_eq!(bytes, with(1));
+            assert_eq!(
+                (read(bytes.clone()), read(with(2).into())),
+                (Some(frame), None)
+            );
+            assert!((0..bytes.len()).all(|cut| read(bytes.slice(..cut)).is_none()));
+        }
+    }
+
+    #[test]
+    fn the_checksum_of_frames_is_that_of_their_bytes() {
+        let row = Row {
+            base: 1,
+            next: 2,
+            position: 0,
+            size: 0,
+            max_timestamp: 0,
+            seal: 9,
+            generation: 6,
+        };
+        let of = |batch: &Bytes| {
+            batch_pieces(
+                ID,
+                &row,
+                1,
+                &[batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)],
+            )
+        };
+        let [small, large] =
+            [1, 70_001].map(|size| build_batch(BatchSpec::plain(1), &[(None, &vec![7; size])]));
+        let whole = |batch| {
+            vec![frame(Fact::Batch {
+                after: 1,
+                committed: 2,
+                seal: 9,
+                batch,
+            })
+            .encode()]
+        };
+        // A client may send records that look like the front of a frame.
+        let disguised = [&small[..HEAD_LEN], &of(&large)[0]].concat().into();
+        let emptied = small.slice(..HEAD_LEN);
+        let mut kinds =
+            Vec::from_iter([&small, &large, &disguised, &emptied].map(|it| of(it).to_vec()));
+        kinds.extend([
+            whole(emptied),
+            whole(large),
+            vec![frame(Fact::Roll(1)).encode()],
+        ]);
+        for (first, second) in kinds.iter().flat_map(|a| kinds.iter().map(move |b| (a, b))) {
+            let pieces = [&first[..], second].concat();
+            assert_eq!(checksum(&pieces), crc32c::crc32c(&pieces.concat()));
+        }
+    }
+
+    #[test]
+    fn forged_offsets_and_folders_are_bad_frames() {
+        let bad = |fact: Fact| read(frame(fact).encode()).is_none();
+        for offset in [-1, i64::MIN, OFFSET_MAX + 1, i64::MAX] {
+            for fact in [Fact::LogStart, Fact::Carried, Fact::Truncate, Fact::Roll] {
+                assert!(bad(fact(offset)), "{offset}");
+            }
+        }
+        let dirs =
+            "|topics|topics/|topics/..|topics/.|topics/a/b|topics/../x|/etc|journal/a|topics/a\0";
+        for dir in dirs.split('|').map(str::to_string) {
+            assert_ne!(bad(Fact::Drop(dir.clone())), dir.is_empty(), "{dir}");
+            assert!(bad(Fact::Create { seen: 1, dir }));
+        }
+    }
+
+    #[test]
+    fn a_seal_names_its_place() {
+        let head =
+            parse_header(&build_batch(BatchSpec::plain(1), &[(None, b"a")])).expect("a head");
+        let cluster = Uuid([1; 16]);
+        let good = seal(cluster, ID, 0, &head);
+        let changes: [fn(&mut BatchHeader); 4] = [
+            |it| it.base_offset += 1,
+            |it| it.leader_epoch += 1,
+            |it| it.size += 1,
+            |it| it.crc ^= 1,
+        ];
+        for change in changes {
+            let mut other = head;
+            change(&mut other);
+            assert_ne!(good, seal(cluster, ID, 0, &other));
+        }
+        assert_ne!(good, seal(cluster, ID, 1, &head));
+        assert_ne!(good, seal(Uuid([2; 16]), ID, 0, &head));
+        assert_ne!(
+            good,
+            seal(cluster, PartitionId { index: 4, ..ID }, 0, &head)
+        );
+    }
+}

@@ -1,0 +1,81 @@
+//! Where the first of the youngest records stands (KIP-734).
+//!
+//! A batch bears the time of its youngest record, a segment that of its youngest batch. Where the log
+//! start stands inside a batch or a segment, that record may be before it: what such a one bears says
+//! nothing of the records that are left, so it is looked into.
+
+use super::{Page, Place, Prefix, TailBatch};
+use crate::log::format::batch_index::Row;
+
+/// What stands on both sides of an offset.
+#[derive(Clone, Copy, Debug)]
+enum Cut<'a> {
+    /// A page whose rows are not loaded.
+    Page(Page),
+    /// A batch of a segment.
+    Row(Page, &'a Row),
+    /// A batch of the tail.
+    Tail(&'a TailBatch),
+}
+
+impl Cut<'_> {
+    /// No record of it is younger.
+    fn bears(&self) -> i64 {
+        match self {
+            Cut::Page(page) => page.from.max_timestamp,
+            Cut::Row(_, row) => row.max_timestamp,
+            Cut::Tail(batch) => batch.row.max_timestamp,
+        }
+    }
+}
+
+impl Prefix<'_> {
+    /// Where the first of the youngest records may stand, from offset `from` on, and how young it must
+    /// be, ms; who finds no such record there goes on after that batch. `from` moves past what does not
+    /// hold it. Records of a time below 0 have none.
+    pub fn locate_youngest(&self, from: &mut i64) -> (Place, i64) {
+        *from = self.log.log_start.max(*from);
+        let (youngest, cut) = self.youngest_from(*from);
+        let at_least = youngest.unwrap_or(0);
+        // It comes before all others, so it is also meant if they are as young.
+        let place = match cut.filter(|cut| cut.bears() >= at_least) {
+            Some(Cut::Page(page)) => Place::Cold(self.log.rows_first(page, page.range())),
+            Some(Cut::Row(page, row)) => Place::Cold(self.log.batches_of(&page, vec![*row])),
+            Some(Cut::Tail(batch)) => self.log.inside_tail(batch),
+            None if youngest.is_none() => Place::Nowhere,
+            None => self.locate_time(at_least, from),
+        };
+        (place, at_least)
+    }
+
+    /// The largest time that is borne by what stands whole from offset `from` on, and what `from` cuts.
+    fn youngest_from(&self, from: i64) -> (Option<i64>, Option<Cut<'_>>) {
+        let (mut times, mut cut) = (Vec::new(), None);
+        let mut segments = self.log.stored_from(from);
+        let first = segments.next();
+        times.extend(segments.map(|segment| segment.max_timestamp));
+        for page in first.iter().flat_map(|segment| segment.pages_from(from)) {
+            match self.log.rows.of(page.range()) {
+                _ if page.from.base >= from => times.push(page.from.max_timestamp),
+                None => cut = Some(Cut::Page(page)),
+                Some(rows) => {
+                    for row in rows.iter().filter(|row| row.next > from) {
+                        match row.base >= from {
+                            true => times.push(row.max_timestamp),
+                            false => cut = Some(Cut::Row(page, row)),
+                        }
+                    }
+                }
+            }
+        }
+        // A batch on its way into a segment is read here.
+        let seen = |batch: &&TailBatch| batch.row.next > from && batch.row.next <= self.end;
+        for batch in self.log.tail.iter().filter(seen) {
+            match batch.row.base >= from {
+                true => times.push(batch.row.max_timestamp),
+                false => cut = Some(Cut::Tail(batch)),
+            }
+        }
+        (times.into_iter().filter(|time| *time >= 0).max(), cut)
+    }
+}

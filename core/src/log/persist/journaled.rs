@@ -1,0 +1,213 @@
+//! A log and the journal: the frames of its changes, and which blocks it needs.
+//!
+//! It needs the blocks of its tail, and those of all other frames until a manifest says the same.
+
+use bytes::Bytes;
+
+use crate::config::Knobs;
+use crate::log::format::frame::{batch_pieces, Fact, Frame};
+use crate::log::{Log, OffsetRange, TailBatch};
+use crate::metadata::TopicConfig;
+
+/// Faulty ranges that are kept apart; what lies between further ones counts as faulty too.
+const FAULTY_MAX: usize = 64;
+
+/// Where a log ended when frames were staged. A truncation may come before their block is done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// The log's generation then.
+    pub generation: u32,
+    /// Its end.
+    pub end: i64,
+}
+
+impl Log {
+    /// Where it ends now.
+    pub fn position(&self) -> Position {
+        Position {
+            generation: self.generation,
+            end: self.log_end,
+        }
+    }
+
+    /// The end of what is left of the log as it was then.
+    fn end_of(&self, then: Position) -> i64 {
+        if then.generation == self.generation || planted!(self, StaleBlockCoversNewBatches) {
+            return then.end.min(self.log_end);
+        }
+        let later = self
+            .tail
+            .partition_point(|it| it.row.generation <= then.generation);
+        then.end
+            .min(self.tail.get(later).map_or(self.log_end, |it| it.row.base))
+    }
+
+    /// The frame that says this of it.
+    pub fn frame(&self, fact: Fact) -> Bytes {
+        let (partition, generation) = (self.id, self.generation);
+        Frame {
+            partition,
+            generation,
+            fact,
+        }
+        .encode()
+    }
+
+    /// The frame of a batch that is in the tail.
+    pub(in crate::log) fn frame_of(&self, batch: &TailBatch) -> [Bytes; 2] {
+        let committed = if planted!(self, RecoveredTailIsCommitted) {
+            batch.row.next
+        } else {
+            self.committed.min(batch.row.next)
+        };
+        if batch.row.next > self.through_end() {
+            return batch_pieces(self.id, &batch.row, committed, &batch.pieces);
+        }
+        let extent = Frame {
+            partition: self.id,
+            generation: batch.row.generation,
+            fact: Fact::Extent {
+                after: batch.row.base,
+                committed,
+                seal: batch.row.seal,
+                head: batch.pieces[0].clone(),
+            },
+        };
+        [extent.encode(), Bytes::new()]
+    }
+
+    /// The frame of the batch that it ended with then, if that is still there and is written through.
+    pub(crate) fn extent_of(&self, then: Position) -> Option<[Bytes; 2]> {
+        let at = self.tail.binary_search_by_key(&then.end, |it| it.row.next);
+        let batch = &self.tail[at.ok()?];
+        (batch.row.generation == then.generation && then.end <= self.through_end())
+            .then(|| self.frame_of(batch))
+    }
+
+    /// The frames that repeat its tail.
+    pub(crate) fn carried_frames(&self) -> Vec<Bytes> {
+        let mut frames = vec![self.frame(Fact::Carried(self.tail_start()))];
+        frames.extend(self.tail.iter().flat_map(|it| self.frame_of(it)));
+        let empty = self
+            .epochs
+            .last()
+            .filter(|(_, start)| *start == self.log_end);
+        frames.extend(empty.map(|(epoch, start)| self.frame(Fact::EpochStart(*epoch, *start))));
+        frames
+    }
+
+    /// Those frames are staged.
+    pub(crate) fn is_carrying(&self) -> bool {
+        self.carrying
+    }
+
+    /// Those frames are staged, or are not any more.
+    pub(crate) fn set_carrying(&mut self, carrying: bool) {
+        self.carrying = carrying;
+    }
+
+    /// This journal has it from block `seq` on.
+    pub fn begins_in(&mut self, seq: u64) {
+        self.since = seq;
+        self.needs_block(seq);
+    }
+
+    /// Block `seq` says something of it that no manifest does.
+    pub(crate) fn needs_block(&mut self, seq: u64) {
+        self.unlisted_seq = Some(self.unlisted_seq.map_or(seq, |older| older.min(seq)));
+    }
+
+    /// The batches that were staged up to there are in block `seq`.
+    pub(crate) fn batches_in(&mut self, seq: u64, to: Position) {
+        let end = self.end_of(to);
+        // A block may have 25,000 batches of one partition: the tail is not walked for each.
+        let staged = self.tail.partition_point(|batch| batch.row.next <= end);
+        let staged = self.tail.range_mut(..staged).rev();
+        let fresh = staged.take_while(|batch| batch.seq == 0);
+        fresh.for_each(|batch| batch.seq = seq);
+    }
+
+    /// The tail up to there is in block `seq`, whatever of it was in others.
+    pub(crate) fn carried_in(&mut self, seq: u64, to: Position) {
+        let (end, skipped) = (
+            self.end_of(to),
+            usize::from(planted!(self, CarriedBatchInOldBlock)),
+        );
+        let carried = self
+            .tail
+            .iter_mut()
+            .take_while(|batch| batch.row.next <= end);
+        carried.skip(skipped).for_each(|batch| batch.seq = seq);
+        self.carrying = false;
+    }
+
+    /// Everything up to there is durable.
+    pub fn made_durable(&mut self, to: Position) {
+        self.durable_end = match planted!(self, DurableEndGoesBack) {
+            true => to.end,
+            false => self.durable_end.max(self.end_of(to)),
+        };
+    }
+
+    /// Everything up to there is written, and counts without a sync.
+    pub(crate) fn made_written(&mut self, to: Position) {
+        self.written_end = self.written_end.max(self.end_of(to));
+    }
+
+    /// What it holds below `end` is committed once it counts as held, and is never cut off.
+    pub fn note_committed(&mut self, end: i64) {
+        self.committed = self.committed.max(end);
+    }
+
+    /// A frame is staged that has the log start at `offset`.
+    pub(crate) fn start_staged(&mut self, offset: i64) {
+        self.pending_start = self.pending_start.max(offset);
+    }
+
+    /// A leader epoch begins at its end. Returns what the journal is to say.
+    pub(crate) fn begin_epoch(&mut self, epoch: i32) -> Fact {
+        self.note_epoch(epoch, self.log_end);
+        Fact::EpochStart(epoch, self.log_end)
+    }
+
+    /// The next batch begins a segment. Returns what the journal is to say.
+    pub(crate) fn roll(&mut self) -> Fact {
+        self.roll_at = self.log_end;
+        Fact::Roll(self.roll_at)
+    }
+
+    /// These offsets are `faulty`, or could be read. Returns what the journal is to say, if that is news.
+    pub(crate) fn note_range(&mut self, range: OffsetRange, faulty: bool) -> Option<Fact> {
+        let OffsetRange { from, to } = range;
+        let before = std::mem::take(&mut self.faulty);
+        let below = before.iter().map(|it| (it.from, it.to.min(from)));
+        let above = before.iter().map(|it| (it.from.max(to), it.to));
+        for (from, to) in below.chain(faulty.then_some((from, to))).chain(above) {
+            let full = self.faulty.len() == FAULTY_MAX;
+            match self.faulty.last_mut() {
+                _ if from >= to => {}
+                Some(last) if last.to == from || full => last.to = to,
+                _ => self.faulty.push(OffsetRange { from, to }),
+            }
+        }
+        let fact = if faulty { Fact::Faulty } else { Fact::Readable };
+        (self.faulty != before).then(|| fact(from, to))
+    }
+
+    /// Its topic has these configs.
+    pub(crate) fn configure(&mut self, config: TopicConfig, knobs: Knobs) {
+        if self.config.opts_out_of_syncing() && config != self.config {
+            self.opted_out_below = self.log_end;
+        }
+        (self.config, self.knobs) = (config, knobs);
+    }
+
+    /// The metadata at this offset has its topic; `None` if metadata has gone back to before it, which will be further
+    /// one day and say no more about it then. True if that makes it owe a manifest: a start must know whether
+    /// metadata can tell of its deletion.
+    pub(crate) fn seen_at(&mut self, offset: Option<i64>) -> bool {
+        let changes = (self.seen == i64::MAX) != offset.is_none();
+        self.seen = offset.unwrap_or(i64::MAX);
+        changes
+    }
+}

@@ -1,0 +1,4 @@
+//! Idempotent producers of one partition.
+
+pub(super) mod refused;
+pub(super) mod table;

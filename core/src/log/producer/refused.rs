@@ -1,0 +1,129 @@
+//! Batches of idempotent producers that were refused, and that it sends again.
+//!
+//! A producer that the log does not know, or has forgotten since, may begin at any sequence ([`super::table::Producers::judge`]). It
+//! has up to five batches under way: were the first refused for want of room and the second taken, the first
+//! could never be taken any more, and librdkafka would report it as delivered when it hears of the second.
+//! Nothing of this is durable: with its connection a client's later batches are gone too.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use crate::batch::BatchHeader;
+use crate::limits::PRODUCERS_MAX;
+
+/// Clients send again within seconds, and give up after two minutes (`delivery.timeout.ms`): this many looks of
+/// retention later nobody does.
+const LOOKS_MAX: u32 = 36;
+
+/// What is owed by one producer.
+#[derive(Clone, Copy, Debug)]
+struct Owed {
+    epoch: i16,
+    /// The lowest sequence.
+    sequence: i32,
+    /// Which refusal in all was its last, and how often retention had looked by then.
+    noted: u64,
+    look: u32,
+}
+
+/// By producer id, the latest if they are too many.
+#[derive(Clone, Debug, Default)]
+pub struct Refused {
+    rows: BTreeMap<i64, Owed>,
+    noted: u64,
+    looks: u32,
+}
+
+impl Refused {
+    /// This batch was refused, and its producer is to send it again.
+    pub fn note(&mut self, head: &BatchHeader) {
+        self.noted += 1;
+        let refused = Owed {
+            epoch: head.producer_epoch,
+            sequence: head.base_sequence,
+            noted: self.noted,
+            look: self.looks,
+        };
+        let row = self.rows.entry(head.producer_id).or_insert(refused);
+        match row.epoch.cmp(&refused.epoch) {
+            Ordering::Less => *row = refused,
+            Ordering::Equal if comes_before(refused.sequence, row.sequence) => *row = refused,
+            Ordering::Equal => (row.noted, row.look) = (refused.noted, refused.look),
+            Ordering::Greater => {}
+        }
+        if self.rows.len() > PRODUCERS_MAX {
+            self.forget_oldest();
+        }
+    }
+
+    /// Forget the tenth that was refused longest ago, and one at least: finding it takes a look at all.
+    pub fn forget_oldest(&mut self) {
+        let mut noted: Vec<u64> = self.rows.values().map(|row| row.noted).collect();
+        noted.sort();
+        if let Some(last) = noted.get(noted.len() / 10) {
+            self.rows.retain(|_, row| row.noted > *last);
+        }
+    }
+
+    /// How many producers owe a batch.
+    pub fn count(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// An earlier batch of this one's producer was refused and has not come again.
+    pub fn has_before(&self, head: &BatchHeader) -> bool {
+        let row = self.rows.get(&head.producer_id);
+        row.is_some_and(|row| {
+            row.epoch == head.producer_epoch && comes_before(row.sequence, head.base_sequence)
+        })
+    }
+
+    /// This very batch is the first that its producer owes.
+    pub fn is_first(&self, head: &BatchHeader) -> bool {
+        let row = self.rows.get(&head.producer_id);
+        row.is_some_and(|it| (it.epoch, it.sequence) == (head.producer_epoch, head.base_sequence))
+    }
+
+    /// Retention looks at the partition, as it does every few seconds: what nobody sends again is forgotten.
+    pub fn grow_old(&mut self) {
+        self.looks = self.looks.wrapping_add(1);
+        let looks = self.looks;
+        self.rows
+            .retain(|_, row| looks.wrapping_sub(row.look) <= LOOKS_MAX);
+    }
+
+    /// Nothing is owed.
+    pub fn is_empty(&self) -> bool {
+        self.rows.is_empty()
+    }
+
+    /// A batch of this producer is in the log: from here on its sequences tell what comes next.
+    pub fn forget(&mut self, producer_id: i64) {
+        self.rows.remove(&producer_id);
+    }
+}
+
+/// Sequences go on with 0 after the largest: of two the first is the one from which the way to the other is shorter.
+fn comes_before(one: i32, other: i32) -> bool {
+    let way = other.wrapping_sub(one) & i32::MAX;
+    way > 0 && way < i32::MAX / 2
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sequences_are_compared_across_their_end() {
+        for (one, other, before) in [
+            (0, 1, true),
+            (1, 0, false),
+            (5, 5, false),
+            (i32::MAX, 0, true),
+            (i32::MAX - 3, 7, true),
+            (7, i32::MAX - 3, false),
+        ] {
+            assert_eq!(comes_before(one, other), before, "{one}, {other}");
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! A way through a log's segments that takes nothing on trust: rows come from the side file, never from memory.
+
+use bytes::Bytes;
+
+use crate::disk::{DiskDone, DiskResult};
+use crate::log::format::batch_index::{decode_rows, Owner, Row};
+use crate::log::{ColdRead, Log, OffsetRange, SegmentName};
+
+/// The smallest read is tried so often: a disk may fail once and then answer.
+const TRIES: u8 = 3;
+
+/// What a read has come to.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Found {
+    /// Nothing yet.
+    Nothing,
+    /// Verified batches, which stand for these offsets. The walk is behind them.
+    Whole(OffsetRange, Vec<Bytes>),
+    /// These offsets cannot be read. The walk stays where it is.
+    Faulty(OffsetRange),
+}
+
+/// Where a reader stands. It has one read under way.
+#[derive(Clone, Debug, Default)]
+pub struct Walk {
+    offset: i64,
+    piece_bytes: u64,
+    /// Adjacent rows of one page of this segment.
+    rows: Vec<Row>,
+    segment: SegmentName,
+    /// Reads in this page are halved so often: a bad sector fails all of a read, and may take seconds each time.
+    halvings: u32,
+    failures: u8,
+}
+
+impl Walk {
+    /// From this offset on, about so many bytes at a time.
+    pub fn new(offset: i64, piece_bytes: u64) -> Walk {
+        Walk {
+            offset,
+            piece_bytes,
+            ..Walk::default()
+        }
+    }
+
+    /// What it reads next.
+    pub fn offset(&self) -> i64 {
+        self.offset
+    }
+
+    /// Go on there instead.
+    pub fn skip_to(&mut self, offset: i64) {
+        (self.offset, self.halvings, self.failures) = (offset, 0, 0);
+    }
+
+    /// The next read, or `None` where the rest of the log is in memory. What the log start has passed is left out.
+    pub fn next_read(&mut self, log: &Log) -> Option<ColdRead> {
+        self.offset = self.offset.max(log.start());
+        let Some(page) = log.page_at(self.offset) else {
+            let bytes = (self.piece_bytes >> self.halvings) as usize;
+            return log.cold_tail(self.offset, log.below(log.end()).takes(bytes, true));
+        };
+        let rows = &self.rows[self.rows.partition_point(|it| it.next <= self.offset)..];
+        let is_here = |it: &&Row| it.base <= self.offset && self.segment == page.segment;
+        let Some(first) = rows.first().filter(is_here) else {
+            return Some(log.rows_first(page, OffsetRange::at(self.offset)));
+        };
+        let end = first.position + (self.piece_bytes >> self.halvings);
+        let count = rows.partition_point(|it| it.position + u64::from(it.size) <= end);
+        Some(log.batches_of(&page, rows[..count.max(1)].to_vec()))
+    }
+
+    /// That read has ended.
+    pub fn read_done(&mut self, log: &Log, read: &ColdRead, result: DiskResult) -> Found {
+        // No later batch of those offsets goes into the same file.
+        let last = read.range(usize::MAX).to - 1;
+        let is_cut_off = matches!(read, ColdRead::Data { file, .. }
+            if log.file_of(last).is_none_or(|it| log.segment_path(it) != *file));
+        let bytes = match result {
+            _ if !log.lists(read.file()) || is_cut_off => return Found::Nothing,
+            Ok(DiskDone::Data(bytes)) => bytes,
+            _ => Bytes::new(),
+        };
+        let from = self.offset;
+        let to = match read {
+            ColdRead::Rows { page, wanted, .. } => {
+                let rows = decode_rows(Owner::of(log.cluster, log.id), &bytes, false);
+                if let Some(rows) = page.sound_rows(&rows, *wanted) {
+                    (self.rows, self.segment) = (rows, page.segment);
+                    self.skip_to(from);
+                    return Found::Nothing;
+                }
+                page.to.base
+            }
+            ColdRead::Data { rows, .. } => {
+                let good = log.verified_batches(
+                    rows,
+                    &bytes,
+                    !planted!(log, ScrubberIgnoresIdentityChecksum),
+                );
+                let to = read.range(good.len().max(1)).to;
+                if !good.is_empty() {
+                    (self.offset, self.failures) = (to, 0);
+                    return Found::Whole(OffsetRange { from, to }, good);
+                }
+                if rows.len() > 1 {
+                    let tried = read.expected_bytes(0).max(1) as u64;
+                    self.halvings = (self.piece_bytes / tried).max(1).ilog2() + 1;
+                    return Found::Nothing;
+                }
+                to
+            }
+        };
+        self.failures = self.failures.saturating_add(1);
+        match self.failures < TRIES {
+            true => Found::Nothing,
+            false => Found::Faulty(OffsetRange { from, to }),
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! Checkpoints, which free journal space.
+
+pub(super) mod log;
+pub(super) mod reclaim;

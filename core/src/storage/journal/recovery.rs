@@ -1,0 +1,389 @@
+//! Recovery: the journal says how much of the checkpoint log counts, that says what the logs were, and the journal's
+//! frames say what happened since. Nothing is written before all of it has been found to fit together.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::Journal;
+use crate::codec::{Form, Malformed, Reader};
+use crate::contract::{NeighbourMessage, Note};
+use crate::disk::{DiskDone, DiskRequest, DiskResult};
+use crate::ids::PartitionId;
+use crate::log::format::checkpoint::{Entry, Tombstone, CHECKPOINT_HEADER};
+use crate::log::format::frame::{Fact, Frame};
+use crate::log::format::pieces::Pieces;
+use crate::log::format::ring::{Extent, Proof, PAGE};
+use crate::log::format::ring_scan::{is_foreign, recover, Recovered, Recovery, RecoveryKnobs};
+use crate::log::Log;
+use crate::metadata::TopicConfig;
+use crate::storage::checkpoint::log::{checkpoint_path, CheckpointLog};
+use crate::storage::{DiskTask, Stage, Storage};
+use crate::turn::Turn;
+
+/// Of the checkpoint files from this number on, the first that counts, and how much of it.
+fn next_file(proof: Proof, from: u32) -> Option<(u32, Extent)> {
+    let both = [
+        (proof.file.saturating_sub(1), proof.older),
+        (proof.file, proof.newer),
+    ];
+    both.into_iter()
+        .find(|(file, extent)| *file >= from && extent.len > 0)
+}
+
+/// Bytes that are read at once of a journal of this size.
+fn piece_bytes(size: u64) -> u64 {
+    (size / 2).clamp(PAGE, 4 << 20).next_multiple_of(PAGE)
+}
+
+fn empty_log(turn: &Turn, id: PartitionId, dir: String) -> Log {
+    let mut log = Log::empty(id, turn.config.cluster_id, dir);
+    log.configure(TopicConfig::default(), turn.config.knobs);
+    log
+}
+
+impl Storage {
+    pub(in crate::storage) fn journal_listed(&mut self, turn: &mut Turn, result: DiskResult) {
+        let path = self.journal.path().clone();
+        match result {
+            Ok(DiskDone::Listing(files)) => {
+                self.note_leftovers(turn, &files);
+                let name = path.rsplit('/').next().unwrap_or_default();
+                match files.iter().find(|(file, _)| file == name) {
+                    Some((_, size)) => {
+                        self.stage = Stage::Reading;
+                        self.read_journal(turn, Pieces::default(), *size);
+                    }
+                    None => self.format_journal(turn),
+                }
+            }
+            Ok(done) => self.wrong_kind(turn, &done),
+            Err(error) => self.halt(turn, format!("journal: cannot be listed: {error:?}")),
+        }
+    }
+
+    fn read_journal(&mut self, turn: &mut Turn, read: Pieces, size: u64) {
+        let request = DiskRequest::Read {
+            file: self.journal.path().clone(),
+            offset: read.size(),
+            len: piece_bytes(size),
+            past_cache: true,
+        };
+        self.disk(turn, request, DiskTask::ReadJournal(read, size));
+    }
+
+    pub(in crate::storage) fn journal_read(
+        &mut self,
+        turn: &mut Turn,
+        mut read: Pieces,
+        size: u64,
+        result: DiskResult,
+    ) {
+        let path = self.journal.path().clone();
+        let bytes = match result {
+            Ok(DiskDone::Data(bytes)) => bytes,
+            Ok(done) => return self.wrong_kind(turn, &done),
+            Err(_) if planted!(turn, UnreadableJournalIsNew) => return self.format_journal(turn),
+            Err(error) => {
+                return self.halt_unrepairable(turn, format!("{path}: cannot be read: {error:?}"))
+            }
+        };
+        // After a short read the header tells that the end is missing.
+        let whole = bytes.len() as u64 == piece_bytes(size);
+        read.push(bytes);
+        if whole && read.size() < size {
+            return self.read_journal(turn, read, size);
+        }
+        let knobs = RecoveryKnobs {
+            stale_closing_block: planted!(turn, TrustStaleClosingBlock),
+            bad_block_is_torn_tail: planted!(turn, DamageTakenForTornTail),
+            ignore_format_version: planted!(turn, IgnoreFormatVersion),
+            short_file_is_whole: planted!(turn, AcceptShortJournalFile),
+            blocks_without_time: planted!(turn, RecoveredBlocksLoseTime),
+        };
+        let found = recover(&read, self.owner(turn), knobs);
+        let is_foreign = is_foreign(&read, self.owner(turn));
+        // Its memory is wanted for the logs.
+        drop(read);
+        match found {
+            Recovery::Unusable(reason) if is_foreign => {
+                self.halt(turn, format!("{path}: {reason}"))
+            }
+            Recovery::Unusable(reason) => self.halt_unrepairable(turn, format!("{path}: {reason}")),
+            Recovery::Journal(recovered) => self.read_checkpoints(turn, recovered, 1),
+        }
+    }
+
+    /// Go on with the checkpoint files from this number on.
+    fn read_checkpoints(&mut self, turn: &mut Turn, recovered: Box<Recovered>, from: u32) {
+        if let Some((number, extent)) = next_file(recovered.proof, from) {
+            let file = checkpoint_path(turn.config, number);
+            let request = DiskRequest::Read {
+                file,
+                offset: 0,
+                len: extent.len,
+                past_cache: true,
+            };
+            self.disk(
+                turn,
+                request,
+                DiskTask::ReadCheckpoints(recovered, (number, extent)),
+            );
+        } else if let Err(reason) = self.adopt(turn, *recovered) {
+            self.halt(turn, format!("{}: {reason}", self.journal.path()));
+        }
+    }
+
+    pub(in crate::storage) fn checkpoints_read(
+        &mut self,
+        turn: &mut Turn,
+        recovered: Box<Recovered>,
+        (file, extent): (u32, Extent),
+        result: DiskResult,
+    ) {
+        let is_whole =
+            |bytes: &Bytes| (bytes.len() as u64, crc32c::crc32c(bytes)) == (extent.len, extent.crc);
+        let path = checkpoint_path(turn.config, file);
+        let damage = match result {
+            Ok(DiskDone::Data(bytes))
+                if is_whole(&bytes) || planted!(turn, IgnoreCheckpointChecksum) =>
+            {
+                return match self.adopt_entries(turn, file, bytes) {
+                    Ok(()) => self.read_checkpoints(turn, recovered, file + 1),
+                    // Its checksum holds, so a newer build may have written it.
+                    Err(Malformed(why)) => self.halt(turn, format!("{path}: {why}")),
+                };
+            }
+            Ok(_) => format!(
+                "it is damaged, or of another time than {}",
+                self.journal.path()
+            ),
+            Err(error) => format!("cannot be read: {error:?}"),
+        };
+        self.halt_unrepairable(turn, format!("{path}: {damage}"));
+    }
+
+    fn adopt_entries(&mut self, turn: &Turn, file: u32, bytes: Bytes) -> Result<(), Malformed> {
+        let mut reader = Reader::new(bytes, 0, Form::Stored);
+        if reader.raw(CHECKPOINT_HEADER.len())? != CHECKPOINT_HEADER {
+            return Err(Malformed("its format version is unknown"));
+        }
+        while let Some((id, entry)) = Entry::read(&mut reader)? {
+            self.dropping.cancel(id);
+            match entry {
+                Entry::Manifest(manifest) => {
+                    if manifest.whole {
+                        self.replicas.insert(empty_log(turn, id, String::new()));
+                    }
+                    let log = self
+                        .replicas
+                        .log_mut(&id)
+                        .ok_or(Malformed("a partition's first manifest is missing"))?;
+                    log.adopt_manifest(*manifest, file);
+                }
+                Entry::Tombstone(tombstone) => {
+                    self.replicas.remove(&id);
+                    self.dropping.insert(id, tombstone, true);
+                }
+                Entry::Removed => drop(self.replicas.remove(&id)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Replay the journal's frames, and go on with it if all fits together.
+    fn adopt(&mut self, turn: &mut Turn, recovered: Recovered) -> Result<(), String> {
+        let blocks = recovered.torn;
+        turn.out
+            .notes
+            .extend(recovered.unsynced_acks.then_some(Note::LossyRestart));
+        turn.out
+            .notes
+            .extend((blocks > 0).then_some(Note::TornTail { blocks }));
+        self.journal = Journal::new(
+            self.journal.path().clone(),
+            recovered.ring,
+            self.draws.number(),
+        );
+        self.checkpoints = CheckpointLog::new(recovered.proof);
+        // Partitions of which frames come and nothing else: a later frame must drop them.
+        let mut orphans = BTreeSet::new();
+        for block in recovered.blocks {
+            for (seq, frame) in block.frames()? {
+                self.replay(turn, seq, frame, &mut orphans)
+                    .map_err(|why| format!("block {seq}: {why}"))?;
+            }
+        }
+        for id in orphans {
+            let row = self.dropping.rows.get_mut(&id);
+            row.ok_or_else(|| {
+                format!("{id:?}: no manifest covers what comes before its records")
+            })?
+            .durable = false;
+        }
+        if let Some((id, fault)) = self
+            .replicas
+            .logs()
+            .find_map(|log| Some((log.id(), log.fault()?)))
+        {
+            return Err(format!("{id:?}: {fault}"));
+        }
+        self.stage = Stage::Opening {
+            fresh: self.journal.ring().live().is_empty(),
+        };
+        self.write_headers(
+            turn,
+            [recovered.stale_headers, recovered.torn_pages].concat(),
+            self.journal.ring().capacity(),
+        );
+        Ok(())
+    }
+
+    fn replay(
+        &mut self,
+        turn: &Turn,
+        seq: u64,
+        frame: Frame,
+        orphans: &mut BTreeSet<PartitionId>,
+    ) -> Result<(), String> {
+        let id = frame.partition;
+        if matches!(frame.fact, Fact::Extent { .. }) {
+            self.journal.note_extent(seq);
+        }
+        let dropped = self
+            .dropping
+            .rows
+            .get(&id)
+            .is_some_and(|row| seq < row.since);
+        match (frame.fact, self.replicas.log_mut(&id)) {
+            (_, Some(log)) if seq < log.since() && !planted!(turn, OldFramesApplyAfterReturn) => {}
+            (Fact::Drop(dir), log) => {
+                let needed_seq = log.as_ref().and_then(|log| log.oldest_seq()).unwrap_or(seq);
+                orphans.remove(&id);
+                // A folder may be removed twice: the frame may be all that tells of it.
+                if self.replicas.remove(&id).is_some()
+                    || !(dir.is_empty() || self.dropping.rows.contains_key(&id))
+                {
+                    let tombstone = Tombstone { since: seq, dir };
+                    self.dropping.insert(id, tombstone.clone(), true);
+                    self.checkpoints
+                        .stage(id, &Entry::Tombstone(tombstone), Some(needed_seq));
+                }
+            }
+            (fact, Some(log)) => log.replay(seq, frame.generation, fact)?,
+            (Fact::Create { seen, dir }, None) if !dropped => {
+                let mut log = empty_log(turn, id, dir);
+                log.begins_in(seq);
+                log.seen_at(Some(seen));
+                self.dropping.cancel(id);
+                self.replicas.insert(log);
+                orphans.remove(&id);
+            }
+            (_, None) => drop(orphans.insert(id)),
+        }
+        Ok(())
+    }
+
+    /// Sync what recovery read, before anything is promised on it: the file's name too, as the start
+    /// that made it may have died before it did.
+    pub(in crate::storage) fn open_journal(&mut self, turn: &mut Turn, fresh: bool) {
+        self.stage = Stage::Opening { fresh };
+        let (mut files, dirs) = (vec![self.journal.path().clone()], vec!["journal".into()]);
+        files.retain(|_| !planted!(turn, RecoveredJournalNotSynced));
+        self.disk(turn, DiskRequest::SyncMany { files, dirs }, DiskTask::Open);
+    }
+
+    /// The journal is synced: recovery may promise.
+    pub(in crate::storage) fn journal_open(&mut self, turn: &mut Turn, result: DiskResult) {
+        let Stage::Opening { fresh } = self.stage else {
+            return;
+        };
+        if let Err(error) = result {
+            let reason = format!("{}: cannot be synced: {error:?}", self.journal.path());
+            return self.halt(turn, reason);
+        }
+        self.journal.opened();
+        self.checkpoints
+            .opened(self.replicas.logs().map(Log::manifest_bytes).sum());
+        for id in Vec::from_iter(self.replicas.keys()) {
+            if let Some(replica) = self.replicas.get_mut(&id) {
+                replica.log_mut().open(turn.now.wall_ms);
+                replica.made_durable(replica.log().position());
+                self.owed.extend(replica.log().has_to_list().then_some(id));
+            }
+            if !planted!(turn, StartForgetsPendingUnlinks) {
+                self.let_go(id);
+            }
+        }
+        for id in Vec::from_iter(self.dropping.rows.keys().copied()) {
+            match self.dropping.is_durable(id) {
+                true if planted!(turn, StartForgetsPendingRemovals) => self.forget_dropped(id),
+                true => self.drop_durable(id),
+                false => {
+                    self.stage_drop_frame(id);
+                    self.dropping.begin(id);
+                }
+            }
+        }
+        self.stage = Stage::Ready;
+        self.tell_opened(turn, fresh);
+    }
+
+    pub(in crate::storage) fn tell_opened(&mut self, turn: &mut Turn, fresh: bool) {
+        let holds = !self.replicas.is_empty();
+        let known = self.replicas.logs().map(Log::seen);
+        let seen = known.filter(|seen| *seen < i64::MAX).max().unwrap_or(-1);
+        turn.tell(
+            turn.config.quorum(),
+            NeighbourMessage::Opened { fresh, holds, seen },
+        );
+    }
+
+    /// Whether a completed operation carries a listing or data is the driver's promise.
+    pub(in crate::storage) fn wrong_kind(&mut self, turn: &mut Turn, done: &DiskDone) {
+        self.halt(
+            turn,
+            format!("{}: the driver answered {done:?}", self.journal.path()),
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+    use crate::seed::{Key, Seed};
+    use crate::time::{Instant, Now};
+
+    /// Were they freed first, a crash would leave batches of a partition that nothing creates or drops.
+    #[test]
+    fn blocks_of_a_partition_whose_drop_is_replayed_stay_until_its_tombstone_is_synced() {
+        let (config, mono) = (Config::of_tests(), Instant(1));
+        let turn = Turn {
+            lease: Default::default(),
+            now: Now { mono, wall_ms: 1 },
+            config: &config,
+            image: &crate::turn::NO_IMAGE,
+            out: &mut Default::default(),
+            mailbox: &mut Default::default(),
+            next_op: &mut 0,
+        };
+        let mut storage = Storage::new(&config, turn.now, Seed([1; 32]).stream(Key::Storage));
+        let dir = || "topics/a-0".to_string();
+        let create = Fact::Create {
+            seen: 0,
+            dir: dir(),
+        };
+        for (seq, fact) in [(3, create), (7, Fact::Drop(dir()))] {
+            let frame = Frame {
+                partition: PartitionId::default(),
+                generation: 0,
+                fact,
+            };
+            let replayed = storage.replay(&turn, seq, frame, &mut BTreeSet::new());
+            assert_eq!(replayed, Ok(()));
+        }
+        assert!(storage.replicas.is_empty());
+        assert_eq!(storage.checkpoints.needed_seq(), Some(3));
+    }
+}

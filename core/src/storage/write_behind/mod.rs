@@ -1,0 +1,4 @@
+//! Writes log tails from memory into segment files.
+
+pub(super) mod jobs;
+pub(super) mod tail_memory;
