@@ -77,3 +77,19 @@ pub struct PartitionId {
     /// Partition index, from 0.
     pub index: u32,
 }
+
+/// An in-flight request as other shards know it: the shard that its client is connected to, and its token there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Caller {
+    pub shard: ShardId,
+    pub token: u64,
+}
+
+/// The part of a request that concerns one partition, on the shard that hosts it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PartId {
+    /// The hosting shard's number for the request.
+    pub request: u64,
+    /// The part's position in the client's response.
+    pub slot: u32,
+}

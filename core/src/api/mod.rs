@@ -12,7 +12,7 @@
 //! arrays. By hand it goes into `net/tests/oracle/handshake.rs`, `.ci/hostile/asks.py` and the simulator
 //! (`sim/src/load`, and its errors in `sim/src/check/answers.rs`).
 //!
-//! What answers from the image is a method of `Cluster` (`gateway/metadata.rs`), and is tested in `net/tests/field`. An
+//! What answers from the image is a method of `Cluster` (`gateway/handlers/metadata.rs`), and is tested in `net/tests/field`. An
 //! answer that names a broker needs an arm in `net/src/compat.rs`, which fills in the connection's address.
 
 mod classic;

@@ -12,7 +12,7 @@ pub const CLUSTER_METADATA: &str = "__cluster_metadata";
 schema! {
     /// DescribeQuorum (KIP-595).
     pub struct DescribeQuorumRequest {
-        /// Partition 0 of [`CLUSTER_METADATA`]; or, unlike in Kafka, partitions of topics (`asks/standing.rs`).
+        /// Partition 0 of [`CLUSTER_METADATA`]; or, unlike in Kafka, partitions of topics (`requests/query/replica_status.rs`).
         topics: Vec<QuorumTopic>;
     }
 

@@ -2,12 +2,12 @@
 //!
 //! Plain values only: nothing here holds a handle, a closure or a future, so both drivers can keep and compare them.
 
-mod neighbour;
 mod note;
 pub mod peer;
+mod shard_message;
 
-pub use neighbour::{Answer, Ask, NeighbourMessage, PartitionRequest, PartitionResult};
 pub use note::{Aside, Note};
+pub use shard_message::{Answer, Ask, NeighbourMessage, PartitionRequest, PartitionResult};
 
 use crate::api::{Request, Response};
 use crate::disk::{DiskOp, DiskResult};

@@ -6,43 +6,25 @@
 //!
 //! - `connection.rs` what is known of one; `connections.rs` what it sends and takes; `stalled.rs` when it is given up
 //! - `work_list.rs`, `admission.rs` whose call begins next
-//! - `call.rs`, `calls.rs` a call from its beginning to its answer; `hurry.rs` those that hold others up
-//! - `questions.rs`, `split.rs`, `partial.rs` a request over partitions, and its answer
-//! - `fetching.rs`, `fetch.rs`, `parked.rs`, `parking.rs` fetches, which may wait
+//! - `in_flight.rs`, `in_flight.rs` a call from its beginning to its answer; `hurry.rs` those that hold others up
+//! - `partition_requests.rs`, `split.rs`, `partial.rs` a request over partitions, and its answer
+//! - `fetching.rs`, `fetch.rs`, `purgatory.rs`, `parking.rs` fetches, which may wait
 //! - `sessions.rs` fetch sessions; `groups.rs` calls about groups
 //! - `metadata.rs`, `describing.rs` what is told of topics and of the cluster; `listeners.rs` with which addresses
 
-mod admission;
-mod call;
-mod calls;
 mod connection;
-mod connections;
-mod describing;
+mod fanout;
 mod fetch;
-mod fetching;
-mod groups;
-mod hints;
-mod hurry;
-mod late;
-mod listeners;
-mod log_dirs;
-mod metadata;
-mod parked;
-mod parking;
-mod partial;
-mod questions;
-mod sessions;
-mod split;
-mod stalled;
-mod work_list;
+mod handlers;
+mod request;
 
 use std::collections::BTreeMap;
 
-use call::Call;
-use connection::{is_produce, Conn};
-use parked::Parked;
-use sessions::Sessions;
-use work_list::WorkList;
+use connection::state::{is_produce, Connection};
+use connection::work_list::WorkList;
+use fetch::sessions::Sessions;
+use request::in_flight::InFlight;
+use request::purgatory::Purgatory;
 
 use crate::config::ClientListener;
 use crate::ids::ConnId;
@@ -57,16 +39,16 @@ use crate::turn::Turn;
 pub(crate) struct Gateway {
     /// What clients make this shard hold.
     pools: Pools,
-    conns: BTreeMap<ConnId, Conn>,
+    conns: BTreeMap<ConnId, Connection>,
     work: WorkList,
-    patience: Patience,
-    calls: BTreeMap<u64, Call>,
-    call_deadlines: Timers<u64>,
+    timeouts: Timeouts,
+    in_flight: BTreeMap<u64, InFlight>,
+    request_deadlines: Timers<u64>,
     next_token: u64,
     /// Fetches that wait for records, and members that wait for others.
-    parked: Parked,
+    purgatory: Purgatory,
     sessions: Sessions,
-    hurried: Hurried,
+    shedding: Shedding,
     /// Producer ids to be given out: the next, and the end of the block.
     producer_ids: (i64, i64),
     /// Empty if the driver names none.
@@ -75,7 +57,7 @@ pub(crate) struct Gateway {
 
 /// When connections that are stalled or idle are given up.
 #[derive(Clone, Debug)]
-struct Patience {
+struct Timeouts {
     /// When each connection is looked at.
     deadlines: Timers<ConnId>,
     /// A pool is nearly used up, and the longest stalled that hold some of it give it back then.
@@ -87,7 +69,7 @@ struct Patience {
     /// The last turn.
     turned_at: Instant,
     /// After one that came long after the one before it: no connection is given up before.
-    looks_again_at: Instant,
+    recheck_at: Instant,
     /// Some connection was not, for that reason.
     spared: bool,
     /// That is for a second stop, which came before the shard had looked again after the first.
@@ -98,7 +80,7 @@ struct Patience {
 
 /// Calls that have been told not to wait for heavy jobs.
 #[derive(Clone, Debug, Default)]
-struct Hurried {
+struct Shedding {
     /// Those before this one: of calls that produce nothing, and of others.
     before: [u64; 2],
     /// When the next ones will have waited long.
@@ -113,23 +95,23 @@ impl Gateway {
             pools: Pools::new(limits),
             conns: BTreeMap::new(),
             work: WorkList::default(),
-            patience: Patience {
+            timeouts: Timeouts {
                 deadlines: Timers::default(),
                 pressed_until: None,
                 awaited: None,
                 sparing_until: Instant(0),
                 turned_at: Instant(0),
-                looks_again_at: Instant(0),
+                recheck_at: Instant(0),
                 spared: false,
                 is_second_stop: false,
                 is_quick: false,
             },
-            calls: BTreeMap::new(),
-            call_deadlines: Timers::default(),
+            in_flight: BTreeMap::new(),
+            request_deadlines: Timers::default(),
             next_token: 0,
-            parked: Parked::default(),
+            purgatory: Purgatory::default(),
             sessions: Sessions::default(),
-            hurried: Hurried::default(),
+            shedding: Shedding::default(),
             producer_ids: (0, 0),
             listeners,
         }
@@ -137,44 +119,46 @@ impl Gateway {
 
     /// Every pool holds what connections and calls hold, neither more nor less.
     pub fn check(&self) {
-        let rows = || self.conns.values();
-        let frames: u64 = rows().map(|row| row.receiving).sum();
+        let connections = || self.conns.values();
+        let frames: u64 = connections().map(|connection| connection.receiving).sum();
         assert_eq!(frames, self.pools.frames.held(), "frames are miscounted");
-        let fetched: u64 = rows().map(|row| row.unsent[0]).sum();
-        let reserved: u64 = self.calls.values().map(Call::reserved).sum();
+        let fetched: u64 = connections().map(|connection| connection.unsent[0]).sum();
+        let reserved: u64 = self.in_flight.values().map(InFlight::reserved).sum();
         let held = self.pools.fetches.held();
         assert_eq!(fetched + reserved, held, "fetched bytes are miscounted");
         let pools = [(1, &self.pools.replies), (2, &self.pools.large_replies)];
         for (lane, pool) in pools {
-            let replies: u64 = rows().map(|row| row.unsent[lane]).sum();
+            let replies: u64 = connections()
+                .map(|connection| connection.unsent[lane])
+                .sum();
             assert_eq!(replies, pool.held(), "answers are miscounted");
         }
-        let waiting = rows().flat_map(Conn::waiting);
+        let waiting = connections().flat_map(Connection::waiting);
         let waiting = waiting.map(|(_, request, held)| (is_produce(request), *held));
-        let calls = self.calls.iter();
-        let calls = calls.filter(|(token, _)| !self.parked.contains(**token));
-        let calls = calls.map(|(_, call)| (call.produce, call.held));
+        let in_flight = self.in_flight.iter();
+        let in_flight = in_flight.filter(|(token, _)| !self.purgatory.contains(**token));
+        let in_flight = in_flight.map(|(_, in_flight)| (in_flight.produce, in_flight.held));
         let mut sums = [0; 2];
-        for (produce, held) in waiting.chain(calls) {
+        for (produce, held) in waiting.chain(in_flight) {
             sums[usize::from(!produce)] += held;
         }
         let held = [self.pools.produces.held(), self.pools.requests.held()];
         assert_eq!(sums, held, "requests are miscounted");
         self.check_parked();
-        self.check_promised();
+        self.check_response_reservations();
     }
 
     /// When a turn is needed even without input; `drains` if the broker is to stop and owes answers.
     pub fn next_deadline(&self, limits: &Limits, drains: bool) -> Option<Instant> {
-        let call = self.call_deadlines.next();
-        let conn = self.patience.deadlines.next();
+        let in_flight = self.request_deadlines.next();
+        let conn = self.timeouts.deadlines.next();
         let [conn, pressed] =
-            [conn, self.patience.pressed_until].map(|at| at.map(|at| self.turn_for(at)));
+            [conn, self.timeouts.pressed_until].map(|at| at.map(|at| self.turn_for(at)));
         // One that was waited for long enough needs no turn of its own any more.
-        let to_come = |until: &Instant| *until > self.patience.turned_at;
+        let to_come = |until: &Instant| *until > self.timeouts.turned_at;
         let sockets = drains.then(|| self.sockets_waited_for(limits).filter(to_come).min());
         let sockets = sockets.flatten();
-        let all = [call, conn, pressed, sockets, self.hurried.again_at];
+        let all = [in_flight, conn, pressed, sockets, self.shedding.again_at];
         all.into_iter().flatten().min()
     }
 
@@ -195,42 +179,42 @@ impl Gateway {
 
     /// What stands in tables that only work in progress fills. Every field is named, so that whoever adds a
     /// table decides whether a row that is left there is one too many.
-    pub fn rows(&self) -> [(&'static str, usize); 6] {
+    pub fn pending_counts(&self) -> [(&'static str, usize); 6] {
         let Gateway {
             conns,
             work,
-            patience,
-            calls,
-            call_deadlines,
-            parked,
+            timeouts,
+            in_flight,
+            request_deadlines,
+            purgatory,
             sessions,
             pools: _,
             next_token: _,
-            hurried: _,
+            shedding: _,
             producer_ids: _,
             listeners: _,
         } = self;
-        let strays = patience.deadlines.len().saturating_sub(conns.len());
-        let has_ended = |conn: &&ConnId| conns.get(conn).is_none_or(|row| row.gone);
+        let leaked = timeouts.deadlines.len().saturating_sub(conns.len());
+        let has_ended = |conn: &&ConnId| conns.get(conn).is_none_or(|connection| connection.gone);
         [
             (
                 "sessions of no connection",
                 sessions.connections().filter(has_ended).count(),
             ),
-            ("parked calls", parked.len()),
+            ("parked calls", purgatory.len()),
             ("connections with calls", work.len()),
-            ("deadlines of no connection", strays),
-            ("calls", calls.len()),
-            ("deadlines of calls", call_deadlines.len()),
+            ("deadlines of no connection", leaked),
+            ("calls", in_flight.len()),
+            ("deadlines of calls", request_deadlines.len()),
         ]
     }
 
     /// The broker is to stop: parked calls are answered. True if some answer is still owed.
     pub fn drain(&mut self, turn: &mut Turn) -> bool {
-        let tokens: Vec<u64> = self.calls.keys().copied().collect();
+        let tokens: Vec<u64> = self.in_flight.keys().copied().collect();
         for token in tokens {
-            self.give_up(turn, token);
+            self.respond_now(turn, token);
         }
-        !self.calls.is_empty()
+        !self.in_flight.is_empty()
     }
 }

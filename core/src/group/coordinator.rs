@@ -7,9 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::deadlines::{Deadlines, Due, Schedule};
+use super::live::{Live, Standing};
 use super::record::{Change, Record};
 use super::routing::{group_of, refusal, unfetched};
-use super::standing::{Live, Standing};
 use super::state::Groups;
 use super::step::Step;
 use crate::api::*;

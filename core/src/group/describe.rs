@@ -4,7 +4,7 @@ use super::assignment::{by_topic, Partition, Progress};
 use super::classic::Phase;
 use super::consumer::preferred_assignor;
 use super::deadlines::Due;
-use super::standing::Standing;
+use super::live::Standing;
 use super::state::ConsumerGroup;
 use super::step::{millis, Step};
 use crate::api::*;

@@ -16,10 +16,10 @@ mod coordinator;
 mod deadlines;
 mod describe;
 pub mod embedded;
+mod live;
 mod offsets;
 mod record;
 mod routing;
-mod standing;
 mod state;
 mod step;
 

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::embedded::CONSUMER;
+use super::live::{Reading, Standing};
 use super::record::{Change, OffsetValue};
-use super::standing::{Reading, Standing};
 use super::state::KEY_BYTES;
 use super::step::Step;
 use crate::api::*;

@@ -14,11 +14,11 @@ mod clock;
 mod following;
 mod leading;
 mod loading;
-mod rooms;
 mod rules;
+mod runtime;
 
 pub(crate) use clock::LOOK_MS;
 pub(crate) use following::Following;
 pub use leading::Proposal;
-pub use rooms::{Event, Ledgers};
 pub use rules::{Context, Decision, Ledger, Reads, Ticket};
+pub use runtime::{Event, Ledgers};

@@ -5,6 +5,16 @@
 pub mod log;
 pub mod storage;
 
+pub mod metadata {
+    pub use crate::image::{
+        broker_name_of, decode_records, encode_records, fold_name, ConfigEntry, ConfigsRecord,
+        ControllerRecord, DataLoss, DeletedEpochRecord, GroupConfig, Image, LevelRecord,
+        MemberRecord, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
+        RegisterBrokerRecord, RemoveTopicRecord, ThrottleKeys, Topic, TopicConfig, TopicRecord,
+        UnregisterRecord, FEATURE, LEVEL, LISTED_CONFIGS, OFFSETS_TOPIC,
+    };
+}
+
 use crate::planted::Knobs;
 use crate::turn::Turn;
 

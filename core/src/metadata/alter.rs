@@ -5,18 +5,18 @@
 
 use std::collections::BTreeMap;
 
-use super::configs::{TopicConfig, OFFSETS_TOPIC};
 use super::defaults::{with_fallbacks, MIN_ISR};
-use super::group_config::GroupConfig;
-use super::image::Image;
-use super::keys::{sets_ignored, Key, Kind, IGNORED_SINCE};
-use super::quote::Quote;
-use super::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
 use super::space::{doubled, Refusal, Room};
-use super::throttles::{is_rate, is_throttle, rate_of};
 use crate::api::*;
 use crate::config::{check_batch_size, Config};
 use crate::error_code::ErrorCode;
+use crate::image::config_keys::{sets_ignored, Key, Kind, IGNORED_SINCE};
+use crate::image::group_config::GroupConfig;
+use crate::image::quote::Quote;
+use crate::image::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
+use crate::image::state::Image;
+use crate::image::throttles::{is_rate, is_throttle, rate_of};
+use crate::image::topic_config::{TopicConfig, OFFSETS_TOPIC};
 
 /// What is set, by name.
 pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;

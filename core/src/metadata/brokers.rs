@@ -6,12 +6,12 @@
 //! Every member of a partition's ISR and ELR holds all that is committed, and no other replica leads unless an
 //! operator says so. A leader commits nothing while there is an ELR, and only its own proposal empties that.
 
-use super::record::*;
 use super::space::{partitions_bytes, Space};
 use super::{Image, Topic};
 use crate::config::{Config, LISTENERS_SINCE};
 use crate::contract::peer::{IsrChange, Registration};
 use crate::ids::NodeId;
+use crate::image::record::*;
 use crate::turn::Turn;
 
 /// How many partitions one batch may change.

@@ -3,11 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::alter::{alter, as_changes, check_level, check_topic, entries, Set};
-use super::configs::OFFSETS_TOPIC;
 use super::describe::of_topic;
-use super::keys::LISTED_CONFIGS;
 use super::placement::{has_leader, is_assignment, place};
-use super::quote::Quote;
 use super::space::{check_name, doubled, Refusal, Room, Space};
 use super::{
     fold_name, ConfigEntry, Image, ProducerIdsRecord, Record, RemoveTopicRecord, TopicRecord,
@@ -16,6 +13,9 @@ use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, Uuid};
+use crate::image::config_keys::LISTED_CONFIGS;
+use crate::image::quote::Quote;
+use crate::image::topic_config::OFFSETS_TOPIC;
 
 /// Most partitions that one request may add: Kafka's `MAX_PARTITIONS_PER_BATCH`
 /// (`ReplicationControlManager`), answered POLICY_VIOLATION as there.
@@ -91,7 +91,8 @@ pub fn decide(
             let of_one = || {
                 Some((
                     Vec::new(),
-                    super::alone::answer(image, config, request).filter(|_| config.is_alone())?,
+                    super::standalone::answer(image, config, request)
+                        .filter(|_| config.is_alone())?,
                 ))
             };
             let (records, response) =

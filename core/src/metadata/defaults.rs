@@ -5,12 +5,12 @@
 //! settings at each start. As in Kafka, a value from AlterConfigs overrides them. `min.insync.replicas` is the
 //! exception: it is stored once, because it decides what is committed after the cluster has grown.
 
-use super::keys::Key;
-use super::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
 use super::{Image, TopicConfig};
 use crate::api::RESOURCE_BROKER;
 use crate::config::Config;
 use crate::contract::Note;
+use crate::image::config_keys::Key;
+use crate::image::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
 

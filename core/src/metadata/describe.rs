@@ -1,21 +1,21 @@
 //! DescribeConfigs and ListConfigResources: functions of the metadata in force and of how the broker was started
 //! (Kafka's `ConfigHelper.scala`).
 
-use super::configs::TopicConfig;
+use crate::image::topic_config::TopicConfig;
 use std::sync::Arc;
 
 use super::defaults::MIN_ISR;
-use super::group_config::GROUP_KEYS;
-use super::image::{Image, Topic};
-use super::keys::{Key, Kind, KEYS};
-use super::quote::Quote;
-use super::record::{value_of, ConfigEntry, TopicRecord};
 use super::space::{check_name, Refusal};
-use super::throttles::is_rate;
 use crate::api::*;
 use crate::codec::Wire;
 use crate::config::{ClientListener, Config, DEFAULT_LISTENER};
 use crate::error_code::ErrorCode;
+use crate::image::config_keys::{Key, Kind, KEYS};
+use crate::image::group_config::GROUP_KEYS;
+use crate::image::quote::Quote;
+use crate::image::record::{value_of, ConfigEntry, TopicRecord};
+use crate::image::state::{Image, Topic};
+use crate::image::throttles::is_rate;
 
 /// Bytes of memory that the configs of one resource take in an answer, nearly.
 pub const DESCRIBED_BYTES: u64 = 8 << 10;

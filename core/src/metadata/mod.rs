@@ -12,47 +12,32 @@
 //! It holds nothing that concerns one node alone, and touches no log. What is refused, and with which error, follows
 //! Kafka's `ReplicationControlManager` and `ControllerApis`.
 
-mod alone;
 mod alter;
 pub(crate) mod brokers;
-mod configs;
 mod controller;
 mod decide;
 mod defaults;
 mod describe;
-mod group_config;
-mod image;
-mod keys;
 mod placement;
 mod publisher;
-mod quote;
 mod reassign;
-mod record;
 mod resend;
 mod space;
-mod throttles;
+mod standalone;
 
-pub use configs::{TopicConfig, OFFSETS_TOPIC};
 pub use controller::METADATA;
 pub(crate) use controller::{Command, Controller};
 pub use decide::{decide, Decision, ADDED_MAX};
 pub(crate) use defaults::{overridden_settings, store_settings};
 pub use describe::DATA_LOSS;
 pub(crate) use describe::{describe_configs, list_config_resources, DESCRIBED_BYTES};
-pub use group_config::GroupConfig;
-pub use image::{fold_name, Image, Topic};
-pub use keys::{broker_name_of, LISTED_CONFIGS};
 pub(crate) use publisher::Publisher;
-pub use record::{
-    decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss,
-    DeletedEpochRecord, LevelRecord, MemberRecord, PartitionState, PartitionsRecord,
-    ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
-    UnregisterRecord, FEATURE, LEVEL,
-};
 pub(crate) use resend::{Fate, Subjects};
 pub(crate) use space::NAME_MAX;
 pub use space::{check_name as decide_name, partitions_max, Space};
-pub use throttles::ThrottleKeys;
+
+#[doc(hidden)]
+pub use crate::legacy::metadata::*;
 
 use crate::ids::PartitionId;
 

@@ -1,9 +1,9 @@
 //! Which brokers hold a new partition.
 
-use super::image::join;
 use super::{Image, PartitionState, PartitionsRecord, Record};
 use crate::config::Config;
 use crate::ids::{NodeId, Uuid};
+use crate::image::state::join;
 
 /// These are so many brokers of the cluster, each once.
 pub(super) fn is_assignment(

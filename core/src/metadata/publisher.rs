@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::{Image, Record, Space};
 use crate::api::Response;
 use crate::contract::{Answer, NeighbourMessage};
-use crate::ids::ShardId;
+use crate::ids::{Caller, ShardId};
 use crate::turn::Turn;
 
 /// What the shards of this broker know.
@@ -18,7 +18,7 @@ pub(crate) struct Publisher {
     applied: BTreeMap<ShardId, (i64, u64)>,
     /// Partitions of topics that are being deleted, until every shard knows.
     deleted: VecDeque<(i64, u64)>,
-    answers: VecDeque<(i64, (ShardId, u64), Response)>,
+    answers: VecDeque<(i64, Caller, Response)>,
 }
 
 impl Publisher {
@@ -42,7 +42,7 @@ impl Publisher {
 
     /// In a cluster: these records, from an offset on, have made this image of what is committed. Shards that were told
     /// up to another offset get all of it.
-    pub fn follow(&mut self, turn: &mut Turn, (from, records): (i64, Vec<Record>), image: &Image) {
+    pub fn follow(&mut self, turn: &mut Turn, from: i64, records: Vec<Record>, image: &Image) {
         if from != self.published {
             self.published = 0;
         }
@@ -78,14 +78,14 @@ impl Publisher {
     }
 
     /// All that this answer rests on is published.
-    pub fn answer(&mut self, turn: &mut Turn, call: (ShardId, u64), response: Response) {
+    pub fn answer(&mut self, turn: &mut Turn, call: Caller, response: Response) {
         self.answers.push_back((self.published, call, response));
         self.release(turn);
     }
 
     /// A shard has applied metadata up to an offset, and has so many partitions yet to remove.
-    pub fn shard_applied(&mut self, turn: &mut Turn, from: ShardId, done: (i64, u64)) {
-        self.applied.insert(from, done);
+    pub fn shard_applied(&mut self, turn: &mut Turn, from: ShardId, offset: i64, removing: u64) {
+        self.applied.insert(from, (offset, removing));
         self.release(turn);
     }
 
@@ -99,7 +99,7 @@ impl Publisher {
         self.deleted
             .drain(..self.deleted.partition_point(|(at, _)| *at <= everywhere));
         let ready = self.answers.partition_point(|(at, ..)| *at <= everywhere);
-        for (_, (to, token), response) in self.answers.drain(..ready) {
+        for (_, Caller { shard: to, token }, response) in self.answers.drain(..ready) {
             let answer = Answer::Admin(response);
             turn.tell(to, NeighbourMessage::Answer { token, answer });
         }

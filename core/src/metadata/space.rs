@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::image::Image;
-use super::quote::Quote;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
+use crate::image::quote::Quote;
+use crate::image::state::Image;
 
 /// Most partitions of the broker. Each is a replica in memory, an entry of every checkpoint, and a
 /// folder; Kafka has no limit and advises some thousands a broker. Where the journal is small there are

@@ -6,9 +6,17 @@
 //! `planted.rs` beside its site.
 
 /// Whether the bug `$bug` is planted in the shard or log that `$source` belongs to.
+///
+/// With two more arguments, it yields the first (wrong) one if the bug is planted, else the second (right) one.
 macro_rules! planted {
     ($source:expr, $bug:ident) => {
         $source.knobs().plants($crate::planted::Bug::$bug)
+    };
+    ($source:expr, $bug:ident, $wrong:expr, $right:expr) => {
+        match planted!($source, $bug) {
+            true => $wrong,
+            false => $right,
+        }
     };
 }
 

@@ -12,10 +12,9 @@ use super::view::View;
 use super::voters::Change;
 use super::{admin, voters};
 use crate::api::{Request, Response};
-use crate::asks::CallOf;
 use crate::contract::peer::{Address, AlterIsr, Forwarded, IsrChange};
 use crate::error_code::ErrorCode;
-use crate::ids::{NodeId, PartitionId};
+use crate::ids::{Caller, NodeId, PartitionId};
 use crate::metadata::{brokers, Command, Image, Record, Space};
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -155,7 +154,7 @@ impl Controlling {
     }
 
     /// What is to be decided next, and who waits for that.
-    pub fn next_command(&mut self, view: &View, space: Space) -> Option<(Option<CallOf>, Command)> {
+    pub fn next_command(&mut self, view: &View, space: Space) -> Option<(Option<Caller>, Command)> {
         let records = self.next_records(view, brokers::changes_in(view.turn.config, space));
         if !records.is_empty() {
             return Some((None, Command::Append(records)));
@@ -207,7 +206,13 @@ impl Controlling {
                     },
                 );
             }
-            return Some((Some((view.turn.config.shard, number)), command));
+            return Some((
+                Some(Caller {
+                    shard: view.turn.config.shard,
+                    token: number,
+                }),
+                command,
+            ));
         }
     }
 

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::api::table::{find, Api, ApiRequest};
 use crate::api::*;
-use crate::asks::CallOf;
 use crate::codec::{Reader, Writer};
 use crate::contract::peer::{Address, Forwarded, PeerMessage};
+use crate::ids::Caller;
 use crate::metadata::{Fate, Subjects};
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -124,7 +124,7 @@ enum Stage {
 
 #[derive(Clone, Debug)]
 struct Row {
-    call: CallOf,
+    call: Caller,
     request: Request,
     until: Instant,
     stage: Stage,
@@ -138,7 +138,7 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
-    pub fn ask(&mut self, turn: &Turn, call: CallOf, request: &Request) {
+    pub fn ask(&mut self, turn: &Turn, call: Caller, request: &Request) {
         let wait_ms = u64::try_from(request.admin_timeout_ms()).unwrap_or(0);
         self.insert(Row {
             call,
@@ -226,7 +226,7 @@ impl Outgoing {
         now: Instant,
         current: i32,
         published: i64,
-    ) -> Vec<(CallOf, Response)> {
+    ) -> Vec<(Caller, Response)> {
         let mut over = Vec::new();
         self.rows.retain(|_, row| {
             let response = match &mut row.stage {

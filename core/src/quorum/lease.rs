@@ -9,10 +9,9 @@
 use std::collections::BTreeMap;
 
 use crate::api::{PartitionFetch, Request};
-use crate::asks::CallOf;
 use crate::contract::{Answer, NeighbourMessage, Note, PartitionRequest};
 use crate::error_code::ErrorCode;
-use crate::ids::{PartitionId, ShardId};
+use crate::ids::{Caller, PartitionId, ShardId};
 use crate::partition::Replica;
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -125,7 +124,12 @@ fn reads_committed_records(fetch: &PartitionFetch, replica: &Replica) -> bool {
 }
 
 /// The answer to a request about the groups of this partition, while there is none.
-pub fn refuse(turn: &mut Turn, (to, token): CallOf, id: PartitionId, request: &Request) {
+pub fn refuse(
+    turn: &mut Turn,
+    Caller { shard: to, token }: Caller,
+    id: PartitionId,
+    request: &Request,
+) {
     let code = match request {
         // To this one the other code says that another broker lists them.
         Request::ListGroups(_) => ErrorCode::CoordinatorNotAvailable,

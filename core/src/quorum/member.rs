@@ -8,12 +8,11 @@ use super::forwarding::Outgoing;
 use super::lease::Lease;
 use super::view::View;
 use crate::api::{Listener, Request, Response};
-use crate::asks::CallOf;
 use crate::broker::Facts;
 use crate::config::LISTENERS_SINCE;
 use crate::contract::peer::*;
 use crate::contract::Note;
-use crate::ids::{NodeId, ShardId, Uuid};
+use crate::ids::{Caller, NodeId, ShardId, Uuid};
 use crate::metadata::{Command, Image, Space, LEVEL};
 use crate::partition::{CommitRule, Leadership, Replica};
 use crate::replication::Standing;
@@ -585,13 +584,13 @@ impl Member {
     }
 
     /// A client of this broker asks the controller.
-    pub fn forward(&mut self, turn: &Turn, call: CallOf, request: &Request) {
+    pub fn forward(&mut self, turn: &Turn, call: Caller, request: &Request) {
         self.outgoing.ask(turn, call, request);
     }
 
     /// The turn ends, and the shards are told of the metadata up to this offset. Returns the answers to those requests
     /// that may go out.
-    pub fn published(&mut self, turn: &mut Turn, offset: i64) -> Vec<(CallOf, Response)> {
+    pub fn published(&mut self, turn: &mut Turn, offset: i64) -> Vec<(Caller, Response)> {
         if self.stage == Stage::Left {
             return self
                 .outgoing
@@ -604,9 +603,9 @@ impl Member {
     }
 
     /// The controller here answers what [`Member::next_command`] has asked; the log is committed up to `offset`.
-    pub fn reply(&mut self, turn: &mut Turn, (_, number): CallOf, offset: i64, response: Response) {
+    pub fn reply(&mut self, turn: &mut Turn, call: Caller, offset: i64, response: Response) {
         self.controlling
-            .reply(turn, self.standing.me, (number, offset), response);
+            .reply(turn, self.standing.me, (call.token, offset), response);
     }
 
     /// What the controller here is to decide next, and who waits for that. `image` has all that was appended.
@@ -615,7 +614,7 @@ impl Member {
         turn: &Turn,
         image: &Image,
         space: Space,
-    ) -> Option<(Option<CallOf>, Command)> {
+    ) -> Option<(Option<Caller>, Command)> {
         let view = View {
             turn,
             image,

@@ -9,13 +9,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::fitness;
+use super::health;
 use super::server::Server;
 use super::throttle::is_throttled;
 use crate::contract::peer::*;
 use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
-use crate::ids::{NodeId, PartitionId};
+use crate::ids::{NodeId, PartId, PartitionId};
 use crate::metadata::PartitionState;
 use crate::partition::Replica;
 use crate::storage::Storage;
@@ -39,7 +39,7 @@ struct Watch {
     /// The sweep since which it cannot commit, while others could: see [`is_in_the_way`].
     in_the_way_since: Option<u64>,
     /// DeleteRecords: who has asked, and the log start.
-    deletes: Vec<((u64, u32), i64)>,
+    deletes: Vec<(PartId, i64)>,
 }
 
 impl Watch {
@@ -61,7 +61,7 @@ impl Watch {
         let leaves =
             late.or_else(|| is_outdated(turn, replica, state, progress).then_some(NodeId::NONE));
         let change = joins.or(leaves.map(|node| (node, 0)));
-        self.proposal = fitness::propose(turn, replica.log().id(), change, progress);
+        self.proposal = health::propose(turn, replica.log().id(), change, progress);
         let unthrottled = |node| timely(node).filter(|it| !is_throttled(turn, it.id, node));
         let holds = |end| joiner(turn, replica, state, end, unthrottled);
         let chased = self.chased.filter(|it| it.0 == sweep);
@@ -93,7 +93,7 @@ pub struct InSync {
     sweeps: u64,
     sweep_at: Option<Instant>,
     to_send: Vec<IsrChange>,
-    answers: Vec<((u64, u32), PartitionResult)>,
+    answers: Vec<(PartId, PartitionResult)>,
 }
 
 fn deleted(id: PartitionId, outcome: Result<i64, ErrorCode>) -> PartitionResult {
@@ -110,7 +110,7 @@ impl InSync {
         &mut self,
         turn: &Turn,
         id: PartitionId,
-        ask: (u64, u32),
+        ask: PartId,
         start: Option<i64>,
     ) -> Option<PartitionResult> {
         match start {
@@ -261,7 +261,7 @@ impl InSync {
     }
 
     /// Send the proposals. Returns answers to DeleteRecords.
-    pub fn send(&mut self, turn: &mut Turn, me: Address) -> Vec<((u64, u32), PartitionResult)> {
+    pub fn send(&mut self, turn: &mut Turn, me: Address) -> Vec<(PartId, PartitionResult)> {
         let changes = std::mem::take(&mut self.to_send);
         if let Some(controller) = turn.image.controller().filter(|_| !changes.is_empty()) {
             let to = Address {
@@ -361,7 +361,7 @@ fn is_outdated(
 }
 
 fn is_left_out(turn: &Turn, state: &PartitionState, it: Progress) -> bool {
-    it.is_unfit && !fitness::needs_unfit(turn, it.id, state.isr.len())
+    it.is_unfit && !health::needs_unfit(turn, it.id, state.isr.len())
 }
 
 /// The durable end that it takes to join.

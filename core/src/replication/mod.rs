@@ -16,7 +16,7 @@ mod copies;
 #[cfg(test)]
 mod exploration;
 mod fetcher;
-mod fitness;
+mod health;
 mod isr;
 mod position;
 mod server;
@@ -32,7 +32,7 @@ use server::Server;
 use crate::contract::peer::{Address, Copied, Datagram, PeerMessage};
 use crate::contract::PartitionResult;
 use crate::disk::DiskResult;
-use crate::ids::{OpId, PartitionId};
+use crate::ids::{OpId, PartId, PartitionId};
 use crate::metadata::METADATA;
 use crate::partition::Replica;
 use crate::storage::{Continuing, Learned, Stop, Storage};
@@ -157,7 +157,7 @@ impl Replication {
         &mut self,
         turn: &Turn,
         id: PartitionId,
-        ask: (u64, u32),
+        ask: PartId,
         start: Option<i64>,
     ) -> Option<PartitionResult> {
         self.in_sync.started(turn, id, ask, start)
@@ -206,11 +206,7 @@ impl Replication {
     }
 
     /// Tell other brokers what is new. Returns answers to DeleteRecords.
-    pub fn send(
-        &mut self,
-        turn: &mut Turn,
-        storage: &Storage,
-    ) -> Vec<((u64, u32), PartitionResult)> {
+    pub fn send(&mut self, turn: &mut Turn, storage: &Storage) -> Vec<(PartId, PartitionResult)> {
         let Some(me) = self.me(turn) else {
             return Vec::new();
         };

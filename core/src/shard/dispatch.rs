@@ -1,17 +1,17 @@
 //! Who hears what: inputs, what shards of this broker say, and what has become durable.
 
 use super::{turn, Shard};
-use crate::asks::{tell_group_event, Lookup};
 use crate::contract::{Effects, Input, NeighbourMessage, Note};
 use crate::disk::DiskResult;
-use crate::ids::{OpId, ShardId};
+use crate::ids::{Caller, OpId, PartId, ShardId};
 use crate::metadata::{overridden_settings, Record, METADATA, OFFSETS_TOPIC};
 use crate::quorum::lease;
+use crate::requests::{send_group_event, Lookup};
 use crate::storage::Released;
 use crate::time::Now;
 
 /// Calls that one input, or the end of a turn, begins at most; the rest begin in the next turn.
-const CALLS_AT_ONCE: usize = 1_024;
+const REQUESTS_AT_ONCE: usize = 1_024;
 /// Partitions of which something that was asked begins in a turn; the rest wait for the next one, and others
 /// are heard meanwhile. A turn ends with a block, so fewer would cost flushes: with 1,024 a request to 5,000
 /// partitions took three (`.ci/power/flushes.py`).
@@ -44,7 +44,7 @@ impl Shard {
             Input::Sent { conn, bytes } => self.gateway.sent(turn, conn, bytes),
             Input::Leaving { conn } => self.gateway.leaving(turn, conn),
             Input::Hangup { conn } => self.gateway.hangup(turn, conn),
-            Input::Neighbour { from, message } => self.neighbour(now, from, message, out),
+            Input::Neighbour { from, message } => self.receive_message(now, from, message, out),
             Input::Disk { op, result } => self.disk_done(now, op, result, out),
             Input::Work { id, result } => self.work_done(now, id, result, out),
             Input::Peer(datagram) => {
@@ -78,25 +78,26 @@ impl Shard {
         let (mut calls, timers) = (0, parts > 0 && !self.stopping.is_asked());
         let mut batches = if parts > 0 { BATCHES_IN_TURN } else { 0 };
         loop {
-            let part = (parts > 0).then(|| self.asks.next_part()).flatten();
+            let part = (parts > 0).then(|| self.requests.next_part()).flatten();
             if let Some((at, id, what)) = part {
                 parts -= 1;
-                self.ask_partition(now, at, id, what, out);
+                self.start_part(now, at, id, what, out);
             } else if let Some(released) = self.storage.next_released() {
                 self.released(now, released, out);
             } else if let Some((_, event)) = self.controller.next_event() {
                 self.controller_event(now, event, out);
             } else if let Some((id, event)) = self.groups.next_event() {
-                tell_group_event(turn!(self, now, out), id, event);
+                send_group_event(turn!(self, now, out), id, event);
             } else if let Some(message) = self.mailbox.pop_front() {
-                self.neighbour(now, self.config.shard, message, out);
+                self.receive_message(now, self.config.shard, message, out);
             } else if let Some(lookup) = (batches > 0).then(|| self.next_lookup()).flatten() {
                 let replica = self.storage.replica(lookup.id);
                 let listed = replica.map_or(0, |it| it.log().listed_batches());
                 batches = batches.saturating_sub(1 + listed);
-                self.asks.look(turn!(self, now, out), lookup, replica);
-            } else if calls < CALLS_AT_ONCE
-                && (self.coordinate(now, timers, out) || self.begin_call(now, out))
+                self.requests
+                    .continue_lookup(turn!(self, now, out), lookup, replica);
+            } else if calls < REQUESTS_AT_ONCE
+                && (self.coordinate(now, timers, out) || self.start_next_request(now, out))
             {
                 calls += 1;
             } else {
@@ -106,23 +107,23 @@ impl Shard {
     }
 
     fn next_lookup(&mut self) -> Option<Lookup> {
-        self.asks.next_lookup(self.config.limits.jobs_per_shard)
+        self.requests.next_lookup(self.config.limits.jobs_per_shard)
     }
 
     /// Let the next client's call begin, if clients are served and there is room. False if none did.
-    fn begin_call(&mut self, now: Now, out: &mut Effects) -> bool {
-        self.begins_calls() && self.gateway.run_next_conn(turn!(self, now, out))
+    fn start_next_request(&mut self, now: Now, out: &mut Effects) -> bool {
+        self.accepts_requests() && self.gateway.run_next_conn(turn!(self, now, out))
     }
 
-    pub(super) fn begins_calls(&self) -> bool {
+    pub(super) fn accepts_requests(&self) -> bool {
         self.is_ready() && !self.stopping.is_drained()
     }
 
     fn disk_done(&mut self, now: Now, op: OpId, result: DiskResult, out: &mut Effects) {
         let turn = turn!(self, now, out);
-        if let Some(id) = self.asks.reads(op) {
+        if let Some(id) = self.requests.reads(op) {
             if let Some((range, faulty)) =
-                self.asks
+                self.requests
                     .read_done(turn, op, result, self.storage.replica_mut(id))
             {
                 self.storage.note_range(id, range, faulty);
@@ -151,25 +152,32 @@ impl Shard {
         }
     }
 
-    fn neighbour(&mut self, now: Now, from: ShardId, message: NeighbourMessage, out: &mut Effects) {
+    fn receive_message(
+        &mut self,
+        now: Now,
+        from: ShardId,
+        message: NeighbourMessage,
+        out: &mut Effects,
+    ) {
         let turn = turn!(self, now, out);
+        let caller = |token| Caller { shard: from, token };
         match message {
             NeighbourMessage::Ask {
                 token,
                 conn,
                 metadata,
                 ask,
-            } => self.asked(now, ((from, token), conn), metadata, ask, out),
+            } => self.receive_request(now, caller(token), conn, metadata, ask, out),
             NeighbourMessage::Answer { token, answer } => {
-                self.gateway.answered(turn, token, answer)
+                self.gateway.shard_responded(turn, token, answer)
             }
             NeighbourMessage::Parked { token } => self.gateway.parked_at_group(turn, token),
             NeighbourMessage::Wake { token } => self.gateway.woken(turn, token),
             NeighbourMessage::Cancel { token } => {
-                self.asks.cancelled((from, token));
-                self.hurry(now, (from, token), true, out);
+                self.requests.cancelled(caller(token));
+                self.shed(now, caller(token), true, out);
             }
-            NeighbourMessage::Hurry { token } => self.hurry(now, (from, token), false, out),
+            NeighbourMessage::Hurry { token } => self.shed(now, caller(token), false, out),
             NeighbourMessage::Congested(is_so) => self.groups.congested(turn, from, is_so),
             NeighbourMessage::Misdirected(id) => self.storage.note_misdirected(turn, Some(id)),
             NeighbourMessage::BeginJournal => self.storage.begin_journal(),
@@ -177,7 +185,7 @@ impl Shard {
                 first,
                 offset,
                 records,
-            } => self.published(now, (first, offset), &records, out),
+            } => self.published(now, first, offset, &records, out),
             NeighbourMessage::Lease(until) => {
                 lease::attest(turn, self.storage.writing());
                 self.lease = until;
@@ -203,7 +211,7 @@ impl Shard {
             NeighbourMessage::MetadataEnds { offset } => self.storage.metadata_ends(offset),
             NeighbourMessage::Rehomed => self.startup.shard_rehomed(from),
             NeighbourMessage::Applied { offset, removing } => {
-                self.publisher.shard_applied(turn, from, (offset, removing))
+                self.publisher.shard_applied(turn, from, offset, removing)
             }
         }
     }
@@ -223,16 +231,21 @@ impl Shard {
                 if Some(id.topic) == self.offsets_topic {
                     self.groups.follow(turn, id, self.storage.replica(id));
                 }
-                self.asks.visible(turn, id, watermark, moved)
+                self.requests.visible(turn, id, watermark, moved)
             }
-            Released::Start { id, ask, start } => {
+            Released::Start {
+                id,
+                ask: (request, slot),
+                start,
+            } => {
+                let ask = PartId { request, slot };
                 if let Some(part) = self.replication.started(turn, id, ask, start) {
-                    self.asks.done(turn, ask, part);
+                    self.requests.done(turn, ask, part);
                 }
             }
             Released::Gone(id) => {
                 self.groups.follow(turn, id, None);
-                self.asks.gone(turn, id)
+                self.requests.gone(turn, id)
             }
         }
     }
@@ -241,7 +254,8 @@ impl Shard {
     fn published(
         &mut self,
         now: Now,
-        (first, offset): (bool, i64),
+        first: bool,
+        offset: i64,
         records: &[Record],
         out: &mut Effects,
     ) {
@@ -260,23 +274,23 @@ impl Shard {
         while let Some(released) = self.storage.next_released() {
             self.released(now, released, out);
         }
-        let late = planted!(self.config, WaitingRequestsSeeFirstImageOnly) && !first;
         self.image = Some(image);
         self.storage.tell_applied(turn!(self, now, out));
-        if !late {
-            for waited in self.asks.take_awaiting() {
-                self.asked(
+        if !planted!(self.config, WaitingRequestsSeeFirstImageOnly) || first {
+            for waited in self.requests.take_awaiting() {
+                self.receive_request(
                     now,
-                    (waited.call, waited.conn),
+                    waited.caller,
+                    waited.conn,
                     waited.metadata,
-                    waited.ask,
+                    waited.request,
                     out,
                 );
             }
         }
         if begins && !self.config.is_quorum() {
             out.notes.push(Note::Ready);
-            self.gateway.list_all();
+            self.gateway.schedule_all();
         }
     }
 }

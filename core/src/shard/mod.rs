@@ -4,16 +4,16 @@
 //! turn: due deadlines, checkpoints, and the one journal block that makes the turn's promises durable.
 //!
 //! The rooms know nothing of each other. Clients are at the `gateway`, which asks partitions in messages, also
-//! those of its own shard; `asks` keeps what is asked until it is answered; `storage` has the logs and knows
+//! those of its own shard; `requests` keeps what is asked until it is answered; `storage` has the logs and knows
 //! what is durable; a `ledger` has the groups whose partitions are here; the last shard has the metadata `ledger` and
 //! no client; `broker` leads starts and stops. Each takes what it needs and a [`crate::turn::Turn`], and says what came of it.
 
-mod asking;
-mod check;
-mod coordinating;
 mod dispatch;
+mod groups;
+mod inspect;
 mod peers;
 mod quorum;
+mod requests;
 mod settle;
 
 pub use crate::broker::{lone_local_store, LOCAL_STORE, OTHER_VOTERS};
@@ -21,17 +21,17 @@ pub use crate::storage::shards_to_run;
 
 use std::collections::VecDeque;
 
-use crate::asks::{Asks, CallOf};
 use crate::broker::{Startup, Stopping};
 use crate::config::{ClientListener, Config};
 use crate::contract::{Effects, NeighbourMessage};
 use crate::gateway::Gateway;
 use crate::group::GroupCoordinator;
-use crate::ids::Uuid;
+use crate::ids::{Caller, Uuid};
 use crate::ledger::{Following, Ledgers};
 use crate::metadata::{Controller, Image, Publisher};
 use crate::quorum::Member;
 use crate::replication::Replication;
+use crate::requests::Requests;
 use crate::seed::{Key, Seed};
 use crate::storage::Storage;
 use crate::time::{Instant, Now};
@@ -46,17 +46,17 @@ pub struct Shard {
     /// Committed metadata in force here; `None` until the quorum has told.
     image: Option<Image>,
     gateway: Gateway,
-    asks: Asks,
+    requests: Requests,
     storage: Storage,
     stopping: Stopping,
-    groups: Ledgers<GroupCoordinator, CallOf>,
+    groups: Ledgers<GroupCoordinator, Caller>,
     /// The id of `__consumer_offsets`, if there is that topic.
     offsets_topic: Option<Uuid>,
     replication: Replication,
     lease: Instant,
     /// The rest is at work on the quorum's shard alone.
     startup: Startup,
-    controller: Ledgers<Controller, CallOf>,
+    controller: Ledgers<Controller, Caller>,
     publisher: Publisher,
     /// In a cluster, once the start is so far.
     member: Option<Member>,
@@ -105,7 +105,7 @@ impl Shard {
             mailbox: VecDeque::new(),
             image: None,
             gateway: Gateway::new(&config.limits, listeners),
-            asks: Asks::default(),
+            requests: Requests::default(),
             storage: Storage::new(&config, now, seed.stream(Key::Storage)),
             controller: Ledgers::new(seed.stream(Key::Ledger)),
             groups: Ledgers::new(seed.stream(Key::Groups)),

@@ -8,7 +8,7 @@ use crate::time::Now;
 
 impl Shard {
     /// Act on what other brokers have said, and tell them what is new.
-    pub(super) fn meet_peers(&mut self, now: Now, out: &mut Effects) {
+    pub(super) fn step_cluster(&mut self, now: Now, out: &mut Effects) {
         self.elect(now, out);
         self.replicate(now, out);
         self.apply_metadata(now, None, out);
@@ -24,14 +24,14 @@ impl Shard {
         ) {
             let turn = turn!(self, now, out);
             match member.next_command(turn, image, self.publisher.space(room)) {
-                Some((call, command)) => self.command(now, call, command, out),
+                Some((caller, command)) => self.command(now, caller, command, out),
                 None => break,
             }
         }
         let (turn, published) = (turn!(self, now, out), self.publisher.published());
         let answers = self.member.as_mut().map(|it| it.published(turn, published));
-        for (call, response) in answers.into_iter().flatten() {
-            self.publisher.answer(turn, call, response);
+        for (caller, response) in answers.into_iter().flatten() {
+            self.publisher.answer(turn, caller, response);
         }
     }
 
@@ -59,7 +59,7 @@ impl Shard {
             changed = self.storage.take_changed();
         }
         for (ask, part) in self.replication.send(turn, &self.storage) {
-            self.asks.done(turn, ask, part);
+            self.requests.done(turn, ask, part);
         }
     }
 
@@ -90,12 +90,16 @@ impl Shard {
             return;
         };
         let turn = turn!(self, now, out);
-        let outcome = self.committed.step(turn, replica, read).and_then(|news| {
-            if !news.1.is_empty() && member.applied(turn, self.committed.hard())? {
-                self.publisher.follow(turn, news, self.committed.hard());
-            }
-            Ok(())
-        });
+        let outcome = self
+            .committed
+            .step(turn, replica, read)
+            .and_then(|(from, records)| {
+                if !records.is_empty() && member.applied(turn, self.committed.hard())? {
+                    self.publisher
+                        .follow(turn, from, records, self.committed.hard());
+                }
+                Ok(())
+            });
         outcome.unwrap_or_else(|reason| self.storage.halt(turn, reason));
     }
 }

@@ -2,9 +2,9 @@
 
 use super::{turn, Shard};
 use crate::api::Response;
-use crate::asks::CallOf;
 use crate::broker::Step;
 use crate::contract::Effects;
+use crate::ids::Caller;
 use crate::ledger::{Event, Proposal};
 use crate::metadata::{Command, Controller, Image, METADATA};
 use crate::partition::{Leadership, Replica};
@@ -14,7 +14,7 @@ use crate::time::Now;
 
 impl Shard {
     /// Load the next piece of the metadata, and do what the start needs next.
-    pub(super) fn start_on(&mut self, now: Now, out: &mut Effects) {
+    pub(super) fn advance_startup(&mut self, now: Now, out: &mut Effects) {
         let turn = turn!(self, now, out);
         let replica = self.storage.replica(METADATA);
         if let Some(replica) = self.controller.to_load().and(replica) {
@@ -52,15 +52,18 @@ impl Shard {
     pub(super) fn command(
         &mut self,
         now: Now,
-        call: Option<CallOf>,
+        caller: Option<Caller>,
         command: Command,
         out: &mut Effects,
     ) {
         let before = self.controller.hard(METADATA).map_or(0, Image::partitions);
         let turn = turn!(self, now, out);
-        match (self.controller.decide(turn, METADATA, command, call), call) {
+        match (
+            self.controller.decide(turn, METADATA, command, caller),
+            caller,
+        ) {
             (Ok(proposal), _) => self.append(now, proposal, out),
-            (Err(_), Some(call)) => self.publisher.answer(turn, call, Response::Nothing),
+            (Err(_), Some(caller)) => self.publisher.answer(turn, caller, Response::Nothing),
             (Err(_), None) => {}
         }
         let turn = turn!(self, now, out);
@@ -88,7 +91,7 @@ impl Shard {
     pub(super) fn controller_event(
         &mut self,
         now: Now,
-        event: Event<Controller, CallOf>,
+        event: Event<Controller, Caller>,
         out: &mut Effects,
     ) {
         let turn = turn!(self, now, out);
@@ -103,16 +106,16 @@ impl Shard {
                 }
             }
             Event::Snapshot(start) => self.storage.stage_log_start(METADATA, start, None),
-            Event::Reply(call, response) => {
+            Event::Reply(caller, response) => {
                 match (&mut self.member, self.storage.replica(METADATA)) {
                     (Some(member), Some(it)) => {
-                        member.reply(turn, call, it.high_watermark(), response)
+                        member.reply(turn, caller, it.high_watermark(), response)
                     }
-                    _ => self.publisher.answer(turn, call, response),
+                    _ => self.publisher.answer(turn, caller, response),
                 }
             }
-            Event::Refused(call, _) | Event::Maybe(call) => {
-                self.controller_event(now, Event::Reply(call, Response::Nothing), out)
+            Event::Refused(caller, _) | Event::Maybe(caller) => {
+                self.controller_event(now, Event::Reply(caller, Response::Nothing), out)
             }
         }
     }

@@ -13,19 +13,19 @@ impl Shard {
         }
         let turn = turn!(self, now, out);
         self.gateway.begin_turn(turn);
-        self.take_turn(now, out);
+        self.run_turn(now, out);
         // What is left for the next turn is due now, however early its deadline says.
         let due = self.next_deadline().map(|due| due.max(now.mono));
         self.gateway.awaits(due);
     }
 
-    fn take_turn(&mut self, now: Now, out: &mut Effects) {
+    fn run_turn(&mut self, now: Now, out: &mut Effects) {
         if self.config.is_quorum() && !self.stopping.is_asked() {
-            self.start_on(now, out);
+            self.advance_startup(now, out);
         }
         self.load_groups(now, out);
-        self.gateway.due_calls(turn!(self, now, out));
-        self.gateway.due_conns(turn!(self, now, out));
+        self.gateway.expire_requests(turn!(self, now, out));
+        self.gateway.expire_connections(turn!(self, now, out));
         self.run_pending(now, PARTS_IN_TURN, out);
         if self.storage.is_halted() {
             return;
@@ -34,21 +34,21 @@ impl Shard {
             return self.storage.leave(turn!(self, now, out));
         }
         if !self.config.is_alone() {
-            self.meet_peers(now, out);
+            self.step_cluster(now, out);
         }
-        self.resume_stalled(now, out);
+        self.resume_blocked(now, out);
         self.run_pending(now, 0, out);
         let waited_for = self.waits_for_room();
         self.storage.settle(turn!(self, now, out), waited_for);
         if self.stopping.is_asked() {
-            self.tell_drained(now, out);
+            self.drain_clients(now, out);
             self.run_pending(now, 0, out);
             self.shut_down(out);
         }
         let stopping = self.stopping.is_asked();
-        self.gateway.hurry_calls(turn!(self, now, out), stopping);
+        self.gateway.shed_requests(turn!(self, now, out), stopping);
         if self.is_ready() && !stopping {
-            self.gateway.tell_congestion(turn!(self, now, out));
+            self.gateway.report_congestion(turn!(self, now, out));
         }
         self.run_pending(now, 0, out);
     }
@@ -58,11 +58,15 @@ impl Shard {
         if self.storage.is_halted() || self.storage.is_leaving() {
             return None;
         }
-        let runs = self.begins_calls() && self.gateway.has_runnable();
+        let runs = self.accepts_requests() && self.gateway.has_runnable();
         let loads = self.controller.to_load().is_some() && !self.stopping.is_asked();
         let metadata = self.member.as_ref().and_then(|_| self.metadata_replica());
         let loads = loads || metadata.is_some_and(|it| self.committed.is_behind(it));
-        if runs || loads || self.asks.has_parts() || self.asks.may_look(&self.config.limits) {
+        if runs
+            || loads
+            || self.requests.has_parts()
+            || self.requests.may_start_lookup(&self.config.limits)
+        {
             return Some(Instant(0));
         }
         let drains = self.stopping.is_asked() && !self.stopping.is_drained();
@@ -79,10 +83,10 @@ impl Shard {
     }
 
     /// Parked calls are answered; once none is left, all shards are told.
-    fn tell_drained(&mut self, now: Now, out: &mut Effects) {
+    fn drain_clients(&mut self, now: Now, out: &mut Effects) {
         let ready = self.is_ready();
         let turn = turn!(self, now, out);
-        let owes = self.gateway.drain(turn) || (ready && self.gateway.has_waiting_calls(turn));
+        let owes = self.gateway.drain(turn) || (ready && self.gateway.has_queued_requests(turn));
         if !owes {
             self.stopping.drained(turn);
         }
@@ -93,7 +97,7 @@ impl Shard {
         let unasked = self.stopping.may_end(&self.config);
         let idle = unasked
             && self.storage.is_at_rest()
-            && self.asks.is_idle()
+            && self.requests.is_idle()
             && self.startup.running().is_none();
         if idle && self.storage.end() {
             out.halt = Some(Halt::Clean);

@@ -1,0 +1,196 @@
+//! The shape of an answer over partitions: parts come in from shards, and become one response.
+
+use crate::api::*;
+use crate::contract::{PartitionRequest, PartitionResult};
+use crate::error_code::ErrorCode;
+use crate::ids::PartitionId;
+
+/// What is asked of partitions: slot, partition, what.
+pub type Parts = Vec<(u32, PartitionId, PartitionRequest)>;
+
+/// The APIs that are split over partitions.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum PartitionApi {
+    Produce,
+    Fetch,
+    Offsets,
+    Epochs,
+    Deletes,
+    Sizes,
+    Producers,
+    Statuses,
+}
+
+/// The shape of an answer: topics and slots in request order, and what has come in.
+#[derive(Clone, Debug)]
+pub struct PartialResponse {
+    pub(in crate::gateway) api: PartitionApi,
+    pub(in crate::gateway) topics: Vec<(TopicRef, usize)>,
+    /// Partition index and outcome of each.
+    pub(in crate::gateway) slots: Vec<(i32, Option<PartitionResult>)>,
+    /// Of a Fetch as a whole.
+    pub(in crate::gateway) error: ErrorCode,
+    /// A Fetch asks for what is committed.
+    pub(in crate::gateway) committed: bool,
+}
+
+impl PartialResponse {
+    pub fn put(&mut self, slot: u32, part: PartitionResult) {
+        if let Some(place) = self.slots.get_mut(slot as usize) {
+            place.1 = Some(part);
+        }
+    }
+
+    pub fn parts(&self) -> impl Iterator<Item = &PartitionResult> {
+        self.slots.iter().filter_map(|(_, part)| part.as_ref())
+    }
+
+    pub fn slot(&self, slot: u32) -> Option<&PartitionResult> {
+        self.slots.get(slot as usize)?.1.as_ref()
+    }
+
+    pub fn part_mut(&mut self, slot: u32) -> Option<&mut PartitionResult> {
+        self.slots.get_mut(slot as usize)?.1.as_mut()
+    }
+
+    pub fn parts_mut(&mut self) -> impl Iterator<Item = &mut PartitionResult> {
+        self.slots.iter_mut().filter_map(|(_, part)| part.as_mut())
+    }
+
+    /// What has not come in is answered with this error.
+    pub fn fill(&mut self, error: ErrorCode) {
+        let request = match self.api {
+            PartitionApi::Produce => PartitionRequest::Produce(bytes::Bytes::new()),
+            PartitionApi::Fetch => PartitionRequest::Fetch(PartitionFetch::default()),
+            PartitionApi::Offsets => PartitionRequest::Offset(PartitionOffsetQuery::default()),
+            PartitionApi::Epochs => PartitionRequest::Epoch(-1, -1),
+            PartitionApi::Deletes => PartitionRequest::Delete(0),
+            PartitionApi::Sizes => PartitionRequest::Size,
+            PartitionApi::Statuses => PartitionRequest::Standing,
+            PartitionApi::Producers => PartitionRequest::Producers,
+        };
+        for (index, part) in &mut self.slots {
+            part.get_or_insert_with(|| request.failed(*index, error, None));
+        }
+    }
+
+    fn gather<T: PerTopic>(
+        &mut self,
+        pick: impl Fn(PartitionResult) -> Option<T::Partition>,
+    ) -> Vec<T> {
+        let mut slots = std::mem::take(&mut self.slots).into_iter();
+        let topics = std::mem::take(&mut self.topics);
+        topics
+            .into_iter()
+            .map(|(topic, count)| {
+                let slots = slots.by_ref().take(count);
+                T::new(topic, slots.filter_map(|(_, part)| pick(part?)).collect())
+            })
+            .collect()
+    }
+
+    /// What is not there is left out.
+    fn take_sizes(&mut self) -> Response {
+        let mut topics: Vec<TopicSizes> = self.gather(|part| match part {
+            PartitionResult::Size(part) => part.ok(),
+            _ => None,
+        });
+        topics.retain(|it| !it.partitions.is_empty());
+        let dirs = vec![LogDir {
+            topics,
+            ..LogDir::default()
+        }];
+        Response::DescribeLogDirs(DescribeLogDirsResponse {
+            error: ErrorCode::None,
+            dirs,
+        })
+    }
+
+    fn take_statuses(&mut self) -> Response {
+        let topics = self.gather(|part| match part {
+            PartitionResult::Standing(part) => Some(*part),
+            _ => None,
+        });
+        Response::DescribeQuorum(DescribeQuorumResponse {
+            topics,
+            ..Default::default()
+        })
+    }
+
+    /// The response; the layout is empty afterwards.
+    pub fn take(&mut self) -> Response {
+        match self.api {
+            PartitionApi::Produce => {
+                let topics = self.gather(|part| match part {
+                    PartitionResult::Produced(part) => Some(part),
+                    _ => None,
+                });
+                Response::Produce(ProduceResponse {
+                    topics,
+                    endpoints: Vec::new(),
+                })
+            }
+            PartitionApi::Fetch => {
+                let committed = self.committed;
+                let topics = self.gather(|part| match part {
+                    PartitionResult::Fetched(part) => Some(PartitionFetched {
+                        aborted: lists_aborted(part.error, committed).then(Vec::new),
+                        ..part
+                    }),
+                    _ => None,
+                });
+                Response::Fetch(FetchResponse {
+                    error: self.error,
+                    session_id: 0,
+                    topics,
+                    endpoints: Vec::new(),
+                })
+            }
+            PartitionApi::Offsets => {
+                let topics = self.gather(|part| match part {
+                    PartitionResult::Offset(part) => Some(part),
+                    _ => None,
+                });
+                Response::ListOffsets(ListOffsetsResponse { topics })
+            }
+            PartitionApi::Epochs => {
+                let topics = self.gather(|part| match part {
+                    PartitionResult::Epoch(part) => Some(part),
+                    _ => None,
+                });
+                Response::OffsetForLeaderEpoch(OffsetForLeaderEpochResponse { topics })
+            }
+            PartitionApi::Deletes => {
+                let topics = self.gather(|part| match part {
+                    PartitionResult::Deleted(index, low_watermark, error) => Some(RecordsDeleted {
+                        index,
+                        low_watermark,
+                        error,
+                    }),
+                    _ => None,
+                });
+                Response::DeleteRecords(DeleteRecordsResponse { topics })
+            }
+            PartitionApi::Sizes => self.take_sizes(),
+            PartitionApi::Statuses => self.take_statuses(),
+            PartitionApi::Producers => {
+                let topics = self.gather(|part| match part {
+                    PartitionResult::Producers(part) => Some(part),
+                    _ => None,
+                });
+                Response::DescribeProducers(DescribeProducersResponse { topics })
+            }
+        }
+    }
+}
+
+/// A partition of a Fetch has a list of aborted transactions, as Kafka 4.3 answers: where it was read for
+/// what is committed, and where it was refused before it was read.
+fn lists_aborted(error: ErrorCode, committed: bool) -> bool {
+    use ErrorCode::{InvalidRequest, UnknownTopicId, UnknownTopicOrPartition};
+    match error {
+        ErrorCode::None => committed,
+        UnknownTopicOrPartition | UnknownTopicId | InvalidRequest => true,
+        _ => false,
+    }
+}

@@ -1,0 +1,141 @@
+//! Names become partitions here, once: a request over partitions becomes what each of them is asked.
+
+use super::partial::{PartialResponse, PartitionApi, Parts};
+use super::validation::{
+    deduplicated, is_internal, time_refused, Deduplicated, RequestOptions, Topics,
+};
+use crate::api::*;
+use crate::contract::PartitionRequest;
+use crate::error_code::ErrorCode;
+use crate::ids::PartitionId;
+use crate::metadata::Image;
+
+fn resolve(
+    image: &Image,
+    topic: &TopicRef,
+    by_id: bool,
+    index: i32,
+) -> Result<PartitionId, ErrorCode> {
+    let (id, known) = image.resolve(topic, by_id)?;
+    match u32::try_from(index) {
+        Ok(index) if index < known.partitions() => Ok(PartitionId { topic: id, index }),
+        _ => Err(ErrorCode::UnknownTopicOrPartition),
+    }
+}
+
+/// The name of a topic by its name or its id.
+fn name_of<'a>(image: &'a Image, topic: &'a TopicRef) -> &'a str {
+    match image.topics().get(&topic.id) {
+        Some(known) => known.name(),
+        None => &topic.name,
+    }
+}
+
+/// A request's questions by topic, each with its partition index.
+fn partition_requests(request: Request) -> Option<(PartitionApi, Topics)> {
+    fn each<T: PerTopic>(
+        topics: Vec<T>,
+        convert: impl Fn(T::Partition) -> (i32, PartitionRequest),
+    ) -> Topics {
+        let topics = topics.into_iter().map(T::into_parts);
+        topics
+            .map(|(topic, parts)| (topic, parts.into_iter().map(&convert).collect()))
+            .collect()
+    }
+    Some(match request {
+        Request::Produce(request) => {
+            let convert = |PartitionProduce { index, records }| {
+                (
+                    index,
+                    PartitionRequest::Produce(records.unwrap_or_default()),
+                )
+            };
+            (PartitionApi::Produce, each(request.topics, convert))
+        }
+        Request::Fetch(request) => {
+            let convert = |part: PartitionFetch| (part.index, PartitionRequest::Fetch(part));
+            (PartitionApi::Fetch, each(request.topics, convert))
+        }
+        Request::ListOffsets(request) => {
+            let convert = |part: PartitionOffsetQuery| (part.index, PartitionRequest::Offset(part));
+            (PartitionApi::Offsets, each(request.topics, convert))
+        }
+        Request::OffsetForLeaderEpoch(request) => {
+            let convert = |part: EpochQuery| {
+                let query = PartitionRequest::Epoch(part.current_leader_epoch, part.leader_epoch);
+                (part.index, query)
+            };
+            (PartitionApi::Epochs, each(request.topics, convert))
+        }
+        Request::DeleteRecords(request) => {
+            let convert = |part: NewLogStart| (part.index, PartitionRequest::Delete(part.offset));
+            (PartitionApi::Deletes, each(request.topics, convert))
+        }
+        Request::DescribeLogDirs(request) => (
+            PartitionApi::Sizes,
+            each(request.topics?, |index| (index, PartitionRequest::Size)),
+        ),
+        Request::DescribeProducers(request) => (
+            PartitionApi::Producers,
+            each(request.topics, |index| (index, PartitionRequest::Producers)),
+        ),
+        Request::DescribeQuorum(request) => (
+            PartitionApi::Statuses,
+            each(request.topics, |it| (it.index, PartitionRequest::Standing)),
+        ),
+        _ => return None,
+    })
+}
+
+/// Turn a request over partitions into asks, and the shape of its answer. What cannot be resolved
+/// is answered in the partial response already.
+pub fn split(image: &Image, request: Request) -> (PartialResponse, Parts) {
+    let options = RequestOptions::of(&request);
+    let mut partial = PartialResponse {
+        api: PartitionApi::Produce,
+        topics: Vec::new(),
+        slots: Vec::new(),
+        error: ErrorCode::None,
+        committed: matches!(&request, Request::Fetch(fetch) if fetch.isolation == 1),
+    };
+    let mut routed = Parts::new();
+    let Some((api, topics)) = partition_requests(request) else {
+        return (partial, routed);
+    };
+    partial.api = api;
+    if api == PartitionApi::Fetch {
+        partial.error = options.whole.unwrap_or(ErrorCode::None);
+    }
+    let Deduplicated { topics, twice } = deduplicated(api, topics);
+    for (at, (mut topic, parts)) in topics.into_iter().enumerate() {
+        let count = parts.len();
+        let internal = is_internal(name_of(image, &topic));
+        for (nth, (index, part)) in parts.into_iter().enumerate() {
+            let slot = partial.slots.len() as u32;
+            partial.slots.push((index, None));
+            let refusal = match options.whole {
+                None if twice.contains(&(at, nth)) => Some(ErrorCode::InvalidRequest),
+                None => time_refused(&part),
+                whole => whole,
+            };
+            let resolved = match refusal {
+                Some(error) => Err(error),
+                None => resolve(image, &topic, options.by_id, index),
+            };
+            match resolved.and_then(|id| options.refused(&part, internal).map_or(Ok(id), Err)) {
+                Ok(id) => routed.push((slot, id, part)),
+                Err(error) => partial.put(slot, part.failed(index, error, None)),
+            }
+        }
+        if topic.id.is_zero() {
+            topic.id = image.names().get(&topic.name).copied().unwrap_or_default();
+        } else if let Some(known) = image.topics().get(&topic.id) {
+            topic.name = known.name().to_string();
+        }
+        partial.topics.push((topic, count));
+    }
+    (partial, routed)
+}
+
+#[cfg(test)]
+mod tests;

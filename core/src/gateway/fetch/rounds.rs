@@ -1,0 +1,274 @@
+//! Fetches: how many bytes one may take, parking one that has too little, and joining what shards
+//! answered.
+//!
+//! Only the first partition with data, in the order of the request, may exceed `max_bytes`, by one
+//! batch (KIP-74). Shards read at the same time and know nothing of each other, so what is too much
+//! together is cut off here, at a batch. All that may be read is held in the pool until it is: up to twice what
+//! the client gets where several shards read, and a batch of each in any case.
+
+use std::collections::BTreeMap;
+
+use super::sessions::InSession;
+use super::state::{wanted_bytes, FetchState};
+use crate::api::*;
+use crate::contract::PartitionRequest;
+use crate::gateway::fanout::partial::Parts;
+use crate::gateway::fanout::split::split;
+use crate::gateway::handlers::metadata::Cluster;
+use crate::gateway::request::in_flight::{Awaited, InFlight};
+use crate::gateway::Gateway;
+use crate::metadata::shard_of;
+use crate::turn::Turn;
+
+/// A fetch takes at most this part of the room that is to spare for fetched records, so that many of them
+/// share it. Where only the part is left that is kept back, it is a small answer.
+const SHARE_OF_SPARE: u64 = 3;
+/// Where nothing else is held it leaves this part of it: librdkafka asks for nothing more for a second once
+/// 100,000 records wait in it, so that answers half as large take nearly twice as long.
+const KEPT_SPARE: u64 = 4;
+/// From so many bytes on, shards read no more of an answer than their share.
+const LARGE_RESPONSE: usize = 4 << 20;
+
+/// This broker serves the partitions that it follows, whatever the consumer's rack is.
+fn serve_as_follower(turn: &Turn, parts: &mut Parts) {
+    let me = turn.config.node;
+    for (_, id, part) in parts {
+        let follows = turn.image.partition(*id).is_some_and(|it| it.leader != me);
+        // Only a leader can tell where a client's log diverges.
+        if let (
+            true,
+            PartitionRequest::Fetch(
+                fetch @ PartitionFetch {
+                    last_fetched_epoch: ..0,
+                    ..
+                },
+            ),
+        ) = (follows, part)
+        {
+            fetch.follower = Some(me);
+        }
+    }
+}
+
+impl Gateway {
+    pub fn begin_fetch(
+        &mut self,
+        turn: &mut Turn,
+        mut in_flight: InFlight,
+        mut request: FetchRequest,
+    ) {
+        let session = match self.sessions.begin(turn, in_flight.conn, &mut request) {
+            Ok(session) => session,
+            Err(error) => {
+                return self.finish(
+                    turn,
+                    in_flight,
+                    Response::Fetch(FetchResponse {
+                        error,
+                        ..Default::default()
+                    }),
+                )
+            }
+        };
+        if session == InSession::Incremental {
+            // It holds all that its session has, as if it had named it.
+            self.pools.requests.give(in_flight.held);
+            in_flight.held += elements(&request.topics);
+            self.pools.requests.take(in_flight.held);
+        }
+        let wait = u64::try_from(request.max_wait_ms).unwrap_or(0);
+        let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0);
+        let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
+        let max_bytes = max_bytes.min(turn.config.limits.fetch_max_bytes);
+        // More than an answer may hold is not waited for (`KafkaApis.handleFetchRequest`).
+        let min_bytes = min_bytes.min(max_bytes);
+        let rack = std::mem::take(&mut request.rack_id);
+        let takes_any_replica = request.replica_id == FetchRequest::ANY_REPLICA;
+        let (partial, mut parts) = split(turn.image, Request::Fetch(request));
+        Cluster::of(turn).choose_followers(&rack, self.addresses(turn, in_flight.conn), &mut parts);
+        if takes_any_replica {
+            serve_as_follower(turn, &mut parts);
+        }
+        let last = wait == 0 || parts.is_empty() || self.is_leaving(in_flight.conn);
+        let batches = self.largest_batches(turn, &parts);
+        let fetch = FetchState {
+            partial,
+            parts,
+            min_bytes,
+            max_bytes,
+            granted: 0,
+            reserved: 0,
+            least: batches.values().sum(),
+            shards: batches.len().max(1) as u64,
+            have: BTreeMap::new(),
+            woken: false,
+            last,
+            gone: false,
+            session,
+        };
+        let deadline = Some(turn.now.mono.plus_millis(wait)).filter(|_| !last);
+        let token = self.open_request(InFlight {
+            deadline,
+            awaits: Awaited::Fetch(Box::new(fetch)),
+            ..in_flight
+        });
+        self.start_fetch_round(turn, token);
+    }
+
+    /// The largest batch that each shard may have in the partitions it is asked for, bytes.
+    fn largest_batches(&self, turn: &mut Turn, parts: &Parts) -> BTreeMap<u16, u64> {
+        let mut largest = BTreeMap::new();
+        let most = turn.config.batch_bytes_max();
+        for (_, id, _) in parts {
+            let topic = turn.image.topics().get(&id.topic);
+            let bytes = topic.map_or(0, |topic| {
+                topic.effective().max_message_bytes.unsigned_abs()
+            });
+            let bytes = bytes.min(most);
+            let shard = largest.entry(shard_of(*id, turn.config.shards));
+            let before: &mut u64 = shard.or_default();
+            *before = bytes.max(*before);
+        }
+        largest
+    }
+
+    /// Ask the shards of a fetch, for as much as there is room for.
+    pub fn start_fetch_round(&mut self, turn: &mut Turn, token: u64) {
+        let (spare, held) = (self.pools.fetches.spare(), self.pools.fetches.held());
+        let small = turn.config.limits.small_answer_bytes;
+        let Some(InFlight {
+            awaits: Awaited::Fetch(fetch),
+            ..
+        }) = self.in_flight.get_mut(&token)
+        else {
+            return;
+        };
+        // What it holds from the round before is its own.
+        let all = spare.saturating_add(fetch.reserved);
+        let share = match held == fetch.reserved {
+            true => all - all / KEPT_SPARE,
+            false => all / SHARE_OF_SPARE,
+        };
+        let share = share.max(small);
+        let wanted = wanted_bytes(&fetch.parts);
+        fetch.granted = fetch
+            .max_bytes
+            .min(usize::try_from(share).unwrap_or(usize::MAX));
+        let granted = fetch.granted;
+        // Where all together would be too much, a shard reads up to twice its share, as others may have less:
+        // what is cut off later is read in vain, and held until then. Of a large answer that is too much.
+        let exact = granted >= LARGE_RESPONSE && fetch.min_bytes <= granted / 16;
+        let shares = if exact || fetch.shards == 1 { 1 } else { 2 };
+        let most = granted.saturating_mul(shares);
+        let reserved = fetch.least.max(wanted.min(most) as u64);
+        self.pools.fetches.take(reserved);
+        let before = std::mem::replace(&mut fetch.reserved, reserved);
+        if !planted!(turn, WokenFetchKeepsReservation) {
+            self.pools.fetches.give(before);
+        }
+        let parts = fetch.parts.clone();
+        // The next round tells what each has then.
+        let have = std::mem::take(&mut fetch.have);
+        let missing = (fetch.wanted_least() as u64).saturating_sub(have.values().sum());
+        let more = (!fetch.last).then(|| missing.div_ceil(fetch.shards).max(1));
+        let partitions = parts.len();
+        let budget = |shard: u16, parts: &Parts| {
+            let share = (most / partitions).saturating_mul(parts.len());
+            let bytes = if wanted <= granted {
+                granted
+            } else {
+                granted.min(share)
+            };
+            let enough = more.map(|more| more + have.get(&shard).copied().unwrap_or(0));
+            (bytes, enough)
+        };
+        self.send_parts(turn, token, parts, budget);
+    }
+
+    /// All shards have answered: answer the client, or park.
+    pub fn fetch_joined(&mut self, turn: &mut Turn, token: u64) {
+        let Some(in_flight) = self.in_flight.get_mut(&token) else {
+            return;
+        };
+        let shards = turn.config.shards;
+        let Awaited::Fetch(fetch) = &mut in_flight.awaits else {
+            return;
+        };
+        if fetch.gone {
+            return self.drop_request(turn, token);
+        }
+        fetch.have = fetch.partial.bytes_by_shard(&fetch.parts, shards);
+        let bytes = fetch.have.values().sum::<u64>() as usize;
+        let granted = match planted!(turn, FetchExceedsMaxBytes) {
+            true => usize::MAX,
+            false => fetch.granted,
+        };
+        fetch.partial.limit_bytes(&fetch.parts, granted);
+        let least = match planted!(turn, FetchWaitsBeyondItsBudget) {
+            true => fetch.min_bytes,
+            false => fetch.wanted_least(),
+        };
+        let enough = bytes >= least || fetch.partial.has_news(&fetch.parts);
+        // One read does not go beyond a segment, and an answer not beyond its size: what follows is asked
+        // for next, and not waited for (`DelayedFetch.scala`, case F; it counts what could be read).
+        let early = fetch.partial.any_ends_early() && !planted!(turn, FetchWaitsAtSegmentEnd);
+        let enough = enough || (bytes > 0 && early);
+        if enough || fetch.last {
+            let (mut response, conn, session) =
+                (fetch.partial.take(), in_flight.conn, fetch.session);
+            if let Response::Fetch(response) = &mut response {
+                self.sessions.finish(turn, conn, session, response);
+            }
+            return self.reply(turn, token, response);
+        }
+        if std::mem::take(&mut fetch.woken) && !planted!(turn, WakeDuringFetchIsLost) {
+            return self.start_fetch_round(turn, token);
+        }
+        // Parked: what was read is read again when it is wanted, and not held meanwhile.
+        fetch.partial.drop_records();
+        self.pools.fetches.give(std::mem::take(&mut fetch.reserved));
+        self.park(turn, token);
+    }
+
+    /// Something a parked fetch waits for has moved.
+    pub fn woken(&mut self, turn: &mut Turn, token: u64) {
+        let Some(in_flight) = self.in_flight.get_mut(&token) else {
+            return;
+        };
+        let pending = in_flight.pending;
+        if let Awaited::Fetch(fetch) = &mut in_flight.awaits {
+            fetch.woken = true;
+            if pending == 0 {
+                fetch.woken = false;
+                self.resume_fetch(turn, token);
+            }
+        }
+    }
+
+    /// Answer a parked fetch at once with what there is; one that still waits for parts answers when
+    /// they are in. A member that waits for others is told to ask again.
+    pub fn respond_now(&mut self, turn: &mut Turn, token: u64) {
+        let Some(in_flight) = self.in_flight.get_mut(&token) else {
+            return;
+        };
+        let pending = in_flight.pending;
+        let fetch = match &mut in_flight.awaits {
+            Awaited::Fetch(fetch) => fetch,
+            Awaited::Groups(groups)
+                if groups.is_parked && !planted!(turn, WaitingMemberNeverReleased) =>
+            {
+                let response = groups.respond_now();
+                return self.reply(turn, token, response);
+            }
+            _ => return,
+        };
+        if pending > 0 && planted!(turn, ExpiredFetchParksForever) {
+            return;
+        }
+        let before = std::mem::replace(&mut fetch.last, true);
+        self.drop_deadline(token);
+        if pending == 0 && !before {
+            self.resume_fetch(turn, token);
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! Fetch sessions (KIP-227; Kafka's `FetchSession.scala`): a client names only the partitions in which it has moved,
+//! and is told only of those in which something has.
+//!
+//! A session is its connection's, one at a time, and ends with it: clients begin a new one after any error anyway, and
+//! so nobody can use or close another's. Every fetch still asks all partitions of its session; only their shards know
+//! what has changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::ids::{ConnId, Uuid};
+use crate::metadata::NAME_MAX;
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// Where there is no room, a session that was not used for so long gives way to a new one, ms: as in Kafka.
+const UNUSED_MS: u64 = 120_000;
+/// A topic counts as so many partitions, and one more for so many bytes of its name.
+const TOPIC_WEIGHT: (u64, u64) = (8, 100);
+
+/// A partition of a session.
+#[derive(Clone, Copy, Debug)]
+struct Cached {
+    /// Its turn: one that has had records goes behind the others, so that none starves.
+    turn: u64,
+    fetch: PartitionFetch,
+    /// What the client was last told: the topic's id, the high watermark and the log start.
+    reported: Option<(Uuid, i64, i64)>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Session {
+    id: i32,
+    /// Of the next fetch.
+    epoch: i32,
+    by_id: bool,
+    /// By their ids or by their names, as the client names them.
+    topics: BTreeMap<TopicRef, BTreeMap<i32, Cached>>,
+    next_turn: u64,
+    used_at: Instant,
+    weight: u64,
+}
+
+impl Session {
+    fn update(&mut self, request: &FetchRequest, forgets: bool) {
+        for asked in request.topics.iter().filter(|it| !it.partitions.is_empty()) {
+            let cached = self.topics.entry(asked.topic.clone()).or_default();
+            for fetch in asked.partitions.iter().copied() {
+                self.next_turn += 1;
+                cached
+                    .entry(fetch.index)
+                    .or_insert(Cached {
+                        turn: self.next_turn,
+                        fetch,
+                        reported: None,
+                    })
+                    .fetch = fetch;
+            }
+        }
+        for gone in request.forgotten.iter().filter(|_| forgets) {
+            if let Some(cached) = self.topics.get_mut(&gone.topic) {
+                for index in &gone.partitions {
+                    cached.remove(index);
+                }
+            }
+        }
+        self.topics.retain(|_, cached| !cached.is_empty());
+        let each = self.topics.iter().map(|(topic, cached)| {
+            TOPIC_WEIGHT.0 + topic.name.len() as u64 / TOPIC_WEIGHT.1 + cached.len() as u64
+        });
+        // A name is repeated for each turn of its topic: one that no topic can have is too heavy for any session.
+        let is_fit = self.topics.keys().all(|it| it.name.len() <= NAME_MAX);
+        self.weight = if is_fit { each.sum() } else { u64::MAX / 2 };
+    }
+
+    /// All its partitions in their turns, as a full fetch would name them.
+    fn all(&self) -> Vec<TopicFetch> {
+        let each = self
+            .topics
+            .iter()
+            .flat_map(|(topic, cached)| cached.values().map(move |it| (it.turn, topic, it.fetch)));
+        let mut each = Vec::from_iter(each);
+        each.sort_by_key(|(turn, ..)| *turn);
+        let topics = each.chunk_by(|one, next| one.1 == next.1);
+        topics
+            .map(|run| TopicFetch::new(run[0].1.clone(), run.iter().map(|it| it.2).collect()))
+            .collect()
+    }
+
+    /// Note what is told, and leave out what is not new unless `all` is to be told.
+    fn filter_unchanged(&mut self, topic: &mut TopicFetched, all: bool, turn: &Turn) {
+        let key = match self.by_id {
+            true => TopicRef {
+                name: String::new(),
+                id: topic.topic.id,
+            },
+            false => TopicRef {
+                name: topic.topic.name.clone(),
+                id: Uuid::ZERO,
+            },
+        };
+        let Some(cached) = self.topics.get_mut(&key) else {
+            return;
+        };
+        topic.partitions.retain(|part| {
+            let Some(cached) = cached.get_mut(&part.index) else {
+                return true;
+            };
+            let start = if planted!(turn, SessionOmitsLogStart) {
+                0
+            } else {
+                part.log_start_offset
+            };
+            let watermark = if planted!(turn, SessionOmitsHighWatermark) {
+                0
+            } else {
+                part.high_watermark
+            };
+            // After an error it is told again, whatever follows.
+            let reported = (part.error == ErrorCode::None
+                || planted!(turn, SessionReportsErrorOnce))
+            .then_some((topic.topic.id, watermark, start));
+            let is_new = std::mem::replace(&mut cached.reported, reported) != reported
+                || reported.is_none()
+                || part.redirects();
+            if !part.records.is_empty() && !planted!(turn, SessionDoesNotRotate) {
+                self.next_turn += 1;
+                cached.turn = self.next_turn;
+            }
+            all || is_new || !part.records.is_empty()
+        });
+    }
+}
+
+/// The sessions of one shard's connections.
+#[derive(Clone, Debug, Default)]
+pub struct Sessions {
+    of: BTreeMap<ConnId, Session>,
+    by_use: BTreeSet<(Instant, ConnId)>,
+    /// Of all of them.
+    weight: u64,
+    last_id: i32,
+}
+
+/// How a fetch belongs to its connection's session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InSession {
+    No,
+    /// It begins it, and all is told.
+    Full,
+    Incremental,
+}
+
+impl Sessions {
+    /// The connection's session, if it has one, is over.
+    pub fn close(&mut self, conn: ConnId) {
+        self.take(conn);
+    }
+
+    fn take(&mut self, conn: ConnId) -> Option<Session> {
+        let session = self.of.remove(&conn)?;
+        self.by_use.remove(&(session.used_at, conn));
+        self.weight -= session.weight;
+        Some(session)
+    }
+
+    /// Keep it if it has a partition, and there is room or can be made.
+    fn keep(&mut self, turn: &Turn, conn: ConnId, mut session: Session) -> bool {
+        if session.weight > turn.config.limits.session_partitions {
+            return false;
+        }
+        while self.weight + session.weight > turn.config.limits.session_partitions {
+            match self.by_use.first().copied() {
+                Some((used_at, oldest)) if used_at.plus_millis(UNUSED_MS) <= turn.now.mono => {
+                    self.close(oldest)
+                }
+                _ => return false,
+            }
+        }
+        session.used_at = turn.now.mono;
+        self.by_use
+            .extend((session.weight > 0).then_some((session.used_at, conn)));
+        self.weight += session.weight;
+        session.weight > 0 && self.of.insert(conn, session).is_none()
+    }
+
+    /// A fetch begins. One that goes on with a session names all its partitions afterwards.
+    ///
+    /// # Errors
+    /// If it cannot go on with the session that it names.
+    pub fn begin(
+        &mut self,
+        turn: &Turn,
+        conn: ConnId,
+        request: &mut FetchRequest,
+    ) -> Result<InSession, ErrorCode> {
+        let known = self.of.get(&conn).filter(|it| it.id == request.session_id);
+        // Every epoch but -1 and 0, also one below them, goes on with a session (`FetchMetadata.java`).
+        let (mut session, how) = match (request.session_epoch, known) {
+            (-1, known) => {
+                if known.is_some() {
+                    self.close(conn);
+                }
+                return Ok(InSession::No);
+            }
+            (0, _) => {
+                self.close(conn);
+                self.last_id = self.last_id % i32::MAX + 1;
+                (
+                    Session {
+                        id: self.last_id,
+                        by_id: request.by_id,
+                        ..Session::default()
+                    },
+                    InSession::Full,
+                )
+            }
+            (_, None) => return Err(ErrorCode::FetchSessionIdNotFound),
+            (epoch, Some(it)) if it.epoch != epoch => {
+                return Err(ErrorCode::InvalidFetchSessionEpoch)
+            }
+            (_, Some(it)) if it.by_id != request.by_id => {
+                return Err(ErrorCode::FetchSessionTopicIdError)
+            }
+            _ => (self.take(conn).unwrap_or_default(), InSession::Incremental),
+        };
+        session.epoch = session.epoch % i32::MAX + 1;
+        session.update(
+            request,
+            how == InSession::Incremental && !planted!(turn, SessionForgetsNothing),
+        );
+        if how == InSession::Incremental {
+            request.topics = session.all();
+        }
+        match (self.keep(turn, conn, session), how) {
+            (true, _) => Ok(how),
+            (false, InSession::Incremental) if !request.topics.is_empty() => {
+                Err(ErrorCode::FetchSessionIdNotFound)
+            }
+            (false, _) => Ok(InSession::No),
+        }
+    }
+
+    /// Its answer is about to go out. A session that is gone meanwhile is not named, which ends it for the client.
+    pub fn finish(
+        &mut self,
+        turn: &Turn,
+        conn: ConnId,
+        how: InSession,
+        response: &mut FetchResponse,
+    ) {
+        if how != InSession::No && response.error != ErrorCode::None {
+            self.close(conn);
+        }
+        if let Some(session) = self.of.get_mut(&conn).filter(|_| how != InSession::No) {
+            response.session_id = session.id;
+            response
+                .topics
+                .iter_mut()
+                .for_each(|it| session.filter_unchanged(it, how == InSession::Full, turn));
+            response.topics.retain(|it| !it.partitions.is_empty());
+        }
+    }
+
+    /// The connections that have one.
+    pub fn connections(&self) -> impl Iterator<Item = &ConnId> {
+        self.of.keys()
+    }
+}

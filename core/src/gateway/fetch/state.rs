@@ -1,0 +1,177 @@
+//! A fetch while it is worked on: what it waits for, and what of the shards' answers its client gets.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::sessions::InSession;
+use crate::contract::{PartitionRequest, PartitionResult};
+use crate::error_code::ErrorCode;
+use crate::gateway::fanout::partial::{PartialResponse, Parts};
+use crate::metadata::shard_of;
+
+/// A fetch being worked on.
+#[derive(Clone, Debug)]
+pub struct FetchState {
+    pub partial: PartialResponse,
+    pub parts: Parts,
+    pub min_bytes: usize,
+    /// What the client takes.
+    pub max_bytes: usize,
+    /// What this round may take, and is held for it in the pool.
+    pub granted: usize,
+    pub reserved: u64,
+    /// Bytes of one batch from each of the shards, which give it in any case.
+    pub least: u64,
+    /// Shards that are asked.
+    pub shards: u64,
+    /// Bytes that each shard had in the last round.
+    pub have: BTreeMap<u16, u64>,
+    /// Something moved while the shards were asked.
+    pub woken: bool,
+    /// Time is up: whatever there is goes out.
+    pub last: bool,
+    /// The client hung up.
+    pub gone: bool,
+    pub session: InSession,
+}
+
+impl FetchState {
+    /// Bytes that are waited for. What the client wants and there is no room for is not. Half of what was
+    /// granted is as good as all of it: it ends at a batch.
+    pub fn wanted_least(&self) -> usize {
+        match self.granted < self.max_bytes {
+            true => self.min_bytes.min((self.granted / 2).max(1)),
+            false => self.min_bytes,
+        }
+    }
+}
+
+/// Bytes that all partitions of a fetch may give together.
+pub fn wanted_bytes(parts: &Parts) -> usize {
+    let each = parts.iter().map(|(_, _, part)| match part {
+        PartitionRequest::Fetch(fetch) => usize::try_from(fetch.max_bytes).unwrap_or(0).max(1),
+        _ => 0,
+    });
+    each.fold(0, usize::saturating_add)
+}
+
+impl PartialResponse {
+    /// Bytes that were fetched from each shard.
+    pub fn bytes_by_shard(&self, parts: &Parts, shards: u16) -> BTreeMap<u16, u64> {
+        let mut sums = BTreeMap::new();
+        for (slot, id, _) in parts {
+            let part = self.slot(*slot);
+            *sums.entry(shard_of(*id, shards)).or_default() +=
+                part.map_or(0, PartitionResult::counted_bytes);
+        }
+        sums
+    }
+
+    /// Cut what was fetched to `max_bytes` in all and each partition to its own, in the order of the
+    /// request; the first batch is always given.
+    pub fn limit_bytes(&mut self, parts: &Parts, max_bytes: usize) {
+        let mut total = 0;
+        for (slot, _, part) in parts {
+            let (Some(PartitionResult::Fetched(fetched)), PartitionRequest::Fetch(part)) =
+                (self.part_mut(*slot), part)
+            else {
+                continue;
+            };
+            let size = fetched.bytes();
+            let of_partition = usize::try_from(part.max_bytes).unwrap_or(0);
+            let left = max_bytes.saturating_sub(total).min(of_partition);
+            total += match size <= left || total == 0 {
+                true => size,
+                false => cut_at_batch(&mut fetched.records, left),
+            };
+        }
+    }
+
+    /// Forget what was fetched, but not that it was there.
+    pub fn drop_records(&mut self) {
+        for part in self.parts_mut() {
+            if let PartitionResult::Fetched(fetched) = part {
+                fetched.records.clear();
+            }
+        }
+    }
+
+    /// More follows what was read of some partition.
+    pub fn any_ends_early(&self) -> bool {
+        let early = |part: &PartitionResult| matches!(part, PartitionResult::Fetched(fetched) if fetched.ends_early);
+        self.parts().any(early)
+    }
+
+    /// A partition tells something else than records, which is not kept waiting.
+    /// What was refused before a shard was asked keeps no reader from waiting for the rest
+    /// (`KafkaApis.handleFetchRequest`).
+    pub fn has_news(&self, parts: &Parts) -> bool {
+        let diverges = |part: &PartitionResult| matches!(part, PartitionResult::Fetched(part) if part.redirects());
+        let mut parts = parts.iter().filter_map(|(slot, ..)| self.slot(*slot));
+        parts.any(|part| part.error() != ErrorCode::None || diverges(part))
+    }
+
+    pub fn any_error(&self) -> bool {
+        self.parts().any(|part| part.error() != ErrorCode::None)
+    }
+}
+
+/// Keep the whole batches at the front that fit into `max_bytes`. Returns their bytes. If that is the
+/// lesser part, it gets memory of its own: all was read into one piece of memory, which nobody counts
+/// once the answer is made.
+fn cut_at_batch(pieces: &mut Vec<Bytes>, max_bytes: usize) -> usize {
+    let (mut kept, mut size) = (0, 0);
+    while let Some(head) = pieces.get(kept).and_then(|piece| piece.get(8..12)) {
+        let length = u32::from_be_bytes([head[0], head[1], head[2], head[3]]) as usize + 12;
+        if size + length > max_bytes {
+            break;
+        }
+        size += length;
+        // A batch stands in one piece or in two.
+        let mut seen = 0;
+        while seen < length && kept < pieces.len() {
+            seen += pieces[kept].len();
+            kept += 1;
+        }
+    }
+    let all: usize = pieces.iter().map(Bytes::len).sum();
+    pieces.truncate(kept);
+    if size * 2 < all {
+        for piece in pieces {
+            *piece = Bytes::copy_from_slice(piece);
+        }
+    }
+    size
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::batch::{build_batch, BatchSpec, HEAD_LEN};
+
+    #[test]
+    pub fn what_is_too_much_is_cut_at_a_batch() {
+        let batch = build_batch(BatchSpec::plain(7), &[(None, b"some value")]);
+        let size = batch.len();
+        let halves = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
+        let pieces = [batch.clone(), halves[0].clone(), halves[1].clone(), batch];
+        for (max_bytes, count) in [
+            (0, 0),
+            (size - 1, 0),
+            (size, 1),
+            (size * 2 - 1, 1),
+            (size * 2, 3),
+            (size * 9, 4),
+        ] {
+            let mut cut = pieces.to_vec();
+            let left = cut_at_batch(&mut cut, max_bytes);
+            assert_eq!(cut.len(), count, "{max_bytes}");
+            assert_eq!(left, cut.iter().map(|piece| piece.len()).sum::<usize>());
+            // The lesser part stands alone.
+            let same = |(new, old): (&Bytes, &Bytes)| new.as_ptr() == old.as_ptr();
+            let shared = cut.iter().zip(&pieces).all(same);
+            assert_eq!(shared, count == 0 || left >= size * 3 / 2, "{max_bytes}");
+        }
+    }
+}

@@ -1,0 +1,268 @@
+//! What tools are told of the cluster beside Metadata: functions of the metadata in force.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::metadata::{Cluster, CLUSTER_OPERATIONS, TOPIC_OPERATIONS};
+use crate::api::*;
+use crate::error_code::ErrorCode;
+use crate::gateway::fanout::validation::is_internal;
+use crate::group::partition_of;
+use crate::ids::{NodeId, PartitionId};
+use crate::metadata::{decide_name, PartitionState, OFFSETS_TOPIC};
+
+/// `max.request.partition.size.limit`: partitions on one page of DescribeTopicPartitions at most.
+const PAGE_MAX: usize = 2_000;
+
+impl Cluster<'_> {
+    /// Answer FindCoordinator: the leader of each group's partition.
+    pub fn coordinators(&self, request: &FindCoordinatorRequest) -> FindCoordinatorResponse {
+        let leader = |key: &str| {
+            let (topic, known) = self.image.named(OFFSETS_TOPIC)?;
+            Some(
+                self.image
+                    .partition(PartitionId {
+                        topic,
+                        index: partition_of(key, known.partitions()),
+                    })?
+                    .leader,
+            )
+        };
+        let each = request.keys.iter().cloned().map(|key| {
+            let found = leader(&key)
+                .filter(|_| request.key_type == 0)
+                .map(|it| self.endpoint(it));
+            if let Some(Some(Endpoint {
+                node, host, port, ..
+            })) = found
+            {
+                return Coordinator {
+                    key,
+                    node,
+                    host,
+                    port,
+                    ..Default::default()
+                };
+            }
+            let (error, why) = match request.key_type {
+                0 if found.is_some() => (
+                    ErrorCode::CoordinatorNotAvailable,
+                    "the group's partition has no leader",
+                ),
+                0 => (
+                    ErrorCode::CoordinatorNotAvailable,
+                    "the topic of groups is not there yet",
+                ),
+                // Clients retry most other errors until they time out.
+                1 => (
+                    ErrorCode::TransactionalIdAuthorizationFailed,
+                    "this broker serves no transactions yet",
+                ),
+                _ => (
+                    ErrorCode::InvalidRequest,
+                    "there are no coordinators of this type",
+                ),
+            };
+            Coordinator {
+                key,
+                node: NodeId(-1),
+                port: -1,
+                error,
+                error_message: Some(why.into()),
+                ..Default::default()
+            }
+        });
+        FindCoordinatorResponse {
+            coordinators: each.collect(),
+            ..FindCoordinatorResponse::default()
+        }
+    }
+
+    /// Answer DescribeCluster.
+    pub fn describe_cluster(&self, request: &DescribeClusterRequest) -> DescribeClusterResponse {
+        let described = |node| match (self.endpoint(node), self.image.members().get(&node)) {
+            (_, Some(it)) if it.fenced_at >= 0 && request.include_fenced_brokers => {
+                Some(DescribedBroker {
+                    node,
+                    host: Some(it.host.clone()),
+                    port: it.port.into(),
+                    rack: it.rack.clone(),
+                    is_fenced: true,
+                })
+            }
+            (endpoint, _) => endpoint.map(|it| DescribedBroker {
+                node,
+                host: it.host,
+                port: it.port,
+                rack: it.rack,
+                is_fenced: false,
+            }),
+        };
+        let (error, why) = match request.endpoint_type {
+            1 => {
+                return DescribeClusterResponse {
+                    cluster_id: self.config.cluster_id.to_base64(),
+                    controller: self.controller(),
+                    brokers: self
+                        .image
+                        .broker_ids(self.config)
+                        .into_iter()
+                        .filter_map(described)
+                        .collect(),
+                    operations: if request.operations {
+                        CLUSTER_OPERATIONS
+                    } else {
+                        OPERATIONS_OMITTED
+                    },
+                    ..DescribeClusterResponse::default()
+                }
+            }
+            2 => (
+                ErrorCode::MismatchedEndpointType,
+                "this is a broker's listener, not a controller's",
+            ),
+            _ => (
+                ErrorCode::UnsupportedEndpointType,
+                "there are no endpoints of this type",
+            ),
+        };
+        DescribeClusterResponse {
+            error,
+            error_message: Some(why.into()),
+            ..DescribeClusterResponse::default()
+        }
+    }
+
+    /// Answer DescribeTopicPartitions (`DescribeTopicPartitionsRequestHandler.java`).
+    pub fn describe_partitions(
+        &self,
+        request: &DescribeTopicPartitionsRequest,
+    ) -> DescribeTopicPartitionsResponse {
+        let Cursor {
+            topic_name: first,
+            partition_index,
+        } = request.cursor.clone().unwrap_or_default();
+        let named: BTreeSet<&String> = request.topics.iter().map(|it| &it.name).collect();
+        let refused = |name: &String, error| DescribedTopic {
+            error,
+            name: Some(name.clone()),
+            ..DescribedTopic::default()
+        };
+        let mut reported = DescribeTopicPartitionsResponse::default();
+        if partition_index < 0
+            || (request.cursor.is_some() && !named.is_empty() && !named.contains(&first))
+        {
+            reported.topics.extend(
+                named
+                    .iter()
+                    .map(|name| refused(name, ErrorCode::InvalidRequest)),
+            );
+            return reported;
+        }
+        let all = self
+            .image
+            .names()
+            .range(first.clone()..)
+            .map(|(name, _)| name)
+            .take_while(|_| named.is_empty());
+        let mut left = usize::try_from(request.limit)
+            .unwrap_or(0)
+            .clamp(1, PAGE_MAX);
+        for name in all.chain(named.range::<&String, _>(&first..).copied()) {
+            let Some((id, topic)) = self.image.named(name) else {
+                let error = decide_name(name).map_or(ErrorCode::InvalidTopic, |()| {
+                    ErrorCode::UnknownTopicOrPartition
+                });
+                reported.topics.push(refused(name, error));
+                continue;
+            };
+            let from = usize::from(*name == first) * partition_index as usize;
+            let states = topic.states().skip(from).take(left);
+            let partitions =
+                Vec::from_iter(states.map(|(index, it)| described(self, index as i32, it)));
+            let next = from + partitions.len();
+            if left > 0 {
+                left -= partitions.len();
+                let (is_internal, operations) = (is_internal(name), TOPIC_OPERATIONS);
+                reported.topics.push(DescribedTopic {
+                    id,
+                    is_internal,
+                    partitions,
+                    operations,
+                    ..refused(name, ErrorCode::None)
+                });
+            }
+            if next < topic.partitions() as usize {
+                reported.next_cursor = Some(Cursor {
+                    topic_name: name.clone(),
+                    partition_index: next as i32,
+                });
+                break;
+            }
+        }
+        reported
+    }
+
+    /// What a DescribeLogDirs of all partitions asks for.
+    pub fn all_partitions(&self) -> Vec<SizeQuery> {
+        let each = self.image.topics().values().map(|topic| {
+            let name = TopicRef {
+                name: topic.name().into(),
+                ..TopicRef::default()
+            };
+            let here = topic.states().filter(|(_, it)| {
+                self.config.is_alone() || it.replicas.contains(&self.config.node)
+            });
+            SizeQuery::new(name, here.map(|(index, _)| index as i32).collect())
+        });
+        each.collect()
+    }
+}
+
+fn described(cluster: &Cluster, index: i32, state: &PartitionState) -> DescribedPartition {
+    DescribedPartition {
+        error: ErrorCode::None,
+        index,
+        leader: state.leader,
+        leader_epoch: state.leader_epoch,
+        replicas: state.replicas.clone(),
+        isr: state.isr.clone(),
+        elr: Some(state.elr.clone()),
+        last_known_elr: Some(Vec::new()),
+        offline_replicas: cluster.offline(&state.replicas),
+    }
+}
+
+/// Answer DescribeAcls as Kafka does without an authorizer (`AclApis.scala`).
+pub fn no_acls() -> DescribeAclsResponse {
+    DescribeAclsResponse {
+        error: ErrorCode::SecurityDisabled,
+        error_message: Some("this broker has no authorizer".into()),
+    }
+}
+
+/// Answer DescribeUserScramCredentials, where there are no users.
+pub fn no_users(
+    request: DescribeUserScramCredentialsRequest,
+) -> DescribeUserScramCredentialsResponse {
+    let mut named: BTreeMap<String, usize> = BTreeMap::new();
+    request
+        .users
+        .into_iter()
+        .flatten()
+        .for_each(|it| *named.entry(it.name).or_default() += 1);
+    let users = named.into_iter().map(|(user, times)| {
+        let (error, why) = match times {
+            1 => (ErrorCode::ResourceNotFound, "there is no such user"),
+            _ => (ErrorCode::DuplicateResource, "the user is named twice"),
+        };
+        DescribedUser {
+            user,
+            error,
+            error_message: Some(why.into()),
+        }
+    });
+    DescribeUserScramCredentialsResponse {
+        users: users.collect(),
+        ..Default::default()
+    }
+}

@@ -1,0 +1,155 @@
+//! Calls about groups: they go to the shards of their partitions of `__consumer_offsets`, and may wait there for other
+//! members. Those that do are parked as fetches are, and like them answered early where they hold others up.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::metadata::Cluster;
+use crate::api::{FindCoordinatorRequest, Request, Response};
+use crate::contract::{Ask, NeighbourMessage};
+use crate::error_code::ErrorCode;
+use crate::gateway::request::in_flight::{Awaited, GroupRequest, InFlight};
+use crate::gateway::Gateway;
+use crate::group::{join, refusal, split};
+use crate::ids::{PartitionId, ShardId};
+use crate::metadata::{shard_of, OFFSETS_TOPIC};
+use crate::turn::Turn;
+
+impl GroupRequest {
+    /// The answer, with this error for what has not come in. Clients look for the coordinator, and ask again.
+    pub(in crate::gateway) fn respond_now(&mut self) -> Response {
+        for request in std::mem::take(&mut self.open).values() {
+            join(
+                &mut self.joined,
+                refusal(request, ErrorCode::CoordinatorNotAvailable),
+            );
+        }
+        std::mem::replace(&mut self.joined, Response::Nothing)
+    }
+}
+
+impl Gateway {
+    /// FindCoordinator. The topic of groups is made when the first one is looked for.
+    pub fn find_coordinator(
+        &mut self,
+        turn: &mut Turn,
+        in_flight: InFlight,
+        request: FindCoordinatorRequest,
+    ) {
+        let cluster = Cluster::of(turn);
+        if !cluster.needs_offsets_topic(&request) {
+            return self.finish(
+                turn,
+                in_flight,
+                Response::FindCoordinator(cluster.coordinators(&request)),
+            );
+        }
+        let in_flight = in_flight.of(Awaited::Coordinators(request), self.timeout(turn, 0));
+        self.send_to_controller(turn, in_flight, cluster.creation([OFFSETS_TOPIC.into()]));
+    }
+
+    /// Any other request about groups.
+    pub fn send_to_coordinators(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
+        let Some((topic, count)) = turn
+            .image
+            .named(OFFSETS_TOPIC)
+            .map(|(id, it)| (id, it.partitions()))
+        else {
+            let lists = matches!(request, Request::ListGroups(_));
+            let error = if lists {
+                ErrorCode::None
+            } else {
+                ErrorCode::NotCoordinator
+            };
+            return self.finish(turn, in_flight, refusal(&request, error));
+        };
+        let response_reserved = Cluster::of(turn).response_bytes(&request);
+        let joined = Response::empty(request.api().key).unwrap_or(Response::Nothing);
+        let open: BTreeMap<_, _> = split(request, count)
+            .into_iter()
+            .map(|(index, it)| (index, Arc::new(it)))
+            .collect();
+        if open.is_empty() {
+            return self.finish(turn, in_flight, joined);
+        }
+        let response_reserved = if response_reserved > turn.config.limits.small_answer_bytes {
+            response_reserved
+        } else {
+            0
+        };
+        self.reserve_response(response_reserved);
+        let awaits = Awaited::Groups(Box::new(GroupRequest {
+            open: open.clone(),
+            joined,
+            is_parked: false,
+        }));
+        let in_flight = InFlight {
+            pending: open.len(),
+            response_reserved,
+            ..in_flight.of(awaits, self.timeout(turn, 0))
+        };
+        let token = self.open_request(in_flight);
+        for (index, request) in open {
+            let id = PartitionId { topic, index };
+            self.send_request(
+                turn,
+                ShardId(shard_of(id, turn.config.shards)),
+                token,
+                Ask::Groups(id, request),
+            );
+        }
+    }
+
+    /// Tell all shards when heartbeats cannot pass here any more, and when they can again: that time must not count
+    /// against any member's session.
+    pub fn report_congestion(&mut self, turn: &mut Turn) {
+        let is_unanswered = !self.work.replies.is_empty() && !self.pools.replies.has_room();
+        let is_congested = (is_unanswered || !self.pools.requests.has_room())
+            && turn.image.named(OFFSETS_TOPIC).is_some();
+        if std::mem::replace(&mut self.work.is_congested, is_congested) != is_congested {
+            turn.tell_all(&NeighbourMessage::Congested(is_congested));
+        }
+    }
+
+    /// The groups of one partition have answered.
+    pub fn coordinator_responded(
+        &mut self,
+        turn: &mut Turn,
+        token: u64,
+        index: u32,
+        outcome: Result<Response, ErrorCode>,
+    ) {
+        let Some(in_flight) = self.in_flight.get_mut(&token) else {
+            return;
+        };
+        match &mut in_flight.awaits {
+            Awaited::Groups(groups) => {
+                let request = groups.open.remove(&index);
+                let failed = |error| request.map_or(Response::Nothing, |it| refusal(&it, error));
+                join(&mut groups.joined, outcome.unwrap_or_else(failed));
+                if groups.open.is_empty() {
+                    let response = groups.respond_now();
+                    self.reply(turn, token, response);
+                }
+            }
+            _ if in_flight.pending == 0 => self.drop_timed_out(turn, token),
+            _ => {}
+        }
+    }
+
+    /// The coordinator has taken what it keeps of this call, and answers when the group is so far.
+    pub fn parked_at_group(&mut self, turn: &mut Turn, token: u64) {
+        let Some(in_flight) = self.in_flight.get_mut(&token) else {
+            return;
+        };
+        let (conn, Awaited::Groups(groups)) = (in_flight.conn, &mut in_flight.awaits) else {
+            return self.drop_timed_out(turn, token);
+        };
+        groups.is_parked = true;
+        self.drop_deadline(token);
+        match self.is_leaving(conn) {
+            true => self.respond_now(turn, token),
+            false => self.park(turn, token),
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Where a client is sent: to the leader (KIP-951), or to a replica in its rack (KIP-392).
+
+use super::listeners::Addresses;
+use super::metadata::Cluster;
+use crate::api::*;
+use crate::contract::PartitionRequest;
+use crate::error_code::ErrorCode;
+use crate::gateway::fanout::partial::Parts;
+use crate::ids::{NodeId, PartitionId};
+
+impl Cluster<'_> {
+    /// Who has asked another leader, or of an older epoch, is told who leads and how it is reached.
+    pub fn name_leaders(&self, response: &mut Response) {
+        match response {
+            Response::Fetch(FetchResponse {
+                topics, endpoints, ..
+            }) => {
+                for TopicFetched { topic, partitions } in topics {
+                    partitions
+                        .iter_mut()
+                        .for_each(|it| it.leader = self.hint(topic, it.index, it.error, endpoints));
+                }
+            }
+            Response::Produce(ProduceResponse { topics, endpoints }) if !self.config.is_alone() => {
+                for TopicProduced { topic, partitions } in topics {
+                    partitions
+                        .iter_mut()
+                        .for_each(|it| it.leader = self.hint(topic, it.index, it.error, endpoints));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The leader, if the error calls for one and there is one. Its endpoint is added to those.
+    fn hint(
+        &self,
+        named: &TopicRef,
+        index: i32,
+        error: ErrorCode,
+        endpoints: &mut Vec<Endpoint>,
+    ) -> Option<Box<CurrentLeader>> {
+        if !matches!(
+            error,
+            ErrorCode::FencedLeaderEpoch | ErrorCode::NotLeaderOrFollower
+        ) {
+            return None;
+        }
+        let topic = match named.id.is_zero() {
+            true => *self.image.names().get(&named.name)?,
+            false => named.id,
+        };
+        let state = self.image.partition(PartitionId {
+            topic,
+            index: index as u32,
+        })?;
+        if endpoints.iter().all(|it| it.node != state.leader) {
+            endpoints.push(self.endpoint(state.leader)?);
+        }
+        let epoch = state.leader_epoch + i32::from(planted!(self.config, OldEpochGetsFutureEpoch));
+        Some(Box::new(CurrentLeader {
+            node: state.leader,
+            epoch,
+        }))
+    }
+
+    /// A consumer in this rack reads from an in-sync follower there, of each partition whose leader is elsewhere.
+    pub fn choose_followers(&self, rack: &str, addresses: Addresses, parts: &mut Parts) {
+        let is_near = |node: &NodeId| {
+            self.image
+                .unfenced(*node)
+                .is_some_and(|it| it.rack.as_deref() == Some(rack))
+        };
+        for (_, id, part) in parts.iter_mut().take_while(|_| !rack.is_empty()) {
+            if let (PartitionRequest::Fetch(fetch), Some(state)) = (part, self.image.partition(*id))
+            {
+                // Only a leader can tell where a client's log goes another way.
+                if !is_near(&state.leader) && fetch.last_fetched_epoch < 0 {
+                    fetch.follower =
+                        state.replicas.iter().copied().find(|it| {
+                            state.isr.contains(it) && is_near(it) && !addresses.lacks(*it)
+                        });
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,368 @@
+//! What clients are told of topics, which of them spring into being when they are named, and how large
+//! answers get: functions of the metadata in force and of the configs.
+
+use std::collections::BTreeSet;
+
+use crate::api::*;
+use crate::codec::Wire;
+use crate::config::Config;
+use crate::error_code::ErrorCode;
+use crate::gateway::fanout::validation::is_internal;
+use crate::ids::NodeId;
+use crate::metadata::{
+    decide_name, Image, ADDED_MAX, DESCRIBED_BYTES, LISTED_CONFIGS, OFFSETS_TOPIC,
+};
+use crate::turn::Turn;
+
+/// What a client may do with a topic and with the cluster where nobody is kept from anything: a bit for each
+/// operation that Kafka 4.3 has for them (`AclEntry.supportedOperations`).
+pub const TOPIC_OPERATIONS: i32 = READ_AND_WRITE | ON_BOTH | 1 << 6;
+pub const CLUSTER_OPERATIONS: i32 = ON_BOTH | 1 << 9 | 1 << 12;
+const READ_AND_WRITE: i32 = 1 << 3 | 1 << 4;
+/// To create, to alter and to describe it, and its configs.
+const ON_BOTH: i32 = 1 << 5 | 1 << 7 | 1 << 8 | 1 << 10 | 1 << 11;
+
+/// Partitions of the topics that one Metadata request may create.
+pub const AUTO_CREATED_PARTITIONS: usize = 1_000;
+
+/// What an answer, or a group in it, is taken to hold where only another shard knows the size: it is a large one.
+const UNKNOWN_BYTES: u64 = 256 << 10;
+
+/// A topic as it is told apart: by its id, whatever name came with it, if it has one.
+fn one_name(topic: &TopicRef) -> TopicRef {
+    let name = match topic.id.is_zero() {
+        true => topic.name.clone(),
+        false => String::new(),
+    };
+    TopicRef { name, id: topic.id }
+}
+
+/// The cluster as this broker knows it.
+#[derive(Clone, Copy, Debug)]
+pub struct Cluster<'a> {
+    pub config: &'a Config,
+    pub image: &'a Image,
+}
+
+impl<'a> Cluster<'a> {
+    /// As it is in this turn.
+    pub fn of(turn: &Turn<'a>) -> Cluster<'a> {
+        Cluster {
+            config: turn.config,
+            image: turn.image,
+        }
+    }
+
+    /// Names a Metadata request would create.
+    pub fn topics_to_create(&self, request: &MetadataRequest) -> Vec<String> {
+        let Some(topics) = &request.topics else {
+            return Vec::new();
+        };
+        let allowed =
+            request.allow_auto_topic_creation || planted!(self.config, MetadataAlwaysCreatesTopics);
+        let may = allowed && self.config.auto_create_topics;
+        if !may || request.badly_named || request.is_by_id() {
+            return Vec::new();
+        }
+        let mut names: Vec<String> = topics
+            .iter()
+            .map(WantedTopic::name)
+            .filter(|name| !self.image.names().contains_key(*name) && decide_name(name).is_ok())
+            .map(str::to_string)
+            .collect();
+        names.sort();
+        names.dedup();
+        // The rest is answered UNKNOWN_TOPIC_OR_PARTITION; a client asks for it again.
+        let partitions = self.config.default_partitions.max(1) as usize;
+        names.truncate((AUTO_CREATED_PARTITIONS / partitions).max(1));
+        names
+    }
+
+    /// The topic of groups is not there, and this asks for the coordinator of one.
+    pub fn needs_offsets_topic(&self, request: &FindCoordinatorRequest) -> bool {
+        request.key_type == 0
+            && !request.keys.is_empty()
+            && !self.image.names().contains_key(OFFSETS_TOPIC)
+    }
+
+    /// What creates topics of these names as the broker's settings have them.
+    pub fn creation(&self, names: impl IntoIterator<Item = String>) -> Request {
+        let settings = &self.config.settings;
+        let topics = names.into_iter().map(|name| {
+            let mut topic = NewTopic {
+                name,
+                partitions: -1,
+                replication_factor: -1,
+                ..NewTopic::default()
+            };
+            if topic.name == OFFSETS_TOPIC {
+                let bytes = settings.offsets_segment_bytes;
+                let size = if bytes < 1 << 20 {
+                    "internal.segment.bytes"
+                } else {
+                    "segment.bytes"
+                };
+                topic.partitions = settings.offsets_partitions as i32;
+                topic.configs = vec![NewConfig::new(size, &bytes.to_string())];
+            }
+            topic
+        });
+        Request::CreateTopics(CreateTopicsRequest {
+            topics: topics.collect(),
+            timeout_ms: 0,
+            validate_only: false,
+        })
+    }
+
+    /// Where a broker is reached, unless it is fenced. This one always is: some clients give up on an answer without one.
+    pub fn endpoint(&self, node: NodeId) -> Option<Endpoint> {
+        let address = match node == self.config.node {
+            true => self.config.advertised.clone(),
+            false => Some(
+                self.image
+                    .unfenced(node)
+                    .map(|it| (it.host.clone(), it.port))?,
+            ),
+        };
+        let (host, port) = address.unzip();
+        Some(Endpoint {
+            node,
+            host,
+            port: port.map_or(0, i32::from),
+            rack: self
+                .image
+                .members()
+                .get(&node)
+                .and_then(|it| it.rack.clone()),
+        })
+    }
+
+    /// Those of these brokers that are fenced.
+    pub fn offline(&self, nodes: &[NodeId]) -> Vec<NodeId> {
+        let is_fenced =
+            |node: &NodeId| !self.config.is_alone() && self.image.unfenced(*node).is_none();
+        nodes.iter().copied().filter(is_fenced).collect()
+    }
+
+    /// Those of all brokers.
+    pub fn endpoints(&self) -> impl Iterator<Item = Endpoint> + '_ {
+        self.image
+            .broker_ids(self.config)
+            .into_iter()
+            .filter_map(|it| self.endpoint(it))
+    }
+
+    /// The broker that administrators are sent to. Any would do.
+    pub fn controller(&self) -> NodeId {
+        let controller = self.image.controller().map(|it| it.node);
+        let mut all = controller
+            .into_iter()
+            .chain([self.config.node])
+            .chain(self.image.members().keys().copied());
+        all.find(|it| self.image.unfenced(*it).is_some_and(|it| it.is_broker))
+            .unwrap_or(self.config.node)
+    }
+
+    /// Answer Metadata from the image.
+    pub fn describe(&self, request: &MetadataRequest) -> MetadataResponse {
+        let as_asked = |topic: &WantedTopic| TopicRef {
+            name: topic.name().to_string(),
+            id: topic.id,
+        };
+        let wanted: Vec<TopicRef> = match &request.topics {
+            Some(topics) => topics.iter().map(as_asked).collect(),
+            None => {
+                let refs = self.image.names().iter();
+                refs.map(|(name, id)| TopicRef {
+                    name: name.clone(),
+                    id: *id,
+                })
+                .collect()
+            }
+        };
+        // A topic that is asked for twice is listed once, also if other names stand beside its id.
+        let mut reported = BTreeSet::new();
+        let by_id = request.is_by_id();
+        let allowed = |asked: bool, all| match asked && !request.badly_named {
+            true => all,
+            false => OPERATIONS_OMITTED,
+        };
+        let topics = wanted
+            .into_iter()
+            .filter(|topic| !by_id || !topic.id.is_zero())
+            .filter(|topic| reported.insert(one_name(topic)))
+            .map(|topic| match request.badly_named {
+                // Kafka then names no broker; there is no reason to keep it back.
+                true => TopicMetadata {
+                    error: ErrorCode::InvalidRequest,
+                    name: Some(topic.name),
+                    id: topic.id,
+                    ..TopicMetadata::default()
+                },
+                false => self.describe_topic(topic),
+            })
+            .map(|topic| TopicMetadata {
+                // Nothing is said of an id that nobody has.
+                operations: allowed(
+                    request.topic_operations && topic.error != ErrorCode::UnknownTopicId,
+                    TOPIC_OPERATIONS,
+                ),
+                ..topic
+            })
+            .collect();
+        MetadataResponse {
+            brokers: self.endpoints().collect(),
+            cluster_id: Some(self.config.cluster_id.to_base64()),
+            controller: self.controller(),
+            topics,
+            operations: allowed(request.cluster_operations, CLUSTER_OPERATIONS),
+        }
+    }
+
+    fn describe_topic(&self, topic: TopicRef) -> TopicMetadata {
+        let image = self.image;
+        let by_id = !topic.id.is_zero();
+        let id = if by_id {
+            Some(topic.id)
+        } else {
+            image.names().get(&topic.name).copied()
+        };
+        let Some((id, known)) = id.and_then(|id| Some((id, image.topics().get(&id)?))) else {
+            let error = match decide_name(&topic.name) {
+                _ if by_id => ErrorCode::UnknownTopicId,
+                Ok(()) => ErrorCode::UnknownTopicOrPartition,
+                Err(_) => ErrorCode::InvalidTopic,
+            };
+            // Nobody has the id, whatever name came with it.
+            let name = (!by_id).then_some(topic.name);
+            return TopicMetadata {
+                error,
+                is_internal: name.as_deref().is_some_and(is_internal),
+                name,
+                id: topic.id,
+                ..TopicMetadata::default()
+            };
+        };
+        let mut partitions = Vec::with_capacity(known.partitions() as usize);
+        // A fenced broker is not among those that are told, and is about to lose what it leads.
+        let reachable =
+            |leader| match image.members().is_empty() || image.unfenced(leader).is_some() {
+                true => leader,
+                false => NodeId::NONE,
+            };
+        partitions.extend(known.states().map(|(index, state)| PartitionMetadata {
+            error: match reachable(state.leader) {
+                NodeId::NONE => ErrorCode::LeaderNotAvailable,
+                _ => ErrorCode::None,
+            },
+            index: index as i32,
+            leader: reachable(state.leader),
+            leader_epoch: state.leader_epoch,
+            replicas: state.replicas.clone(),
+            isr: state.isr.clone(),
+            offline_replicas: self.offline(&state.replicas),
+        }));
+        TopicMetadata {
+            is_internal: is_internal(known.name()),
+            name: Some(known.name().to_string()),
+            id,
+            partitions,
+            ..TopicMetadata::default()
+        }
+    }
+
+    /// The ledger creates topics first, and what is answered then is much more than what was asked.
+    pub fn creates(&self, request: &Request) -> bool {
+        match request {
+            Request::CreateTopics(_) => true,
+            Request::Metadata(request) => !self.topics_to_create(request).is_empty(),
+            _ => false,
+        }
+    }
+
+    /// Bytes that the answer to this holds at most, or nearly ([`crate::api::Response::held_bytes`]).
+    pub fn response_bytes(&self, request: &Request) -> u64 {
+        let each =
+            |name: &str, elements: usize| name.len() as u64 + ELEMENT_BYTES * elements as u64;
+        match request {
+            Request::Metadata(request) => self.metadata_bytes(request),
+            Request::CreateTopics(request) => {
+                let topics = request.topics.iter();
+                // What is set is told as it was sent.
+                let set = |topic: &NewTopic| {
+                    let values = topic.configs.iter().flat_map(|it| &it.value);
+                    values.map(|value| value.len() as u64).sum::<u64>()
+                };
+                let names: u64 = topics.map(|it| each(&it.name, 1) + set(it)).sum();
+                // No more than that are created, and only those are answered with their configs.
+                let created = request.topics.len().min(ADDED_MAX as usize);
+                names + ELEMENT_BYTES * (created * LISTED_CONFIGS) as u64
+            }
+            Request::DeleteTopics(request) => {
+                let topics = request.topics.iter();
+                let names = topics.map(|topic| topic.name.as_deref().unwrap_or_default());
+                names.map(|name| each(name, 1)).sum()
+            }
+            Request::CreatePartitions(request) => {
+                let topics = request.topics.iter();
+                topics.map(|topic| each(&topic.name, 1)).sum()
+            }
+            Request::Produce(request) => elements(&request.topics),
+            Request::ListOffsets(request) => elements(&request.topics),
+            Request::OffsetForLeaderEpoch(request) => elements(&request.topics),
+            Request::DeleteRecords(request) => elements(&request.topics),
+            Request::FindCoordinator(request) => request.keys.iter().map(|key| each(key, 2)).sum(),
+            // A fetch holds what it may read in a pool of its own.
+            Request::Fetch(_) | Request::InitProducerId(_) => 0,
+            Request::DescribeConfigs(request) => request.resources.len() as u64 * DESCRIBED_BYTES,
+            Request::OffsetFetch(request) => self.offsets_bytes(request),
+            Request::DescribeGroups(request) => UNKNOWN_BYTES * request.groups.len() as u64,
+            Request::ConsumerGroupDescribe(request) => UNKNOWN_BYTES * request.groups.len() as u64,
+            Request::ListGroups(_)
+            | Request::DescribeLogDirs(_)
+            | Request::DescribeProducers(_)
+            | Request::DescribeQuorum(_)
+            | Request::ListPartitionReassignments(_)
+            | Request::ElectLeaders(_)
+            | Request::DescribeTopicPartitions(_)
+            | Request::ListConfigResources(_) => UNKNOWN_BYTES,
+            // No more than was sent, but for what the leader of a group is told, which a request of each member has brought.
+            other => 2 * other.heap_bytes(),
+        }
+    }
+
+    /// [`Cluster::response_bytes`] of an OffsetFetch: four bytes of it may ask for kilobytes of an offset's metadata.
+    fn offsets_bytes(&self, request: &OffsetFetchRequest) -> u64 {
+        let offset = ELEMENT_BYTES + self.config.settings.metadata_max_bytes;
+        let groups = request.groups.iter().map(|group| match &group.topics {
+            Some(topics) => {
+                offset
+                    * topics
+                        .iter()
+                        .map(|it| it.partitions.len() as u64)
+                        .sum::<u64>()
+            }
+            None => UNKNOWN_BYTES,
+        });
+        2 * request.heap_bytes() + groups.sum::<u64>()
+    }
+
+    /// [`Cluster::response_bytes`] of a Metadata.
+    pub fn metadata_bytes(&self, request: &MetadataRequest) -> u64 {
+        let image = self.image;
+        let Some(topics) = &request.topics else {
+            let elements = image.topics().len() as u64 + image.partitions();
+            return image.topic_bytes() + ELEMENT_BYTES * elements;
+        };
+        let bytes = topics.iter().map(|topic| {
+            let id = image.names().get(topic.name()).unwrap_or(&topic.id);
+            let known = image.topics().get(id);
+            let name = known.map_or(topic.name().len(), |known| known.name().len());
+            // One that is not there may be created.
+            let created = self.config.default_partitions.max(1);
+            let partitions = known.map_or(created, |known| known.partitions());
+            name as u64 + ELEMENT_BYTES * (1 + u64::from(partitions))
+        });
+        bytes.sum()
+    }
+}

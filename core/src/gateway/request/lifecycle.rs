@@ -1,0 +1,570 @@
+//! A call from its beginning to its answer. Fetches, which may wait, are in `fetch.rs`.
+
+use std::collections::BTreeMap;
+
+use super::in_flight::{Awaited, InFlight};
+use super::timed_out::timed_out;
+use crate::api::*;
+use crate::batch::producer_of;
+use crate::contract::{Answer, Ask, CloseReason, NeighbourMessage};
+use crate::error_code::ErrorCode;
+use crate::gateway::fanout::partial::Parts;
+use crate::gateway::fanout::split::split;
+use crate::gateway::handlers::describe::{no_acls, no_users};
+use crate::gateway::handlers::metadata::Cluster;
+use crate::gateway::Gateway;
+use crate::ids::{CallId, ConnId, ShardId};
+use crate::metadata::{describe_configs, list_config_resources, shard_of};
+use crate::time::Instant;
+use crate::turn::Turn;
+
+/// The idempotent producer of a Produce, and the number of its batches.
+fn producer_and_batches(request: &Request) -> Option<(i64, usize)> {
+    let Request::Produce(request) = request else {
+        return None;
+    };
+    let mut batches = request.topics.iter().flat_map(|it| &it.partitions);
+    let producer_id = producer_of(batches.next()?.records.as_deref()?)?;
+    Some((producer_id, 1 + batches.count()))
+}
+
+impl Gateway {
+    /// When a call with this `timeout_ms` is answered REQUEST_TIMED_OUT.
+    pub fn timeout(&self, turn: &mut Turn, timeout_ms: i32) -> Option<Instant> {
+        let wait = u64::try_from(timeout_ms).unwrap_or(0);
+        let least = turn.config.limits.timeout_min_ms;
+        Some(turn.now.mono.plus_millis(wait.max(least)))
+    }
+
+    pub fn begin(
+        &mut self,
+        turn: &mut Turn,
+        conn: ConnId,
+        id: CallId,
+        request: Request,
+        held: u64,
+    ) {
+        let in_flight = InFlight {
+            conn,
+            id,
+            held,
+            produce: matches!(request, Request::Produce(_)),
+            begun: turn.now.mono,
+            pending: 0,
+            deadline: None,
+            response_reserved: 0,
+            awaits: Awaited::Admin { late: None },
+        };
+        self.route(turn, in_flight, request);
+    }
+
+    /// Pass the call on to who knows its answer, or answer it from the metadata in force.
+    fn route(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
+        let cluster @ Cluster { image, config } = Cluster::of(turn);
+        let response = match request {
+            Request::Metadata(request) => {
+                let deadline = self.timeout(turn, 0);
+                return self.metadata(turn, in_flight.of(Awaited::AutoCreate(request), deadline));
+            }
+            Request::FindCoordinator(request) => {
+                return self.find_coordinator(turn, in_flight, request)
+            }
+            Request::InitProducerId(request) => {
+                return self.init_producer_id(turn, in_flight, request)
+            }
+            Request::DescribeQuorum(ref it) if *it != DescribeQuorumRequest::of_metadata() => {
+                return self.fan_out(turn, in_flight, request)
+            }
+            Request::CreateTopics(_)
+            | Request::DeleteTopics(_)
+            | Request::CreatePartitions(_)
+            | Request::ElectLeaders(_)
+            | Request::AlterPartitionReassignments(_)
+            | Request::ListPartitionReassignments(_)
+            | Request::DescribeQuorum(_)
+            | Request::UpdateFeatures(_)
+            | Request::UnregisterBroker(_)
+            | Request::AddRaftVoter(_)
+            | Request::RemoveRaftVoter(_)
+            | Request::AlterConfigs(_)
+            | Request::IncrementalAlterConfigs(_) => {
+                return self.change_metadata(turn, in_flight, request)
+            }
+            Request::Fetch(request) => return self.begin_fetch(turn, in_flight, request),
+            Request::Produce(_)
+            | Request::ListOffsets(_)
+            | Request::OffsetForLeaderEpoch(_)
+            | Request::DeleteRecords(_)
+            | Request::DescribeLogDirs(_)
+            | Request::DescribeProducers(_) => return self.fan_out(turn, in_flight, request),
+            Request::JoinGroup(_)
+            | Request::SyncGroup(_)
+            | Request::Heartbeat(_)
+            | Request::LeaveGroup(_)
+            | Request::ConsumerGroupHeartbeat(_)
+            | Request::OffsetCommit(_)
+            | Request::OffsetFetch(_)
+            | Request::OffsetDelete(_)
+            | Request::DescribeGroups(_)
+            | Request::ConsumerGroupDescribe(_)
+            | Request::ListGroups(_)
+            | Request::DeleteGroups(_) => {
+                return self.send_to_coordinators(turn, in_flight, request)
+            }
+            Request::DescribeConfigs(it) => {
+                Response::DescribeConfigs(describe_configs(image, config, &self.listeners, it))
+            }
+            Request::ListConfigResources(it) => {
+                Response::ListConfigResources(list_config_resources(image, &it))
+            }
+            Request::DescribeCluster(it) => {
+                Response::DescribeCluster(cluster.describe_cluster(&it))
+            }
+            Request::DescribeTopicPartitions(it) => {
+                Response::DescribeTopicPartitions(cluster.describe_partitions(&it))
+            }
+            Request::AlterReplicaLogDirs(it) => {
+                Response::AlterReplicaLogDirs(cluster.alter_log_dirs(&it))
+            }
+            Request::DescribeAcls(_) => Response::DescribeAcls(no_acls()),
+            Request::DescribeClientQuotas(_) => Response::DescribeClientQuotas(Default::default()),
+            Request::DescribeUserScramCredentials(it) => {
+                Response::DescribeUserScramCredentials(no_users(it))
+            }
+        };
+        self.finish(turn, in_flight, response);
+    }
+
+    fn fan_out(&mut self, turn: &mut Turn, in_flight: InFlight, mut request: Request) {
+        if let Request::DescribeLogDirs(asked) = &mut request {
+            asked
+                .topics
+                .get_or_insert_with(|| Cluster::of(turn).all_partitions());
+        }
+        let (silent, deadline) = match &request {
+            Request::Produce(produce) => {
+                (produce.acks == 0, self.timeout(turn, produce.timeout_ms))
+            }
+            Request::DeleteRecords(delete) => (false, self.timeout(turn, delete.timeout_ms)),
+            Request::ListOffsets(list) if list.timeout_ms >= 0 => {
+                (false, self.timeout(turn, list.timeout_ms))
+            }
+            _ => (false, None),
+        };
+        let produced = producer_and_batches(&request).filter(|_| !turn.config.is_alone());
+        let (partial, parts) = split(turn.image, request);
+        if let Some((producer_id, _)) = produced.filter(|(_, batches)| parts.len() < *batches) {
+            turn.tell_all(&NeighbourMessage::Misdirected(producer_id));
+        }
+        let conn = in_flight.conn;
+        let token =
+            self.open_request(in_flight.of(Awaited::Partitions { partial, silent }, deadline));
+        let nothing = |_: u16, _: &Parts| (usize::MAX, None);
+        self.send_parts(turn, token, parts, nothing);
+        if self
+            .conns
+            .get(&conn)
+            .is_none_or(|connection| connection.gone)
+        {
+            self.cancel(turn, token);
+        }
+    }
+
+    pub fn open_request(&mut self, in_flight: InFlight) -> u64 {
+        let token = self.next_token;
+        self.next_token += 1;
+        if let Some(deadline) = in_flight.deadline {
+            self.request_deadlines.set(deadline, token);
+        }
+        if let Some(connection) = self.conns.get_mut(&in_flight.conn) {
+            connection.open.insert(token);
+        }
+        self.in_flight.insert(token, in_flight);
+        token
+    }
+
+    /// A call's deadline does not count any more.
+    pub fn drop_deadline(&mut self, token: u64) {
+        let in_flight = self.in_flight.get_mut(&token);
+        if let Some(deadline) = in_flight.and_then(|in_flight| in_flight.deadline.take()) {
+            self.request_deadlines.cancel(deadline, token);
+        }
+    }
+
+    /// Remove a call; what it holds besides its request is given back.
+    fn end_request(&mut self, turn: &mut Turn, token: u64) -> Option<InFlight> {
+        self.drop_deadline(token);
+        self.unpark(token);
+        let mut in_flight = self.in_flight.remove(&token)?;
+        self.release_response(std::mem::take(&mut in_flight.response_reserved));
+        if let Some(connection) = self.conns.get_mut(&in_flight.conn) {
+            connection.open.remove(&token);
+        }
+        if let Awaited::Fetch(fetch) = &mut in_flight.awaits {
+            self.pools.fetches.give(std::mem::take(&mut fetch.reserved));
+            let shards = self.shards_of(turn, &fetch.parts);
+            if !planted!(turn, FinishedFetchStaysRegistered) {
+                for shard in shards.into_iter().map(ShardId) {
+                    turn.tell(shard, NeighbourMessage::Cancel { token });
+                }
+            }
+        }
+        Some(in_flight)
+    }
+
+    fn shards_of(&self, turn: &mut Turn, parts: &Parts) -> Vec<u16> {
+        let shards = parts.iter();
+        let shards = shards.map(|(_, id, _)| shard_of(*id, turn.config.shards));
+        let mut shards: Vec<u16> = shards.collect();
+        shards.sort();
+        shards.dedup();
+        shards
+    }
+
+    pub fn reply(&mut self, turn: &mut Turn, token: u64, response: Response) {
+        if let Some(in_flight) = self.end_request(turn, token) {
+            self.finish(turn, in_flight, response);
+        }
+    }
+
+    pub fn finish(&mut self, turn: &mut Turn, in_flight: InFlight, mut response: Response) {
+        Cluster::of(turn).name_leaders(&mut response);
+        if let Response::DescribeLogDirs(reported) = &mut response {
+            reported
+                .dirs
+                .iter_mut()
+                .for_each(|it| it.log_dir.clone_from(&turn.config.data_dir));
+        }
+        self.request_pool(in_flight.produce).give(in_flight.held);
+        self.send_response(turn, in_flight.conn, in_flight.id, response);
+        self.request_ended(in_flight.conn);
+    }
+
+    /// The connection is gone. A parked fetch ends, and what no job has begun with is left, but for batches
+    /// that nobody waits for an answer to; others are worked on, and hold what they hold until they are done.
+    pub fn cancel(&mut self, turn: &mut Turn, token: u64) {
+        let Some(in_flight) = self.in_flight.get_mut(&token) else {
+            return;
+        };
+        let pending = in_flight.pending;
+        if let Awaited::Fetch(fetch) = &mut in_flight.awaits {
+            fetch.gone = true;
+            if pending == 0 {
+                self.drop_request(turn, token);
+            }
+            return;
+        }
+        let wanted = match &in_flight.awaits {
+            Awaited::Partitions { silent, .. } => {
+                *silent && !planted!(turn, DropAcksZeroOfClosedConnection)
+            }
+            Awaited::Admin { .. }
+            | Awaited::AutoCreate(_)
+            | Awaited::Coordinators(_)
+            | Awaited::ProducerIds => false,
+            Awaited::Groups(_) => return self.respond_now(turn, token),
+            Awaited::Fetch(_) | Awaited::TimedOut => true,
+        };
+        if !wanted {
+            self.cancel_queued_jobs(turn, token);
+        }
+    }
+
+    /// End a call without an answer.
+    pub fn drop_request(&mut self, turn: &mut Turn, token: u64) {
+        if let Some(in_flight) = self.end_request(turn, token) {
+            if !planted!(turn, UnansweredRequestLeaksMemory) {
+                self.request_pool(in_flight.produce).give(in_flight.held);
+            }
+            self.request_ended(in_flight.conn);
+        }
+    }
+
+    /// Topics or configs are to change: the ledger decides.
+    fn change_metadata(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
+        let late = Some(Box::new(timed_out(&request))).filter(|it| **it != Response::Nothing);
+        debug_assert!(
+            late.is_some(),
+            "{} has no answer for a timeout",
+            request.api().name
+        );
+        let deadline = self.timeout(turn, request.admin_timeout_ms());
+        let in_flight = in_flight.of(Awaited::Admin { late }, deadline);
+        self.send_to_controller(turn, in_flight, request);
+    }
+
+    pub fn send_to_controller(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
+        let response_reserved = match &in_flight.awaits {
+            Awaited::AutoCreate(asked) => Cluster::of(turn).metadata_bytes(asked),
+            _ => Cluster::of(turn).response_bytes(&request),
+        };
+        self.reserve_response(response_reserved);
+        let token = self.open_request(InFlight {
+            pending: 1,
+            response_reserved,
+            ..in_flight
+        });
+        self.send_request(
+            turn,
+            turn.config.quorum(),
+            token,
+            Ask::Admin(request.into()),
+        );
+    }
+
+    fn metadata(&mut self, turn: &mut Turn, in_flight: InFlight) {
+        let Awaited::AutoCreate(request) = &in_flight.awaits else {
+            return;
+        };
+        let missing = Cluster::of(turn).topics_to_create(request);
+        if missing.is_empty() {
+            let response = Cluster::of(turn).describe(request);
+            return self.finish(turn, in_flight, Response::Metadata(response));
+        }
+        let request = Cluster::of(turn).creation(missing);
+        self.send_to_controller(turn, in_flight, request);
+    }
+
+    fn init_producer_id(
+        &mut self,
+        turn: &mut Turn,
+        in_flight: InFlight,
+        request: InitProducerIdRequest,
+    ) {
+        let in_flight = in_flight.of(Awaited::ProducerIds, self.timeout(turn, 0));
+        let half = (request.producer_id == -1) != (request.producer_epoch == -1);
+        let error = match request.transactional_id.as_deref() {
+            Some("") => Some(ErrorCode::InvalidRequest),
+            Some(_) => Some(ErrorCode::TransactionalIdAuthorizationFailed),
+            None => half.then_some(ErrorCode::InvalidRequest),
+        };
+        if let Some(error) = error {
+            let response = InitProducerIdResponse {
+                error,
+                producer_id: -1,
+                producer_epoch: -1,
+            };
+            return self.finish(turn, in_flight, Response::InitProducerId(response));
+        }
+        let (next, end) = self.producer_ids;
+        if next == end {
+            return self.send_to_controller(turn, in_flight, Request::InitProducerId(request));
+        }
+        self.producer_ids.0 += i64::from(!planted!(turn, ProducerIdIssuedTwice));
+        let response = InitProducerIdResponse {
+            error: ErrorCode::None,
+            producer_id: next,
+            producer_epoch: 0,
+        };
+        self.finish(turn, in_flight, Response::InitProducerId(response));
+    }
+
+    /// Send asks to the shards of their partitions; `budget` says how many bytes a shard may answer, and
+    /// how many are enough for a fetch that waits to be looked at again.
+    pub fn send_parts(
+        &mut self,
+        turn: &mut Turn,
+        token: u64,
+        parts: Parts,
+        budget: impl Fn(u16, &Parts) -> (usize, Option<u64>),
+    ) {
+        let mut by_shard: BTreeMap<u16, Parts> = BTreeMap::new();
+        for part in parts {
+            let parts = by_shard.entry(shard_of(part.1, turn.config.shards));
+            parts.or_default().push(part);
+        }
+        if let Some(in_flight) = self.in_flight.get_mut(&token) {
+            in_flight.pending = by_shard.len();
+        }
+        if by_shard.is_empty() {
+            return self.joined(turn, token);
+        }
+        for (shard, parts) in by_shard {
+            let (max_bytes, interest) = budget(shard, &parts);
+            let part = Ask::Partitions {
+                max_bytes,
+                parts,
+                interest,
+            };
+            self.send_request(turn, ShardId(shard), token, part);
+        }
+    }
+
+    pub fn send_request(&mut self, turn: &mut Turn, to: ShardId, token: u64, part: Ask) {
+        let Some(conn) = self.in_flight.get(&token).map(|in_flight| in_flight.conn) else {
+            return;
+        };
+        let message = NeighbourMessage::Ask {
+            token,
+            conn,
+            metadata: turn.image.offset(),
+            ask: part,
+        };
+        turn.tell(to, message);
+    }
+
+    pub fn shard_responded(&mut self, turn: &mut Turn, token: u64, answer: Answer) {
+        let Some(in_flight) = self.in_flight.get_mut(&token) else {
+            return;
+        };
+        in_flight.pending -= 1;
+        match answer {
+            Answer::Admin(response) => self.controller_responded(turn, token, response),
+            Answer::Groups(index, outcome) => {
+                self.coordinator_responded(turn, token, index, outcome)
+            }
+            Answer::Partitions(parts) => {
+                let partial = match &mut in_flight.awaits {
+                    Awaited::Partitions { partial, .. } => Some(partial),
+                    Awaited::Fetch(fetch) => Some(&mut fetch.partial),
+                    _ => None,
+                };
+                if let Some(partial) = partial {
+                    let parts = parts.into_iter();
+                    parts.for_each(|(slot, part)| partial.put(slot, part));
+                }
+                if in_flight.pending == 0 {
+                    self.joined(turn, token);
+                }
+            }
+        }
+    }
+
+    fn controller_responded(&mut self, turn: &mut Turn, token: u64, response: Response) {
+        let Some(in_flight) = self.in_flight.get(&token) else {
+            return;
+        };
+        match (&in_flight.awaits, &response) {
+            (Awaited::AutoCreate(request), _) => {
+                let response = Cluster::of(turn).describe(&request.clone());
+                self.reply(turn, token, Response::Metadata(response));
+            }
+            (Awaited::Coordinators(request), _) => {
+                let response = Cluster::of(turn).coordinators(request);
+                self.reply(turn, token, Response::FindCoordinator(response));
+            }
+            (Awaited::ProducerIds, Response::InitProducerId(block))
+                if block.error == ErrorCode::None =>
+            {
+                let first =
+                    block.producer_id + i64::from(!planted!(turn, FirstProducerIdIssuedTwice));
+                let end = block.producer_id + turn.config.limits.producer_id_block;
+                self.producer_ids = (first, end);
+                self.reply(turn, token, response);
+            }
+            (Awaited::TimedOut, Response::InitProducerId(block)) => {
+                // It came too late for who asked, and is there for the next (`RPCProducerIdManager.java`).
+                let (next, end) = self.producer_ids;
+                if next == end && block.error == ErrorCode::None {
+                    let end = block.producer_id + turn.config.limits.producer_id_block;
+                    self.producer_ids = (block.producer_id, end);
+                }
+                self.drop_timed_out(turn, token)
+            }
+            (Awaited::TimedOut, _) => self.drop_timed_out(turn, token),
+            // The controller was not reached, was replaced, or could not append.
+            (_, Response::Nothing) => {
+                self.time_out(turn, token);
+                self.drop_timed_out(turn, token)
+            }
+            _ => self.reply(turn, token, response),
+        }
+    }
+
+    /// What was answered before is done now.
+    pub fn drop_timed_out(&mut self, turn: &mut Turn, token: u64) {
+        if let Some(in_flight) = self.end_request(turn, token) {
+            self.request_pool(in_flight.produce).give(in_flight.held);
+        }
+    }
+
+    /// Every part is in: answer, or park a fetch that has too little.
+    pub fn joined(&mut self, turn: &mut Turn, token: u64) {
+        let Some(in_flight) = self.in_flight.get_mut(&token) else {
+            return;
+        };
+        let conn = in_flight.conn;
+        match &mut in_flight.awaits {
+            Awaited::Partitions { partial, silent } => {
+                if *silent && partial.any_error() && !planted!(turn, FailedAcksZeroKeepsConnection)
+                {
+                    // The call is never answered, so nothing that was asked after it leaves before
+                    // the connection is closed.
+                    self.close(turn, conn, CloseReason::UnansweredFailure);
+                    return self.drop_request(turn, token);
+                }
+                let response = match silent {
+                    true => Response::Nothing,
+                    false => partial.take(),
+                };
+                self.reply(turn, token, response);
+            }
+            Awaited::Fetch(_) => self.fetch_joined(turn, token),
+            Awaited::TimedOut => self.drop_timed_out(turn, token),
+            Awaited::Admin { .. }
+            | Awaited::AutoCreate(_)
+            | Awaited::Coordinators(_)
+            | Awaited::Groups(_)
+            | Awaited::ProducerIds => {}
+        }
+    }
+
+    /// Calls whose deadline has come: a fetch answers with what there is, others say so.
+    pub fn expire_requests(&mut self, turn: &mut Turn) {
+        while let Some(token) = self.request_deadlines.pop_due(turn.now.mono) {
+            self.drop_deadline(token);
+            self.respond_now(turn, token);
+            if !planted!(turn, TimedOutRequestNotAnswered) {
+                self.time_out(turn, token);
+            }
+        }
+    }
+
+    /// The client has waited as long as it said. What it asked for may still come about; the bytes it
+    /// sent are held until that is known.
+    fn time_out(&mut self, turn: &mut Turn, token: u64) {
+        let Some(in_flight) = self.in_flight.get_mut(&token) else {
+            return;
+        };
+        let response = match &mut in_flight.awaits {
+            // Nobody waits for the answer.
+            Awaited::Partitions { silent: true, .. } => return,
+            Awaited::Partitions { partial, .. } => {
+                partial.fill(ErrorCode::RequestTimedOut);
+                partial.take()
+            }
+            Awaited::Admin { late } => match late.take() {
+                Some(response) => *response,
+                // Closing is then the only way to tell the client.
+                None => {
+                    let conn = in_flight.conn;
+                    in_flight.awaits = Awaited::TimedOut;
+                    self.close(turn, conn, CloseReason::UnansweredFailure);
+                    return self.request_ended(conn);
+                }
+            },
+            // Nothing can be created: what there is already is told all the same.
+            Awaited::AutoCreate(request) => Response::Metadata(Cluster::of(turn).describe(request)),
+            Awaited::Coordinators(request) => {
+                Response::FindCoordinator(Cluster::of(turn).coordinators(request))
+            }
+            // As Kafka after `offsets.commit.timeout.ms`.
+            Awaited::Groups(groups) => groups.respond_now(),
+            // Clients ask again (`RPCProducerIdManager.java`).
+            Awaited::ProducerIds => Response::InitProducerId(InitProducerIdResponse {
+                error: ErrorCode::CoordinatorLoadInProgress,
+                producer_id: -1,
+                producer_epoch: -1,
+            }),
+            Awaited::Fetch(_) | Awaited::TimedOut => return,
+        };
+        in_flight.awaits = Awaited::TimedOut;
+        let (conn, number) = (in_flight.conn, in_flight.id);
+        let response_reserved = std::mem::take(&mut in_flight.response_reserved);
+        self.release_response(response_reserved);
+        self.send_response(turn, conn, number, response);
+        self.request_ended(conn);
+        // It is answered as if what it asked for might still come about: it need not.
+        self.cancel_queued_jobs(turn, token);
+    }
+}

@@ -1,0 +1,82 @@
+//! What no job has begun with, for calls that hold others up.
+//!
+//! Compressed batches and lookups by time wait for CPU jobs, and their requests hold room in a pool
+//! meanwhile. 12 KB can keep a job busy for a second: 128 such batches, and plain ones behind them, kept every
+//! other client from producing for minutes. So where a pool is nearly used up, whoever has waited long for a
+//! heavy job is told to try again later (REQUEST_TIMED_OUT), and who is gone waits for nothing. Light jobs are
+//! in proportion to what was sent: those who wait for them wait for their turn.
+
+use super::in_flight::Awaited;
+use crate::contract::NeighbourMessage;
+use crate::gateway::Gateway;
+use crate::turn::Turn;
+
+impl Gateway {
+    /// What no job has begun with for this call is left, on all shards.
+    pub fn cancel_queued_jobs(&mut self, turn: &mut Turn, token: u64) {
+        turn.tell_all(&NeighbourMessage::Cancel { token });
+    }
+
+    /// Where a pool of requests is nearly used up, or the shard is to stop, calls that have waited long do not
+    /// wait for heavy jobs.
+    pub fn shed_requests(&mut self, turn: &mut Turn, stopping: bool) {
+        self.shedding.again_at = None;
+        let pools = [self.pools.requests, self.pools.produces];
+        for (nth, pool) in pools.into_iter().enumerate() {
+            if !pool.is_pressed() && !stopping {
+                continue;
+            }
+            let mut late = Vec::new();
+            for (token, in_flight) in self.in_flight.range(self.shedding.before[nth]..) {
+                let at = in_flight
+                    .begun
+                    .plus_millis(turn.config.limits.pressed_stall_ms);
+                if at > turn.now.mono {
+                    let again = self.shedding.again_at.get_or_insert(at);
+                    *again = at.min(*again);
+                    break;
+                }
+                self.shedding.before[nth] = token + 1;
+                if usize::from(in_flight.produce) == nth
+                    && matches!(in_flight.awaits, Awaited::Partitions { .. })
+                {
+                    late.push(*token);
+                }
+            }
+            for token in late {
+                turn.tell_all(&NeighbourMessage::Hurry { token });
+            }
+            self.shed_blocking(turn, nth == 1);
+        }
+    }
+
+    /// Calls of the other kind hold some of the pool up as well: what was sent behind them.
+    fn shed_blocking(&mut self, turn: &mut Turn, produce: bool) {
+        let most_ms = turn.config.limits.pressed_stall_ms;
+        if self.shedding.blocking_at <= turn.now.mono {
+            let blocked = self.conns.values().filter(|connection| {
+                connection.running > 0
+                    && connection.running_produce != produce
+                    && connection.has_waiting(produce)
+            });
+            let late = |token: &&u64| {
+                let in_flight = self.in_flight.get(token);
+                in_flight.is_some_and(|in_flight| {
+                    let parts = matches!(in_flight.awaits, Awaited::Partitions { .. });
+                    parts && in_flight.begun.plus_millis(most_ms) <= turn.now.mono
+                })
+            };
+            let blocking = blocked.flat_map(|connection| &connection.open).filter(late);
+            let blocking: Vec<u64> = blocking.copied().collect();
+            for token in blocking {
+                turn.tell_all(&NeighbourMessage::Hurry { token });
+            }
+            self.shedding.blocking_at = turn.now.mono.plus_millis(most_ms);
+        }
+        let again = self
+            .shedding
+            .again_at
+            .get_or_insert(self.shedding.blocking_at);
+        *again = self.shedding.blocking_at.min(*again);
+    }
+}

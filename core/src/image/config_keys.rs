@@ -1,0 +1,159 @@
+//! Every topic config of Kafka 4.3 (`LogConfig.java`): its default, its type, the broker config that gives all topics
+//! another default (`ServerTopicConfigSynonyms.java`), and what it does here.
+
+use crate::api::{ConfigSynonym, DescribedConfig, SOURCE_DEFAULT};
+
+/// Kafka's `ConfigType`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Boolean = 1,
+    Text = 2,
+    Int = 3,
+    Long = 5,
+    Double = 6,
+    List = 7,
+}
+
+/// One config.
+#[derive(Clone, Copy, Debug)]
+pub struct Key {
+    pub name: &'static str,
+    pub kind: Kind,
+    pub default: &'static str,
+    /// Its name on a broker; empty if it has none.
+    pub on_broker: &'static str,
+    pub documentation: &'static str,
+}
+
+const NEVER: &str = "9223372036854775807";
+
+macro_rules! keys {
+    ($($name:literal $kind:ident $default:tt $on_broker:literal $documentation:expr;)*) => {
+        /// All of them, by name.
+        pub const KEYS: [Key; [$($name),*].len()] = [$(Key {
+            name: $name,
+            kind: Kind::$kind,
+            default: $default,
+            on_broker: $on_broker,
+            documentation: $documentation,
+        }),*];
+    };
+}
+
+const ONLY_DEFAULT: &str = "Not served yet: only the default is taken.";
+const IGNORED: &str =
+    "No effect: the broker has no tiered storage, and neither preallocates nor staggers segments.";
+/// Builds of a lower feature level refuse metadata in which one of those configs differs from its default.
+pub(crate) const IGNORED_SINCE: i16 = 4;
+
+keys! {
+    "cleanup.policy" List "delete" "log.cleanup.policy"
+        "delete: old segments go. compact: of each key the last record stays. Both, or empty for neither.";
+    "compression.gzip.level" Int "-1" "compression.gzip.level" "The level at which the broker itself writes gzip.";
+    "compression.lz4.level" Int "9" "compression.lz4.level" "No effect: the broker writes lz4 at one level.";
+    "compression.type" Text "producer" "compression.type"
+        "producer keeps batches as they come; uncompressed, gzip, snappy, lz4 or zstd has them written anew so.";
+    "compression.zstd.level" Int "3" "compression.zstd.level" "The level at which the broker itself writes zstd.";
+    "delete.retention.ms" Long "86400000" "log.cleaner.delete.retention.ms"
+        "How long a tombstone stays after compaction has first come to it.";
+    "file.delete.delay.ms" Long "60000" "log.segment.delete.delay.ms"
+        "No effect: files go as soon as no start would need them.";
+    "flush.messages" Long "1" "log.flush.interval.messages"
+        "1 syncs before every acknowledgement. With more, a crash of the machine may lose so many records.";
+    "flush.ms" Long NEVER "log.flush.interval.ms"
+        "How long an acknowledged record may wait for its sync, where flush.messages lets it wait.";
+    "follower.replication.throttled.replicas" List "" ""
+        "In a cluster: * or partition:broker, which catch up at follower.replication.throttled.rate.";
+    "index.interval.bytes" Int "4096" "log.index.interval.bytes" "No effect: every batch is in the index.";
+    "leader.replication.throttled.replicas" List "" ""
+        "In a cluster: * or partition:broker, which let others catch up at leader.replication.throttled.rate.";
+    "local.retention.bytes" Long "-2" "log.local.retention.bytes" IGNORED;
+    "local.retention.ms" Long "-2" "log.local.retention.ms" IGNORED;
+    "max.compaction.lag.ms" Long NEVER "log.cleaner.max.compaction.lag.ms"
+        "So long after its append a record is compacted at the latest, also where nothing more is produced.";
+    "max.message.bytes" Int "1048588" "message.max.bytes" "The largest batch, as it is compressed.";
+    "message.timestamp.after.max.ms" Long "3600000" "log.message.timestamp.after.max.ms"
+        "How far a producer's timestamp may be ahead of the broker's clock.";
+    "message.timestamp.before.max.ms" Long NEVER "log.message.timestamp.before.max.ms"
+        "How far a producer's timestamp may be behind the broker's clock.";
+    "message.timestamp.type" Text "CreateTime" "log.message.timestamp.type"
+        "Whose time records bear: CreateTime their producer's, LogAppendTime the broker's.";
+    "min.cleanable.dirty.ratio" Double "0.5" "log.cleaner.min.cleanable.ratio"
+        "Compaction begins when this share of the closed segments is new since the last.";
+    "min.compaction.lag.ms" Long "0" "log.cleaner.min.compaction.lag.ms"
+        "For so long after its append a record is not compacted.";
+    "min.insync.replicas" Int "1" "min.insync.replicas"
+        "Replicas that must be in sync for a write, whatever its acks; all, where a partition has fewer.";
+    "preallocate" Boolean "false" "log.preallocate" IGNORED;
+    "remote.log.copy.disable" Boolean "false" "" IGNORED;
+    "remote.log.delete.on.disable" Boolean "false" "" IGNORED;
+    "remote.storage.enable" Boolean "false" "" ONLY_DEFAULT;
+    "retention.bytes" Long "-1" "log.retention.bytes"
+        "Old segments go while a partition is this large without them; -1 for no bound.";
+    "retention.ms" Long "604800000" "log.retention.ms" "Segments go when their records are this old; -1 for never.";
+    "segment.bytes" Int "1073741824" "log.segment.bytes" "The size at which a new segment is begun.";
+    "segment.index.bytes" Int "10485760" "log.index.size.max.bytes" "No effect: an index is as large as it needs.";
+    "segment.jitter.ms" Long "0" "log.roll.jitter.ms" IGNORED;
+    "segment.ms" Long "604800000" "log.roll.ms" "The age at which a new segment is begun.";
+    "unclean.leader.election.enable" Boolean "false" "unclean.leader.election.enable" ONLY_DEFAULT;
+}
+
+/// How many configs a topic has, with those it does not act on.
+pub const LISTED_CONFIGS: usize = KEYS.len();
+
+/// The name of the broker config that gives all topics a default for this topic or broker config, if there is one.
+pub fn broker_name_of(name: &str) -> Option<&'static str> {
+    let key = Key::of_topic(name).or(Key::of_broker(name))?;
+    Some(key.on_broker).filter(|it| !it.is_empty())
+}
+
+/// This sets a config without effect to another value than its default: see [`IGNORED_SINCE`].
+pub(crate) fn sets_ignored(name: &str, value: &str) -> bool {
+    let key = Key::of_topic(name).or(Key::of_broker(name));
+    key.is_some_and(|it| {
+        it.documentation == IGNORED && !value.trim().eq_ignore_ascii_case(it.default)
+    })
+}
+
+impl Key {
+    /// The topic config of this name.
+    pub fn of_topic(name: &str) -> Option<&'static Key> {
+        KEYS.iter().find(|key| key.name == name)
+    }
+
+    /// The one that this broker config is the default of.
+    pub fn of_broker(name: &str) -> Option<&'static Key> {
+        KEYS.iter()
+            .find(|key| key.on_broker == name && !name.is_empty())
+    }
+
+    /// As DescribeConfigs tells it under this name, where it is `set` so: name, value and source, the strongest first.
+    pub fn described<'a>(
+        &self,
+        name: &str,
+        set: impl IntoIterator<Item = (&'a str, Option<&'a str>, i8)>,
+    ) -> DescribedConfig {
+        let synonym = |name: &str, value: &str, source| ConfigSynonym {
+            name: name.into(),
+            value: Some(value.into()),
+            source,
+        };
+        let set = set
+            .into_iter()
+            .filter_map(|(name, value, source)| Some(synonym(name, value?, source)));
+        let default = (!self.on_broker.is_empty())
+            .then(|| synonym(self.on_broker, self.default, SOURCE_DEFAULT));
+        let synonyms = Vec::from_iter(set.chain(default));
+        DescribedConfig {
+            name: name.into(),
+            value: synonyms
+                .first()
+                .map_or(Some(self.default.into()), |it| it.value.clone()),
+            source: synonyms.first().map_or(SOURCE_DEFAULT, |it| it.source),
+            synonyms,
+            config_type: self.kind as i8,
+            documentation: Some(self.documentation.into()),
+            ..DescribedConfig::default()
+        }
+    }
+}

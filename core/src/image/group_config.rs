@@ -1,0 +1,88 @@
+//! The configs of one consumer group (KIP-848; Kafka's `GroupConfig.java`).
+
+use super::config_keys::{Key, Kind};
+use super::quote::Quote;
+use super::record::value_of;
+use super::state::Image;
+use crate::config::Settings;
+
+const SESSION: &str = "consumer.session.timeout.ms";
+const HEARTBEAT: &str = "consumer.heartbeat.interval.ms";
+
+/// All that a group has. Their defaults are the broker's settings.
+pub(crate) const GROUP_KEYS: [Key; 2] = [
+    Key {
+        name: HEARTBEAT,
+        kind: Kind::Int,
+        default: "5000",
+        on_broker: "group.consumer.heartbeat.interval.ms",
+        documentation: "How often members are told to send a heartbeat.",
+    },
+    Key {
+        name: SESSION,
+        kind: Kind::Int,
+        default: "45000",
+        on_broker: "group.consumer.session.timeout.ms",
+        documentation: "A member is removed after so long without a heartbeat.",
+    },
+];
+
+/// A group's configs in force.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupConfig {
+    /// `consumer.session.timeout.ms`.
+    pub session_ms: u64,
+    /// `consumer.heartbeat.interval.ms`.
+    pub heartbeat_ms: u64,
+}
+
+impl GroupConfig {
+    /// Of the group of this id, which need not be there.
+    pub fn of(image: &Image, settings: &Settings, group_id: &str) -> GroupConfig {
+        let set = image.group_configs().get(group_id);
+        GroupConfig::with(settings, |name| value_of(set?, name))
+    }
+
+    fn with<'a>(settings: &Settings, get: impl Fn(&str) -> Option<&'a str>) -> GroupConfig {
+        let number = |name| get(name).and_then(|it| it.trim().parse().ok());
+        GroupConfig {
+            session_ms: number(SESSION).unwrap_or(settings.consumer_session_ms),
+            heartbeat_ms: number(HEARTBEAT).unwrap_or(settings.consumer_heartbeat_ms),
+        }
+    }
+
+    /// What is wrong with these as all that is set on a group, if anything.
+    pub(crate) fn validate(
+        settings: &Settings,
+        set: &std::collections::BTreeMap<&str, &str>,
+    ) -> Result<(), String> {
+        for (name, value) in set {
+            let (low, high) = match *name {
+                SESSION => (
+                    settings.consumer_min_session_ms,
+                    settings.consumer_max_session_ms,
+                ),
+                HEARTBEAT => (
+                    settings.consumer_min_heartbeat_ms,
+                    settings.consumer_max_heartbeat_ms,
+                ),
+                _ => return Err(format!("{} is no group config", Quote(name))),
+            };
+            if !value
+                .trim()
+                .parse()
+                .is_ok_and(|it| (low..=high).contains(&it))
+            {
+                return Err(format!(
+                    "{name} is a number from {low} to {high}, not '{}'",
+                    Quote(value)
+                ));
+            }
+        }
+        let config = GroupConfig::with(settings, |name| set.get(name).copied());
+        match config.heartbeat_ms < config.session_ms {
+            true => Ok(()),
+            false => Err(format!("{HEARTBEAT} must be below {SESSION}")),
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! The metadata image: the records of the metadata log, and the cluster state that they fold to.
+//!
+//! This module is data only, so that logs and every component can read it. The controller, which decides what the
+//! next records are, is in `metadata/`.
+
+pub(crate) mod config_keys;
+pub(crate) mod group_config;
+pub(crate) mod quote;
+pub(crate) mod record;
+pub(crate) mod state;
+pub(crate) mod throttles;
+pub(crate) mod topic_config;
+
+pub use config_keys::{broker_name_of, LISTED_CONFIGS};
+pub use group_config::GroupConfig;
+pub use record::{
+    decode_records, encode_records, ConfigEntry, ConfigsRecord, ControllerRecord, DataLoss,
+    DeletedEpochRecord, LevelRecord, MemberRecord, PartitionState, PartitionsRecord,
+    ProducerIdsRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+    UnregisterRecord, FEATURE, LEVEL,
+};
+pub use state::{fold_name, Image, Topic};
+pub use throttles::ThrottleKeys;
+pub use topic_config::{TopicConfig, OFFSETS_TOPIC};

@@ -1,0 +1,633 @@
+//! The image: what the metadata's records fold to.
+
+use std::collections::BTreeMap;
+
+use super::record::{DeletedEpochRecord, DELETED_EPOCH_SINCE};
+use super::{
+    ConfigEntry, ConfigsRecord, ControllerRecord, LevelRecord, MemberRecord, PartitionState,
+    PartitionsRecord, ProducerIdsRecord, Record, RegisterBrokerRecord, TopicConfig, TopicRecord,
+};
+use crate::api::{TopicRef, RESOURCE_BROKER, RESOURCE_GROUP};
+use crate::config::Config;
+use crate::error_code::ErrorCode;
+use crate::ids::{NodeId, PartitionId, Uuid};
+
+/// Partitions that metadata may have which is read back: a log is made for each. Ten times what may be
+/// created.
+const PARTITIONS_READ_MAX: u64 = 1_000_000;
+
+/// A topic.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Topic {
+    record: TopicRecord,
+    effective: TopicConfig,
+    /// Its partitions from 0 on, without a gap; neighbours differ.
+    ranges: Vec<PartitionsRecord>,
+}
+
+/// The metadata: a fold of records.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Image {
+    offset: i64,
+    brokers: BTreeMap<NodeId, RegisterBrokerRecord>,
+    members: BTreeMap<NodeId, MemberRecord>,
+    controller: Option<ControllerRecord>,
+    level: Option<LevelRecord>,
+    next_producer_id: i64,
+    deleted_epoch: i32,
+    topics: BTreeMap<Uuid, Topic>,
+    names: BTreeMap<String, Uuid>,
+    folded: BTreeMap<String, String>,
+    cluster_configs: Vec<ConfigEntry>,
+    broker_configs: BTreeMap<String, Vec<ConfigEntry>>,
+    group_configs: BTreeMap<String, Vec<ConfigEntry>>,
+    partitions: u64,
+    topic_bytes: u64,
+}
+
+/// A topic's name as metrics see it, where '.' and '_' look alike: two topics must not share it
+/// (Kafka's `Topic.unifyCollisionChars`).
+pub fn fold_name(name: &str) -> String {
+    name.replace('.', "_")
+}
+
+impl Topic {
+    /// Its name.
+    pub fn name(&self) -> &str {
+        &self.record.name
+    }
+
+    /// Configs set by a user; others have their defaults.
+    pub fn configs(&self) -> &[ConfigEntry] {
+        &self.record.configs
+    }
+
+    /// All configs, resolved.
+    pub fn effective(&self) -> &TopicConfig {
+        &self.effective
+    }
+
+    /// How many partitions it has.
+    pub fn partitions(&self) -> u32 {
+        self.ranges.last().map_or(0, PartitionsRecord::end)
+    }
+
+    /// One of them has this index.
+    pub fn has(&self, index: i32) -> bool {
+        u32::try_from(index).is_ok_and(|index| index < self.partitions())
+    }
+
+    /// Each of them, with its index.
+    pub fn states(&self) -> impl Iterator<Item = (u32, &PartitionState)> {
+        self.ranges
+            .iter()
+            .flat_map(|it| (it.first..it.end()).map(|index| (index, &it.state)))
+    }
+
+    /// The same, with neighbours that are alike in one record.
+    pub fn ranges(&self) -> &[PartitionsRecord] {
+        &self.ranges
+    }
+
+    /// How many replicas of this partition of it must be in sync: no more than there are (KIP-966), without those
+    /// that are being added.
+    pub fn min_isr(&self, state: &PartitionState) -> usize {
+        (self.effective.min_isr as usize).min(state.former_replicas().len())
+    }
+
+    /// Bytes of its record, to within a few.
+    fn bytes(&self) -> u64 {
+        ConfigEntry::bytes(self.name(), self.configs())
+    }
+
+    fn set(&mut self, new: &PartitionsRecord) {
+        // The ranges that it overlaps or touches.
+        let from = self.ranges.partition_point(|it| it.end() < new.first);
+        let to = self.ranges.partition_point(|it| it.first <= new.end());
+        let near = &self.ranges[from..to];
+        let below = near.first().map(|it| (it.first, new.first, it));
+        let above = near.last().map(|it| (new.end(), it.end(), it));
+        let parts = below
+            .into_iter()
+            .chain([(new.first, new.end(), new)])
+            .chain(above);
+        let cut = |(first, end, of): (u32, u32, &PartitionsRecord)| {
+            (first < end).then(|| PartitionsRecord {
+                first,
+                count: end - first,
+                ..of.clone()
+            })
+        };
+        let mut parts = parts.filter_map(cut).collect();
+        join(&mut parts);
+        self.ranges.splice(from..to, parts);
+    }
+}
+
+/// Make one range of neighbours that are alike.
+pub(crate) fn join(ranges: &mut Vec<PartitionsRecord>) {
+    ranges.dedup_by(|next, last| {
+        let alike = next.state == last.state;
+        if alike {
+            last.count += next.count;
+        }
+        alike
+    });
+}
+
+impl Image {
+    /// Before there is any metadata: nothing stands at an offset before the first.
+    pub const NONE: Image = Image {
+        offset: -1,
+        brokers: BTreeMap::new(),
+        members: BTreeMap::new(),
+        controller: None,
+        level: None,
+        next_producer_id: 0,
+        deleted_epoch: 0,
+        topics: BTreeMap::new(),
+        names: BTreeMap::new(),
+        folded: BTreeMap::new(),
+        cluster_configs: Vec::new(),
+        broker_configs: BTreeMap::new(),
+        group_configs: BTreeMap::new(),
+        partitions: 0,
+        topic_bytes: 0,
+    };
+
+    /// Next offset of the metadata log.
+    pub fn offset(&self) -> i64 {
+        self.offset
+    }
+
+    /// The last registration of each broker.
+    pub fn brokers(&self) -> &BTreeMap<NodeId, RegisterBrokerRecord> {
+        &self.brokers
+    }
+
+    /// The registered processes of a cluster; none where a broker is alone.
+    pub fn members(&self) -> &BTreeMap<NodeId, MemberRecord> {
+        &self.members
+    }
+
+    /// That of this broker, unless it is fenced.
+    pub fn unfenced(&self, node: NodeId) -> Option<&MemberRecord> {
+        self.members.get(&node).filter(|it| it.fenced_at < 0)
+    }
+
+    /// Who may hold replicas, fenced or not, in rising order.
+    pub fn broker_ids(&self, config: &Config) -> Vec<NodeId> {
+        let brokers = self
+            .members
+            .values()
+            .filter(|it| it.is_broker)
+            .map(|it| it.node);
+        brokers
+            .chain(config.is_alone().then_some(config.node))
+            .collect()
+    }
+
+    /// Replicas of `__consumer_offsets`, and of other topics unless `default.replication.factor` is set. Where three
+    /// controllers wait for their brokers, topics wait too.
+    pub fn default_replicas(&self, config: &Config) -> usize {
+        self.broker_ids(config)
+            .len()
+            .max(config.voters.len())
+            .min(3)
+    }
+
+    /// The finalized level of [`super::FEATURE`].
+    pub fn level(&self) -> i16 {
+        self.level.as_ref().map_or(1, |it| it.level)
+    }
+
+    /// The last controller of a cluster.
+    pub fn controller(&self) -> Option<&ControllerRecord> {
+        self.controller.as_ref()
+    }
+
+    /// First producer id not given out.
+    pub fn next_producer_id(&self) -> i64 {
+        self.next_producer_id
+    }
+
+    /// The highest leader epoch that a partition of a deleted topic had; 0 below feature level 4.
+    pub fn deleted_epoch(&self) -> i32 {
+        self.deleted_epoch
+    }
+
+    /// Topics by id.
+    pub fn topics(&self) -> &BTreeMap<Uuid, Topic> {
+        &self.topics
+    }
+
+    /// Ids by name.
+    pub fn names(&self) -> &BTreeMap<String, Uuid> {
+        &self.names
+    }
+
+    /// The topic of this name, and its id.
+    pub fn named(&self, name: &str) -> Option<(Uuid, &Topic)> {
+        let id = self.names.get(name)?;
+        Some((*id, self.topics.get(id)?))
+    }
+
+    /// The topic that a request names, and its id: by that id where the request goes `by_id` or has one.
+    ///
+    /// # Errors
+    /// UNKNOWN_TOPIC_ID or UNKNOWN_TOPIC_OR_PARTITION, by how it was named.
+    pub fn resolve(&self, topic: &TopicRef, by_id: bool) -> Result<(Uuid, &Topic), ErrorCode> {
+        if by_id || !topic.id.is_zero() {
+            let known = self
+                .topics
+                .get(&topic.id)
+                .ok_or(ErrorCode::UnknownTopicId)?;
+            return Ok((topic.id, known));
+        }
+        self.named(&topic.name)
+            .ok_or(ErrorCode::UnknownTopicOrPartition)
+    }
+
+    /// What is set for all brokers.
+    pub fn cluster_configs(&self) -> &[ConfigEntry] {
+        &self.cluster_configs
+    }
+
+    /// What is set for the broker of this id alone.
+    pub fn broker_configs(&self, id: &str) -> &[ConfigEntry] {
+        self.broker_configs.get(id).map_or(&[], |it| it)
+    }
+
+    /// What is set on groups, by their ids.
+    pub fn group_configs(&self) -> &BTreeMap<String, Vec<ConfigEntry>> {
+        &self.group_configs
+    }
+
+    /// Names by what they look like: see [`fold_name`].
+    pub fn folded(&self) -> &BTreeMap<String, String> {
+        &self.folded
+    }
+
+    /// Partitions of all topics.
+    pub fn partitions(&self) -> u64 {
+        self.partitions
+    }
+
+    /// Bytes of all names and configs, as their records have them.
+    pub fn topic_bytes(&self) -> u64 {
+        self.topic_bytes
+    }
+
+    /// The topic a partition belongs to, if both exist.
+    pub fn topic_of(&self, id: PartitionId) -> Option<&Topic> {
+        self.topics
+            .get(&id.topic)
+            .filter(|topic| id.index < topic.partitions())
+    }
+
+    /// A partition.
+    pub fn partition(&self, id: PartitionId) -> Option<&PartitionState> {
+        let ranges = &self.topics.get(&id.topic)?.ranges;
+        ranges
+            .get(ranges.partition_point(|it| it.end() <= id.index))
+            .map(|it| &it.state)
+    }
+
+    /// Apply the records up to this offset. Total: what a record says cannot be refused any more. One that says what
+    /// is so changes nothing.
+    pub fn apply(&mut self, records: &[Record], offset: i64) {
+        self.offset = offset;
+        for record in records {
+            match record {
+                Record::RegisterBroker(broker) => self.register(broker),
+                Record::ProducerIds(ids) => self.next_producer_id = ids.next,
+                Record::Topic(record) => self.set_topic(record),
+                Record::Partitions(range) => {
+                    let topic = self.topics.get_mut(&range.topic);
+                    if let Some(topic) = topic.filter(|it| range.first <= it.partitions()) {
+                        self.partitions +=
+                            u64::from(range.end().saturating_sub(topic.partitions()));
+                        topic.set(range);
+                    }
+                }
+                Record::RemoveTopic(topic) => {
+                    let ranges = self
+                        .remove_topic(topic.id)
+                        .into_iter()
+                        .flat_map(|it| it.ranges);
+                    self.raise_deleted_epoch(
+                        ranges.map(|it| it.state.leader_epoch).max().unwrap_or(0),
+                    );
+                }
+                Record::DeletedEpoch(record) => self.raise_deleted_epoch(record.leader_epoch),
+                Record::Configs(record) => self.set_configs(record),
+                Record::Member(member) => drop(self.members.insert(member.node, member.clone())),
+                Record::Controller(record) => self.controller = Some(record.clone()),
+                Record::Level(record) => {
+                    self.level = (record.level > 1).then(|| record.clone());
+                    self.raise_deleted_epoch(0);
+                }
+                Record::Unregister(record) => {
+                    self.members.remove(&record.node);
+                    self.brokers.remove(&record.node);
+                    self.set_configs(&ConfigsRecord {
+                        resource_type: RESOURCE_BROKER,
+                        name: record.node.0.to_string(),
+                        configs: Vec::new(),
+                    });
+                }
+            }
+        }
+    }
+
+    /// A lower level forgets the epoch, because its snapshots cannot hold it.
+    fn raise_deleted_epoch(&mut self, epoch: i32) {
+        self.deleted_epoch = match self.level() {
+            ..DELETED_EPOCH_SINCE => 0,
+            _ => self.deleted_epoch.max(epoch),
+        };
+    }
+
+    /// A broker that has started again leads in new epochs: nobody resumes one (KAFKA-10527). They are no lower than
+    /// its incarnation, so that holds even where older metadata was put back.
+    fn register(&mut self, broker: &RegisterBrokerRecord) {
+        if self.brokers.insert(broker.node, broker.clone()).as_ref() == Some(broker) {
+            return;
+        }
+        for topic in self.topics.values_mut() {
+            let states = topic.ranges.iter_mut().map(|it| &mut it.state);
+            for state in states.filter(|it| it.leader == broker.node) {
+                state.leader_epoch = state.leader_epoch.saturating_add(1).max(broker.incarnation);
+                state.partition_epoch = state.partition_epoch.saturating_add(1);
+            }
+            join(&mut topic.ranges);
+        }
+    }
+
+    fn set_topic(&mut self, record: &TopicRecord) {
+        let ranges = self.remove_topic(record.id).map(|before| before.ranges);
+        let topic = Topic {
+            record: record.clone(),
+            effective: TopicConfig::of(record, &self.cluster_configs),
+            ranges: ranges.unwrap_or_default(),
+        };
+        self.names.insert(record.name.clone(), record.id);
+        self.folded
+            .insert(fold_name(&record.name), record.name.clone());
+        self.partitions += u64::from(topic.partitions());
+        self.topic_bytes += topic.bytes();
+        self.topics.insert(record.id, topic);
+    }
+
+    fn set_configs(&mut self, record: &ConfigsRecord) {
+        let configs = record.configs.clone();
+        let named = match record.resource_type {
+            RESOURCE_BROKER => &mut self.broker_configs,
+            _ => &mut self.group_configs,
+        };
+        let (name, before) = match record.resource_type {
+            RESOURCE_BROKER if record.name.is_empty() => {
+                for topic in self.topics.values_mut() {
+                    topic.effective = TopicConfig::of(&topic.record, &configs);
+                }
+                (
+                    "",
+                    Some(std::mem::replace(&mut self.cluster_configs, configs)),
+                )
+            }
+            _ if configs.is_empty() => (&record.name[..], named.remove(&record.name)),
+            _ => (&record.name[..], named.insert(record.name.clone(), configs)),
+        };
+        let bytes = |configs: &[ConfigEntry]| {
+            if configs.is_empty() {
+                0
+            } else {
+                ConfigEntry::bytes(name, configs)
+            }
+        };
+        self.topic_bytes =
+            self.topic_bytes + bytes(&record.configs) - bytes(&before.unwrap_or_default());
+    }
+
+    fn remove_topic(&mut self, id: Uuid) -> Option<Topic> {
+        let topic = self.topics.remove(&id)?;
+        self.names.remove(topic.name());
+        self.folded.remove(&fold_name(topic.name()));
+        self.partitions -= u64::from(topic.partitions());
+        self.topic_bytes -= topic.bytes();
+        Some(topic)
+    }
+
+    /// What in an image that was read back this build cannot have written, if anything. A config that it does not know
+    /// would become a default silently, and `compact` would become `delete`.
+    pub fn fault(&self) -> Option<String> {
+        // The first record registers one, and so does the first of a snapshot.
+        if self.offset > 0 && self.brokers.is_empty() {
+            return Some(
+                "the metadata's first records are missing, and no snapshot holds them".into(),
+            );
+        }
+        if !(0..=i64::MAX / 2).contains(&self.next_producer_id) {
+            return Some(format!("the next producer id is {}", self.next_producer_id));
+        }
+        if self.partitions > PARTITIONS_READ_MAX {
+            return Some(format!("there are {} partitions", self.partitions));
+        }
+        let named = |(id, topic): (&Uuid, &Topic)| self.names.get(topic.name()) == Some(id);
+        if self.names.len() != self.topics.len() || !self.topics.iter().all(named) {
+            return Some("a name has two topics, or a topic two names".into());
+        }
+        if let Some(ConfigEntry { key, value }) = self
+            .cluster_configs
+            .iter()
+            .find(|it| !TopicConfig::is_default(it) && !super::throttles::is_rate(&it.key))
+        {
+            return Some(format!(
+                "the config {key}={value} of all brokers is unknown to this build"
+            ));
+        }
+        let mut configs = self
+            .topics
+            .values()
+            .flat_map(|topic| topic.configs().iter().map(|it| (topic.name(), it)));
+        configs.find_map(|(name, ConfigEntry { key, value })| {
+            let error = TopicConfig::default().set(key, value).err()?;
+            Some(format!(
+                "topic '{name}': config {key}={value} is unknown to this build: {error}"
+            ))
+        })
+    }
+
+    /// With one more topic, for unit tests.
+    #[cfg(test)]
+    pub(crate) fn add_topic(&mut self, id: Uuid, name: &str, count: u32) {
+        let topic = TopicRecord {
+            id,
+            name: name.into(),
+            configs: Vec::new(),
+        };
+        let range = PartitionsRecord {
+            topic: id,
+            count,
+            ..Default::default()
+        };
+        self.apply(
+            &[Record::Topic(topic), Record::Partitions(range)],
+            self.offset,
+        );
+    }
+
+    /// Records that fold to this image.
+    pub fn records(&self) -> Vec<Record> {
+        let mut records: Vec<Record> = self
+            .brokers
+            .values()
+            .cloned()
+            .map(Record::RegisterBroker)
+            .collect();
+        records.extend(self.members.values().cloned().map(Record::Member));
+        records.extend(self.level.clone().map(Record::Level));
+        let leader_epoch = self.deleted_epoch;
+        records.extend(
+            (leader_epoch > 0).then_some(Record::DeletedEpoch(DeletedEpochRecord { leader_epoch })),
+        );
+        let next = self.next_producer_id;
+        records.push(Record::ProducerIds(ProducerIdsRecord { next }));
+        let of_groups = self
+            .group_configs
+            .iter()
+            .map(|(id, set)| (RESOURCE_GROUP, &id[..], set));
+        let all = of_groups
+            .chain(
+                self.broker_configs
+                    .iter()
+                    .map(|(id, set)| (RESOURCE_BROKER, &id[..], set)),
+            )
+            .chain([(RESOURCE_BROKER, "", &self.cluster_configs)])
+            .filter(|it| !it.2.is_empty());
+        records.extend(all.map(|(resource_type, name, set)| {
+            Record::Configs(ConfigsRecord {
+                resource_type,
+                name: name.into(),
+                configs: set.clone(),
+            })
+        }));
+        for topic in self.topics.values() {
+            records.push(Record::Topic(topic.record.clone()));
+            records.extend(topic.ranges.iter().cloned().map(Record::Partitions));
+        }
+        records.extend(self.controller.clone().map(Record::Controller));
+        records
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::image::RemoveTopicRecord;
+
+    fn topic(id: u8, name: &str) -> Record {
+        let configs = vec![ConfigEntry {
+            key: "retention.ms".into(),
+            value: "5".into(),
+        }];
+        Record::Topic(TopicRecord {
+            id: Uuid([id; 16]),
+            name: name.into(),
+            configs,
+        })
+    }
+
+    fn led(first: u32, count: u32, leader: i32) -> Record {
+        Record::Partitions(PartitionsRecord {
+            topic: Uuid([1; 16]),
+            first,
+            count,
+            state: PartitionState::alone(NodeId(leader), 3),
+        })
+    }
+
+    fn start(node: i32, incarnation: i32) -> Record {
+        Record::RegisterBroker(RegisterBrokerRecord {
+            node: NodeId(node),
+            incarnation,
+            ..Default::default()
+        })
+    }
+
+    fn fold(records: &[Record]) -> Image {
+        let mut image = Image::default();
+        image.apply(records, 0);
+        image
+    }
+
+    #[test]
+    fn a_snapshot_folds_to_its_image_and_no_part_of_it_changes_that() {
+        let gone = Record::RemoveTopic(RemoveTopicRecord { id: Uuid([2; 16]) });
+        let ids = Record::ProducerIds(ProducerIdsRecord { next: 9 });
+        let image = fold(&[
+            start(0, 1),
+            ids,
+            topic(1, "a"),
+            topic(2, "b"),
+            led(0, 2, 0),
+            led(2, 1, 1),
+            gone,
+            start(0, 2),
+        ]);
+        assert_eq!((image.partitions, image.folded.len()), (3, 1));
+        assert_eq!(image.topics[&Uuid([1; 16])].effective.retention_ms, 5);
+        let records = image.records();
+        for cut in 0..=records.len() {
+            assert_eq!(fold(&[&records, &records[..cut]].concat()), image);
+        }
+    }
+
+    #[test]
+    fn a_start_raises_the_epochs_of_what_that_broker_leads() {
+        for (incarnation, epoch) in [(2, 4), (9, 9)] {
+            let image = fold(&[
+                topic(1, "a"),
+                led(0, 1, 0),
+                led(1, 1, 1),
+                start(1, incarnation),
+            ]);
+            let epochs = image.topics[&Uuid([1; 16])]
+                .states()
+                .map(|(_, it)| (it.leader_epoch, it.partition_epoch));
+            assert_eq!(Vec::from_iter(epochs), [(3, 0), (epoch, 1)]);
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn ranges_say_what_a_list_would(changes in proptest::collection::vec((0..9u32, 0..5u32, 0..2), 0..20)) {
+            let (mut image, mut list) = (fold(&[topic(1, "a")]), Vec::new());
+            for (first, count, leader) in changes {
+                image.apply(&[led(first, count, leader)], 0);
+                let (first, end) = (first as usize, (first + count) as usize);
+                if first <= list.len() {
+                    list.splice(first..end.min(list.len()), vec![NodeId(leader); end - first]);
+                }
+            }
+            let topic = Uuid([1; 16]);
+            let found = (0..).map_while(|index| Some(image.partition(PartitionId { topic, index })?.leader));
+            assert_eq!((&Vec::from_iter(found), image.partitions), (&list, list.len() as u64));
+            list.dedup();
+            assert_eq!(image.topics[&topic].ranges.len(), list.len());
+        }
+    }
+
+    #[test]
+    fn names_that_do_not_agree_with_topics_are_a_fault() {
+        assert_eq!(fold(&[topic(1, "a"), topic(2, "b")]).fault(), None);
+        for records in [
+            &[topic(1, "a"), topic(2, "a")][..],
+            &[topic(1, "a"), topic(1, "b"), topic(2, "b")],
+        ] {
+            assert!(fold(records)
+                .fault()
+                .is_some_and(|fault| fault.contains("a name has two topics")));
+        }
+    }
+}

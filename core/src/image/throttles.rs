@@ -1,0 +1,70 @@
+//! The configs that slow down replicas which are catching up (KIP-73), as `kafka-reassign-partitions` sets them.
+
+use super::record::{value_of, ConfigEntry};
+use crate::ids::NodeId;
+
+/// The names of the configs for one direction.
+#[derive(Clone, Copy, Debug)]
+pub struct ThrottleKeys {
+    /// Of a broker, or of all: bytes a second.
+    pub rate: &'static str,
+    /// Of a topic: `*`, or a list of `partition:broker`.
+    pub replicas: &'static str,
+}
+
+impl ThrottleKeys {
+    /// What a broker sends.
+    pub const LEADER: ThrottleKeys = ThrottleKeys {
+        rate: "leader.replication.throttled.rate",
+        replicas: "leader.replication.throttled.replicas",
+    };
+    /// What it fetches.
+    pub const FOLLOWER: ThrottleKeys = ThrottleKeys {
+        rate: "follower.replication.throttled.rate",
+        replicas: "follower.replication.throttled.replicas",
+    };
+    /// Both.
+    pub const BOTH: [ThrottleKeys; 2] = [Self::LEADER, Self::FOLLOWER];
+
+    /// The rate that these configs set.
+    pub(crate) fn rate_in(&self, configs: &[ConfigEntry]) -> Option<u64> {
+        rate_of(value_of(configs, self.rate)?)
+    }
+
+    /// These configs of a topic name the replica of this partition on this broker.
+    pub(crate) fn names(&self, configs: &[ConfigEntry], index: u32, node: NodeId) -> bool {
+        value_of(configs, self.replicas)
+            .is_some_and(|it| it.trim() == "*" || listed(it).any(|it| it == Some((index, node))))
+    }
+}
+
+fn listed(list: &str) -> impl Iterator<Item = Option<(u32, NodeId)>> + '_ {
+    list.split(',')
+        .map(str::trim)
+        .filter(|it| !it.is_empty())
+        .map(|item| {
+            let (index, node) = item.split_once(':')?;
+            Some((index.parse().ok()?, NodeId(node.parse().ok()?)))
+        })
+}
+
+/// Bytes a second, if this is a valid rate.
+pub(crate) fn rate_of(value: &str) -> Option<u64> {
+    value.trim().parse().ok().filter(|it| *it > 0)
+}
+
+/// It is the name of a rate.
+pub(crate) fn is_rate(key: &str) -> bool {
+    ThrottleKeys::BOTH.iter().any(|it| it.rate == key)
+}
+
+/// This is a valid list of throttled replicas.
+pub(crate) fn is_list(key: &str, value: &str) -> bool {
+    ThrottleKeys::BOTH.iter().any(|it| it.replicas == key)
+        && (value.trim() == "*" || listed(value).all(|it| it.is_some()))
+}
+
+/// A build of feature level 1 does not know this config.
+pub(crate) fn is_throttle(key: &str, value: &str) -> bool {
+    is_rate(key) || (is_list(key, value) && !value.trim().is_empty())
+}

@@ -1,0 +1,184 @@
+//! What connections wait for in turns: that what they ask of partitions begins, and that the journal has room
+//! for their batches. One request may name 49,000 partitions: nobody waits for all of another's, and what one
+//! connection asks is done in its order.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+
+use super::pending::Batch;
+use crate::contract::PartitionRequest;
+use crate::ids::{ConnId, PartId, PartitionId};
+
+/// A connection's turn ends after so many bytes.
+pub const QUANTUM_BYTES: usize = 64 << 10;
+
+/// What each thing counts as beside its records.
+const OVERHEAD_BYTES: usize = 1 << 10;
+
+/// One partition of an ask: ask and slot, which partition, and what.
+pub type Queued = (PartId, PartitionId, PartitionRequest);
+
+/// Bytes that something asked of a partition counts as.
+pub fn bytes_of(what: &PartitionRequest) -> usize {
+    OVERHEAD_BYTES
+        + match what {
+            PartitionRequest::Produce(records) => records.len(),
+            _ => 0,
+        }
+}
+
+/// Something that one waits for.
+pub trait Weighted {
+    /// Bytes that it counts as.
+    fn bytes(&self) -> usize;
+}
+
+impl Weighted for Queued {
+    fn bytes(&self) -> usize {
+        bytes_of(&self.2)
+    }
+}
+
+impl Weighted for Batch {
+    fn bytes(&self) -> usize {
+        OVERHEAD_BYTES + self.records.len()
+    }
+}
+
+/// What has not begun, by connection.
+#[derive(Clone, Debug)]
+pub struct FairQueue<T> {
+    waiting: BTreeMap<ConnId, VecDeque<T>>,
+    /// The connections among them, the next one first.
+    order: VecDeque<ConnId>,
+    /// Bytes of the first one that have begun in this turn of it.
+    begun: usize,
+}
+
+impl<T> Default for FairQueue<T> {
+    fn default() -> FairQueue<T> {
+        FairQueue {
+            waiting: BTreeMap::new(),
+            order: VecDeque::new(),
+            begun: 0,
+        }
+    }
+}
+
+impl<T: Weighted> FairQueue<T> {
+    /// More is asked for this connection.
+    pub fn push(&mut self, conn: ConnId, all: impl IntoIterator<Item = T>) {
+        let mut all = all.into_iter().peekable();
+        if all.peek().is_some() {
+            let order = &mut self.order;
+            let waiting = self.waiting.entry(conn).or_insert_with(|| {
+                order.push_back(conn);
+                VecDeque::new()
+            });
+            waiting.extend(all);
+        }
+    }
+
+    /// Something of this connection waits.
+    pub fn has(&self, conn: ConnId) -> bool {
+        self.waiting.contains_key(&conn)
+    }
+
+    /// Take all that waits for this connection.
+    pub fn take(&mut self, conn: ConnId) -> VecDeque<T> {
+        let Some(all) = self.waiting.remove(&conn) else {
+            return VecDeque::new();
+        };
+        if self.order.front() == Some(&conn) {
+            self.begun = 0;
+        }
+        self.order.retain(|other| *other != conn);
+        all
+    }
+
+    /// What is next.
+    pub fn front(&self) -> Option<&T> {
+        let first = self.order.front()?;
+        self.waiting.get(first)?.front()
+    }
+
+    /// Take what is next.
+    pub fn pop(&mut self) -> Option<T> {
+        let conn = *self.order.front()?;
+        let Entry::Occupied(mut waiting) = self.waiting.entry(conn) else {
+            return None;
+        };
+        let next = waiting.get_mut().pop_front();
+        self.begun += next.as_ref().map_or(0, T::bytes);
+        if waiting.get().is_empty() {
+            waiting.remove();
+            self.order.pop_front();
+            self.begun = 0;
+        } else if self.begun >= QUANTUM_BYTES {
+            self.order.rotate_left(1);
+            self.begun = 0;
+        }
+        next
+    }
+
+    /// How many there are.
+    pub fn len(&self) -> usize {
+        self.waiting.values().map(VecDeque::len).sum()
+    }
+
+    /// None is left.
+    pub fn is_empty(&self) -> bool {
+        self.order.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::Uuid;
+
+    #[test]
+    fn connections_take_turns_and_each_keeps_its_order() {
+        let mut queue = FairQueue::default();
+        let parts = |request: u64, count: u32| {
+            (0..count).map(move |slot| {
+                let topic = Uuid([1; 16]);
+                let id = PartitionId { topic, index: slot };
+                (
+                    PartId {
+                        request: request,
+                        slot,
+                    },
+                    id,
+                    PartitionRequest::Delete(0),
+                )
+            })
+        };
+        queue.push(ConnId(1), parts(0, 200));
+        queue.push(ConnId(2), parts(1, 1));
+        queue.push(ConnId(1), parts(2, 1));
+        queue.push(ConnId(3), parts(3, 0));
+        assert_eq!(queue.len(), 202);
+        let order: Vec<(u64, u32)> = std::iter::from_fn(|| queue.pop())
+            .map(|(at, ..)| (at.request, at.slot))
+            .collect();
+        let place = |part| order.iter().position(|it| *it == part);
+        assert_eq!(place((1, 0)), Some(QUANTUM_BYTES / OVERHEAD_BYTES));
+        assert_eq!(place((0, 199)), Some(200));
+        assert_eq!(place((2, 0)), Some(201), "behind what was asked before");
+        assert!(queue.is_empty());
+    }
+
+    #[test]
+    fn a_large_batch_is_a_turn() {
+        let mut queue = FairQueue::default();
+        queue.push(
+            ConnId(1),
+            [Batch::sized(0, 1 << 20), Batch::sized(1, 1 << 20)],
+        );
+        queue.push(ConnId(2), [Batch::sized(2, 100), Batch::sized(3, 100)]);
+        assert_eq!(queue.front().map(|batch| batch.at.slot), Some(0));
+        let order = std::iter::from_fn(|| queue.pop()).map(|batch| batch.at.slot);
+        assert_eq!(order.collect::<Vec<u32>>(), [0, 2, 3, 1]);
+    }
+}

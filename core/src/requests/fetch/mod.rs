@@ -1,0 +1,5 @@
+//! Fetch: reads records from memory or from segments, and wakes fetches that wait for records.
+
+mod cold_reads;
+mod records;
+pub(super) mod waiters;

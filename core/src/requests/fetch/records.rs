@@ -1,0 +1,128 @@
+//! Fetch of one partition: from memory at once, or from the disk.
+
+use crate::api::{DivergingEpoch, PartitionFetch, PartitionFetched};
+use crate::contract::PartitionResult;
+use crate::error_code::ErrorCode;
+use crate::ids::{NodeId, PartId};
+use crate::log::ReadPlan;
+use crate::partition::Replica;
+use crate::requests::disk_reads::{DiskRead, Limit, ReadFor};
+use crate::requests::Requests;
+use crate::turn::Turn;
+
+/// What was read of a partition. `more` can be read behind it: beyond what all may have together, or
+/// beyond the partition's own limit.
+pub fn fetched(
+    replica: &Replica,
+    mut records: Vec<bytes::Bytes>,
+    more: bool,
+    limit: Limit,
+) -> PartitionResult {
+    replica.log().drop_adjacent_empty_batches(&mut records);
+    let mut part = PartitionFetched {
+        index: replica.log().id().index as i32,
+        error: ErrorCode::None,
+        high_watermark: replica.high_watermark(),
+        last_stable_offset: replica.high_watermark(),
+        log_start_offset: replica.log().start(),
+        records,
+        ..PartitionFetched::default()
+    };
+    if planted!(replica.log(), StableOffsetOneTooLow) {
+        part.last_stable_offset -= 1;
+    }
+    match limit {
+        Limit::Request => part.ends_early = more,
+        Limit::Partition(bytes) if more => {
+            part.unread = bytes.saturating_sub(part.bytes()) as u32;
+        }
+        Limit::Partition(_) => {}
+    }
+    PartitionResult::Fetched(part)
+}
+
+/// What a client is told that is to go on at another offset, or with another broker.
+fn redirect(
+    turn: &Turn,
+    fetch: PartitionFetch,
+    replica: &Replica,
+) -> Result<Option<PartitionResult>, ErrorCode> {
+    let log = replica.log();
+    // Of a fetch every negative epoch is none (`FetchRequest.optionalEpoch`), not -1 alone.
+    let epoch = fetch.current_leader_epoch.max(-1);
+    if replica.leader_epoch() < 0 {
+        // It is for the leader to say what is wrong: a follower's word would have the consumer reset its offset.
+        let is_current = turn.image.partition(log.id()).is_some_and(|it| {
+            [-1, it.leader_epoch].contains(&epoch) && it.isr.contains(&turn.config.node)
+        });
+        let has_offset = (log.start()..=log.end()).contains(&fetch.fetch_offset);
+        return (is_current && has_offset)
+            .then_some(None)
+            .ok_or(ErrorCode::NotLeaderOrFollower);
+    }
+    Requests::epoch_error(replica, epoch).map_or(Ok(()), Err)?;
+    let diverging = replica.diverging(fetch.last_fetched_epoch, fetch.fetch_offset)?;
+    let follower = fetch.follower.filter(|it| {
+        *it != turn.config.node
+            && (log.start()..=replica.high_watermark()).contains(&fetch.fetch_offset)
+    });
+    Ok((diverging.is_some() || follower.is_some()).then(|| {
+        let mut part = fetched(replica, Vec::new(), false, Limit::Request);
+        if let PartitionResult::Fetched(part) = &mut part {
+            part.diverging =
+                diverging.map(|(epoch, end_offset)| Box::new(DivergingEpoch { epoch, end_offset }));
+            part.preferred_read_replica = follower.unwrap_or(NodeId::NONE);
+        }
+        part
+    }))
+}
+
+impl Requests {
+    /// Records of this partition are asked for.
+    pub fn fetch(&mut self, turn: &mut Turn, at: PartId, fetch: PartitionFetch, replica: &Replica) {
+        let Some(pending) = self.pending.get_mut(&at.request) else {
+            return;
+        };
+        let failed = |code| PartitionResult::Fetched(PartitionFetched::failed(fetch.index, code));
+        if let Some(part) = redirect(turn, fetch, replica).unwrap_or_else(|code| Some(failed(code)))
+        {
+            return self.done(turn, at, part);
+        }
+        let wanted = usize::try_from(fetch.max_bytes).unwrap_or(0);
+        // The first partition with data always gives a whole batch; others only what fits.
+        let (limit, whole) = (wanted.min(pending.budget), !pending.served);
+        let by = match pending.budget < wanted {
+            true => Limit::Request,
+            false => Limit::Partition(wanted),
+        };
+        let from = replica.committed().skip_empty(fetch.fetch_offset);
+        match replica.committed().read(from, limit, whole) {
+            Err(code) => self.done(turn, at, failed(code)),
+            Ok(ReadPlan::Empty) => {
+                let more = fetch.fetch_offset < replica.high_watermark();
+                self.done(turn, at, fetched(replica, Vec::new(), more, by));
+            }
+            Ok(ReadPlan::Records(records)) => {
+                let size: usize = records.iter().map(bytes::Bytes::len).sum();
+                let more = replica.committed().follows(from, &records);
+                pending.budget = pending.budget.saturating_sub(size);
+                pending.served |= size > 0 && !planted!(turn, EveryPartitionExceedsLimit);
+                self.done(turn, at, fetched(replica, records, more, by));
+            }
+            Ok(ReadPlan::Cold(read)) => {
+                let expected = read.expected_bytes(limit);
+                pending.budget = pending.budget.saturating_sub(expected);
+                pending.served = true;
+                let purpose = ReadFor::Fetch {
+                    at,
+                    offset: fetch.fetch_offset,
+                    limit,
+                    whole,
+                    by,
+                };
+                let id = replica.log().id();
+                self.start_read(turn, DiskRead { id, purpose, read });
+            }
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! Which fetches wait for which partitions, and for how many bytes more.
+//!
+//! A fetch that has too little is looked at again when so much has been appended that it may have enough.
+//! Looking at it after each batch would read all of what it waits for again and again.
+//!
+//! Where it asks several shards, none knows what the others have. If all have enough together then one of
+//! them has its part of what was missing in the round before.
+//!
+//! A fetch that is woken asks for all its partitions again: without a session its answer names each of them anyway.
+//! Asking only for those that have changed needs the sessions of KIP-227.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::ids::{Caller, PartitionId};
+
+/// What one fetch waits for.
+#[derive(Clone, Debug)]
+struct Waiter {
+    partitions: Vec<PartitionId>,
+    /// Bytes of them that are enough to look again, less what was read and what has been appended since.
+    missing: i64,
+    /// What there was to read has been read.
+    read: bool,
+    /// More could be seen before it was.
+    moved: bool,
+}
+
+/// A partition that some fetches wait for.
+#[derive(Clone, Debug, Default)]
+struct Watched {
+    fetches: BTreeSet<Caller>,
+    /// Bytes appended since it last moved: they are counted for all of these fetches at once.
+    appended: u64,
+}
+
+/// Fetches that wait for partitions of this shard.
+#[derive(Clone, Debug, Default)]
+pub struct FetchWaiters {
+    of_partition: BTreeMap<PartitionId, Watched>,
+    of_fetch: BTreeMap<Caller, Waiter>,
+}
+
+impl FetchWaiters {
+    /// Rows, for reports.
+    pub fn len(&self) -> usize {
+        self.of_partition.len() + self.of_fetch.len()
+    }
+
+    /// A fetch waits no longer.
+    pub fn forget(&mut self, fetch: Caller) {
+        let interest = self.of_fetch.remove(&fetch);
+        for id in interest.map_or(Vec::new(), |interest| interest.partitions) {
+            if let Some(watched) = self.of_partition.get_mut(&id) {
+                watched.fetches.remove(&fetch);
+                if watched.fetches.is_empty() {
+                    self.of_partition.remove(&id);
+                }
+            }
+        }
+    }
+
+    /// So much was appended.
+    pub fn appended(&mut self, id: PartitionId, bytes: u64) {
+        if let Some(watched) = self.of_partition.get_mut(&id) {
+            watched.appended += bytes;
+        }
+    }
+
+    /// More of this partition can be seen. Fetches that wait for it and may have enough.
+    pub fn moved(&mut self, id: PartitionId) -> Vec<Caller> {
+        let mut due = Vec::new();
+        let Some(watched) = self.of_partition.get_mut(&id) else {
+            return due;
+        };
+        let appended = std::mem::take(&mut watched.appended);
+        for fetch in &watched.fetches {
+            let Some(interest) = self.of_fetch.get_mut(fetch) else {
+                continue;
+            };
+            interest.missing = interest.missing.saturating_sub_unsigned(appended);
+            match interest.missing <= 0 {
+                true => due.push(*fetch),
+                false => interest.moved |= !interest.read,
+            }
+        }
+        due
+    }
+
+    /// So much was read for a fetch. True if it may have enough after all: there is more than it knew of,
+    /// or more could be seen meanwhile.
+    pub fn read(&mut self, fetch: Caller, enough: u64, bytes: u64) -> bool {
+        let Some(interest) = self.of_fetch.get_mut(&fetch) else {
+            return false;
+        };
+        interest.read = true;
+        interest.missing = interest.missing.saturating_sub_unsigned(bytes);
+        let appended = appended_to(&self.of_partition, &interest.partitions);
+        let missing = interest.missing.saturating_sub_unsigned(appended);
+        bytes >= enough || (interest.moved && missing <= 0)
+    }
+
+    /// A fetch waits until these partitions have so many bytes for it, of which so many are appended and not
+    /// to be seen yet.
+    pub fn register(
+        &mut self,
+        fetch: Caller,
+        partitions: Vec<PartitionId>,
+        enough: u64,
+        hidden: u64,
+    ) {
+        // What was appended before counts as hidden, and is taken off again when the partition moves.
+        let appended = appended_to(&self.of_partition, &partitions);
+        for id in &partitions {
+            let watched = self.of_partition.entry(*id).or_default();
+            watched.fetches.insert(fetch);
+        }
+        let missing = i64::try_from(enough).unwrap_or(i64::MAX);
+        let missing = missing.saturating_sub_unsigned(hidden);
+        let interest = Waiter {
+            partitions,
+            missing: missing.saturating_add_unsigned(appended),
+            read: false,
+            moved: false,
+        };
+        self.of_fetch.insert(fetch, interest);
+    }
+
+    /// Fetches that wait for this partition.
+    pub fn of(&self, id: PartitionId) -> Vec<Caller> {
+        let watched = self.of_partition.get(&id);
+        let fetches = watched.into_iter().flat_map(|watched| &watched.fetches);
+        fetches.copied().collect()
+    }
+}
+
+/// Bytes appended to these partitions that are not counted for the fetches which wait for them.
+fn appended_to(of: &BTreeMap<PartitionId, Watched>, partitions: &[PartitionId]) -> u64 {
+    let watched = partitions.iter().filter_map(|id| of.get(id));
+    watched.map(|watched| watched.appended).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{ShardId, Uuid};
+
+    /// One fetch that waits for 100 bytes of two partitions.
+    fn waiting(missing: i64) -> (FetchWaiters, [PartitionId; 2]) {
+        let ids = [0, 1].map(|index| PartitionId {
+            topic: Uuid([1; 16]),
+            index,
+        });
+        let mut fetch_waiters = FetchWaiters::default();
+        for id in ids {
+            let watched = Watched {
+                fetches: BTreeSet::from([FETCH]),
+                appended: 0,
+            };
+            fetch_waiters.of_partition.insert(id, watched);
+        }
+        let interest = Waiter {
+            partitions: ids.to_vec(),
+            missing,
+            read: false,
+            moved: false,
+        };
+        fetch_waiters.of_fetch.insert(FETCH, interest);
+        (fetch_waiters, ids)
+    }
+
+    const FETCH: Caller = Caller {
+        shard: ShardId(1),
+        token: 7,
+    };
+
+    #[test]
+    fn a_fetch_is_due_once_enough_can_be_seen() {
+        let (mut fetch_waiters, [first, second]) = waiting(100);
+        assert!(!fetch_waiters.read(FETCH, 100, 40));
+        fetch_waiters.appended(first, 30);
+        assert_eq!(fetch_waiters.moved(first), []);
+        fetch_waiters.appended(second, 30);
+        assert_eq!(fetch_waiters.moved(second), [FETCH], "40, 30 and 30");
+        fetch_waiters.forget(FETCH);
+        assert_eq!(
+            (fetch_waiters.len(), fetch_waiters.moved(second)),
+            (0, vec![])
+        );
+    }
+
+    #[test]
+    fn what_moved_while_there_was_something_to_read_is_not_missed() {
+        let (mut fetch_waiters, [first, _]) = waiting(100);
+        fetch_waiters.appended(first, 60);
+        assert_eq!(
+            fetch_waiters.moved(first),
+            [],
+            "it is not known what was read"
+        );
+        assert!(fetch_waiters.read(FETCH, 100, 40));
+        // Nothing moved: what was appended cannot be seen yet.
+        let (mut fetch_waiters, [first, _]) = waiting(100);
+        fetch_waiters.appended(first, 60);
+        assert!(!fetch_waiters.read(FETCH, 100, 40));
+        assert_eq!(fetch_waiters.moved(first), [FETCH]);
+        // There is more than the round before knew of.
+        let (mut fetch_waiters, _) = waiting(100);
+        assert!(fetch_waiters.read(FETCH, 100, 100));
+    }
+}

@@ -1,0 +1,24 @@
+//! Turns what a group ledger reports into messages for the shard that asked.
+
+use crate::contract::{Answer, NeighbourMessage, Note};
+use crate::error_code::ErrorCode;
+use crate::group::GroupCoordinator;
+use crate::ids::{Caller, PartitionId};
+use crate::ledger::Event;
+use crate::turn::Turn;
+
+/// Passes on an event of this partition of `__consumer_offsets`.
+pub fn send_group_event(turn: &mut Turn, id: PartitionId, event: Event<GroupCoordinator, Caller>) {
+    let (Caller { shard: to, token }, outcome) = match event {
+        Event::Loaded | Event::Committed(..) | Event::Snapshot(_) => return,
+        Event::Failed(why) => return turn.out.notes.push(Note::CannotLoad { why }),
+        Event::Parked(Caller { shard: to, token }) => {
+            return turn.tell(to, NeighbourMessage::Parked { token })
+        }
+        Event::Reply(caller, response) => (caller, Ok(response)),
+        Event::Refused(caller, code) => (caller, Err(code)),
+        Event::Maybe(caller) => (caller, Err(ErrorCode::NotCoordinator)),
+    };
+    let answer = Answer::Groups(id.index, outcome);
+    turn.tell(to, NeighbourMessage::Answer { token, answer });
+}

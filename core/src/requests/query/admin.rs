@@ -1,0 +1,72 @@
+//! What administrators ask of a partition: its size, its producers, and where its log may start.
+
+use crate::api::{PartitionProducers, PartitionSize};
+use crate::contract::{PartitionRequest, PartitionResult};
+use crate::error_code::ErrorCode;
+use crate::ids::{PartId, PartitionId};
+use crate::log::Log;
+use crate::partition::Replica;
+use crate::requests::Requests;
+use crate::turn::Turn;
+
+impl Requests {
+    /// For DescribeLogDirs.
+    pub fn size(&mut self, turn: &mut Turn, at: PartId, log: &Log) {
+        let size = PartitionSize {
+            index: log.id().index as i32,
+            size: log.size() as i64,
+        };
+        self.done(turn, at, PartitionResult::Size(Ok(size)));
+    }
+
+    /// For DescribeProducers.
+    pub fn producers(&mut self, turn: &mut Turn, at: PartId, log: &Log) {
+        let part = PartitionProducers {
+            index: log.id().index as i32,
+            producers: log.producers().described(),
+            ..Default::default()
+        };
+        self.done(turn, at, PartitionResult::Producers(part));
+    }
+
+    /// DeleteRecords is answered at once, or this is the log start to be staged, and who waits for it to be durable.
+    pub fn delete(
+        &mut self,
+        turn: &mut Turn,
+        at: PartId,
+        id: PartitionId,
+        offset: i64,
+        replica: Option<&Replica>,
+    ) -> Option<(i64, Option<PartId>)> {
+        let Some(replica) = replica else {
+            self.unknown(turn, at, id, &PartitionRequest::Delete(offset));
+            return None;
+        };
+        let (log, high_watermark) = (replica.log(), replica.high_watermark());
+        let target = match offset {
+            -1 if planted!(turn, DeleteToEndDoesNothing) => log.start(),
+            -1 => high_watermark,
+            offset => offset,
+        };
+        let beyond = target > high_watermark && !planted!(turn, DeleteBeyondHighWatermark);
+        let (start, error) = if log.config().compacts && log.config().keeps_all {
+            (-1, ErrorCode::PolicyViolation)
+        } else if replica.leader_epoch() < 0 || replica.may_be_behind() {
+            (-1, ErrorCode::NotLeaderOrFollower)
+        } else if target < 0 || beyond {
+            (-1, ErrorCode::OffsetOutOfRange)
+        } else if target <= log.start() && !replica.leads_others() {
+            (log.start(), ErrorCode::None)
+        } else if planted!(turn, DeleteRecordsBeforeSync) {
+            (target, ErrorCode::None)
+        } else {
+            return Some((target, Some(at)));
+        };
+        self.done(
+            turn,
+            at,
+            PartitionResult::Deleted(id.index as i32, start, error),
+        );
+        (start > log.start()).then_some((start, None))
+    }
+}

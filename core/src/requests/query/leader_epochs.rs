@@ -1,0 +1,35 @@
+//! Leader epochs as clients see them: does theirs fit, and where one ends (KIP-101, KIP-320).
+
+use crate::api::EpochEnd;
+use crate::contract::{PartitionRequest, PartitionResult};
+use crate::error_code::ErrorCode;
+use crate::partition::Replica;
+use crate::requests::Requests;
+
+impl Requests {
+    /// Does the client's view of the leader epoch fit (KIP-320)? Only -1 is no view
+    /// (`RequestUtils.getLeaderEpoch`).
+    pub fn epoch_error(replica: &Replica, current: i32) -> Option<ErrorCode> {
+        match current {
+            -1 => None,
+            epoch if epoch < replica.leader_epoch() => Some(ErrorCode::FencedLeaderEpoch),
+            epoch if epoch > replica.leader_epoch() => Some(ErrorCode::UnknownLeaderEpoch),
+            _ => None,
+        }
+    }
+
+    /// Where the asked epoch ends here (OffsetForLeaderEpoch).
+    pub fn epoch_end(replica: &Replica, current: i32, asked: i32) -> PartitionResult {
+        let index = replica.log().id().index as i32;
+        if let Some(code) = Self::epoch_error(replica, current) {
+            return PartitionRequest::Epoch(current, asked).failed(index, code, None);
+        }
+        let (leader_epoch, end_offset) = replica.epoch_end(asked);
+        PartitionResult::Epoch(EpochEnd {
+            index,
+            error: ErrorCode::None,
+            leader_epoch,
+            end_offset,
+        })
+    }
+}

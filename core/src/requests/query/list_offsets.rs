@@ -1,0 +1,255 @@
+//! ListOffsets: where a partition begins and ends, and which record is the first of a time.
+
+use super::lookups::{Lookup, SearchJob};
+use crate::api::{PartitionOffset, PartitionOffsetQuery};
+use crate::contract::PartitionResult;
+use crate::error_code::ErrorCode;
+use crate::ids::{PartId, PartitionId, WorkId};
+use crate::limits::Limits;
+use crate::log::Place;
+use crate::partition::Replica;
+use crate::requests::disk_reads::{DiskRead, ReadFor};
+use crate::requests::Requests;
+use crate::turn::Turn;
+use crate::work::{Weight, WorkJob, WorkRequest, WorkResult, PLAIN_LOGGED_MAX};
+
+fn offset_part(index: i32, offset: i64, timestamp: i64, leader_epoch: i32) -> PartitionResult {
+    PartitionResult::Offset(PartitionOffset {
+        index,
+        error: ErrorCode::None,
+        timestamp,
+        offset,
+        leader_epoch,
+    })
+}
+
+impl Requests {
+    /// Answer one partition of a ListOffsets, at once or after a lookup.
+    pub fn list_offset(
+        &mut self,
+        turn: &mut Turn,
+        at: PartId,
+        replica: &Replica,
+        query: PartitionOffsetQuery,
+    ) {
+        let failed = |code| PartitionResult::Offset(PartitionOffset::none(query.index, code));
+        let found = |offset, epoch| offset_part(query.index, offset, -1, epoch);
+        let wrong_epoch = Self::epoch_error(replica, query.current_leader_epoch);
+        let timestamp = match (wrong_epoch, query.timestamp) {
+            (Some(code), _) => Err(failed(code)),
+            (None, -3 | -1..)
+                if replica.may_be_behind() && !planted!(turn, NewLeaderReportsStaleEnd) =>
+            {
+                Err(failed(ErrorCode::OffsetNotAvailable))
+            }
+            (None, -1) if planted!(turn, LatestOffsetIsLogEnd) => {
+                Err(found(replica.log().end(), replica.leader_epoch()))
+            }
+            (None, -1) => Err(found(replica.high_watermark(), replica.leader_epoch())),
+            (None, -2 | -4) => {
+                let oldest = replica.log().epochs().first();
+                let epoch = oldest.map_or(replica.leader_epoch(), |(epoch, _)| *epoch);
+                let epoch = planted!(
+                    turn,
+                    EarliestOffsetCurrentEpoch,
+                    replica.leader_epoch(),
+                    epoch
+                );
+                Err(found(replica.log().start(), epoch))
+            }
+            // The first of the youngest (KIP-734).
+            (None, -3) => Ok(0),
+            (None, time) if time >= 0 => Ok(time),
+            // Nothing is tiered: neither a latest tiered offset nor one that waits for its upload.
+            (None, -5 | -6) => Err(failed(ErrorCode::None)),
+            (None, _) => Err(failed(ErrorCode::UnsupportedVersion)),
+        };
+        match timestamp {
+            Err(part) => self.done(turn, at, part),
+            Ok(_)
+                if self
+                    .pending
+                    .get(&at.request)
+                    .is_some_and(|pending| pending.is_cancelled) =>
+            {
+                self.done(turn, at, failed(ErrorCode::RequestTimedOut));
+            }
+            Ok(timestamp) => self.lookups.push(Lookup {
+                at,
+                id: replica.log().id(),
+                timestamp,
+                from: replica.log().start(),
+                max_timestamp: query.timestamp == -3,
+                weight: Weight::Light,
+            }),
+        }
+    }
+
+    /// A lookup waits that may begin.
+    pub fn may_start_lookup(&self, limits: &Limits) -> bool {
+        self.lookups.may_begin(limits.jobs_per_shard)
+    }
+
+    /// The next lookup that waits and may begin.
+    pub fn next_lookup(&mut self, light_max: usize) -> Option<Lookup> {
+        self.lookups.begin(light_max)
+    }
+
+    /// Who asked is gone: what was not begun is not looked up. Or, unless `all`, who asked has waited long
+    /// enough for a heavy lookup.
+    pub(in crate::requests) fn drop_lookups(&mut self, turn: &mut Turn, request: u64, all: bool) {
+        for lookup in self.lookups.take(request, all) {
+            let index = lookup.id.index as i32;
+            let none = PartitionOffset::none(index, ErrorCode::RequestTimedOut);
+            self.done(turn, lookup.at, PartitionResult::Offset(none));
+        }
+    }
+
+    /// Go on with a lookup in its partition: into the next batch that may hold the record.
+    pub fn continue_lookup(
+        &mut self,
+        turn: &mut Turn,
+        mut lookup: Lookup,
+        replica: Option<&Replica>,
+    ) {
+        let Some(replica) = replica else {
+            let code = turn.not_hosted(lookup.id);
+            if planted!(turn, LookupOfRemovedPartitionLeaks) {
+                let none = PartitionOffset::none(lookup.id.index as i32, code);
+                return self.done(turn, lookup.at, PartitionResult::Offset(none));
+            }
+            return self.fail_lookup(turn, lookup, code);
+        };
+        let place = match lookup.max_timestamp {
+            true => {
+                let (place, at_least) = replica.committed().locate_youngest(&mut lookup.from);
+                lookup.timestamp = at_least;
+                place
+            }
+            false => replica
+                .committed()
+                .locate_time(lookup.timestamp, &mut lookup.from),
+        };
+        match place {
+            Place::Cold(read) => {
+                let (id, purpose) = (lookup.id, ReadFor::Time(lookup));
+                self.start_read(turn, DiskRead { id, purpose, read });
+            }
+            place => self.search_batch(turn, lookup, place),
+        }
+    }
+
+    /// The batch is in memory.
+    pub(in crate::requests) fn search_batch(
+        &mut self,
+        turn: &mut Turn,
+        lookup: Lookup,
+        place: Place,
+    ) {
+        let Place::Inside(header, records) = place else {
+            return self.fail_lookup(turn, lookup, ErrorCode::None);
+        };
+        let id = WorkId(self.next_work);
+        self.next_work += 1;
+        let pending = SearchJob {
+            lookup,
+            leader_epoch: header.leader_epoch,
+            base: header.base_offset,
+            next: header.next_offset(),
+        };
+        self.search_jobs.insert(id, pending);
+        let weight = lookup.weight;
+        let growth = turn.config.limits.light_growth;
+        let from = planted!(
+            turn,
+            TimestampLookupIgnoresLogStart,
+            header.base_offset,
+            lookup.from
+        );
+        let request = WorkRequest::FindTimestamp {
+            plain_max: weight.plain_max(records.len(), growth, PLAIN_LOGGED_MAX),
+            head: header,
+            records,
+            from,
+            timestamp: lookup.timestamp,
+            youngest: lookup.max_timestamp,
+        };
+        turn.out.work.push(WorkJob {
+            id,
+            weight,
+            request,
+        });
+    }
+
+    /// The partition that a job looks something up in.
+    pub fn searched_partition(&self, id: WorkId) -> Option<PartitionId> {
+        self.search_jobs.get(&id).map(|pending| pending.lookup.id)
+    }
+
+    /// A job has looked into a batch of this partition.
+    pub fn lookup_done(
+        &mut self,
+        turn: &mut Turn,
+        id: WorkId,
+        result: WorkResult,
+        replica: Option<&Replica>,
+    ) {
+        let Some(pending) = self.search_jobs.remove(&id) else {
+            return;
+        };
+        let lookup = pending.lookup;
+        let is_shed = || {
+            self.pending
+                .get(&lookup.at.request)
+                .is_some_and(|pending| pending.is_shed)
+        };
+        match result {
+            WorkResult::Record { offset, timestamp } => {
+                let index = lookup.id.index as i32;
+                let epoch = planted!(
+                    turn,
+                    TimestampLookupCurrentEpoch,
+                    replica.map_or(-1, Replica::leader_epoch),
+                    pending.leader_epoch
+                );
+                let part = offset_part(index, offset, timestamp, epoch);
+                self.finish_lookup(turn, lookup, part);
+            }
+            // A batch without a record of the time it bears: the records before it are not known to be
+            // older than those after it.
+            WorkResult::Nothing if lookup.max_timestamp && lookup.from <= pending.base => {
+                self.fail_lookup(turn, lookup, ErrorCode::InvalidRecord)
+            }
+            WorkResult::Nothing => {
+                let from = pending.next;
+                self.continue_lookup(turn, Lookup { from, ..lookup }, replica);
+            }
+            WorkResult::TooLarge if lookup.weight == Weight::Light && is_shed() => {
+                self.fail_lookup(turn, lookup, ErrorCode::RequestTimedOut)
+            }
+            WorkResult::TooLarge if lookup.weight == Weight::Light => {
+                self.lookups.ended(&lookup);
+                let weight = Weight::Heavy;
+                self.lookups.push(Lookup { weight, ..lookup });
+            }
+            // A producer compressed it wrongly: no later try will tell more.
+            _ => self.fail_lookup(turn, lookup, ErrorCode::InvalidRecord),
+        }
+    }
+
+    /// It found nothing: for this reason, or, without an error, because nothing is that young.
+    pub(in crate::requests) fn fail_lookup(
+        &mut self,
+        turn: &mut Turn,
+        lookup: Lookup,
+        code: ErrorCode,
+    ) {
+        let none = PartitionOffset::none(lookup.id.index as i32, code);
+        self.finish_lookup(turn, lookup, PartitionResult::Offset(none));
+    }
+
+    fn finish_lookup(&mut self, turn: &mut Turn, lookup: Lookup, part: PartitionResult) {
+        self.lookups.ended(&lookup);
+        self.done(turn, lookup.at, part);
+    }
+}

@@ -1,0 +1,7 @@
+//! Requests that return no records: offsets, leader epochs, sizes, producers and replica status.
+
+mod admin;
+mod leader_epochs;
+mod list_offsets;
+pub(super) mod lookups;
+mod replica_status;

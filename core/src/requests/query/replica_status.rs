@@ -1,0 +1,97 @@
+//! How a replica stands, and what holds back its high watermark: DescribeQuorum of a topic's partition.
+//!
+//! Kafka answers that only for its metadata. Here the voters are those that a leader's commit waits for, with their
+//! durable ends; the one observer is the replica that was asked, with all that it has appended. While nobody leads, the
+//! epoch is that of its last batch. The message has a line for each reason, after one with [`UNFIT`] if there is any.
+
+use crate::api::{DescribedQuorum, QuorumReplica, UNFIT};
+use crate::contract::{PartitionRequest, PartitionResult};
+use crate::ids::{NodeId, PartId};
+use crate::metadata::PartitionState;
+use crate::partition::Replica;
+use crate::requests::Requests;
+use crate::storage::Storage;
+use crate::turn::Turn;
+
+impl Requests {
+    /// For `seedlog cluster status --why`.
+    pub fn replica_status(
+        &mut self,
+        turn: &mut Turn,
+        at: PartId,
+        replica: &Replica,
+        storage: &Storage,
+    ) {
+        let (log, me) = (replica.log(), turn.config.node);
+        let (Some(topic), Some(state)) = (
+            turn.image.topic_of(log.id()),
+            turn.image.partition(log.id()),
+        ) else {
+            return self.unknown(turn, at, log.id(), &PartitionRequest::Standing);
+        };
+        let ends = [&[(me, log.counted_end())], replica.counted()].concat();
+        let voter = |&(node, log_end_offset): &(NodeId, i64)| QuorumReplica {
+            node,
+            log_end_offset,
+            ..Default::default()
+        };
+        let problem = storage
+            .is_unfit(log.id())
+            .then(|| match log.faulty().first() {
+                Some(it) => format!("{UNFIT}cannot read offsets {} to {}", it.from, it.to - 1),
+                // Its journal has had no room to say where.
+                None if storage.is_faulty(log.id()) => {
+                    format!("{UNFIT}cannot read offsets that it holds")
+                }
+                None => format!("{UNFIT}cannot write: its disk is full, or fails"),
+            });
+        let reasons = (replica.leader_epoch() >= 0)
+            .then(|| held_back_by(replica, state, topic.min_isr(state), &ends).join("\n"));
+        let part = DescribedQuorum {
+            index: log.id().index as i32,
+            error_message: problem
+                .into_iter()
+                .chain(reasons)
+                .reduce(|first, rest| first + "\n" + &rest),
+            leader: state.leader,
+            leader_epoch: if state.leader == NodeId::NONE {
+                log.last_epoch()
+            } else {
+                state.leader_epoch
+            },
+            high_watermark: replica.high_watermark(),
+            voters: ends.iter().map(voter).collect(),
+            observers: vec![voter(&(me, log.end()))],
+            ..Default::default()
+        };
+        self.done(turn, at, PartitionResult::Standing(Box::new(part)));
+    }
+}
+
+/// Each reason why this leader, which counts these durable ends, commits no more.
+fn held_back_by(
+    replica: &Replica,
+    state: &PartitionState,
+    min_isr: usize,
+    ends: &[(NodeId, i64)],
+) -> Vec<String> {
+    let (in_sync, epoch, end) = (state.isr.len(), state.leader_epoch, replica.log().end());
+    let isr = replica.is_under_min_isr().then(|| match in_sync < min_isr {
+        true => format!("min.insync.replicas is {min_isr}, and the ISR has {in_sync}"),
+        false => "the controller has yet to empty the ELR".into(),
+    });
+    let behind = ends
+        .iter()
+        .filter(|it| it.1 < end)
+        .map(|&(node, at)| match node.0 {
+            id if node == state.leader => {
+                format!("the disk of broker {id}, the leader, has synced up to {at} of {end}")
+            }
+            id if !state.isr.contains(&node) => {
+                format!("broker {id} is proposed for the ISR, and has synced up to {at} of {end}")
+            }
+            id if at == 0 => format!("broker {id} has confirmed nothing in leader epoch {epoch}"),
+            id => format!("broker {id} has synced up to {at} of {end}"),
+        });
+    isr.into_iter().chain(behind).collect()
+}

@@ -1,0 +1,54 @@
+//! Groups whose partitions are hosted here: from their `ledger` to `storage`, and back to who asked.
+
+use super::{turn, Shard};
+use crate::contract::Effects;
+use crate::time::Now;
+
+impl Shard {
+    /// Load one piece of a partition's groups, and all of those that have no record.
+    pub(super) fn load_groups(&mut self, now: Now, out: &mut Effects) {
+        let turn = turn!(self, now, out);
+        while let Some(replica) = self
+            .groups
+            .to_load()
+            .and_then(|id| self.storage.replica(id))
+        {
+            if self.stopping.is_asked() || self.groups.load(turn, replica) {
+                return;
+            }
+        }
+    }
+
+    /// What was decided waits for room in the journal, and all groups with it.
+    pub(super) fn groups_wait(&self) -> bool {
+        self.groups
+            .held_bytes()
+            .is_some_and(|bytes| self.storage.must_wait(&self.config, bytes, false))
+    }
+
+    /// Have the next request decided, or one of the `timers`, and append what that says. False if there is none.
+    pub(super) fn coordinate(&mut self, now: Now, timers: bool, out: &mut Effects) -> bool {
+        if self.groups_wait() {
+            return false;
+        }
+        let turn = turn!(self, now, out);
+        let Some((id, proposal)) = self.groups.next_proposal(turn, timers) else {
+            return self.groups.has_events();
+        };
+        let bytes = proposal.bytes();
+        if bytes > 0 && self.storage.must_wait(turn.config, bytes, false) {
+            self.groups.hold(id, proposal);
+            return true;
+        }
+        match self.storage.append_decided(turn, id, proposal.batches()) {
+            Err(code) if !planted!(turn, RefusedBatchNotUndone) => {
+                self.groups.refused(turn, id, proposal, code)
+            }
+            _ => {
+                self.requests.appended(id, bytes);
+                self.groups.appended(turn, id, proposal);
+            }
+        }
+        true
+    }
+}

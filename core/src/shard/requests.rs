@@ -1,0 +1,279 @@
+//! What is asked of partitions hosted here: from `requests` to `storage` and back.
+
+use super::{turn, Shard};
+use crate::api::Response;
+use crate::contract::{Answer, Ask, Effects, NeighbourMessage, PartitionRequest};
+use crate::error_code::ErrorCode;
+use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
+use crate::metadata::Command;
+use crate::quorum::lease;
+use crate::requests::{shed_error, AwaitsMetadata, Batch, Blocked, Requests};
+use crate::storage::Storage;
+use crate::time::Now;
+use crate::work::WorkResult;
+
+impl Shard {
+    /// A shard asks, on metadata up to this offset. What is ahead of ours waits until that is in force here.
+    pub(super) fn receive_request(
+        &mut self,
+        now: Now,
+        caller: Caller,
+        conn: ConnId,
+        metadata: i64,
+        ask: Ask,
+        out: &mut Effects,
+    ) {
+        let turn = turn!(self, now, out);
+        let offset = turn.image.offset();
+        if metadata > offset && !planted!(self.config, RequestSkipsMetadataWait) {
+            return self.requests.wait_for_metadata(AwaitsMetadata {
+                caller,
+                conn,
+                metadata,
+                request: ask,
+            });
+        }
+        match ask {
+            Ask::Admin(request) => match &mut self.member {
+                Some(member) => member.forward(turn, caller, &request),
+                None => self.run_or_block(now, Blocked::Admin(caller, *request), out),
+            },
+            Ask::Groups(id, it) if !turn.has_lease() => lease::refuse(turn, caller, id, &it),
+            Ask::Groups(id, request) => {
+                self.groups
+                    .ask(id, crate::group::Command::Client(request), caller)
+            }
+            Ask::Partitions {
+                parts,
+                max_bytes,
+                interest,
+            } => {
+                if let Some(enough) = interest {
+                    let ids = parts.iter().map(|(_, id, _)| *id).collect();
+                    let storage = &self.storage;
+                    let hidden = |id| {
+                        storage
+                            .replica(id)
+                            .map_or(0, |it| it.committed().hidden_bytes())
+                    };
+                    let turn = turn!(self, now, out);
+                    self.requests
+                        .register_fetch(turn, caller, ids, enough, hidden);
+                }
+                self.requests
+                    .begin(caller, conn, parts, max_bytes, interest);
+            }
+        }
+    }
+
+    /// Something that was asked of a partition begins.
+    pub(super) fn start_part(
+        &mut self,
+        now: Now,
+        at: PartId,
+        id: PartitionId,
+        what: PartitionRequest,
+        out: &mut Effects,
+    ) {
+        let turn = turn!(self, now, out);
+        if let PartitionRequest::Produce(records) = &what {
+            self.storage.note_unless_led(turn, id, records);
+        }
+        let Some(replica) = self.storage.replica(id) else {
+            return self.requests.unknown(turn, at, id, &what);
+        };
+        if lease::forbids(turn, &what, replica) {
+            let part = what.failed(id.index as i32, ErrorCode::NotLeaderOrFollower, None);
+            return self.requests.done(turn, at, part);
+        }
+        match what {
+            PartitionRequest::Produce(records) => {
+                let batch = Batch {
+                    at,
+                    id,
+                    records,
+                    admitted: None,
+                };
+                match self.requests.receive_batch(turn, batch, replica) {
+                    Some(batch) => self.run_or_block(now, Blocked::Batch(batch), out),
+                    None => self.drain_validated(now, id, out),
+                }
+            }
+            PartitionRequest::Delete(offset) => {
+                self.run_or_block(now, Blocked::DeleteRecords { at, id, offset }, out)
+            }
+            PartitionRequest::Fetch(fetch) => self.requests.fetch(turn, at, fetch, replica),
+            PartitionRequest::Offset(query) => self.requests.list_offset(turn, at, replica, query),
+            PartitionRequest::Standing => {
+                self.requests
+                    .replica_status(turn, at, replica, &self.storage)
+            }
+            PartitionRequest::Size => self.requests.size(turn, at, replica.log()),
+            PartitionRequest::Producers => self.requests.producers(turn, at, replica.log()),
+            PartitionRequest::Epoch(current, asked) => {
+                let part = Requests::epoch_end(replica, current, asked);
+                self.requests.done(turn, at, part);
+            }
+        }
+    }
+
+    /// Batches of the partition that nothing holds up any more go on, in order.
+    fn drain_validated(&mut self, now: Now, id: PartitionId, out: &mut Effects) {
+        while let Some(batch) = self.requests.next_batch(id) {
+            self.run_or_block(now, Blocked::Batch(batch), out);
+        }
+    }
+
+    /// A job is done.
+    pub(super) fn work_done(
+        &mut self,
+        now: Now,
+        id: WorkId,
+        result: WorkResult,
+        out: &mut Effects,
+    ) {
+        let turn = turn!(self, now, out);
+        match self.requests.searched_partition(id) {
+            _ if Storage::is_own(id) => self.storage.work_done(turn, id, result),
+            Some(partition) => {
+                let replica = self.storage.replica(partition);
+                self.requests.lookup_done(turn, id, result, replica);
+            }
+            None => {
+                let checked = self.requests.batch_checked(turn, id, result);
+                let blocking =
+                    checked.map(|(id, heavy)| self.requests.blocking_others(turn, id, heavy));
+                for ask in blocking.into_iter().flatten() {
+                    self.refuse_unvalidated(now, ask, false, out);
+                }
+                self.requests.start_checks(turn!(self, now, out));
+                if let Some((partition, _)) = checked {
+                    self.drain_validated(now, partition, out);
+                }
+            }
+        }
+    }
+
+    /// Nobody waits for this call any more, or, unless `all`, it has waited long enough for heavy jobs.
+    pub(super) fn shed(&mut self, now: Now, caller: Caller, all: bool, out: &mut Effects) {
+        if all && self.requests.withdraw(caller) {
+            let answer = Answer::Admin(Response::Nothing);
+            let token = caller.token;
+            turn!(self, now, out).tell(caller.shard, NeighbourMessage::Answer { token, answer });
+        }
+        let Some(ask) = self.requests.shed(turn!(self, now, out), caller, all) else {
+            return;
+        };
+        self.refuse_unvalidated(now, ask, all, out);
+    }
+
+    /// Refuse what no job, or only no heavy one, has begun with.
+    fn refuse_unvalidated(&mut self, now: Now, ask: u64, all: bool, out: &mut Effects) {
+        for batch in self.requests.shed_batches(ask, all) {
+            self.storage.refuse(batch.id, &batch.records);
+            let turn = turn!(self, now, out);
+            self.requests.refused(turn, &batch, shed_error(), -1);
+            self.drain_validated(now, batch.id, out);
+        }
+    }
+
+    /// True if this must wait for room: the ring grows or is freed soon.
+    fn must_block(&self, what: &Blocked) -> bool {
+        match what {
+            Blocked::Batch(batch) => {
+                self.lacks_journal_space(batch, self.requests.is_from_large_request(batch))
+            }
+            Blocked::DeleteRecords { .. } | Blocked::Admin(..) => {
+                self.storage.admin_room(what.frees_space()).is_none()
+            }
+        }
+    }
+
+    fn lacks_journal_space(&self, batch: &Batch, large: bool) -> bool {
+        self.storage
+            .batch_must_wait(&self.config, batch.records.len(), large)
+    }
+
+    fn run_or_block(&mut self, now: Now, what: Blocked, out: &mut Effects) {
+        let is_behind =
+            self.requests.is_behind(&what) && !planted!(self.config, SmallBatchOvertakesBlocked);
+        match is_behind || self.must_block(&what) {
+            true => self.requests.block(what),
+            false => self.run(now, what, out),
+        }
+    }
+
+    /// What waited for room in the journal goes on.
+    pub(super) fn resume_blocked(&mut self, now: Now, out: &mut Effects) {
+        while let (Some(frees_space), _) = self.may_resume() {
+            if let Some(next) = self.requests.pop_blocked(frees_space) {
+                self.run(now, next, out);
+            }
+        }
+        while let (_, Some(large)) = self.may_resume() {
+            if let Some(next) = self.requests.pop_batch(large) {
+                self.run(now, Blocked::Batch(next), out);
+            }
+            if planted!(self.config, OneBlockedBatchPerTurn) {
+                break;
+            }
+        }
+    }
+
+    /// Something waits for the ring to be freed, and not only for what is on its way.
+    pub fn waits_for_room(&self) -> bool {
+        let lacks =
+            |(large, batch): (bool, &Batch)| !self.storage.has_room_for(batch.records.len(), large);
+        self.requests.first_blocked().next().is_some()
+            || self.requests.first_batches().any(lacks)
+            || self.groups_wait()
+            || self.replication.waits_for_room()
+    }
+
+    /// There is room for what is first in one of its queues, and for the next batch of a connection that asks for
+    /// much, or of another.
+    fn may_resume(&self) -> (Option<bool>, Option<bool>) {
+        let mut first = self.requests.first_blocked();
+        let next = first.find(|next| !self.must_block(next));
+        let next = next.map(Blocked::frees_space);
+        let mut batches = self.requests.first_batches();
+        let fits = batches.find(|(large, batch)| !self.lacks_journal_space(batch, *large));
+        (next, fits.map(|(large, _)| large))
+    }
+
+    /// Something waits for room that is there: for checkers. It may come with the block that a turn ends
+    /// with, and is used in the next turn.
+    pub fn waits_in_vain(&self) -> bool {
+        let (next, batch) = self.may_resume();
+        next.is_some() || batch.is_some()
+    }
+
+    fn run(&mut self, now: Now, what: Blocked, out: &mut Effects) {
+        let turn = turn!(self, now, out);
+        match what {
+            Blocked::Admin(caller, request) => {
+                let room = self.storage.admin_room(false).unwrap_or(0);
+                let command = Command::Admin(Box::new(request), self.publisher.space(room));
+                self.command(now, Some(caller), command, out);
+            }
+            Blocked::Batch(batch) => {
+                let Batch { id, records, .. } = &batch;
+                let admitted = batch.admitted.clone();
+                match self.storage.produce(turn, *id, records, admitted) {
+                    Some(appending) => self.requests.produced(turn, &batch, appending),
+                    None => {
+                        let gone = PartitionRequest::Produce(bytes::Bytes::new());
+                        self.requests.unknown(turn, batch.at, *id, &gone);
+                    }
+                }
+            }
+            Blocked::DeleteRecords { at, id, offset } => {
+                let replica = self.storage.replica(id);
+                if let Some((start, waiter)) = self.requests.delete(turn, at, id, offset, replica) {
+                    self.storage
+                        .stage_log_start(id, start, waiter.map(|it| (it.request, it.slot)));
+                }
+            }
+        }
+    }
+}
