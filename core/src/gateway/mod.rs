@@ -1,16 +1,8 @@
-//! The gateway: what clients of this shard's connections ask, split over the shards that host the partitions
-//! or passed to the metadata ledger, and joined into answers.
+//! The gateway: serves the client connections of one shard.
 //!
-//! It alone knows connections, owns the deadlines of their calls, and counts what clients make the shard hold.
-//! It never touches a log: it asks, in messages, also where the partition is hosted by the same shard.
-//!
-//! - `connection.rs` what is known of one; `connections.rs` what it sends and takes; `stalled.rs` when it is given up
-//! - `work_list.rs`, `admission.rs` whose call begins next
-//! - `in_flight.rs`, `in_flight.rs` a call from its beginning to its answer; `hurry.rs` those that hold others up
-//! - `partition_requests.rs`, `split.rs`, `partial.rs` a request over partitions, and its answer
-//! - `fetching.rs`, `fetch.rs`, `purgatory.rs`, `parking.rs` fetches, which may wait
-//! - `sessions.rs` fetch sessions; `groups.rs` calls about groups
-//! - `metadata.rs`, `describing.rs` what is told of topics and of the cluster; `listeners.rs` with which addresses
+//! It splits each request over the shards that host its partitions, or passes it to the controller, and joins the
+//! results into a response. It alone knows connections, owns the deadlines of requests, and accounts for the memory
+//! that clients hold. It never touches a log: it sends messages, even to its own shard.
 
 mod connection;
 mod fanout;
@@ -34,10 +26,10 @@ use crate::time::Instant;
 use crate::timers::Timers;
 use crate::turn::Turn;
 
-/// Clients of one shard.
+/// The client connections of one shard, and their in-flight requests.
 #[derive(Clone, Debug)]
 pub(crate) struct Gateway {
-    /// What clients make this shard hold.
+    /// The memory that clients hold.
     pools: Pools,
     conns: BTreeMap<ConnId, Connection>,
     work: WorkList,
@@ -45,47 +37,46 @@ pub(crate) struct Gateway {
     in_flight: BTreeMap<u64, InFlight>,
     request_deadlines: Timers<u64>,
     next_token: u64,
-    /// Fetches that wait for records, and members that wait for others.
     purgatory: Purgatory,
     sessions: Sessions,
     shedding: Shedding,
-    /// Producer ids to be given out: the next, and the end of the block.
+    /// The next producer id to issue, and the end of its block.
     producer_ids: (i64, i64),
     /// Empty if the driver names none.
     listeners: Vec<ClientListener>,
 }
 
-/// When connections that are stalled or idle are given up.
+/// The timers that close idle and stalled connections.
 #[derive(Clone, Debug)]
 struct Timeouts {
-    /// When each connection is looked at.
+    /// When each connection is next checked.
     deadlines: Timers<ConnId>,
-    /// A pool is nearly used up, and the longest stalled that hold some of it give it back then.
+    /// When the next stalled holder of a nearly full pool is closed.
     pressed_until: Option<Instant>,
-    /// When the next turn is due, and no earlier than the last one.
+    /// When the next turn is due, but no earlier than the last one.
     awaited: Option<Instant>,
-    /// No connection is given up before.
+    /// The end of the grace period after a long pause.
     sparing_until: Instant,
-    /// The last turn.
+    /// The time of the last turn.
     turned_at: Instant,
-    /// After one that came long after the one before it: no connection is given up before.
+    /// The end of the grace period after a short pause.
     recheck_at: Instant,
-    /// Some connection was not, for that reason.
+    /// A grace period has kept a connection open.
     spared: bool,
-    /// That is for a second stop, which came before the shard had looked again after the first.
+    /// The current grace period is for a second pause, which came before the first period had ended.
     is_second_stop: bool,
     /// The last turn came soon after the one before it.
     is_quick: bool,
 }
 
-/// Calls that have been told not to wait for heavy jobs.
+/// The progress of shedding.
 #[derive(Clone, Debug, Default)]
 struct Shedding {
-    /// Those before this one: of calls that produce nothing, and of others.
+    /// Requests with lower tokens have been considered: for the pool of other requests, and for that of Produce.
     before: [u64; 2],
-    /// When the next ones will have waited long.
+    /// When the next request will have waited too long.
     again_at: Option<Instant>,
-    /// When those with others behind them are looked for next.
+    /// When requests that block others are next looked for.
     blocking_at: Instant,
 }
 
@@ -117,7 +108,7 @@ impl Gateway {
         }
     }
 
-    /// Every pool holds what connections and calls hold, neither more nor less.
+    /// Panics unless every pool counts exactly what connections and requests hold.
     pub fn check(&self) {
         let connections = || self.conns.values();
         let frames: u64 = connections().map(|connection| connection.receiving).sum();
@@ -148,13 +139,13 @@ impl Gateway {
         self.check_response_reservations();
     }
 
-    /// When a turn is needed even without input; `drains` if the broker is to stop and owes answers.
+    /// When a turn is needed without input. `drains` says that the broker is stopping and still owes responses.
     pub fn next_deadline(&self, limits: &Limits, drains: bool) -> Option<Instant> {
         let in_flight = self.request_deadlines.next();
         let conn = self.timeouts.deadlines.next();
         let [conn, pressed] =
             [conn, self.timeouts.pressed_until].map(|at| at.map(|at| self.turn_for(at)));
-        // One that was waited for long enough needs no turn of its own any more.
+        // A socket whose wait has passed needs no further turn.
         let to_come = |until: &Instant| *until > self.timeouts.turned_at;
         let sockets = drains.then(|| self.sockets_waited_for(limits).filter(to_come).min());
         let sockets = sockets.flatten();
@@ -162,7 +153,7 @@ impl Gateway {
         all.into_iter().flatten().min()
     }
 
-    /// Bytes in pools.
+    /// The bytes in each pool.
     pub fn held(&self) -> [(&'static str, usize); 7] {
         let pools = &self.pools;
         let pools = [
@@ -177,8 +168,8 @@ impl Gateway {
         pools.map(|(name, pool)| (name, pool.held() as usize))
     }
 
-    /// What stands in tables that only work in progress fills. Every field is named, so that whoever adds a
-    /// table decides whether a row that is left there is one too many.
+    /// The sizes of the tables that must be empty at rest. The pattern names every field, so that a new table cannot be
+    /// forgotten here.
     pub fn pending_counts(&self) -> [(&'static str, usize); 6] {
         let Gateway {
             conns,
@@ -209,7 +200,7 @@ impl Gateway {
         ]
     }
 
-    /// The broker is to stop: parked calls are answered. True if some answer is still owed.
+    /// Makes all parked requests respond, for a shutdown. Returns true while a response is still owed.
     pub fn drain(&mut self, turn: &mut Turn) -> bool {
         let tokens: Vec<u64> = self.in_flight.keys().copied().collect();
         for token in tokens {

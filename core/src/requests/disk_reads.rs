@@ -1,4 +1,4 @@
-//! Reads of segments that are on their way.
+//! Tracks the segment reads of fetches and timestamp lookups, and bounds the index bytes that they load at once.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,29 +7,29 @@ use crate::ids::{OpId, PartId, PartitionId};
 use crate::log::ColdRead;
 use crate::turn::Turn;
 
-/// What ends a read of a partition that has more.
+/// The limit that ends the read of a partition.
 #[derive(Clone, Copy, Debug)]
 pub enum Limit {
-    /// What all partitions of a request may give together.
+    /// The byte limit of the whole request.
     Request,
-    /// What the client takes of this one, bytes.
+    /// The client's byte limit for this partition.
     Partition(usize),
 }
 
 /// What a read is for.
 #[derive(Clone, Debug)]
 pub enum ReadFor {
-    /// A part of an ask: records from an offset on.
+    /// A fetch of records from `offset` on.
     Fetch {
         at: PartId,
         offset: i64,
         limit: usize,
-        /// The first batch in any case, if it is larger than `limit`.
+        /// Return the first batch even if it exceeds `limit`.
         whole: bool,
-        /// Which limit it is.
+        /// The origin of `limit`.
         by: Limit,
     },
-    /// The batch that a lookup by time is to look into.
+    /// The batch that a timestamp lookup searches next.
     Time(Lookup),
 }
 
@@ -47,18 +47,18 @@ impl DiskRead {
     }
 }
 
-/// All of them. Of rows no more are read at once than may be kept: a request may ask for the beginnings of a thousand
-/// segments.
+/// The running and the waiting reads. One request can start in a thousand segments, so reads of index pages wait while
+/// the running ones would fill the index cache.
 #[derive(Clone, Debug, Default)]
 pub struct DiskReads {
     running: BTreeMap<OpId, DiskRead>,
     waiting: VecDeque<DiskRead>,
-    /// Bytes of rows that are being read.
+    /// Index bytes that are being read.
     row_bytes: u64,
 }
 
 impl DiskReads {
-    /// Read this, once there is room.
+    /// Starts the read, or queues it until its index page fits.
     pub fn start(&mut self, turn: &mut Turn, pending: DiskRead) {
         match pending.read.row_bytes() {
             0 => self.run(turn, pending),
@@ -89,12 +89,12 @@ impl DiskReads {
         }
     }
 
-    /// This one.
+    /// The running read of this disk operation.
     pub fn get(&self, op: OpId) -> Option<&DiskRead> {
         self.running.get(&op)
     }
 
-    /// It has ended.
+    /// Removes a finished read, and starts those that waited for it.
     pub fn end(&mut self, turn: &mut Turn, op: OpId) -> Option<DiskRead> {
         let pending = self.running.remove(&op)?;
         self.row_bytes -= pending.read.row_bytes();
@@ -102,13 +102,12 @@ impl DiskReads {
         Some(pending)
     }
 
-    /// How many of them are for lookups.
+    /// Counts the reads of timestamp lookups.
     pub fn lookups(&self) -> usize {
         let all = self.running.values().chain(&self.waiting);
         all.filter(|pending| pending.is_lookup()).count()
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.running.len() + self.waiting.len()
     }

@@ -1,6 +1,6 @@
-//! What connections wait for in turns: that what they ask of partitions begins, and that the journal has room
-//! for their batches. One request may name 49,000 partitions: nobody waits for all of another's, and what one
-//! connection asks is done in its order.
+//! A queue in which connections take turns by bytes, and each keeps its own order.
+//!
+//! One request can name 49,000 partitions, and other connections must not wait for all of them.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -12,13 +12,13 @@ use crate::ids::{ConnId, PartId, PartitionId};
 /// A connection's turn ends after so many bytes.
 pub const QUANTUM_BYTES: usize = 64 << 10;
 
-/// What each thing counts as beside its records.
+/// The weight of an item in addition to its records.
 const OVERHEAD_BYTES: usize = 1 << 10;
 
-/// One partition of an ask: ask and slot, which partition, and what.
+/// One part of a request: its id, its partition, and the operation.
 pub type Queued = (PartId, PartitionId, PartitionRequest);
 
-/// Bytes that something asked of a partition counts as.
+/// The weight of an operation in the queue.
 pub fn bytes_of(what: &PartitionRequest) -> usize {
     OVERHEAD_BYTES
         + match what {
@@ -27,9 +27,8 @@ pub fn bytes_of(what: &PartitionRequest) -> usize {
         }
 }
 
-/// Something that one waits for.
+/// An item of a [`FairQueue`].
 pub trait Weighted {
-    /// Bytes that it counts as.
     fn bytes(&self) -> usize;
 }
 
@@ -45,13 +44,13 @@ impl Weighted for Batch {
     }
 }
 
-/// What has not begun, by connection.
+/// The waiting items, by connection.
 #[derive(Clone, Debug)]
 pub struct FairQueue<T> {
     waiting: BTreeMap<ConnId, VecDeque<T>>,
-    /// The connections among them, the next one first.
+    /// The connections with waiting items, the next one first.
     order: VecDeque<ConnId>,
-    /// Bytes of the first one that have begun in this turn of it.
+    /// Bytes that the first connection has taken in its turn.
     begun: usize,
 }
 
@@ -66,7 +65,6 @@ impl<T> Default for FairQueue<T> {
 }
 
 impl<T: Weighted> FairQueue<T> {
-    /// More is asked for this connection.
     pub fn push(&mut self, conn: ConnId, all: impl IntoIterator<Item = T>) {
         let mut all = all.into_iter().peekable();
         if all.peek().is_some() {
@@ -79,12 +77,12 @@ impl<T: Weighted> FairQueue<T> {
         }
     }
 
-    /// Something of this connection waits.
+    /// Whether this connection has waiting items.
     pub fn has(&self, conn: ConnId) -> bool {
         self.waiting.contains_key(&conn)
     }
 
-    /// Take all that waits for this connection.
+    /// Removes all items of this connection.
     pub fn take(&mut self, conn: ConnId) -> VecDeque<T> {
         let Some(all) = self.waiting.remove(&conn) else {
             return VecDeque::new();
@@ -96,13 +94,11 @@ impl<T: Weighted> FairQueue<T> {
         all
     }
 
-    /// What is next.
     pub fn front(&self) -> Option<&T> {
         let first = self.order.front()?;
         self.waiting.get(first)?.front()
     }
 
-    /// Take what is next.
     pub fn pop(&mut self) -> Option<T> {
         let conn = *self.order.front()?;
         let Entry::Occupied(mut waiting) = self.waiting.entry(conn) else {
@@ -121,12 +117,10 @@ impl<T: Weighted> FairQueue<T> {
         next
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.waiting.values().map(VecDeque::len).sum()
     }
 
-    /// None is left.
     pub fn is_empty(&self) -> bool {
         self.order.is_empty()
     }

@@ -1,15 +1,8 @@
-//! Asks: what shards want of the partitions hosted here, from when it is heard until the last part of it is
-//! answered.
+//! Serves requests on the shard that hosts their partitions.
 //!
-//! It never changes a log. What a batch or a log start does to one is decided in `storage/`, and told here;
-//! what waits for a high watermark is answered when that is told.
-//!
-//! - `request.rs`, `queue.rs` an ask, and what of it waits; `epochs.rs` leader epochs as clients see them
-//! - `validator.rs`, `produces.rs` batches on their way into a log
-//! - `fetches.rs`, `reading.rs`, `reads.rs` records, from memory or from the disk
-//! - `fetch_waiters.rs` fetches that wait for records
-//! - `lookup.rs`, `offsets.rs` ListOffsets
-//! - `room.rs` batches that wait for room in the journal
+//! A gateway sends each shard the parts of a client's request that concern its partitions. This component queues the
+//! parts fairly, runs them, and responds when the last one is done. It never changes a log: `storage/` appends, and
+//! reports when the high watermark moves.
 
 mod disk_reads;
 mod fair_queue;
@@ -41,40 +34,37 @@ use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
 use crate::partition::{Outcome, Waiters, Watermark};
 use crate::turn::Turn;
 
-/// What is asked of the partitions of one shard.
+/// The requests for the partitions of one shard.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Requests {
     pending: BTreeMap<u64, PendingRequest>,
-    /// Which of them is a shard's call's: it has one at a time.
+    /// The number of each caller's request. A caller has one at a time.
     by_caller: BTreeMap<Caller, u64>,
     next: u64,
-    /// In order of arrival: a sender's metadata never goes back, so its own order is kept. They are few:
-    /// clients' pools bound what a shard may ask, and the quorum publishes to all at once.
+    /// In arrival order, which keeps each sender's order because a sender's metadata never goes back. The gateways'
+    /// pools bound their number.
     awaiting_metadata: Vec<AwaitsMetadata>,
-    /// What is asked of partitions and has not begun.
+    /// The parts that have not started.
     queue: FairQueue<fair_queue::Queued>,
     commit_waiters: Waiters<(PartId, PartitionResult)>,
     blocked_batches: BlockedBatches,
-    /// What takes little and may use the reserve, in order: it does not wait behind batches. What deletes
-    /// something comes first, and waits for nothing else.
+    /// Small writes that may use the journal's reserve, and so do not wait behind batches. The first queue holds those
+    /// that delete data, which wait for nothing else.
     blocked_admin: [VecDeque<Blocked>; 2],
-    /// Calls that want something of the ledger there.
+    /// The callers that have a controller request in `blocked_admin`.
     blocked_callers: BTreeSet<Caller>,
     fetch_waiters: FetchWaiters,
     next_work: u64,
-    /// Batches that a lookup looks into.
     search_jobs: BTreeMap<WorkId, SearchJob>,
     lookups: Lookups,
-    /// Compressed batches that are being looked into.
     validator: Validator,
     reads: DiskReads,
-    /// Bytes by which batches of all open asks have grown in another compression.
+    /// Bytes that recompression has added to the batches of all pending requests.
     grown: u64,
 }
 
 impl Requests {
-    /// Things are asked of partitions, for this call of a connection: they begin in turn
-    /// ([`Requests::next_part`]).
+    /// Queues the parts of a request. [`Requests::next_part`] yields them.
     pub fn begin(
         &mut self,
         caller: Caller,
@@ -115,23 +105,23 @@ impl Requests {
         self.queue.push(conn, parts);
     }
 
-    /// The next partition of which something is asked.
+    /// Takes the next part from the fair queue.
     pub fn next_part(&mut self) -> Option<(PartId, PartitionId, PartitionRequest)> {
         self.queue.pop()
     }
 
-    /// Something is asked that has not begun.
+    /// Whether a part waits to start.
     pub fn has_parts(&self) -> bool {
         !self.queue.is_empty()
     }
 
-    /// One part of an ask is over; the last one sends the answer.
+    /// Stores the result of one part. The last result sends the response.
     pub fn done(&mut self, turn: &mut Turn, at: PartId, mut part: PartitionResult) {
         let Some(pending) = self.pending.get_mut(&at.request) else {
             return;
         };
         if let PartitionResult::Produced(part) = &mut part {
-            // All of a request's partitions together name no more records than one may.
+            // All partitions of a request share one bound on the record errors that they name.
             let most = NAMED_MAX / (pending.remaining + pending.parts.len());
             part.record_errors.truncate(most.max(1));
             part.record_errors.shrink_to_fit();
@@ -160,7 +150,7 @@ impl Requests {
         }
     }
 
-    /// The partition is not hosted here.
+    /// Fails a part whose partition is not hosted here.
     pub fn unknown(
         &mut self,
         turn: &mut Turn,
@@ -172,19 +162,18 @@ impl Requests {
         self.done(turn, at, what.failed(id.index as i32, code, None));
     }
 
-    /// An ask waits for metadata that its asker acted on (design.md section 4). Without that a shard that
-    /// has not heard of this life's epoch yet would append under none, and one that has not heard of a topic
-    /// would deny it.
+    /// Holds a request until this shard has the metadata that routed it. Otherwise the shard could append without the
+    /// leader epoch of this incarnation, or deny a topic that exists.
     pub fn wait_for_metadata(&mut self, awaiting_metadata: AwaitsMetadata) {
         self.awaiting_metadata.push(awaiting_metadata);
     }
 
-    /// Newer metadata is in force: what waited for some is to be asked again.
+    /// Takes the requests that waited for metadata, so that they are tried again.
     pub fn take_awaiting(&mut self) -> Vec<AwaitsMetadata> {
         std::mem::take(&mut self.awaiting_metadata)
     }
 
-    /// A fetch that may not have been looked at yet is over: when it is, nobody is to be woken.
+    /// Forgets a fetch that has ended, even if it still waits for metadata.
     pub fn cancelled(&mut self, caller: Caller) {
         for awaiting_metadata in &mut self.awaiting_metadata {
             if let Ask::Partitions { interest, .. } = &mut awaiting_metadata.request {
@@ -194,8 +183,7 @@ impl Requests {
         self.fetch_waiters.forget(caller);
     }
 
-    /// Nobody waits for this call any more, or, unless `all`, it has waited long enough: lookups that have
-    /// not begun end. The ask, if there is one.
+    /// Times out the request's waiting heavy lookups, or all its lookups if `all`. Returns the request's number.
     pub fn shed(&mut self, turn: &mut Turn, caller: Caller, all: bool) -> Option<u64> {
         let request = self.by_caller.get(&caller).copied()?;
         if let Some(pending) = self.pending.get_mut(&request) {
@@ -206,8 +194,7 @@ impl Requests {
         Some(request)
     }
 
-    /// Something is to wait for room in the journal: a batch with those of its connection, and anything else
-    /// behind what came before.
+    /// Queues a write until the journal has space for it.
     pub fn block(&mut self, what: Blocked) {
         match what {
             Blocked::Batch(batch) => {
@@ -227,14 +214,14 @@ impl Requests {
         }
     }
 
-    /// The batch's connection asks for much, or did, and some of that still waits: its batches keep their order.
+    /// Whether the batch belongs to a large request, or must stay behind a blocked one of its connection.
     pub fn is_from_large_request(&self, batch: &Batch) -> bool {
         let pending = self.pending.get(&batch.at.request);
         pending
             .is_some_and(|pending| pending.large || self.blocked_batches.holds_large(pending.conn))
     }
 
-    /// Others wait already that go before it.
+    /// Whether blocked writes must go before this one.
     pub fn is_behind(&self, what: &Blocked) -> bool {
         match what {
             Blocked::Batch(batch) => self
@@ -246,12 +233,12 @@ impl Requests {
         }
     }
 
-    /// What waits for room, may use the reserve and came first: of what deletes something, and of the rest.
+    /// The first write of each admin queue.
     pub fn first_blocked(&self) -> impl Iterator<Item = &Blocked> {
         self.blocked_admin.iter().filter_map(VecDeque::front)
     }
 
-    /// The first of these goes on.
+    /// Takes the first write of an admin queue.
     pub fn pop_blocked(&mut self, frees_space: bool) -> Option<Blocked> {
         let first = self.blocked_admin[usize::from(!frees_space)].pop_front();
         if let Some(Blocked::Admin(caller, _)) = &first {
@@ -260,7 +247,7 @@ impl Requests {
         first
     }
 
-    /// Nobody waits for this call any more: what it wants of the ledger goes, if that has not begun.
+    /// Drops the caller's controller request if it is still blocked. Returns whether it was.
     pub fn withdraw(&mut self, caller: Caller) -> bool {
         let commit_waiters = self.blocked_callers.remove(&caller);
         if commit_waiters {
@@ -271,18 +258,17 @@ impl Requests {
         commit_waiters
     }
 
-    /// The next batches that wait for room, of connections that ask for much and of others, and which it is.
+    /// The next blocked batch of each class, with whether it is the large one.
     pub fn first_batches(&self) -> impl Iterator<Item = (bool, &Batch)> {
         self.blocked_batches.fronts()
     }
 
-    /// The next of these goes on.
+    /// Takes the next blocked batch of a class.
     pub fn pop_batch(&mut self, large: bool) -> Option<Batch> {
         self.blocked_batches.pop(large)
     }
 
-    /// So much of a partition can be seen: who waited for that is answered, and readers are woken if it is
-    /// more than before.
+    /// Acknowledges the batches below the high watermark, and wakes fetches if it has moved.
     pub fn visible(&mut self, turn: &mut Turn, id: PartitionId, now: Watermark, moved: bool) {
         self.release(turn, id, now, ErrorCode::NotLeaderOrFollower);
         if now.epoch < 0 {
@@ -294,7 +280,7 @@ impl Requests {
         }
     }
 
-    /// Produces whose wait is over are answered; with this code where they may be committed or not.
+    /// Responds to the batches whose wait is over. `maybe` is the error for those whose outcome is unknown.
     fn release(&mut self, turn: &mut Turn, id: PartitionId, now: Watermark, maybe: ErrorCode) {
         while let Some(((at, part), outcome)) = self.commit_waiters.release(id, now) {
             let part = match outcome {
@@ -310,7 +296,7 @@ impl Requests {
         }
     }
 
-    /// The partition is gone: whoever waits for it is told.
+    /// Fails the batches and wakes the fetches of a partition that was removed.
     pub fn gone(&mut self, turn: &mut Turn, id: PartitionId) {
         self.release(
             turn,
@@ -324,8 +310,7 @@ impl Requests {
         }
     }
 
-    /// A fetch waits until these partitions have so many bytes for it. What is appended and not to be seen
-    /// yet counts towards them: `hidden` tells how much that is.
+    /// Makes a fetch wait for `enough` bytes in these partitions. `hidden` returns a partition's uncommitted bytes.
     pub fn register_fetch(
         &mut self,
         turn: &Turn,
@@ -342,7 +327,7 @@ impl Requests {
         self.fetch_waiters.register(caller, ids, enough, hidden);
     }
 
-    /// What there was for a fetch is read, and it has been told.
+    /// Wakes a fetch right after its round if it may already have enough.
     fn has_read(&mut self, turn: &mut Turn, fetch: Caller, enough: u64, bytes: u64) {
         if self.fetch_waiters.read(fetch, enough, bytes) {
             self.wake(turn, vec![fetch]);
@@ -359,7 +344,7 @@ impl Requests {
         }
     }
 
-    /// Nothing is being worked on.
+    /// Whether no request is pending.
     pub fn is_idle(&self) -> bool {
         self.pending.is_empty()
     }
@@ -378,8 +363,8 @@ impl Requests {
         self.validator.check();
     }
 
-    /// What stands in tables that only work in progress fills. Every field is named, so that whoever adds a
-    /// table decides whether a row that is left there is one too many.
+    /// The sizes of the tables that must be empty at rest. The pattern names every field, so that a new table cannot be
+    /// forgotten here.
     pub fn pending_counts(&self) -> [(&'static str, usize); 9] {
         let Requests {
             pending,

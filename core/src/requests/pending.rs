@@ -1,4 +1,4 @@
-//! An ask while it is worked on, and what of it waits.
+//! The state of a request on the shard that hosts its partitions, and of its parts while they wait.
 
 use bytes::Bytes;
 
@@ -7,66 +7,64 @@ use crate::contract::PartitionResult;
 use crate::ids::{Caller, ConnId, PartId, PartitionId};
 use crate::log::{Admitted, AppendError};
 
-/// An ask being worked on.
+/// A request with unanswered parts.
 #[derive(Clone, Debug)]
 pub struct PendingRequest {
     pub caller: Caller,
     /// The client's connection.
     pub conn: ConnId,
-    /// It asks for more than a turn's worth to be written.
+    /// The request produces more than one quantum of the fair queue.
     pub large: bool,
     pub remaining: usize,
     pub parts: Vec<(u32, PartitionResult)>,
     /// Bytes a fetch may still take.
     pub budget: usize,
-    /// A partition gives records already: the others give none that do not fit.
+    /// A partition has returned records, so the others return only batches that fit.
     pub served: bool,
-    /// Bytes that are enough for a fetch that waits to be looked at again.
+    /// A waiting fetch is woken once so many bytes are available.
     pub interest: Option<u64>,
-    /// No heavy job begins for it any more.
+    /// No further heavy job starts for the request.
     pub is_shed: bool,
-    /// Nobody waits for it: nothing is looked up for it any more.
+    /// The client no longer waits, so no further lookup starts.
     pub is_cancelled: bool,
-    /// Bytes by which its batches have grown in another compression.
+    /// Bytes that recompression has added to its batches.
     pub grown: u64,
 }
 
-/// Something that waits for room in the journal.
+/// A write that waits for journal space.
 #[derive(Clone, Debug)]
 pub enum Blocked {
-    /// A batch.
     Batch(Batch),
-    /// A part of an ask: a log start.
     DeleteRecords {
         at: PartId,
         id: PartitionId,
         offset: i64,
     },
-    /// A request to the metadata ledger.
+    /// A request for the controller.
     Admin(Caller, Request),
 }
 
 impl Blocked {
-    /// Something is deleted: that frees room, and may use more of what is kept back.
+    /// Whether the write deletes data. Such a write may use more of the journal's reserve.
     pub fn frees_space(&self) -> bool {
         let deletes = matches!(self, Blocked::Admin(_, Request::DeleteTopics(_)));
         deletes || matches!(self, Blocked::DeleteRecords { .. })
     }
 }
 
-/// A batch whose turn it is, or that waits for room in the journal: which part of which ask it is.
+/// One batch of a Produce request, before it is appended.
 #[derive(Clone, Debug)]
 pub struct Batch {
     pub at: PartId,
     pub id: PartitionId,
     pub records: Bytes,
-    /// What a job found in it; `None` while nobody has looked at it.
+    /// The result of validation; `None` before that.
     pub admitted: Option<Result<Admitted, AppendError>>,
 }
 
 #[cfg(test)]
 impl Batch {
-    /// So many bytes for a slot of ask 0.
+    /// A batch of this size in request 0.
     pub fn sized(slot: u32, bytes: usize) -> Batch {
         Batch {
             at: PartId { request: 0, slot },
@@ -80,7 +78,7 @@ impl Batch {
     }
 }
 
-/// An ask that acted on metadata not in force here.
+/// A request that was routed by newer metadata than this shard has.
 #[derive(Clone, Debug)]
 pub struct AwaitsMetadata {
     pub caller: Caller,

@@ -1,4 +1,4 @@
-//! Who hears what: inputs, what shards of this broker say, and what has become durable.
+//! Routes inputs, messages from other shards and storage events to the component that handles them.
 
 use super::{turn, Shard};
 use crate::contract::{Effects, Input, NeighbourMessage, Note};
@@ -10,18 +10,17 @@ use crate::requests::{send_group_event, Lookup};
 use crate::storage::Released;
 use crate::time::Now;
 
-/// Calls that one input, or the end of a turn, begins at most; the rest begin in the next turn.
+/// The most client requests that one input, or the end of a turn, starts. The rest start in the next turn.
 const REQUESTS_AT_ONCE: usize = 1_024;
-/// Partitions of which something that was asked begins in a turn; the rest wait for the next one, and others
-/// are heard meanwhile. A turn ends with a block, so fewer would cost flushes: with 1,024 a request to 5,000
-/// partitions took three (`.ci/power/flushes.py`).
+/// The most request parts that start in one turn. Every turn ends with a journal sync, so a smaller number would make a
+/// request for 5,000 partitions cost several syncs (`.ci/power/flushes.py`).
 pub(super) const PARTS_IN_TURN: usize = 8_192;
-/// Batches that lookups by time go through in a turn, nearly: some 10 ms. A partition may have 600,000 in memory,
-/// and a request of 100 bytes has them all gone through.
+/// The most batch headers that timestamp lookups scan in one turn, about 10 ms of work. One request of 100 bytes can
+/// scan the 600,000 headers that a partition may have in memory.
 const BATCHES_IN_TURN: usize = 1 << 20;
 
 impl Shard {
-    /// Take one input: change one machine and mark it dirty.
+    /// Takes one input. Its effects are appended to `out`; writes to the journal wait for [`Shard::settle`].
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Effects) {
         if self.storage.is_halted() {
             return;
@@ -33,7 +32,7 @@ impl Shard {
             Input::Receiving { conn, bytes, whole } => {
                 self.gateway.receiving(turn, conn, bytes, whole)
             }
-            // Its connection ends without an answer, and the client asks again elsewhere or later.
+            // The connection closes without a response, and the client retries.
             Input::Client { .. } if self.stopping.is_asked() => {}
             Input::Client {
                 conn,
@@ -69,12 +68,12 @@ impl Shard {
         self.run_pending(now, 0, out);
     }
 
-    /// Do what has become possible: tell what is durable, hear what this shard said to itself, look things
-    /// up, begin calls. Each in a loop, never one inside the other: what clients send is as long as they like.
-    /// `parts`: of so many partitions something that was asked may begin. If that is none, no lookup begins
-    /// either: there may be many inputs in a turn.
+    /// Runs queued work until none is left. It is one flat loop, because clients decide how long the queues are and
+    /// recursion could overflow the stack.
+    ///
+    /// At most `parts` request parts start. If that is 0, no lookup starts either, since a turn may have many inputs.
     pub(super) fn run_pending(&mut self, now: Now, mut parts: usize, out: &mut Effects) {
-        // Timers come behind all that was heard in this turn.
+        // Group timers fire only after all inputs of the turn.
         let (mut calls, timers) = (0, parts > 0 && !self.stopping.is_asked());
         let mut batches = if parts > 0 { BATCHES_IN_TURN } else { 0 };
         loop {
@@ -110,7 +109,7 @@ impl Shard {
         self.requests.next_lookup(self.config.limits.jobs_per_shard)
     }
 
-    /// Let the next client's call begin, if clients are served and there is room. False if none did.
+    /// Starts the next client request that is admitted. Returns false if there is none.
     fn start_next_request(&mut self, now: Now, out: &mut Effects) -> bool {
         self.accepts_requests() && self.gateway.run_next_conn(turn!(self, now, out))
     }
@@ -250,7 +249,7 @@ impl Shard {
         }
     }
 
-    /// Committed metadata came in: partitions come and go with it.
+    /// Applies newly committed metadata, which creates and removes replicas.
     fn published(
         &mut self,
         now: Now,

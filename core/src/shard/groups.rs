@@ -1,11 +1,11 @@
-//! Groups whose partitions are hosted here: from their `ledger` to `storage`, and back to who asked.
+//! Connects the group coordinator to `storage/`: loads its partitions, and appends the records that it decides on.
 
 use super::{turn, Shard};
 use crate::contract::Effects;
 use crate::time::Now;
 
 impl Shard {
-    /// Load one piece of a partition's groups, and all of those that have no record.
+    /// Loads one piece of a partition of `__consumer_offsets`. Empty partitions do not count as a piece.
     pub(super) fn load_groups(&mut self, now: Now, out: &mut Effects) {
         let turn = turn!(self, now, out);
         while let Some(replica) = self
@@ -19,14 +19,14 @@ impl Shard {
         }
     }
 
-    /// What was decided waits for room in the journal, and all groups with it.
+    /// Whether a decision waits for journal space. That blocks all groups of the shard.
     pub(super) fn groups_wait(&self) -> bool {
         self.groups
             .held_bytes()
             .is_some_and(|bytes| self.storage.must_wait(&self.config, bytes, false))
     }
 
-    /// Have the next request decided, or one of the `timers`, and append what that says. False if there is none.
+    /// Decides the next request, or a due timer if `timers`, and appends the records. Returns false if there was none.
     pub(super) fn coordinate(&mut self, now: Now, timers: bool, out: &mut Effects) -> bool {
         if self.groups_wait() {
             return false;

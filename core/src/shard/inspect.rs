@@ -1,4 +1,4 @@
-//! What checkers and reports see of a shard.
+//! Read-only views of a shard for drivers, metrics and the simulator's checkers.
 
 use super::Shard;
 use crate::contract::Appetite;
@@ -9,27 +9,27 @@ use crate::partition::Replica;
 use crate::pools::Pools;
 
 impl Shard {
-    /// How much client work the shard takes now.
+    /// How many more bytes of requests the shard accepts now.
     pub fn appetite(&self) -> Appetite {
         self.gateway.appetite()
     }
 
-    /// Connections that this shard knows.
+    /// The number of client connections.
     pub fn connections(&self) -> usize {
         self.gateway.connections()
     }
 
-    /// What clients make this shard hold.
+    /// The memory pools that count what clients make this shard hold.
     pub fn pools(&self) -> &Pools {
         self.gateway.pools()
     }
 
-    /// Its logs are read back, and it has not halted: what its replicas say is so.
+    /// Whether the shard has recovered its logs and has not halted. Only then are its replicas meaningful.
     pub fn has_recovered(&self) -> bool {
         self.storage.is_ready()
     }
 
-    /// How far this shard is.
+    /// The name of the storage's current stage, for reports.
     pub fn stage_name(&self) -> String {
         self.storage.stage_name()
     }
@@ -44,31 +44,31 @@ impl Shard {
         self.storage.replica(METADATA)
     }
 
-    /// The voters as they are durable here, on the quorum's shard of a cluster.
+    /// The durable voter set. Only the metadata shard of a cluster has one.
     pub fn voters(&self) -> Option<&crate::contract::peer::VoterSet> {
         self.member.as_ref().map(|it| it.voters())
     }
 
-    /// Committed metadata in force here, once the quorum has told.
+    /// The committed metadata that this shard acts on, once it has been published.
     pub fn image(&self) -> Option<&Image> {
         self.image.as_ref()
     }
 
-    /// The ledger's state, if it is hosted here and all of it is durable.
+    /// The controller's image, if the controller runs here and all its records are committed.
     pub fn durable_metadata(&self) -> Option<&Image> {
         self.controller
             .hard(METADATA)
             .filter(|_| self.controller.is_committed(METADATA))
     }
 
-    /// The groups of this partition, if they are loaded here and all of them is durable.
+    /// The groups of this partition, if they are loaded here and all their records are committed.
     pub fn durable_groups(&self, id: PartitionId) -> Option<&Groups> {
         self.groups
             .hard(id)
             .filter(|_| self.groups.is_committed(id))
     }
 
-    /// Assert all invariants, after `settle`.
+    /// Asserts all invariants. Call it after `settle`.
     pub fn check(&self) {
         self.check_turn();
         if self.storage.is_ready() {
@@ -76,7 +76,7 @@ impl Shard {
         }
     }
 
-    /// Those of them for which nothing has to be built anew: the simulator asserts them after each turn.
+    /// Asserts the invariants that need no index to be rebuilt. The simulator calls this after every turn.
     pub fn check_turn(&self) {
         if self.storage.is_ready() {
             self.storage.check();
@@ -84,8 +84,8 @@ impl Shard {
         }
     }
 
-    /// [`Shard::check`] at a cost that does not grow with the partitions, for a broker at work. `after` is what the
-    /// last call returned: each partition has its turn.
+    /// [`Shard::check`] at a cost that does not grow with the number of partitions, for a live broker. Pass the
+    /// previous result as `after`, so that the calls cycle through all partitions.
     pub fn check_sample(&self, after: Option<PartitionId>) -> Option<PartitionId> {
         if !self.storage.is_ready() {
             return None;
@@ -99,9 +99,8 @@ impl Shard {
         self.requests.check(|id| self.storage.replica(id).is_some());
     }
 
-    /// Why this shard is not at rest, if it is not. At rest, once clients have stopped and the disk works,
-    /// nothing is held of what clients asked for, nothing is on its way to the disk, and no file is left
-    /// that may go.
+    /// The reason why this shard is not at rest, if any. A shard at rest holds nothing for clients, has no write in
+    /// flight, and has no file left to remove.
     pub fn unrest(&self) -> Option<String> {
         if !self.is_ready() {
             return Some("it does not serve".into());

@@ -1,12 +1,11 @@
-//! The shard: one thread's worth of broker. It moves what one room says to the next, and decides nothing.
+//! The shard: the part of a broker that one thread runs.
 //!
-//! [`Shard::boot`] asks the disk what is there; [`Shard::handle`] takes one input; [`Shard::settle`] ends the
-//! turn: due deadlines, checkpoints, and the one journal block that makes the turn's promises durable.
+//! [`Shard::boot`] starts recovery, [`Shard::handle`] takes one input, and [`Shard::settle`] ends the turn with one
+//! journal block.
 //!
-//! The rooms know nothing of each other. Clients are at the `gateway`, which asks partitions in messages, also
-//! those of its own shard; `requests` keeps what is asked until it is answered; `storage` has the logs and knows
-//! what is durable; a `ledger` has the groups whose partitions are here; the last shard has the metadata `ledger` and
-//! no client; `broker` leads starts and stops. Each takes what it needs and a [`crate::turn::Turn`], and says what came of it.
+//! A shard owns one instance of each component and passes values between them. It decides nothing itself, and no
+//! component calls another. The gateway sends requests as messages, even to its own shard. The last shard of a broker
+//! hosts the metadata log and serves no clients. See "The core's contract" in `docs/architecture.md`.
 
 mod dispatch;
 mod groups;
@@ -41,9 +40,9 @@ use crate::time::{Instant, Now};
 pub struct Shard {
     config: Config,
     next_op: u64,
-    /// What this shard says to itself.
+    /// Messages from this shard to itself.
     mailbox: VecDeque<NeighbourMessage>,
-    /// Committed metadata in force here; `None` until the quorum has told.
+    /// The committed metadata; `None` until the metadata shard has published it.
     image: Option<Image>,
     gateway: Gateway,
     requests: Requests,
@@ -54,17 +53,17 @@ pub struct Shard {
     offsets_topic: Option<Uuid>,
     replication: Replication,
     lease: Instant,
-    /// The rest is at work on the quorum's shard alone.
+    /// The remaining components work only on the metadata shard.
     startup: Startup,
     controller: Ledgers<Controller, Caller>,
     publisher: Publisher,
-    /// In a cluster, once the start is so far.
+    /// Set in a cluster, once the startup has joined the quorum.
     member: Option<Member>,
     committed: Following<Controller>,
     seed: Seed,
 }
 
-/// What a room of this shard works with.
+/// Borrows the fields that every component needs as a [`crate::turn::Turn`].
 macro_rules! turn {
     ($shard:expr, $now:expr, $out:expr) => {
         &mut $crate::turn::Turn {
@@ -81,13 +80,12 @@ macro_rules! turn {
 use turn;
 
 impl Shard {
-    /// Start a shard. It asks the disk for what is there; recovery is a stage of its own.
-    /// `seed` is fresh for every incarnation.
+    /// Starts a shard, which begins to recover from its disk. `seed` must be fresh for every incarnation.
     pub fn boot(config: Config, seed: [u8; 32], now: Now, out: &mut Effects) -> Shard {
         Shard::boot_with_listeners(config, Vec::new(), seed, now, out)
     }
 
-    /// [`Shard::boot`] for a broker that names its listeners. All its shards get the same.
+    /// [`Shard::boot`] for a broker with named listeners. All its shards must get the same list.
     pub fn boot_with_listeners(
         config: Config,
         listeners: Vec<ClientListener>,
@@ -127,12 +125,12 @@ impl Shard {
         shard
     }
 
-    /// What it was booted with.
+    /// The config that the shard was booted with.
     pub fn config(&self) -> &Config {
         &self.config
     }
 
-    /// True once clients are served.
+    /// Whether the shard serves clients.
     pub fn is_ready(&self) -> bool {
         self.storage.is_ready() && self.image.is_some()
     }

@@ -1,4 +1,4 @@
-//! A shard of a cluster: between `quorum`, `replication`, the metadata's `ledger` and `storage`.
+//! Runs the cluster's part of a turn: the election, replication, and applying committed metadata.
 
 use super::{turn, Shard};
 use crate::contract::Effects;
@@ -7,7 +7,7 @@ use crate::metadata::METADATA;
 use crate::time::Now;
 
 impl Shard {
-    /// Act on what other brokers have said, and tell them what is new.
+    /// Acts on the messages of other brokers, and sends them this broker's news.
     pub(super) fn step_cluster(&mut self, now: Now, out: &mut Effects) {
         self.elect(now, out);
         self.replicate(now, out);
@@ -83,7 +83,7 @@ impl Shard {
         }
     }
 
-    /// Fold what is newly committed, or what a read has brought, and tell all shards.
+    /// Applies newly committed metadata, or the result of reading it, and publishes it to all shards.
     pub(super) fn apply_metadata(&mut self, now: Now, read: Option<DiskResult>, out: &mut Effects) {
         let (Some(member), Some(replica)) = (&mut self.member, self.storage.replica_mut(METADATA))
         else {

@@ -1,4 +1,4 @@
-//! The shard of the metadata quorum: from `broker` and clients' asks to the `ledger`, to `storage`, and back.
+//! Drives the metadata shard: runs the broker's startup, passes commands to the controller, and appends its records.
 
 use super::{turn, Shard};
 use crate::api::Response;
@@ -13,7 +13,7 @@ use crate::seed::Key;
 use crate::time::Now;
 
 impl Shard {
-    /// Load the next piece of the metadata, and do what the start needs next.
+    /// Loads the next piece of the metadata log, and takes the next step of the startup.
     pub(super) fn advance_startup(&mut self, now: Now, out: &mut Effects) {
         let turn = turn!(self, now, out);
         let replica = self.storage.replica(METADATA);
@@ -48,7 +48,7 @@ impl Shard {
         }
     }
 
-    /// Have the controller decide, and append what it says.
+    /// Passes a command to the controller, and appends the records that it decides on.
     pub(super) fn command(
         &mut self,
         now: Now,
@@ -96,7 +96,7 @@ impl Shard {
     ) {
         let turn = turn!(self, now, out);
         match event {
-            // The start finds it so at the end of this turn.
+            // The startup sees the loaded ledger at the end of this turn.
             Event::Loaded | Event::Parked(_) => {}
             Event::Failed(_) if self.storage.may_be_repaired(METADATA) => {}
             Event::Failed(reason) => self.storage.halt(turn, reason),

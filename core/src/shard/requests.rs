@@ -1,4 +1,4 @@
-//! What is asked of partitions hosted here: from `requests` to `storage` and back.
+//! Connects `requests/` to `storage/`: starts each part of a request, and blocks writes while the journal is full.
 
 use super::{turn, Shard};
 use crate::api::Response;
@@ -13,7 +13,7 @@ use crate::time::Now;
 use crate::work::WorkResult;
 
 impl Shard {
-    /// A shard asks, on metadata up to this offset. What is ahead of ours waits until that is in force here.
+    /// Takes a request from a gateway. It waits if it was routed by newer metadata than this shard has.
     pub(super) fn receive_request(
         &mut self,
         now: Now,
@@ -66,7 +66,7 @@ impl Shard {
         }
     }
 
-    /// Something that was asked of a partition begins.
+    /// Runs one part of a request.
     pub(super) fn start_part(
         &mut self,
         now: Now,
@@ -117,14 +117,14 @@ impl Shard {
         }
     }
 
-    /// Batches of the partition that nothing holds up any more go on, in order.
+    /// Appends, in order, the partition's batches that have finished validation.
     fn drain_validated(&mut self, now: Now, id: PartitionId, out: &mut Effects) {
         while let Some(batch) = self.requests.next_batch(id) {
             self.run_or_block(now, Blocked::Batch(batch), out);
         }
     }
 
-    /// A job is done.
+    /// Passes the result of a CPU job to the component that started it.
     pub(super) fn work_done(
         &mut self,
         now: Now,
@@ -154,7 +154,7 @@ impl Shard {
         }
     }
 
-    /// Nobody waits for this call any more, or, unless `all`, it has waited long enough for heavy jobs.
+    /// Cancels a request's queued heavy jobs, or all of its queued work if `all`.
     pub(super) fn shed(&mut self, now: Now, caller: Caller, all: bool, out: &mut Effects) {
         if all && self.requests.withdraw(caller) {
             let answer = Answer::Admin(Response::Nothing);
@@ -167,7 +167,7 @@ impl Shard {
         self.refuse_unvalidated(now, ask, all, out);
     }
 
-    /// Refuse what no job, or only no heavy one, has begun with.
+    /// Refuses the request's batches that wait for a heavy job, or for any job if `all`.
     fn refuse_unvalidated(&mut self, now: Now, ask: u64, all: bool, out: &mut Effects) {
         for batch in self.requests.shed_batches(ask, all) {
             self.storage.refuse(batch.id, &batch.records);
@@ -177,7 +177,7 @@ impl Shard {
         }
     }
 
-    /// True if this must wait for room: the ring grows or is freed soon.
+    /// Whether the write must wait until the journal has grown or freed space.
     fn must_block(&self, what: &Blocked) -> bool {
         match what {
             Blocked::Batch(batch) => {
@@ -203,7 +203,7 @@ impl Shard {
         }
     }
 
-    /// What waited for room in the journal goes on.
+    /// Runs the blocked writes that now fit in the journal.
     pub(super) fn resume_blocked(&mut self, now: Now, out: &mut Effects) {
         while let (Some(frees_space), _) = self.may_resume() {
             if let Some(next) = self.requests.pop_blocked(frees_space) {
@@ -220,7 +220,7 @@ impl Shard {
         }
     }
 
-    /// Something waits for the ring to be freed, and not only for what is on its way.
+    /// Whether a write needs a checkpoint to free journal space, and not only the end of the running sync.
     pub fn waits_for_room(&self) -> bool {
         let lacks =
             |(large, batch): (bool, &Batch)| !self.storage.has_room_for(batch.records.len(), large);
@@ -230,8 +230,7 @@ impl Shard {
             || self.replication.waits_for_room()
     }
 
-    /// There is room for what is first in one of its queues, and for the next batch of a connection that asks for
-    /// much, or of another.
+    /// Returns the admin queue and the class of batches whose first write now fits in the journal, if any.
     fn may_resume(&self) -> (Option<bool>, Option<bool>) {
         let mut first = self.requests.first_blocked();
         let next = first.find(|next| !self.must_block(next));
@@ -241,8 +240,8 @@ impl Shard {
         (next, fits.map(|(large, _)| large))
     }
 
-    /// Something waits for room that is there: for checkers. It may come with the block that a turn ends
-    /// with, and is used in the next turn.
+    /// For checkers: whether a blocked write would fit now. Space that the end of a turn frees is used in the next
+    /// turn.
     pub fn waits_in_vain(&self) -> bool {
         let (next, batch) = self.may_resume();
         next.is_some() || batch.is_some()

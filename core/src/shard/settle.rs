@@ -1,4 +1,4 @@
-//! The end of a turn, and when the next one is needed.
+//! Ends a turn, and computes when the next one is due.
 
 use super::dispatch::PARTS_IN_TURN;
 use super::{turn, Shard};
@@ -6,7 +6,7 @@ use crate::contract::{Effects, Halt};
 use crate::time::{Instant, Now};
 
 impl Shard {
-    /// End a turn: due deadlines, then what has become possible, then the journal's block.
+    /// Ends a turn: fires due timers, runs the queued work, and writes the journal block.
     pub fn settle(&mut self, now: Now, out: &mut Effects) {
         if self.storage.is_halted() {
             return;
@@ -14,7 +14,7 @@ impl Shard {
         let turn = turn!(self, now, out);
         self.gateway.begin_turn(turn);
         self.run_turn(now, out);
-        // What is left for the next turn is due now, however early its deadline says.
+        // Leftover work is due now, however early its deadline was.
         let due = self.next_deadline().map(|due| due.max(now.mono));
         self.gateway.awaits(due);
     }
@@ -53,7 +53,7 @@ impl Shard {
         self.run_pending(now, 0, out);
     }
 
-    /// When to call `settle` next even without input.
+    /// When the driver must call `settle` again, even without input.
     pub fn next_deadline(&self) -> Option<Instant> {
         if self.storage.is_halted() || self.storage.is_leaving() {
             return None;
@@ -82,7 +82,7 @@ impl Shard {
         all.into_iter().flatten().min()
     }
 
-    /// Parked calls are answered; once none is left, all shards are told.
+    /// Responds to parked requests. Tells all shards once this one owes no response.
     fn drain_clients(&mut self, now: Now, out: &mut Effects) {
         let ready = self.is_ready();
         let turn = turn!(self, now, out);
@@ -92,7 +92,7 @@ impl Shard {
         }
     }
 
-    /// End, once nothing can be asked any more and all is done.
+    /// Halts cleanly once no shard can send a request and all work is done.
     fn shut_down(&mut self, out: &mut Effects) {
         let unasked = self.stopping.may_end(&self.config);
         let idle = unasked

@@ -1,11 +1,13 @@
-//! Whose call begins next. Connections take turns; a call begins when there is room for its answer.
+//! Decides which connection starts its next request. Connections take turns, and a request starts only when there is
+//! memory for its response.
 //!
-//! Who does not read what was answered uses that room up, and there may be many of them. So a part of it is
-//! kept for small answers to those that have read all before, whose sockets take them at once
-//! ([`crate::pools::Pool::of_answers`]), and for fetches of those that have read many; large answers have a
-//! pool of their own, and begin one in a turn, behind all small ones. Of those that wait for room the ones
-//! that have read many answers go first, then the newest and the oldest by turns: whoever came after a crowd
-//! need not wait until all of it has been given up.
+//! Many clients that do not read their responses can use that memory up. So part of it is reserved
+//! ([`crate::pools::Pool::of_answers`]): for small responses to clients that have read everything so far, and for
+//! fetches of clients that have read many responses. Large responses have their own pool, and one starts per turn,
+//! after all small ones.
+//!
+//! Among waiting connections, proven readers alternate with the others. Of the others, the newest and the oldest
+//! alternate, so a client that arrives after a crowd does not wait until the whole crowd has timed out.
 
 use super::state::{is_produce, Connection};
 use super::work_list::{Admission, Capacity, ResponseClass};
@@ -18,7 +20,7 @@ use crate::time::Instant;
 use crate::turn::Turn;
 
 impl Gateway {
-    /// Put a connection on the work list if it has something to do.
+    /// Puts a connection on the work list if it has queued requests.
     pub fn schedule(&mut self, conn: ConnId) {
         let Some(connection) = self.conns.get_mut(&conn) else {
             return;
@@ -29,19 +31,19 @@ impl Gateway {
         }
     }
 
-    /// Clients are served from now on: go on with what waited for that.
+    /// Schedules every connection, once the shard has begun to serve.
     pub fn schedule_all(&mut self) {
         let conns: Vec<ConnId> = self.conns.keys().copied().collect();
         conns.into_iter().for_each(|conn| self.schedule(conn));
     }
 
-    /// A turn begins: one call with a large answer may.
+    /// Lets one request with a large response start in this turn.
     pub fn allow_large(&mut self) {
         self.work.began_large = false;
     }
 
-    /// There is room for the next call of those that wait for this. A socket takes a small answer, but not
-    /// whatever a fetch gives: what is kept back is for those only that have shown that they read.
+    /// Which connections may start a request of this class. A socket takes a small response at once but not a fetch, so
+    /// only proven readers may use the reserve for fetches.
     fn capacity_for(&self, class: ResponseClass) -> Capacity {
         let pools = &self.pools;
         let (proven, others) = match class {
@@ -55,7 +57,7 @@ impl Gateway {
         Capacity { proven, others }
     }
 
-    /// Let the next connection on the work list begin a call, if it may. False if there is none.
+    /// Gives the next connection on the work list its turn. Returns false if there is none.
     pub fn run_next_conn(&mut self, turn: &mut Turn) -> bool {
         let mut next = self.work.ready.pop_front().map(|conn| (conn, false));
         for class in [
@@ -76,7 +78,7 @@ impl Gateway {
         next.is_some()
     }
 
-    /// Connections may begin calls now, and no input will come to make them.
+    /// Whether a connection can start a request without further input.
     pub fn has_runnable(&self) -> bool {
         let work = &self.work;
         let waiting = [
@@ -88,15 +90,14 @@ impl Gateway {
         !work.ready.is_empty() || waiting.any(|(list, class)| list.any(self.capacity_for(class)))
     }
 
-    /// Calls that were heard are to begin, or wait for room in a pool: who holds it without moving soon
-    /// lets go. Or they wait for their own socket.
+    /// Whether queued requests can still start: they are scheduled, or wait for memory, or wait for a socket that has
+    /// not stalled yet.
     pub fn has_queued_requests(&self, turn: &Turn) -> bool {
         let sockets = &mut self.sockets_waited_for(&turn.config.limits);
         !self.work.is_empty() || sockets.any(|until| until > turn.now.mono)
     }
 
-    /// Connections whose next call waits until their socket has taken something: how long a stop waits for
-    /// that.
+    /// For each connection that waits for its socket, the time until which a shutdown waits for it.
     pub fn sockets_waited_for(&self, limits: &Limits) -> impl Iterator<Item = Instant> + '_ {
         let most_ms = limits.pressed_stall_ms;
         let blocked = |connection: &&Connection| {
@@ -106,8 +107,7 @@ impl Gateway {
         blocked.map(move |connection| connection.sent_at.plus_millis(most_ms))
     }
 
-    /// How a connection's next call with such an answer goes on; it has come to its turn among large ones,
-    /// or has not.
+    /// Decides whether a connection's next request starts. `in_turn` says that its turn among large responses has come.
     fn admission(&self, class: ResponseClass, connection: &Connection, in_turn: bool) -> Admission {
         let has_read = connection.unsent() == 0;
         let capacity = self.capacity_for(class).of(connection.is_proven());
@@ -124,8 +124,8 @@ impl Gateway {
         }
     }
 
-    /// A parked fetch is to read again. It holds no room for that, and one record may wake thousands: it waits
-    /// for room with those that are yet to begin.
+    /// Starts another round of a parked fetch. A parked fetch holds no memory for records, and one record can wake
+    /// thousands, so it queues for memory like a new request.
     pub fn resume_fetch(&mut self, turn: &mut Turn, token: u64) {
         let capacity = self.capacity_for(ResponseClass::Fetch);
         let conn = self.in_flight.get(&token).map(|in_flight| in_flight.conn);
@@ -144,13 +144,13 @@ impl Gateway {
         }
     }
 
-    /// Begin this connection's next call, if it may; `large` if it has waited for its turn as a large one.
+    /// Starts the connection's next request if it may. `large` says that its turn among large responses has come.
     fn run_conn(&mut self, turn: &mut Turn, conn: ConnId, large: bool) {
         let Some(connection) = self.conns.get_mut(&conn) else {
             return;
         };
         connection.is_scheduled = false;
-        // It may have ended meanwhile, with its connection.
+        // The fetch may have ended meanwhile.
         if let Some(token) = connection
             .woken_fetch
             .take()
@@ -162,7 +162,7 @@ impl Gateway {
             return self.forget_if_done(conn);
         };
         let (produce, gone) = (is_produce(request), connection.gone);
-        // Listed again when a call ends, or when the socket takes something.
+        // The connection is scheduled again when a request ends or its socket makes progress.
         let in_turn = connection.running == 0 || (produce && connection.running_produce);
         let in_turn = in_turn || planted!(turn, RequestsOvertakeOnConnection);
         if !in_turn || connection.unsent() > turn.config.limits.unsent_per_connection {
@@ -189,7 +189,7 @@ impl Gateway {
         self.begin(turn, conn, id, request, held);
     }
 
-    /// A connection's next call may begin. If not, it waits, for room or for its socket.
+    /// Whether the connection's next request may start. If not, the connection waits for memory or for its socket.
     fn is_admitted(&mut self, turn: &mut Turn, conn: ConnId, large: bool) -> bool {
         let class = self.next_response_class_of(turn, conn);
         let Some(connection) = self.conns.get(&conn) else {
@@ -200,7 +200,7 @@ impl Gateway {
                 self.work.began_large |= class == ResponseClass::Large;
                 true
             }
-            // Listed again when it has taken something.
+            // Progress of the socket schedules it again.
             Admission::WaitsForSocket => false,
             Admission::WaitsForMemory => {
                 let proven = connection.is_proven();
@@ -213,7 +213,7 @@ impl Gateway {
         }
     }
 
-    /// What the answer to a connection's next call needs.
+    /// The class of the response to the connection's next request.
     fn next_response_class_of(&mut self, turn: &Turn, conn: ConnId) -> ResponseClass {
         let Some(connection) = self.conns.get_mut(&conn) else {
             return ResponseClass::Small;
@@ -240,17 +240,16 @@ impl Gateway {
         class
     }
 
-    /// A call is the ledger's: its answer will hold so much. Until it ends ([`Gateway::release_response`]).
+    /// Reserves memory for a response that another shard builds, until [`Gateway::release_response`].
     pub fn reserve_response(&mut self, bytes: u64) {
         self.work.response_reserved += bytes;
     }
 
-    /// The answer is there, or there is none.
     pub fn release_response(&mut self, bytes: u64) {
         self.work.response_reserved -= bytes;
     }
 
-    /// What was promised is what calls that are open hold.
+    /// Panics unless the reservations equal those of the in-flight requests.
     pub fn check_response_reservations(&self) {
         let response_reserved: u64 = self
             .in_flight

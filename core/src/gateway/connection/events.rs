@@ -1,8 +1,7 @@
-//! Connections: each one's calls in order, what it holds, and when it is given up.
+//! Handles the events of a client connection: connect, bytes received, request decoded, bytes sent and hangup.
 //!
-//! A connection executes in order; only Produce overlaps Produce. Connections take turns, one call
-//! each, from a work list (`admission.rs`): however many calls a client sends at once, nothing recurses over
-//! them. A call that would make the shard hold more than it may waits, and its connection with it.
+//! A connection runs its requests in order, and only a Produce may overlap another Produce. Requests are queued here
+//! and started by `admission.rs`.
 
 use super::state::{is_produce, Connection, Pace};
 use crate::api::{Request, Response};
@@ -12,7 +11,7 @@ use crate::ids::{CallId, ConnId};
 use crate::pools::{Pool, Pools, LANES};
 use crate::turn::Turn;
 
-/// Of what a connection holds this part must move in the time in which a little must, where room is short.
+/// Under memory pressure, a connection must move this fraction of what it holds in each stall interval.
 const PACE_PART: u64 = 64;
 
 impl Gateway {
@@ -22,7 +21,7 @@ impl Gateway {
         self.watch(turn, conn);
     }
 
-    /// How much client work the shard takes now.
+    /// How many more bytes of requests the shard accepts now.
     pub fn appetite(&self) -> Appetite {
         Appetite {
             frame_bytes: self.pools.frames.room(),
@@ -32,12 +31,10 @@ impl Gateway {
         }
     }
 
-    /// Connections that this shard knows: for checkers.
     pub fn connections(&self) -> usize {
         self.conns.len()
     }
 
-    /// What clients make this shard hold: for checkers.
     pub fn pools(&self) -> &Pools {
         &self.pools
     }
@@ -76,7 +73,8 @@ impl Gateway {
         self.schedule(conn);
     }
 
-    /// So much of a connection has arrived and is not decoded, a `whole` request first or not.
+    /// Records the bytes of a connection that have arrived and are not decoded. `whole` says that they start with a
+    /// complete request.
     pub fn receiving(&mut self, turn: &mut Turn, conn: ConnId, bytes: u64, whole: bool) {
         let least = turn.config.limits.pressed_pace_bytes;
         let Some(connection) = self
@@ -94,7 +92,7 @@ impl Gateway {
         match begins || bytes < before {
             true => connection.pace_in = Pace::new(turn.now.mono),
             false => {
-                // The more it holds, the faster it must come.
+                // A connection that holds more must send faster.
                 let least = least.max(bytes / PACE_PART);
                 connection
                     .pace_in
@@ -111,7 +109,7 @@ impl Gateway {
         }
     }
 
-    /// The socket took so much of what was answered.
+    /// Releases response bytes that the socket has taken.
     pub fn sent(&mut self, turn: &mut Turn, conn: ConnId, bytes: u64) {
         let least = turn.config.limits.pressed_pace_bytes;
         let Some(connection) = self.conns.get_mut(&conn) else {
@@ -120,8 +118,7 @@ impl Gateway {
         (connection.heard_at, connection.sent_at) = (turn.now.mono, turn.now.mono);
         let least = least.max(connection.held() / PACE_PART);
         connection.pace_out.moved(turn.now.mono, bytes, least);
-        // Answers leave in order, so which lane's bytes went is known only when all have; records are
-        // the ones that are short, and small answers are not.
+        // The lane of these bytes is unknown until all have left, so the scarcest pool is credited first.
         let mut left = bytes;
         for lane in [0, 2, 1] {
             let taken = left.min(connection.unsent[lane]);
@@ -135,7 +132,7 @@ impl Gateway {
         self.schedule(conn);
     }
 
-    /// An answer goes out.
+    /// Passes a response to the driver, and charges it to a pool until the socket has taken it.
     pub fn send_response(
         &mut self,
         turn: &mut Turn,
@@ -169,7 +166,7 @@ impl Gateway {
         self.watch(turn, conn);
     }
 
-    /// A call of this connection is over: the next may begin.
+    /// Lets the connection's next request start.
     pub fn request_ended(&mut self, conn: ConnId) {
         if let Some(connection) = self.conns.get_mut(&conn) {
             connection.running -= 1;
@@ -177,7 +174,7 @@ impl Gateway {
         }
     }
 
-    /// The client sends no more: nobody would notice that it is gone while a fetch waits.
+    /// The client has closed its side. Its parked requests respond now, because its final hangup would go unnoticed.
     pub fn leaving(&mut self, turn: &mut Turn, conn: ConnId) {
         let Some(connection) = self.conns.get_mut(&conn) else {
             return;
@@ -188,14 +185,14 @@ impl Gateway {
         }
     }
 
-    /// True if the client of this connection waits for nothing new.
+    /// Whether the client has closed its side or hung up.
     pub fn is_leaving(&self, conn: ConnId) -> bool {
         self.conns
             .get(&conn)
             .is_none_or(|connection| connection.leaving || connection.gone)
     }
 
-    /// The connection is gone. Its parked calls end; what it produced before is still done.
+    /// Ends the parked requests of a closed connection. Batches that it has already sent are still appended.
     pub fn hangup(&mut self, turn: &mut Turn, conn: ConnId) {
         let Some(connection) = self
             .conns
@@ -241,7 +238,7 @@ impl Gateway {
         }
     }
 
-    /// Give a connection up.
+    /// Tells the driver to close a connection, and forgets it.
     pub fn close(&mut self, turn: &mut Turn, conn: ConnId, why: CloseReason) {
         if self
             .conns

@@ -1,4 +1,4 @@
-//! One client connection: its calls in order, what it holds, and since when it has stood still.
+//! The state of one client connection: its queued requests, the memory that it holds, and when it last made progress.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -10,11 +10,11 @@ use crate::limits::Limits;
 use crate::pools::LANES;
 use crate::time::Instant;
 
-/// Who has read so many answers, each before it asked for more, may be trusted to read the next one. A
-/// socket alone takes some of them for a client that reads nothing.
+/// A connection is a proven reader once it has read so many responses, each before its next request. Socket buffers
+/// alone can absorb a few responses for a client that reads nothing.
 const PROVEN_ROUNDS: u32 = 8;
 
-/// Since when less than [`Limits::pressed_pace_bytes`] have moved.
+/// The time since which fewer than [`Limits::pressed_pace_bytes`] have moved.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     pub(in crate::gateway) since: Instant,
@@ -29,7 +29,7 @@ impl Pace {
         }
     }
 
-    /// So much moved, of a pace of `least`.
+    /// Counts moved bytes, and restarts the clock when they reach `least`.
     pub fn moved(&mut self, now: Instant, bytes: u64, least: u64) {
         self.moved += bytes;
         if self.moved >= least {
@@ -43,44 +43,44 @@ impl Pace {
 pub struct Connection {
     /// The index of the listener that accepted it.
     pub(in crate::gateway) listener: usize,
-    /// Calls that have not begun, and what they hold of a pool.
+    /// Requests that have not started, each with the bytes that it holds in a pool.
     waiting: VecDeque<(CallId, Request, u64)>,
-    /// How many of them produce, and what all hold.
+    /// The number of Produce requests in `waiting`, and the bytes of all of them.
     waiting_produces: usize,
     waiting_held: u64,
-    /// What the answer to the first of them needs, and the metadata that says so: a request may name 100,000
-    /// topics, and it is looked at again whenever the connection moves.
+    /// The response class of the first queued request, with the metadata offset that it was computed at. It is cached
+    /// because a request can name 100,000 topics.
     pub(in crate::gateway) next_response_class: Option<(i64, ResponseClass)>,
     pub(in crate::gateway) running: usize,
     pub(in crate::gateway) running_produce: bool,
-    /// It stands on the work list, or among those that wait for a pool.
+    /// The connection is on the work list, or waits there for memory.
     pub(in crate::gateway) is_scheduled: bool,
-    /// Its parked fetch waits for room to read again; it is listed meanwhile.
+    /// Its parked fetch waits for memory to read again.
     pub(in crate::gateway) woken_fetch: Option<u64>,
-    /// How often it has asked once it had read all that was answered before.
+    /// The number of requests that it sent after it had read all earlier responses.
     pub(in crate::gateway) rounds: u32,
-    /// It has closed its side: no fetch of it parks.
+    /// The client has closed its side, so its fetches do not park.
     pub(in crate::gateway) leaving: bool,
-    /// It hung up: only what it produced before is still done.
+    /// The client has hung up, and only its Produce requests still run.
     pub(in crate::gateway) gone: bool,
-    /// Its calls that wait for something, by token.
+    /// The tokens of its in-flight requests.
     pub(in crate::gateway) open: BTreeSet<u64>,
     /// Bytes that have arrived and are not decoded.
     pub(in crate::gateway) receiving: u64,
-    /// A whole request is among them: nobody waits for the client.
+    /// Those bytes include a complete request, so the shard is not waiting for the client.
     pub(in crate::gateway) received: bool,
-    /// Bytes of answers that its socket has not taken: of fetched records, of small ones, of large ones.
+    /// Response bytes that the socket has not taken: of fetches, of small responses and of large ones.
     pub(in crate::gateway) unsent: [u64; LANES],
-    /// When a byte was last heard or sent.
+    /// When a byte was last received or sent.
     pub(in crate::gateway) heard_at: Instant,
-    /// When a byte of the request that is arriving last came.
+    /// When a byte of the arriving request was last received.
     pub(in crate::gateway) received_at: Instant,
-    /// When the socket last took something, or something began to wait for it.
+    /// When the socket last took bytes, or a response began to wait for it.
     pub(in crate::gateway) sent_at: Instant,
-    /// The same two where a pool is used up: a little does not count.
+    /// The same two times under memory pressure, where a trickle does not count as progress.
     pub(in crate::gateway) pace_in: Pace,
     pub(in crate::gateway) pace_out: Pace,
-    /// When it is looked at next, to see whether it is stalled or idle.
+    /// When the connection is next checked for a timeout.
     pub(in crate::gateway) check_at: Instant,
 }
 
@@ -116,31 +116,31 @@ impl Connection {
         self.unsent.iter().sum()
     }
 
-    /// A request of it has come that is not decoded.
+    /// Whether a complete request waits to be decoded.
     pub fn has_whole_request(&self) -> bool {
         self.receiving > 0 && self.received
     }
 
-    /// Bytes of all that waits for its client, one way or the other.
+    /// All bytes that the shard holds for this connection.
     pub fn held(&self) -> u64 {
         self.receiving + self.waiting_held + self.unsent()
     }
 
-    /// It has shown that it reads what it asks for.
+    /// Whether the client has shown that it reads its responses.
     pub fn is_proven(&self) -> bool {
         self.rounds >= PROVEN_ROUNDS
     }
 
-    /// A request of it has begun and is not whole.
+    /// Whether a request has partly arrived.
     pub fn is_receiving(&self) -> bool {
         self.receiving > 0 && !self.received
     }
 
-    /// Since when it has not moved, if it holds some of this.
+    /// The time since which the connection has held this kind of memory without progress.
     pub fn stalled_with(&self, held: Held) -> Option<Instant> {
         match held {
             Held::Request if self.is_receiving() => Some(self.pace_in.since),
-            // A whole request waits for room, or for its client to read.
+            // A complete request waits for memory, or for its client to read.
             Held::Request => {
                 (self.receiving > 0 && self.unsent() > 0).then_some(self.pace_out.since)
             }
@@ -152,12 +152,11 @@ impl Connection {
         }
     }
 
-    /// A call waits for others of the connection.
     pub fn has_queued(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// A call of this kind does.
+    /// Whether a Produce request, or a request of another kind, is queued.
     pub fn has_waiting(&self, produce: bool) -> bool {
         match produce {
             true => self.waiting_produces > 0,
@@ -165,19 +164,17 @@ impl Connection {
         }
     }
 
-    /// Calls that wait for others of the connection, the next one first.
+    /// The queued requests, the next one first.
     pub fn waiting(&self) -> &VecDeque<(CallId, Request, u64)> {
         &self.waiting
     }
 
-    /// One more call waits.
     pub fn push(&mut self, id: CallId, request: Request, held: u64) {
         self.waiting_produces += usize::from(is_produce(&request));
         self.waiting_held += held;
         self.waiting.push_back((id, request, held));
     }
 
-    /// The first of them begins, or is dropped.
     pub fn pop(&mut self) -> Option<(CallId, Request, u64)> {
         let first = self.waiting.pop_front()?;
         self.waiting_produces -= usize::from(is_produce(&first.1));
@@ -185,7 +182,7 @@ impl Connection {
         Some(first)
     }
 
-    /// When it is given up if nothing moves until then, and why.
+    /// When and why the connection closes if it makes no progress.
     pub fn deadline(&self, limits: &Limits) -> (Instant, CloseReason) {
         let idle = (self.heard_at.plus_millis(limits.idle_ms), CloseReason::Idle);
         let request = self.received_at.plus_millis(limits.stalled_request_ms);
@@ -202,8 +199,8 @@ impl Connection {
     }
 }
 
-/// What a connection may hold of a pool: bytes of a request that arrives, of answers in one of
-/// [`Connection::unsent`], of calls that wait behind answers which its socket does not take.
+/// The kinds of memory that a connection can hold: an arriving request, responses in a lane of [`Connection::unsent`],
+/// and requests queued behind responses that it does not read.
 #[derive(Clone, Copy, Debug)]
 pub enum Held {
     Request,
@@ -212,8 +209,8 @@ pub enum Held {
 }
 
 impl Held {
-    /// Where there is no room for decoded requests, those that arrive stand still through no fault of their
-    /// clients: so these come last.
+    /// Arriving requests come last. While there is no memory to decode them, they stall through no fault of their
+    /// clients.
     pub const ALL: [Held; 6] = [
         Held::Waiting { produce: false },
         Held::Waiting { produce: true },

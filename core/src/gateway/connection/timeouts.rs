@@ -1,4 +1,6 @@
-//! When a connection is given up: it is idle or stalled, or it holds what others need and does not move.
+//! Closes connections that are idle or stalled, and those that hold scarce memory without progress.
+//!
+//! After a pause of the broker itself, clients get a grace period, because their bytes may be waiting in the sockets.
 
 use std::cmp::Reverse;
 
@@ -10,22 +12,20 @@ use crate::pools::Pool;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// A turn that comes so long after it was due follows a stop of the whole process: SIGSTOP, a machine that
-/// was suspended. What clients sent or took meanwhile is in sockets that nobody has looked at yet.
+/// A turn that is so late follows a pause of the whole process, such as SIGSTOP or a suspended machine.
 const LATE_MS: u64 = 1_000;
-/// Then nobody is given up for so long.
+/// The grace period after such a pause.
 const SPARED_MS: u64 = 1_000;
-/// But not again within so long: a shard that is only slow must give up who stalls all the same.
+/// The least time between two grace periods, so that a shard that is merely slow still closes stalled connections.
 const SPARED_AGAIN_MS: u64 = 10_000;
 
-/// A turn that comes so long after the last one may follow a shorter stop, also where nothing was due in it:
-/// a client's deadline and the end of a stop can come together.
+/// A gap of this length between turns may be a shorter pause, which can end just at a client's deadline.
 const AWAY_MS: u64 = 100;
-/// So the shard is awake so long before it gives a client up, and if it was not, looks again so long after.
+/// So the shard must have been running this long before it closes a connection.
 const AWAKE_MS: u64 = 50;
 
 impl Gateway {
-    /// Look at a connection when it would be given up, if that is sooner than it is looked at anyway.
+    /// Brings the connection's next check forward to its deadline, if that is earlier.
     pub fn watch(&mut self, turn: &mut Turn, conn: ConnId) {
         let limits = turn.config.limits;
         let Some(connection) = self.conns.get_mut(&conn) else {
@@ -39,10 +39,11 @@ impl Gateway {
         }
     }
 
-    /// A turn begins. If it is late, the shard was away, and clients are spared until their sockets have
-    /// been looked at. One whose every turn comes so late is only slow: it spares them in every second one.
-    /// With quick turns between them two such are two stops, and both spare. A third does not: else slow and quick
-    /// turns in alternation would keep a stalled client for ever.
+    /// Detects a pause of the shard, and grants clients a grace period after it.
+    ///
+    /// A shard whose every turn is late is merely slow, and grants it only every second turn. Two late turns with quick
+    /// ones between them are two pauses, and both count. A third does not, or alternating slow and quick turns would
+    /// keep a stalled client forever.
     pub fn begin_turn(&mut self, turn: &Turn) {
         self.allow_large();
         let turned_at = std::mem::replace(&mut self.timeouts.turned_at, turn.now.mono);
@@ -64,12 +65,12 @@ impl Gateway {
         }
     }
 
-    /// When the next turn is due.
+    /// Records when the next turn is due, to detect that it is late.
     pub fn awaits(&mut self, due: Option<Instant>) {
         self.timeouts.awaited = due;
     }
 
-    /// When there is to be a turn for this deadline of a client.
+    /// When the shard must wake up to enforce this deadline of a client.
     pub fn turn_for(&self, at: Instant) -> Instant {
         let at = at
             .max(self.timeouts.sparing_until)
@@ -80,7 +81,7 @@ impl Gateway {
         }
     }
 
-    /// Give up connections that are idle or stalled.
+    /// Closes idle and stalled connections.
     pub fn expire_connections(&mut self, turn: &mut Turn) {
         if turn.now.mono < self.timeouts.sparing_until {
             return;
@@ -106,7 +107,7 @@ impl Gateway {
         self.close_stalled_holders(turn);
     }
 
-    /// A pool that is nearly used up: whoever holds some of it and has not moved for long lets go.
+    /// Closes connections that hold memory of a nearly full pool and have stalled.
     fn close_stalled_holders(&mut self, turn: &mut Turn) {
         self.evict_blocking(turn);
         if self
@@ -120,7 +121,7 @@ impl Gateway {
         let mut decodes = true;
         for held in Held::ALL {
             if matches!(held, Held::Request) && !decodes {
-                // Requests that waited for that room are decoded now.
+                // The requests that waited for that memory are decoded first.
                 let most_ms = turn.config.limits.pressed_stall_ms;
                 let again = turn.now.mono.plus_millis(most_ms);
                 self.timeouts.pressed_until.get_or_insert(again);
@@ -128,7 +129,7 @@ impl Gateway {
             }
             while self.is_pressed(held) && self.close_stalled(turn, held) {
                 if matches!(held, Held::Waiting { .. }) {
-                    // What its calls hold is given back before the next turn: that may be enough.
+                    // Its requests release their memory before the next turn, which may be enough.
                     decodes = false;
                     self.timeouts.pressed_until = Some(turn.now.mono);
                     break;
@@ -137,11 +138,11 @@ impl Gateway {
         }
     }
 
-    /// Clients hold so much of this that one who does not move must go.
+    /// Whether clients hold so much of this memory that a stalled one must be closed.
     fn is_pressed(&self, held: Held) -> bool {
         let pool = self.pool_of(held);
         match held {
-            // What fetches have reserved is not what readers hold: it may be much, and is soon given back.
+            // Reservations of running fetches do not count: they are large but brief.
             Held::Response(0) if pool.is_pressed() => {
                 let unread = self
                     .conns
@@ -150,8 +151,7 @@ impl Gateway {
                     .sum();
                 pool.holding(unread).is_pressed()
             }
-            // A whole request that waits to be decoded is no fault of its client, nor of those that are not read
-            // meanwhile: closing them would not help.
+            // A complete request that waits to be decoded is not its client's fault, and closing would not help.
             Held::Request if pool.is_pressed() => {
                 let stalls = |connection: &&Connection| connection.stalled_with(held).is_some();
                 let connections = self.conns.values().filter(stalls);
@@ -173,8 +173,8 @@ impl Gateway {
         }
     }
 
-    /// Who has stalled longest with some of this, and since when. Where no more may arrive, most requests stand
-    /// still through no fault of their clients: who holds most then lets others go on.
+    /// The connection that has stalled longest with this memory, and since when. When no more bytes may arrive, most
+    /// requests stall through no fault of their own, so the largest holder is chosen.
     fn stalled_longest(&self, held: Held) -> Option<(Instant, ConnId)> {
         let closed = matches!(held, Held::Request) && !self.pools.frames.has_room();
         let stalled = self.conns.iter().filter_map(|(conn, connection)| {
@@ -184,8 +184,7 @@ impl Gateway {
         stalled.min().map(|(_, since, conn)| (since, conn))
     }
 
-    /// Give up who has stalled longest with some of this, if that is too long; else come back when it
-    /// will be.
+    /// Closes the connection that has stalled longest if that is too long. Otherwise sets a timer for when it will be.
     fn close_stalled(&mut self, turn: &mut Turn, held: Held) -> bool {
         let Some((since, conn)) = self.stalled_longest(held) else {
             return false;

@@ -1,29 +1,29 @@
-//! Connections with something to do, and those that wait for room.
+//! The queues of connections that can start a request, or that wait for memory to do so.
 
 use std::collections::VecDeque;
 
 use crate::ids::ConnId;
 
-/// Connections with something to do.
+/// The connections that have queued requests.
 #[derive(Clone, Debug, Default)]
 pub struct WorkList {
-    /// These may begin a call now.
+    /// Connections that may start a request now.
     pub(in crate::gateway) ready: VecDeque<ConnId>,
-    /// The next call of these waits for room: for fetched records, for other answers.
+    /// Connections that wait for memory: for a fetch, and for a small response.
     pub(in crate::gateway) fetches: Waiting,
     pub(in crate::gateway) replies: Waiting,
-    /// The next call of these has a large answer.
+    /// Connections whose next request has a large response.
     pub(in crate::gateway) large: Waiting,
-    /// One with a large answer has begun in this turn.
+    /// A request with a large response has started in this turn.
     pub(in crate::gateway) began_large: bool,
-    /// Bytes that the answers of calls which the ledger works on may hold: many can begin before one is
-    /// answered, and what they answer is no matter of what they hold.
+    /// Bytes reserved for responses that other shards build. Many such requests can start before the first responds,
+    /// and a small request can have a large response.
     pub(in crate::gateway) response_reserved: u64,
-    /// All shards were last told that heartbeats cannot pass here.
+    /// The congestion that was last reported to all shards.
     pub(in crate::gateway) is_congested: bool,
 }
 
-/// What a call's answer needs.
+/// The pool that a response is charged to.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum ResponseClass {
     Fetch,
@@ -31,17 +31,15 @@ pub enum ResponseClass {
     Large,
 }
 
-/// How a connection's next call goes on.
+/// Whether a connection's next request starts.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Admission {
     Begins,
-    /// It stands among those that wait for room.
     WaitsForMemory,
-    /// It is looked at again when the socket has taken something.
     WaitsForSocket,
 }
 
-/// For whom there is room.
+/// Whether there is memory for proven readers, and for other connections.
 #[derive(Clone, Copy, Debug)]
 pub struct Capacity {
     pub proven: bool,
@@ -49,7 +47,6 @@ pub struct Capacity {
 }
 
 impl Capacity {
-    /// There is some for a connection that has shown that it reads, or for one that has not.
     pub fn of(self, proven: bool) -> bool {
         match proven {
             true => self.proven,
@@ -58,15 +55,14 @@ impl Capacity {
     }
 }
 
-/// Connections that wait for the same room.
+/// Connections that wait for memory in one pool.
 #[derive(Clone, Debug, Default)]
 pub struct Waiting {
-    /// Those that have shown that they read.
+    /// Proven readers.
     proven: VecDeque<ConnId>,
     others: VecDeque<ConnId>,
-    /// The newest of the others was the last.
+    /// The last connection taken from `others` was the newest.
     newest: bool,
-    /// One of the others is next.
     others_next: bool,
 }
 
@@ -78,8 +74,8 @@ impl Waiting {
         }
     }
 
-    /// The next, where there is room for these kinds: they take turns, or those that always have another call
-    /// to make would keep all others out.
+    /// Takes the next connection that has memory. The two kinds alternate, or busy proven readers would starve the
+    /// others.
     pub fn pop(&mut self, capacity: Capacity) -> Option<ConnId> {
         let proven = capacity.proven && !self.proven.is_empty();
         let others = capacity.others && !self.others.is_empty() && (!proven || self.others_next);
@@ -115,7 +111,6 @@ impl WorkList {
         }
     }
 
-    /// Rows, for reports.
     pub fn len(&self) -> usize {
         let waiting = [&self.fetches, &self.replies, &self.large].into_iter();
         let waiting = waiting.map(|conns| conns.proven.len() + conns.others.len());
@@ -142,7 +137,7 @@ mod tests {
             others: true,
         };
         let mut order = Vec::new();
-        // Whoever had a turn has another call to make.
+        // Every connection that had its turn queues again.
         for _ in 0..4 {
             let next = waiting.pop(all).expect("one waits");
             order.push(next.0);

@@ -1,11 +1,11 @@
-//! The shape of an answer over partitions: parts come in from shards, and become one response.
+//! Collects the per-partition results of a request from the shards, and builds the response from them.
 
 use crate::api::*;
 use crate::contract::{PartitionRequest, PartitionResult};
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
 
-/// What is asked of partitions: slot, partition, what.
+/// The parts of a request. Each has its slot in the response, its partition and its operation.
 pub type Parts = Vec<(u32, PartitionId, PartitionRequest)>;
 
 /// The APIs that are split over partitions.
@@ -21,16 +21,16 @@ pub enum PartitionApi {
     Statuses,
 }
 
-/// The shape of an answer: topics and slots in request order, and what has come in.
+/// A response under construction: its topics and slots in request order, and the results so far.
 #[derive(Clone, Debug)]
 pub struct PartialResponse {
     pub(in crate::gateway) api: PartitionApi,
     pub(in crate::gateway) topics: Vec<(TopicRef, usize)>,
-    /// Partition index and outcome of each.
+    /// The partition index and the result of each slot.
     pub(in crate::gateway) slots: Vec<(i32, Option<PartitionResult>)>,
-    /// Of a Fetch as a whole.
+    /// The top-level error of a Fetch.
     pub(in crate::gateway) error: ErrorCode,
-    /// A Fetch asks for what is committed.
+    /// The Fetch is `read_committed`.
     pub(in crate::gateway) committed: bool,
 }
 
@@ -57,7 +57,7 @@ impl PartialResponse {
         self.slots.iter_mut().filter_map(|(_, part)| part.as_mut())
     }
 
-    /// What has not come in is answered with this error.
+    /// Fills the empty slots with this error.
     pub fn fill(&mut self, error: ErrorCode) {
         let request = match self.api {
             PartitionApi::Produce => PartitionRequest::Produce(bytes::Bytes::new()),
@@ -89,7 +89,7 @@ impl PartialResponse {
             .collect()
     }
 
-    /// What is not there is left out.
+    /// Builds a DescribeLogDirs response, without the partitions that are not hosted here.
     fn take_sizes(&mut self) -> Response {
         let mut topics: Vec<TopicSizes> = self.gather(|part| match part {
             PartitionResult::Size(part) => part.ok(),
@@ -117,7 +117,7 @@ impl PartialResponse {
         })
     }
 
-    /// The response; the layout is empty afterwards.
+    /// Builds the response, and leaves `self` empty.
     pub fn take(&mut self) -> Response {
         match self.api {
             PartitionApi::Produce => {
@@ -184,8 +184,8 @@ impl PartialResponse {
     }
 }
 
-/// A partition of a Fetch has a list of aborted transactions, as Kafka 4.3 answers: where it was read for
-/// what is committed, and where it was refused before it was read.
+/// Whether a fetched partition has a list of aborted transactions rather than null. As in Kafka 4.3, it has one under
+/// `read_committed`, and when it was refused before the read.
 fn lists_aborted(error: ErrorCode, committed: bool) -> bool {
     use ErrorCode::{InvalidRequest, UnknownTopicId, UnknownTopicOrPartition};
     match error {

@@ -1,4 +1,4 @@
-//! Names become partitions here, once: a request over partitions becomes what each of them is asked.
+//! Splits a request into one part per partition. This is the only place that resolves topic names to partition ids.
 
 use super::partial::{PartialResponse, PartitionApi, Parts};
 use super::validation::{
@@ -23,7 +23,7 @@ fn resolve(
     }
 }
 
-/// The name of a topic by its name or its id.
+/// The name of a topic that the request gives by name or by id.
 fn name_of<'a>(image: &'a Image, topic: &'a TopicRef) -> &'a str {
     match image.topics().get(&topic.id) {
         Some(known) => known.name(),
@@ -31,7 +31,7 @@ fn name_of<'a>(image: &'a Image, topic: &'a TopicRef) -> &'a str {
     }
 }
 
-/// A request's questions by topic, each with its partition index.
+/// A request's operations by topic, each with its partition index.
 fn partition_requests(request: Request) -> Option<(PartitionApi, Topics)> {
     fn each<T: PerTopic>(
         topics: Vec<T>,
@@ -87,8 +87,8 @@ fn partition_requests(request: Request) -> Option<(PartitionApi, Topics)> {
     })
 }
 
-/// Turn a request over partitions into asks, and the shape of its answer. What cannot be resolved
-/// is answered in the partial response already.
+/// Returns the response under construction, and the parts to send to shards. Partitions that are unknown or refused
+/// already have their error in the response.
 pub fn split(image: &Image, request: Request) -> (PartialResponse, Parts) {
     let options = RequestOptions::of(&request);
     let mut partial = PartialResponse {

@@ -1,5 +1,5 @@
-//! How a request over partitions is asked: what is refused before any partition is asked, and what it
-//! names twice.
+//! The checks that run before a request is split: errors that need no partition state, and partitions that are named
+//! twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,17 +9,17 @@ use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::log::{is_transactional, is_zstd, unfit_at_sight};
 
-/// The questions about one topic, each with its partition index.
+/// The operations on one topic, each with its partition index.
 pub type OfTopic = (TopicRef, Vec<(i32, PartitionRequest)>);
-/// A request's questions by topic, in its order.
+/// A request's operations by topic, in request order.
 pub type Topics = Vec<OfTopic>;
 
-/// What a request says about all of its partitions.
+/// The options of a request that apply to all its partitions.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RequestOptions {
     /// Topics are named by their ids.
     pub(in crate::gateway) by_id: bool,
-    /// Every partition is answered with this, known or not.
+    /// The error for every partition, known or not.
     pub(in crate::gateway) whole: Option<ErrorCode>,
     bad_acks: bool,
     no_zstd: bool,
@@ -27,15 +27,13 @@ pub struct RequestOptions {
     no_internal: bool,
 }
 
-/// Topics whose records only the broker writes (Kafka's `Topic.INTERNAL_TOPICS`): clients keep them
-/// out of plain listings.
+/// Topics that only the broker writes (Kafka's `Topic.INTERNAL_TOPICS`). Clients hide them from listings.
 const INTERNAL_TOPICS: [&str; 3] = [
     crate::metadata::OFFSETS_TOPIC,
     "__transaction_state",
     "__share_group_state",
 ];
 
-/// The name is that of one of them.
 pub fn is_internal(name: &str) -> bool {
     INTERNAL_TOPICS.contains(&name)
 }
@@ -70,9 +68,8 @@ impl RequestOptions {
         }
     }
 
-    /// Why a partition that exists is not asked, if it is not; `internal` if it is of a topic that
-    /// clients do not write to. Kafka lets the client id `__admin_client` produce to those
-    /// (`KafkaApis.handleProduceRequest`); the core does not know client ids, and lets none.
+    /// The error for an operation on an existing partition, if it is refused. Kafka lets the client id `__admin_client`
+    /// produce to internal topics (`KafkaApis.handleProduceRequest`); Seedlog lets no client do so.
     pub fn refused(&self, part: &PartitionRequest, internal: bool) -> Option<ErrorCode> {
         let error = match part {
             PartitionRequest::Produce(batch) if self.no_zstd && is_zstd(batch) => {
@@ -83,7 +80,7 @@ impl RequestOptions {
             _ if self.no_internal && internal => ErrorCode::InvalidTopic,
             _ => return None,
         };
-        // Kafka looks at the bytes before (`ProduceRequest.validateRecords`).
+        // Kafka checks the batch first (`ProduceRequest.validateRecords`).
         Some(match part {
             PartitionRequest::Produce(batch) => unfit_at_sight(batch).unwrap_or(error),
             _ => error,
@@ -95,15 +92,14 @@ fn bad_isolation(level: i8) -> Option<ErrorCode> {
     (!(0..=1).contains(&level)).then_some(ErrorCode::InvalidRequest)
 }
 
-/// Some partition's first batch belongs to a transaction: Kafka then refuses all partitions
-/// (`KafkaApis.handleProduceRequest`, `RequestUtils.hasTransactionalRecords`). The transactional id
-/// alone refuses nothing: plain batches beside it are appended.
+/// Whether a partition's first batch is transactional. Kafka then refuses all partitions
+/// (`RequestUtils.hasTransactionalRecords`). A transactional id alone refuses nothing.
 fn has_transactional(request: &ProduceRequest) -> bool {
     let mut parts = request.topics.iter().flat_map(|topic| &topic.partitions);
     parts.any(|part| part.records.as_deref().is_some_and(is_transactional))
 }
 
-/// A special time of ListOffsets that nobody knows, or not at the request's version.
+/// The error for a special ListOffsets timestamp that is unknown at the request's version.
 pub fn time_refused(part: &PartitionRequest) -> Option<ErrorCode> {
     match part {
         PartitionRequest::Offset(query) if query.timestamp < -6 => {
@@ -113,27 +109,27 @@ pub fn time_refused(part: &PartitionRequest) -> Option<ErrorCode> {
     }
 }
 
-/// Questions to be answered as they stand.
+/// A request's operations without duplicates.
 #[derive(Debug, Default)]
 pub struct Deduplicated {
     pub topics: Topics,
-    /// Places of the questions that are refused because they were there twice: of the topic, and in it.
+    /// The positions (topic, partition) of the operations that are refused as duplicates.
     pub twice: BTreeSet<(usize, usize)>,
 }
 
-/// Each topic and each of its partitions once, as Kafka answers them: of a partition that is named
-/// twice the last question counts, in the place of the first. A ListOffsets is refused there instead
-/// (`ListOffsetsRequest.duplicatePartitions`). Topics without a partition are left out. A Fetch names a
-/// topic again where another one stands between: its order says what is read first.
+/// Keeps each topic and partition once, as Kafka does. If a partition is named twice, the last operation takes the
+/// position of the first; in ListOffsets it is refused instead (`ListOffsetsRequest.duplicatePartitions`). Topics
+/// without partitions are dropped.
 ///
-/// OffsetForLeaderEpoch alone answers whatever is asked.
+/// A Fetch may name a topic again after another one, because its order decides what is read first. OffsetForLeaderEpoch
+/// keeps its duplicates.
 pub fn deduplicated(api: PartitionApi, topics: Topics) -> Deduplicated {
     let mut once = Deduplicated::default();
     if api == PartitionApi::Epochs || is_plain(&topics) {
         once.topics = topics;
         return once;
     }
-    // Topics are counted, so that their names are not copied for each partition.
+    // Topics are numbered, to avoid copying a name for each partition.
     let (mut numbers, mut places, mut seen) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
     let all = &mut once.topics;
     for (topic, parts) in topics {
@@ -162,8 +158,8 @@ pub fn deduplicated(api: PartitionApi, topics: Topics) -> Deduplicated {
     once
 }
 
-/// Nothing is named twice, and every topic has a partition. Nearly every request is so: one topic, and
-/// partitions in rising order, cost no allocation.
+/// Whether nothing is named twice and every topic has a partition. The usual request, one topic with rising partitions,
+/// needs no allocation.
 fn is_plain(topics: &[OfTopic]) -> bool {
     let whole = topics.iter().all(|(_, parts)| {
         let rising = parts.windows(2).all(|pair| pair[0].0 < pair[1].0);

@@ -1,10 +1,8 @@
-//! Fetches: how many bytes one may take, parking one that has too little, and joining what shards
-//! answered.
+//! Runs a fetch in rounds: reserves memory, asks the shards, and then responds or parks the fetch.
 //!
-//! Only the first partition with data, in the order of the request, may exceed `max_bytes`, by one
-//! batch (KIP-74). Shards read at the same time and know nothing of each other, so what is too much
-//! together is cut off here, at a batch. All that may be read is held in the pool until it is: up to twice what
-//! the client gets where several shards read, and a batch of each in any case.
+//! Only the first partition with data, in request order, may exceed `max_bytes`, and by one batch (KIP-74). Shards read
+//! concurrently, so the gateway cuts the excess at a batch boundary. The reservation covers all that the shards may
+//! read: up to twice the response if there are several, and at least one batch from each.
 
 use std::collections::BTreeMap;
 
@@ -20,16 +18,15 @@ use crate::gateway::Gateway;
 use crate::metadata::shard_of;
 use crate::turn::Turn;
 
-/// A fetch takes at most this part of the room that is to spare for fetched records, so that many of them
-/// share it. Where only the part is left that is kept back, it is a small answer.
+/// A fetch takes at most a third of the spare fetch memory, so that many can share it.
 const SHARE_OF_SPARE: u64 = 3;
-/// Where nothing else is held it leaves this part of it: librdkafka asks for nothing more for a second once
-/// 100,000 records wait in it, so that answers half as large take nearly twice as long.
+/// The only running fetch leaves a quarter of it. Large responses matter: librdkafka pauses for a second when it holds
+/// 100,000 records, so half the size nearly halves its throughput.
 const KEPT_SPARE: u64 = 4;
-/// From so many bytes on, shards read no more of an answer than their share.
+/// From this size on, each shard reads no more than its exact share of a response.
 const LARGE_RESPONSE: usize = 4 << 20;
 
-/// This broker serves the partitions that it follows, whatever the consumer's rack is.
+/// Lets this broker serve the partitions that it follows, whatever the consumer's rack.
 fn serve_as_follower(turn: &Turn, parts: &mut Parts) {
     let me = turn.config.node;
     for (_, id, part) in parts {
@@ -71,7 +68,7 @@ impl Gateway {
             }
         };
         if session == InSession::Incremental {
-            // It holds all that its session has, as if it had named it.
+            // An incremental fetch is charged for all partitions of its session.
             self.pools.requests.give(in_flight.held);
             in_flight.held += elements(&request.topics);
             self.pools.requests.take(in_flight.held);
@@ -80,7 +77,7 @@ impl Gateway {
         let min_bytes = usize::try_from(request.min_bytes).unwrap_or(0);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
         let max_bytes = max_bytes.min(turn.config.limits.fetch_max_bytes);
-        // More than an answer may hold is not waited for (`KafkaApis.handleFetchRequest`).
+        // A fetch never waits for more than it may return (`KafkaApis.handleFetchRequest`).
         let min_bytes = min_bytes.min(max_bytes);
         let rack = std::mem::take(&mut request.rack_id);
         let takes_any_replica = request.replica_id == FetchRequest::ANY_REPLICA;
@@ -115,7 +112,7 @@ impl Gateway {
         self.start_fetch_round(turn, token);
     }
 
-    /// The largest batch that each shard may have in the partitions it is asked for, bytes.
+    /// For each shard, the size of the largest batch that its partitions may hold.
     fn largest_batches(&self, turn: &mut Turn, parts: &Parts) -> BTreeMap<u16, u64> {
         let mut largest = BTreeMap::new();
         let most = turn.config.batch_bytes_max();
@@ -132,7 +129,7 @@ impl Gateway {
         largest
     }
 
-    /// Ask the shards of a fetch, for as much as there is room for.
+    /// Reserves memory for a round of the fetch, and sends the parts to their shards.
     pub fn start_fetch_round(&mut self, turn: &mut Turn, token: u64) {
         let (spare, held) = (self.pools.fetches.spare(), self.pools.fetches.held());
         let small = turn.config.limits.small_answer_bytes;
@@ -143,7 +140,7 @@ impl Gateway {
         else {
             return;
         };
-        // What it holds from the round before is its own.
+        // The previous round's reservation is available to this one.
         let all = spare.saturating_add(fetch.reserved);
         let share = match held == fetch.reserved {
             true => all - all / KEPT_SPARE,
@@ -155,8 +152,8 @@ impl Gateway {
             .max_bytes
             .min(usize::try_from(share).unwrap_or(usize::MAX));
         let granted = fetch.granted;
-        // Where all together would be too much, a shard reads up to twice its share, as others may have less:
-        // what is cut off later is read in vain, and held until then. Of a large answer that is too much.
+        // A shard reads up to twice its share, because others may have less. For a large response that would waste too
+        // much.
         let exact = granted >= LARGE_RESPONSE && fetch.min_bytes <= granted / 16;
         let shares = if exact || fetch.shards == 1 { 1 } else { 2 };
         let most = granted.saturating_mul(shares);
@@ -167,7 +164,7 @@ impl Gateway {
             self.pools.fetches.give(before);
         }
         let parts = fetch.parts.clone();
-        // The next round tells what each has then.
+        // This round replaces the counts.
         let have = std::mem::take(&mut fetch.have);
         let missing = (fetch.wanted_least() as u64).saturating_sub(have.values().sum());
         let more = (!fetch.last).then(|| missing.div_ceil(fetch.shards).max(1));
@@ -185,7 +182,7 @@ impl Gateway {
         self.send_parts(turn, token, parts, budget);
     }
 
-    /// All shards have answered: answer the client, or park.
+    /// Ends a round: responds to the client, or parks the fetch.
     pub fn fetch_joined(&mut self, turn: &mut Turn, token: u64) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;
@@ -209,8 +206,8 @@ impl Gateway {
             false => fetch.wanted_least(),
         };
         let enough = bytes >= least || fetch.partial.has_news(&fetch.parts);
-        // One read does not go beyond a segment, and an answer not beyond its size: what follows is asked
-        // for next, and not waited for (`DelayedFetch.scala`, case F; it counts what could be read).
+        // A read ends at a segment boundary or at a size limit. More records exist then, so the fetch does not wait
+        // (`DelayedFetch.scala`, case F).
         let early = fetch.partial.any_ends_early() && !planted!(turn, FetchWaitsAtSegmentEnd);
         let enough = enough || (bytes > 0 && early);
         if enough || fetch.last {
@@ -224,13 +221,13 @@ impl Gateway {
         if std::mem::take(&mut fetch.woken) && !planted!(turn, WakeDuringFetchIsLost) {
             return self.start_fetch_round(turn, token);
         }
-        // Parked: what was read is read again when it is wanted, and not held meanwhile.
+        // A parked fetch holds no records. The next round reads them again.
         fetch.partial.drop_records();
         self.pools.fetches.give(std::mem::take(&mut fetch.reserved));
         self.park(turn, token);
     }
 
-    /// Something a parked fetch waits for has moved.
+    /// Starts another round, because a shard has new records for the fetch.
     pub fn woken(&mut self, turn: &mut Turn, token: u64) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;
@@ -245,8 +242,7 @@ impl Gateway {
         }
     }
 
-    /// Answer a parked fetch at once with what there is; one that still waits for parts answers when
-    /// they are in. A member that waits for others is told to ask again.
+    /// Makes a fetch respond with what there is, after its current round. A parked group member is told to retry.
     pub fn respond_now(&mut self, turn: &mut Turn, token: u64) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;

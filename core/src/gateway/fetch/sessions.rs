@@ -1,9 +1,9 @@
-//! Fetch sessions (KIP-227; Kafka's `FetchSession.scala`): a client names only the partitions in which it has moved,
-//! and is told only of those in which something has.
+//! Fetch sessions (KIP-227): a client names only the partitions whose position has changed, and receives only those
+//! with news.
 //!
-//! A session is its connection's, one at a time, and ends with it: clients begin a new one after any error anyway, and
-//! so nobody can use or close another's. Every fetch still asks all partitions of its session; only their shards know
-//! what has changed.
+//! A session belongs to one connection and ends with it. Clients start a new session after any error anyway, and this
+//! way no client can use or close another's. Every fetch still asks for all partitions of its session, because only
+//! their shards know what has changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,28 +14,28 @@ use crate::metadata::NAME_MAX;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// Where there is no room, a session that was not used for so long gives way to a new one, ms: as in Kafka.
+/// When the cache is full, a new session evicts one that was unused for so long, as in Kafka.
 const UNUSED_MS: u64 = 120_000;
-/// A topic counts as so many partitions, and one more for so many bytes of its name.
+/// A topic weighs as much as 8 partitions, plus one for each 100 bytes of its name.
 const TOPIC_WEIGHT: (u64, u64) = (8, 100);
 
 /// A partition of a session.
 #[derive(Clone, Copy, Debug)]
 struct Cached {
-    /// Its turn: one that has had records goes behind the others, so that none starves.
+    /// The partition's position in the fetch order. One that returned records goes last, so that none starves.
     turn: u64,
     fetch: PartitionFetch,
-    /// What the client was last told: the topic's id, the high watermark and the log start.
+    /// The topic id, high watermark and log start that the client last received.
     reported: Option<(Uuid, i64, i64)>,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Session {
     id: i32,
-    /// Of the next fetch.
+    /// The epoch that the next fetch must carry.
     epoch: i32,
     by_id: bool,
-    /// By their ids or by their names, as the client names them.
+    /// Keyed by id or by name, as the client names them.
     topics: BTreeMap<TopicRef, BTreeMap<i32, Cached>>,
     next_turn: u64,
     used_at: Instant,
@@ -69,12 +69,12 @@ impl Session {
         let each = self.topics.iter().map(|(topic, cached)| {
             TOPIC_WEIGHT.0 + topic.name.len() as u64 / TOPIC_WEIGHT.1 + cached.len() as u64
         });
-        // A name is repeated for each turn of its topic: one that no topic can have is too heavy for any session.
+        // A name is repeated for each run of its topic, so one that is too long for any topic must not be cached.
         let is_fit = self.topics.keys().all(|it| it.name.len() <= NAME_MAX);
         self.weight = if is_fit { each.sum() } else { u64::MAX / 2 };
     }
 
-    /// All its partitions in their turns, as a full fetch would name them.
+    /// All partitions in fetch order, as a full fetch would name them.
     fn all(&self) -> Vec<TopicFetch> {
         let each = self
             .topics
@@ -88,7 +88,7 @@ impl Session {
             .collect()
     }
 
-    /// Note what is told, and leave out what is not new unless `all` is to be told.
+    /// Records what the client receives, and drops the unchanged partitions unless `all`.
     fn filter_unchanged(&mut self, topic: &mut TopicFetched, all: bool, turn: &Turn) {
         let key = match self.by_id {
             true => TopicRef {
@@ -117,7 +117,7 @@ impl Session {
             } else {
                 part.high_watermark
             };
-            // After an error it is told again, whatever follows.
+            // After an error, the next result is always sent.
             let reported = (part.error == ErrorCode::None
                 || planted!(turn, SessionReportsErrorOnce))
             .then_some((topic.topic.id, watermark, start));
@@ -138,22 +138,22 @@ impl Session {
 pub struct Sessions {
     of: BTreeMap<ConnId, Session>,
     by_use: BTreeSet<(Instant, ConnId)>,
-    /// Of all of them.
+    /// The total weight of all sessions.
     weight: u64,
     last_id: i32,
 }
 
-/// How a fetch belongs to its connection's session.
+/// How a fetch uses its connection's session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InSession {
     No,
-    /// It begins it, and all is told.
+    /// The fetch starts the session, and receives every partition.
     Full,
     Incremental,
 }
 
 impl Sessions {
-    /// The connection's session, if it has one, is over.
+    /// Ends the connection's session, if it has one.
     pub fn close(&mut self, conn: ConnId) {
         self.take(conn);
     }
@@ -165,7 +165,7 @@ impl Sessions {
         Some(session)
     }
 
-    /// Keep it if it has a partition, and there is room or can be made.
+    /// Caches a session if it has a partition and fits, evicting unused ones.
     fn keep(&mut self, turn: &Turn, conn: ConnId, mut session: Session) -> bool {
         if session.weight > turn.config.limits.session_partitions {
             return false;
@@ -185,10 +185,10 @@ impl Sessions {
         session.weight > 0 && self.of.insert(conn, session).is_none()
     }
 
-    /// A fetch begins. One that goes on with a session names all its partitions afterwards.
+    /// Starts or continues a session. An incremental request is expanded to all partitions of its session.
     ///
     /// # Errors
-    /// If it cannot go on with the session that it names.
+    /// If the request cannot continue the session that it names.
     pub fn begin(
         &mut self,
         turn: &Turn,
@@ -196,7 +196,7 @@ impl Sessions {
         request: &mut FetchRequest,
     ) -> Result<InSession, ErrorCode> {
         let known = self.of.get(&conn).filter(|it| it.id == request.session_id);
-        // Every epoch but -1 and 0, also one below them, goes on with a session (`FetchMetadata.java`).
+        // Every epoch other than -1 and 0 continues a session, even a lower one (`FetchMetadata.java`).
         let (mut session, how) = match (request.session_epoch, known) {
             (-1, known) => {
                 if known.is_some() {
@@ -242,7 +242,8 @@ impl Sessions {
         }
     }
 
-    /// Its answer is about to go out. A session that is gone meanwhile is not named, which ends it for the client.
+    /// Filters the response. If the session was evicted meanwhile, the response names none, which ends it for the
+    /// client.
     pub fn finish(
         &mut self,
         turn: &Turn,
@@ -263,7 +264,7 @@ impl Sessions {
         }
     }
 
-    /// The connections that have one.
+    /// The connections that have a session.
     pub fn connections(&self) -> impl Iterator<Item = &ConnId> {
         self.of.keys()
     }

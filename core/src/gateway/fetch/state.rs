@@ -1,4 +1,4 @@
-//! A fetch while it is worked on: what it waits for, and what of the shards' answers its client gets.
+//! The state of an in-flight fetch, and the cutting of the shards' results to the client's limits.
 
 use std::collections::BTreeMap;
 
@@ -10,26 +10,26 @@ use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::{PartialResponse, Parts};
 use crate::metadata::shard_of;
 
-/// A fetch being worked on.
+/// An in-flight fetch.
 #[derive(Clone, Debug)]
 pub struct FetchState {
     pub partial: PartialResponse,
     pub parts: Parts,
     pub min_bytes: usize,
-    /// What the client takes.
+    /// The client's limit.
     pub max_bytes: usize,
-    /// What this round may take, and is held for it in the pool.
+    /// The bytes that this round may return, and the bytes that it has reserved in the pool.
     pub granted: usize,
     pub reserved: u64,
-    /// Bytes of one batch from each of the shards, which give it in any case.
+    /// The size of one batch from each shard, which it returns whatever the limit.
     pub least: u64,
-    /// Shards that are asked.
+    /// The number of shards that the fetch reads from.
     pub shards: u64,
-    /// Bytes that each shard had in the last round.
+    /// The bytes that each shard had in the last round.
     pub have: BTreeMap<u16, u64>,
-    /// Something moved while the shards were asked.
+    /// A shard woke the fetch during the current round.
     pub woken: bool,
-    /// Time is up: whatever there is goes out.
+    /// The wait is over, so this round responds with what there is.
     pub last: bool,
     /// The client hung up.
     pub gone: bool,
@@ -37,8 +37,8 @@ pub struct FetchState {
 }
 
 impl FetchState {
-    /// Bytes that are waited for. What the client wants and there is no room for is not. Half of what was
-    /// granted is as good as all of it: it ends at a batch.
+    /// The bytes that the fetch waits for. With a grant below the client's limit, half the grant is enough, since a
+    /// read ends at a batch boundary.
     pub fn wanted_least(&self) -> usize {
         match self.granted < self.max_bytes {
             true => self.min_bytes.min((self.granted / 2).max(1)),
@@ -47,7 +47,7 @@ impl FetchState {
     }
 }
 
-/// Bytes that all partitions of a fetch may give together.
+/// The sum of the partitions' limits.
 pub fn wanted_bytes(parts: &Parts) -> usize {
     let each = parts.iter().map(|(_, _, part)| match part {
         PartitionRequest::Fetch(fetch) => usize::try_from(fetch.max_bytes).unwrap_or(0).max(1),
@@ -68,8 +68,7 @@ impl PartialResponse {
         sums
     }
 
-    /// Cut what was fetched to `max_bytes` in all and each partition to its own, in the order of the
-    /// request; the first batch is always given.
+    /// Cuts the results to `max_bytes` and to each partition's limit, in request order. The first batch always stays.
     pub fn limit_bytes(&mut self, parts: &Parts, max_bytes: usize) {
         let mut total = 0;
         for (slot, _, part) in parts {
@@ -88,7 +87,7 @@ impl PartialResponse {
         }
     }
 
-    /// Forget what was fetched, but not that it was there.
+    /// Drops the records, and keeps the rest of each result.
     pub fn drop_records(&mut self) {
         for part in self.parts_mut() {
             if let PartitionResult::Fetched(fetched) = part {
@@ -97,15 +96,14 @@ impl PartialResponse {
         }
     }
 
-    /// More follows what was read of some partition.
+    /// Whether a partition has more records than its read returned.
     pub fn any_ends_early(&self) -> bool {
         let early = |part: &PartitionResult| matches!(part, PartitionResult::Fetched(fetched) if fetched.ends_early);
         self.parts().any(early)
     }
 
-    /// A partition tells something else than records, which is not kept waiting.
-    /// What was refused before a shard was asked keeps no reader from waiting for the rest
-    /// (`KafkaApis.handleFetchRequest`).
+    /// Whether a shard returned an error or a redirect, which must not wait. A partition that was refused before the
+    /// split does not end the wait (`KafkaApis.handleFetchRequest`).
     pub fn has_news(&self, parts: &Parts) -> bool {
         let diverges = |part: &PartitionResult| matches!(part, PartitionResult::Fetched(part) if part.redirects());
         let mut parts = parts.iter().filter_map(|(slot, ..)| self.slot(*slot));
@@ -117,9 +115,8 @@ impl PartialResponse {
     }
 }
 
-/// Keep the whole batches at the front that fit into `max_bytes`. Returns their bytes. If that is the
-/// lesser part, it gets memory of its own: all was read into one piece of memory, which nobody counts
-/// once the answer is made.
+/// Keeps the leading batches that fit in `max_bytes`, and returns their size. If they are the smaller part they are
+/// copied, because they would keep the whole read buffer alive without a pool counting it.
 fn cut_at_batch(pieces: &mut Vec<Bytes>, max_bytes: usize) -> usize {
     let (mut kept, mut size) = (0, 0);
     while let Some(head) = pieces.get(kept).and_then(|piece| piece.get(8..12)) {
@@ -128,7 +125,7 @@ fn cut_at_batch(pieces: &mut Vec<Bytes>, max_bytes: usize) -> usize {
             break;
         }
         size += length;
-        // A batch stands in one piece or in two.
+        // A batch spans one piece or two.
         let mut seen = 0;
         while seen < length && kept < pieces.len() {
             seen += pieces[kept].len();
@@ -168,7 +165,7 @@ mod tests {
             let left = cut_at_batch(&mut cut, max_bytes);
             assert_eq!(cut.len(), count, "{max_bytes}");
             assert_eq!(left, cut.iter().map(|piece| piece.len()).sum::<usize>());
-            // The lesser part stands alone.
+            // The smaller part is a copy.
             let same = |(new, old): (&Bytes, &Bytes)| new.as_ptr() == old.as_ptr();
             let shared = cut.iter().zip(&pieces).all(same);
             assert_eq!(shared, count == 0 || left >= size * 3 / 2, "{max_bytes}");

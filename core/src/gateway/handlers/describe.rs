@@ -1,4 +1,4 @@
-//! What tools are told of the cluster beside Metadata: functions of the metadata in force.
+//! Answers FindCoordinator and the Describe APIs from the metadata image.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::metadata::{decide_name, PartitionState, OFFSETS_TOPIC};
 const PAGE_MAX: usize = 2_000;
 
 impl Cluster<'_> {
-    /// Answer FindCoordinator: the leader of each group's partition.
+    /// Answers FindCoordinator with the leader of each group's partition.
     pub fn coordinators(&self, request: &FindCoordinatorRequest) -> FindCoordinatorResponse {
         let leader = |key: &str| {
             let (topic, known) = self.image.named(OFFSETS_TOPIC)?;
@@ -77,7 +77,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// Answer DescribeCluster.
+    /// Answers DescribeCluster.
     pub fn describe_cluster(&self, request: &DescribeClusterRequest) -> DescribeClusterResponse {
         let described = |node| match (self.endpoint(node), self.image.members().get(&node)) {
             (_, Some(it)) if it.fenced_at >= 0 && request.include_fenced_brokers => {
@@ -132,7 +132,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// Answer DescribeTopicPartitions (`DescribeTopicPartitionsRequestHandler.java`).
+    /// Answers DescribeTopicPartitions (`DescribeTopicPartitionsRequestHandler.java`).
     pub fn describe_partitions(
         &self,
         request: &DescribeTopicPartitionsRequest,
@@ -202,7 +202,7 @@ impl Cluster<'_> {
         reported
     }
 
-    /// What a DescribeLogDirs of all partitions asks for.
+    /// The partitions that a DescribeLogDirs without a topic list asks for.
     pub fn all_partitions(&self) -> Vec<SizeQuery> {
         let each = self.image.topics().values().map(|topic| {
             let name = TopicRef {
@@ -232,7 +232,7 @@ fn described(cluster: &Cluster, index: i32, state: &PartitionState) -> Described
     }
 }
 
-/// Answer DescribeAcls as Kafka does without an authorizer (`AclApis.scala`).
+/// Answers DescribeAcls as Kafka does without an authorizer (`AclApis.scala`).
 pub fn no_acls() -> DescribeAclsResponse {
     DescribeAclsResponse {
         error: ErrorCode::SecurityDisabled,
@@ -240,7 +240,7 @@ pub fn no_acls() -> DescribeAclsResponse {
     }
 }
 
-/// Answer DescribeUserScramCredentials, where there are no users.
+/// Answers DescribeUserScramCredentials. There are no users.
 pub fn no_users(
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {

@@ -1,5 +1,6 @@
-//! Calls about groups: they go to the shards of their partitions of `__consumer_offsets`, and may wait there for other
-//! members. Those that do are parked as fetches are, and like them answered early where they hold others up.
+//! Routes group requests to the shards that host their partitions of `__consumer_offsets`.
+//!
+//! A request that waits for other members is parked like a fetch, and responds early if it blocks scarce memory.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use crate::metadata::{shard_of, OFFSETS_TOPIC};
 use crate::turn::Turn;
 
 impl GroupRequest {
-    /// The answer, with this error for what has not come in. Clients look for the coordinator, and ask again.
+    /// Builds the response. Missing parts get an error that makes the client find its coordinator and retry.
     pub(in crate::gateway) fn respond_now(&mut self) -> Response {
         for request in std::mem::take(&mut self.open).values() {
             join(
@@ -29,7 +30,7 @@ impl GroupRequest {
 }
 
 impl Gateway {
-    /// FindCoordinator. The topic of groups is made when the first one is looked for.
+    /// Answers FindCoordinator. The first one creates `__consumer_offsets`.
     pub fn find_coordinator(
         &mut self,
         turn: &mut Turn,
@@ -48,7 +49,7 @@ impl Gateway {
         self.send_to_controller(turn, in_flight, cluster.creation([OFFSETS_TOPIC.into()]));
     }
 
-    /// Any other request about groups.
+    /// Splits a group request by coordinator partition, and sends the parts.
     pub fn send_to_coordinators(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
         let Some((topic, count)) = turn
             .image
@@ -100,8 +101,8 @@ impl Gateway {
         }
     }
 
-    /// Tell all shards when heartbeats cannot pass here any more, and when they can again: that time must not count
-    /// against any member's session.
+    /// Tells all shards whether this one lacks the memory to pass heartbeats. That time must not count against a
+    /// member's session.
     pub fn report_congestion(&mut self, turn: &mut Turn) {
         let is_unanswered = !self.work.replies.is_empty() && !self.pools.replies.has_room();
         let is_congested = (is_unanswered || !self.pools.requests.has_room())
@@ -111,7 +112,7 @@ impl Gateway {
         }
     }
 
-    /// The groups of one partition have answered.
+    /// Merges one coordinator's response. The last one completes the request.
     pub fn coordinator_responded(
         &mut self,
         turn: &mut Turn,
@@ -137,7 +138,7 @@ impl Gateway {
         }
     }
 
-    /// The coordinator has taken what it keeps of this call, and answers when the group is so far.
+    /// Parks a request that the coordinator will answer when the group is ready.
     pub fn parked_at_group(&mut self, turn: &mut Turn, token: u64) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;

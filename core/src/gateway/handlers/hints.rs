@@ -1,4 +1,4 @@
-//! Where a client is sent: to the leader (KIP-951), or to a replica in its rack (KIP-392).
+//! Points a client to another broker: to the current leader (KIP-951), or to a replica in its rack (KIP-392).
 
 use super::listeners::Addresses;
 use super::metadata::Cluster;
@@ -9,7 +9,7 @@ use crate::gateway::fanout::partial::Parts;
 use crate::ids::{NodeId, PartitionId};
 
 impl Cluster<'_> {
-    /// Who has asked another leader, or of an older epoch, is told who leads and how it is reached.
+    /// Adds the current leader and its address to partitions that failed with a leadership error.
     pub fn name_leaders(&self, response: &mut Response) {
         match response {
             Response::Fetch(FetchResponse {
@@ -32,7 +32,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// The leader, if the error calls for one and there is one. Its endpoint is added to those.
+    /// The leader to name for this error, if any. Its address is added to `endpoints`.
     fn hint(
         &self,
         named: &TopicRef,
@@ -64,7 +64,7 @@ impl Cluster<'_> {
         }))
     }
 
-    /// A consumer in this rack reads from an in-sync follower there, of each partition whose leader is elsewhere.
+    /// For each partition whose leader is in another rack, picks an in-sync follower in the consumer's rack.
     pub fn choose_followers(&self, rack: &str, addresses: Addresses, parts: &mut Parts) {
         let is_near = |node: &NodeId| {
             self.image
@@ -74,7 +74,7 @@ impl Cluster<'_> {
         for (_, id, part) in parts.iter_mut().take_while(|_| !rack.is_empty()) {
             if let (PartitionRequest::Fetch(fetch), Some(state)) = (part, self.image.partition(*id))
             {
-                // Only a leader can tell where a client's log goes another way.
+                // Only a leader can tell where a client's log diverges.
                 if !is_near(&state.leader) && fetch.last_fetched_epoch < 0 {
                     fetch.follower =
                         state.replicas.iter().copied().find(|it| {

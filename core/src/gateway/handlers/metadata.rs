@@ -1,5 +1,4 @@
-//! What clients are told of topics, which of them spring into being when they are named, and how large
-//! answers get: functions of the metadata in force and of the configs.
+//! Answers Metadata from the image, finds the topics that it must auto-create, and estimates the size of responses.
 
 use std::collections::BTreeSet;
 
@@ -14,21 +13,21 @@ use crate::metadata::{
 };
 use crate::turn::Turn;
 
-/// What a client may do with a topic and with the cluster where nobody is kept from anything: a bit for each
-/// operation that Kafka 4.3 has for them (`AclEntry.supportedOperations`).
+/// The authorized operations on a topic and on the cluster without an authorizer: every bit that Kafka 4.3 has for them
+/// (`AclEntry.supportedOperations`).
 pub const TOPIC_OPERATIONS: i32 = READ_AND_WRITE | ON_BOTH | 1 << 6;
 pub const CLUSTER_OPERATIONS: i32 = ON_BOTH | 1 << 9 | 1 << 12;
 const READ_AND_WRITE: i32 = 1 << 3 | 1 << 4;
-/// To create, to alter and to describe it, and its configs.
+/// Create, Alter, Describe, DescribeConfigs and AlterConfigs.
 const ON_BOTH: i32 = 1 << 5 | 1 << 7 | 1 << 8 | 1 << 10 | 1 << 11;
 
-/// Partitions of the topics that one Metadata request may create.
+/// The most partitions that one Metadata request may create.
 pub const AUTO_CREATED_PARTITIONS: usize = 1_000;
 
-/// What an answer, or a group in it, is taken to hold where only another shard knows the size: it is a large one.
+/// The size assumed for a response, or a group in it, that only another shard can measure. It counts as large.
 const UNKNOWN_BYTES: u64 = 256 << 10;
 
-/// A topic as it is told apart: by its id, whatever name came with it, if it has one.
+/// The key by which topics are deduplicated: the id if there is one, else the name.
 fn one_name(topic: &TopicRef) -> TopicRef {
     let name = match topic.id.is_zero() {
         true => topic.name.clone(),
@@ -45,7 +44,6 @@ pub struct Cluster<'a> {
 }
 
 impl<'a> Cluster<'a> {
-    /// As it is in this turn.
     pub fn of(turn: &Turn<'a>) -> Cluster<'a> {
         Cluster {
             config: turn.config,
@@ -53,7 +51,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Names a Metadata request would create.
+    /// The topics that a Metadata request would create.
     pub fn topics_to_create(&self, request: &MetadataRequest) -> Vec<String> {
         let Some(topics) = &request.topics else {
             return Vec::new();
@@ -72,20 +70,20 @@ impl<'a> Cluster<'a> {
             .collect();
         names.sort();
         names.dedup();
-        // The rest is answered UNKNOWN_TOPIC_OR_PARTITION; a client asks for it again.
+        // The others get UNKNOWN_TOPIC_OR_PARTITION, and the client asks again.
         let partitions = self.config.default_partitions.max(1) as usize;
         names.truncate((AUTO_CREATED_PARTITIONS / partitions).max(1));
         names
     }
 
-    /// The topic of groups is not there, and this asks for the coordinator of one.
+    /// Whether the request asks for a group's coordinator before `__consumer_offsets` exists.
     pub fn needs_offsets_topic(&self, request: &FindCoordinatorRequest) -> bool {
         request.key_type == 0
             && !request.keys.is_empty()
             && !self.image.names().contains_key(OFFSETS_TOPIC)
     }
 
-    /// What creates topics of these names as the broker's settings have them.
+    /// The request that creates these topics with the broker's defaults.
     pub fn creation(&self, names: impl IntoIterator<Item = String>) -> Request {
         let settings = &self.config.settings;
         let topics = names.into_iter().map(|name| {
@@ -114,7 +112,7 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// Where a broker is reached, unless it is fenced. This one always is: some clients give up on an answer without one.
+    /// The address of an unfenced broker. This broker always has one, because some clients give up on an empty list.
     pub fn endpoint(&self, node: NodeId) -> Option<Endpoint> {
         let address = match node == self.config.node {
             true => self.config.advertised.clone(),
@@ -137,14 +135,14 @@ impl<'a> Cluster<'a> {
         })
     }
 
-    /// Those of these brokers that are fenced.
+    /// The fenced brokers among `nodes`.
     pub fn offline(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let is_fenced =
             |node: &NodeId| !self.config.is_alone() && self.image.unfenced(*node).is_none();
         nodes.iter().copied().filter(is_fenced).collect()
     }
 
-    /// Those of all brokers.
+    /// The addresses of all unfenced brokers.
     pub fn endpoints(&self) -> impl Iterator<Item = Endpoint> + '_ {
         self.image
             .broker_ids(self.config)
@@ -152,7 +150,7 @@ impl<'a> Cluster<'a> {
             .filter_map(|it| self.endpoint(it))
     }
 
-    /// The broker that administrators are sent to. Any would do.
+    /// The broker that admin clients are sent to. Any broker would do.
     pub fn controller(&self) -> NodeId {
         let controller = self.image.controller().map(|it| it.node);
         let mut all = controller
@@ -163,7 +161,7 @@ impl<'a> Cluster<'a> {
             .unwrap_or(self.config.node)
     }
 
-    /// Answer Metadata from the image.
+    /// Answers Metadata from the image.
     pub fn describe(&self, request: &MetadataRequest) -> MetadataResponse {
         let as_asked = |topic: &WantedTopic| TopicRef {
             name: topic.name().to_string(),
@@ -180,7 +178,7 @@ impl<'a> Cluster<'a> {
                 .collect()
             }
         };
-        // A topic that is asked for twice is listed once, also if other names stand beside its id.
+        // A topic is listed once, even if its id comes with different names.
         let mut reported = BTreeSet::new();
         let by_id = request.is_by_id();
         let allowed = |asked: bool, all| match asked && !request.badly_named {
@@ -192,7 +190,7 @@ impl<'a> Cluster<'a> {
             .filter(|topic| !by_id || !topic.id.is_zero())
             .filter(|topic| reported.insert(one_name(topic)))
             .map(|topic| match request.badly_named {
-                // Kafka then names no broker; there is no reason to keep it back.
+                // Kafka also omits the brokers here, but there is no reason to.
                 true => TopicMetadata {
                     error: ErrorCode::InvalidRequest,
                     name: Some(topic.name),
@@ -202,7 +200,7 @@ impl<'a> Cluster<'a> {
                 false => self.describe_topic(topic),
             })
             .map(|topic| TopicMetadata {
-                // Nothing is said of an id that nobody has.
+                // An unknown id gets no authorized operations.
                 operations: allowed(
                     request.topic_operations && topic.error != ErrorCode::UnknownTopicId,
                     TOPIC_OPERATIONS,
@@ -233,7 +231,7 @@ impl<'a> Cluster<'a> {
                 Ok(()) => ErrorCode::UnknownTopicOrPartition,
                 Err(_) => ErrorCode::InvalidTopic,
             };
-            // Nobody has the id, whatever name came with it.
+            // An unknown id is answered without a name.
             let name = (!by_id).then_some(topic.name);
             return TopicMetadata {
                 error,
@@ -244,7 +242,7 @@ impl<'a> Cluster<'a> {
             };
         };
         let mut partitions = Vec::with_capacity(known.partitions() as usize);
-        // A fenced broker is not among those that are told, and is about to lose what it leads.
+        // A fenced broker is not in the response, and is about to lose its leaderships.
         let reachable =
             |leader| match image.members().is_empty() || image.unfenced(leader).is_some() {
                 true => leader,
@@ -271,7 +269,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// The ledger creates topics first, and what is answered then is much more than what was asked.
+    /// Whether the request creates topics, which makes its response much larger than itself.
     pub fn creates(&self, request: &Request) -> bool {
         match request {
             Request::CreateTopics(_) => true,
@@ -280,7 +278,7 @@ impl<'a> Cluster<'a> {
         }
     }
 
-    /// Bytes that the answer to this holds at most, or nearly ([`crate::api::Response::held_bytes`]).
+    /// An estimate of the response's size in memory ([`crate::api::Response::held_bytes`]), meant as an upper bound.
     pub fn response_bytes(&self, request: &Request) -> u64 {
         let each =
             |name: &str, elements: usize| name.len() as u64 + ELEMENT_BYTES * elements as u64;
@@ -288,13 +286,13 @@ impl<'a> Cluster<'a> {
             Request::Metadata(request) => self.metadata_bytes(request),
             Request::CreateTopics(request) => {
                 let topics = request.topics.iter();
-                // What is set is told as it was sent.
+                // The response repeats the configs that the request sets.
                 let set = |topic: &NewTopic| {
                     let values = topic.configs.iter().flat_map(|it| &it.value);
                     values.map(|value| value.len() as u64).sum::<u64>()
                 };
                 let names: u64 = topics.map(|it| each(&it.name, 1) + set(it)).sum();
-                // No more than that are created, and only those are answered with their configs.
+                // Only the created topics are answered with their configs.
                 let created = request.topics.len().min(ADDED_MAX as usize);
                 names + ELEMENT_BYTES * (created * LISTED_CONFIGS) as u64
             }
@@ -312,7 +310,7 @@ impl<'a> Cluster<'a> {
             Request::OffsetForLeaderEpoch(request) => elements(&request.topics),
             Request::DeleteRecords(request) => elements(&request.topics),
             Request::FindCoordinator(request) => request.keys.iter().map(|key| each(key, 2)).sum(),
-            // A fetch holds what it may read in a pool of its own.
+            // A fetch reserves memory in its own pool.
             Request::Fetch(_) | Request::InitProducerId(_) => 0,
             Request::DescribeConfigs(request) => request.resources.len() as u64 * DESCRIBED_BYTES,
             Request::OffsetFetch(request) => self.offsets_bytes(request),
@@ -326,12 +324,13 @@ impl<'a> Cluster<'a> {
             | Request::ElectLeaders(_)
             | Request::DescribeTopicPartitions(_)
             | Request::ListConfigResources(_) => UNKNOWN_BYTES,
-            // No more than was sent, but for what the leader of a group is told, which a request of each member has brought.
+            // No larger than the request, except for a group leader's member list, which the members' requests have
+            // paid for.
             other => 2 * other.heap_bytes(),
         }
     }
 
-    /// [`Cluster::response_bytes`] of an OffsetFetch: four bytes of it may ask for kilobytes of an offset's metadata.
+    /// [`Cluster::response_bytes`] of an OffsetFetch, where four bytes can ask for kilobytes of offset metadata.
     fn offsets_bytes(&self, request: &OffsetFetchRequest) -> u64 {
         let offset = ELEMENT_BYTES + self.config.settings.metadata_max_bytes;
         let groups = request.groups.iter().map(|group| match &group.topics {
@@ -347,7 +346,7 @@ impl<'a> Cluster<'a> {
         2 * request.heap_bytes() + groups.sum::<u64>()
     }
 
-    /// [`Cluster::response_bytes`] of a Metadata.
+    /// [`Cluster::response_bytes`] of a Metadata request.
     pub fn metadata_bytes(&self, request: &MetadataRequest) -> u64 {
         let image = self.image;
         let Some(topics) = &request.topics else {
@@ -358,7 +357,7 @@ impl<'a> Cluster<'a> {
             let id = image.names().get(topic.name()).unwrap_or(&topic.id);
             let known = image.topics().get(id);
             let name = known.map_or(topic.name().len(), |known| known.name().len());
-            // One that is not there may be created.
+            // An unknown topic may be created.
             let created = self.config.default_partitions.max(1);
             let partitions = known.map_or(created, |known| known.partitions());
             name as u64 + ELEMENT_BYTES * (1 + u64::from(partitions))

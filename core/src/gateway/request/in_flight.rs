@@ -1,4 +1,4 @@
-//! A client's call while it is worked on.
+//! The state of a client request between its start and its response.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,61 +9,61 @@ use crate::gateway::fetch::state::FetchState;
 use crate::ids::{CallId, ConnId};
 use crate::time::Instant;
 
-/// What a call waits for.
+/// What an in-flight request waits for.
 #[derive(Clone, Debug)]
 pub enum Awaited {
-    /// Answers from partitions.
+    /// The results of its partitions.
     Partitions {
         partial: PartialResponse,
-        /// Nobody waits for the answer: a failure closes the connection.
+        /// A Produce with acks=0. It gets no response, and a failure closes the connection.
         silent: bool,
     },
     /// A fetch, which may park.
     Fetch(Box<FetchState>),
-    /// The ledger's answer, passed on; or this one, if it does not come in time.
+    /// The controller's response. `late` is sent instead if that times out.
     Admin { late: Option<Box<Response>> },
-    /// The ledger's answer, then Metadata again.
+    /// The creation of topics, after which Metadata is answered.
     AutoCreate(MetadataRequest),
-    /// The ledger's answer, then FindCoordinator again.
+    /// The creation of `__consumer_offsets`, after which FindCoordinator is answered.
     Coordinators(FindCoordinatorRequest),
-    /// Answers from the coordinators of groups.
+    /// The responses of group coordinators.
     Groups(Box<GroupRequest>),
     /// A block of producer ids.
     ProducerIds,
-    /// The client has its answer already: what it sent is still being worked on.
+    /// The client has received a timeout, but the work is still running.
     TimedOut,
 }
 
-/// A call about groups.
+/// An in-flight group request.
 #[derive(Clone, Debug)]
 pub struct GroupRequest {
-    /// What the partitions of `__consumer_offsets` that have not answered were asked, by index.
+    /// The unanswered parts, by partition of `__consumer_offsets`.
     pub(in crate::gateway) open: BTreeMap<u32, Arc<Request>>,
-    /// What the others have answered.
+    /// The merged responses so far.
     pub(in crate::gateway) joined: Response,
-    /// It waits for other members.
+    /// The request waits for other members.
     pub(in crate::gateway) is_parked: bool,
 }
 
-/// A request being worked on.
+/// A request that has started and not ended.
 #[derive(Clone, Debug)]
 pub struct InFlight {
     pub conn: ConnId,
     pub id: CallId,
-    /// What its request holds, and in which pool.
+    /// The bytes that the request holds. `produce` says in which pool.
     pub held: u64,
     pub produce: bool,
     pub begun: Instant,
-    /// Shards that have not answered.
+    /// The number of shards that have not responded.
     pub pending: usize,
     pub deadline: Option<Instant>,
-    /// What its answer may hold, if the ledger makes it.
+    /// The bytes reserved for a response that another shard builds.
     pub response_reserved: u64,
     pub awaits: Awaited,
 }
 
 impl InFlight {
-    /// This call, now that it is known what it waits for, and until when.
+    /// Sets what the request waits for, and until when.
     pub fn of(self, awaits: Awaited, deadline: Option<Instant>) -> InFlight {
         InFlight {
             awaits,
@@ -72,7 +72,7 @@ impl InFlight {
         }
     }
 
-    /// Bytes held for records that are being read.
+    /// The bytes reserved for records that are being read.
     pub fn reserved(&self) -> u64 {
         match &self.awaits {
             Awaited::Fetch(fetch) => fetch.reserved,

@@ -1,4 +1,5 @@
-//! A call from its beginning to its answer. Fetches, which may wait, are in `fetch.rs`.
+//! Routes a request to the shards, the controller or a coordinator, and ends it with a response, a timeout or a
+//! cancellation. Fetches have their own rules in `gateway/fetch/`.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ use crate::metadata::{describe_configs, list_config_resources, shard_of};
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// The idempotent producer of a Produce, and the number of its batches.
+/// The idempotent producer of a Produce request, and the number of its batches.
 fn producer_and_batches(request: &Request) -> Option<(i64, usize)> {
     let Request::Produce(request) = request else {
         return None;
@@ -29,7 +30,7 @@ fn producer_and_batches(request: &Request) -> Option<(i64, usize)> {
 }
 
 impl Gateway {
-    /// When a call with this `timeout_ms` is answered REQUEST_TIMED_OUT.
+    /// When a request with this `timeout_ms` gets REQUEST_TIMED_OUT.
     pub fn timeout(&self, turn: &mut Turn, timeout_ms: i32) -> Option<Instant> {
         let wait = u64::try_from(timeout_ms).unwrap_or(0);
         let least = turn.config.limits.timeout_min_ms;
@@ -58,7 +59,7 @@ impl Gateway {
         self.route(turn, in_flight, request);
     }
 
-    /// Pass the call on to who knows its answer, or answer it from the metadata in force.
+    /// Passes the request to the component that serves it, or answers it from the metadata image.
     fn route(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
         let cluster @ Cluster { image, config } = Cluster::of(turn);
         let response = match request {
@@ -183,7 +184,6 @@ impl Gateway {
         token
     }
 
-    /// A call's deadline does not count any more.
     pub fn drop_deadline(&mut self, token: u64) {
         let in_flight = self.in_flight.get_mut(&token);
         if let Some(deadline) = in_flight.and_then(|in_flight| in_flight.deadline.take()) {
@@ -191,7 +191,7 @@ impl Gateway {
         }
     }
 
-    /// Remove a call; what it holds besides its request is given back.
+    /// Removes an in-flight request, and releases its reservations but not the request's own bytes.
     fn end_request(&mut self, turn: &mut Turn, token: u64) -> Option<InFlight> {
         self.drop_deadline(token);
         self.unpark(token);
@@ -240,8 +240,8 @@ impl Gateway {
         self.request_ended(in_flight.conn);
     }
 
-    /// The connection is gone. A parked fetch ends, and what no job has begun with is left, but for batches
-    /// that nobody waits for an answer to; others are worked on, and hold what they hold until they are done.
+    /// Handles a request whose connection has closed. A parked fetch ends. Queued jobs are cancelled, except for
+    /// acks=0, whose client may leave after its last batch. Running work keeps its memory until it is done.
     pub fn cancel(&mut self, turn: &mut Turn, token: u64) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;
@@ -270,7 +270,7 @@ impl Gateway {
         }
     }
 
-    /// End a call without an answer.
+    /// Ends a request without a response.
     pub fn drop_request(&mut self, turn: &mut Turn, token: u64) {
         if let Some(in_flight) = self.end_request(turn, token) {
             if !planted!(turn, UnansweredRequestLeaksMemory) {
@@ -280,7 +280,7 @@ impl Gateway {
         }
     }
 
-    /// Topics or configs are to change: the ledger decides.
+    /// Sends an admin request to the controller.
     fn change_metadata(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
         let late = Some(Box::new(timed_out(&request))).filter(|it| **it != Response::Nothing);
         debug_assert!(
@@ -359,8 +359,8 @@ impl Gateway {
         self.finish(turn, in_flight, Response::InitProducerId(response));
     }
 
-    /// Send asks to the shards of their partitions; `budget` says how many bytes a shard may answer, and
-    /// how many are enough for a fetch that waits to be looked at again.
+    /// Sends the parts to the shards of their partitions. For each shard, `budget` returns its byte limit, and the
+    /// bytes at which it wakes a waiting fetch.
     pub fn send_parts(
         &mut self,
         turn: &mut Turn,
@@ -453,7 +453,7 @@ impl Gateway {
                 self.reply(turn, token, response);
             }
             (Awaited::TimedOut, Response::InitProducerId(block)) => {
-                // It came too late for who asked, and is there for the next (`RPCProducerIdManager.java`).
+                // The block came too late for this client, so it is kept for the next (`RPCProducerIdManager.java`).
                 let (next, end) = self.producer_ids;
                 if next == end && block.error == ErrorCode::None {
                     let end = block.producer_id + turn.config.limits.producer_id_block;
@@ -471,14 +471,14 @@ impl Gateway {
         }
     }
 
-    /// What was answered before is done now.
+    /// Ends a request whose client has already received a timeout.
     pub fn drop_timed_out(&mut self, turn: &mut Turn, token: u64) {
         if let Some(in_flight) = self.end_request(turn, token) {
             self.request_pool(in_flight.produce).give(in_flight.held);
         }
     }
 
-    /// Every part is in: answer, or park a fetch that has too little.
+    /// Responds now that all parts are in, or ends the round of a fetch.
     pub fn joined(&mut self, turn: &mut Turn, token: u64) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;
@@ -488,8 +488,7 @@ impl Gateway {
             Awaited::Partitions { partial, silent } => {
                 if *silent && partial.any_error() && !planted!(turn, FailedAcksZeroKeepsConnection)
                 {
-                    // The call is never answered, so nothing that was asked after it leaves before
-                    // the connection is closed.
+                    // The request is never answered, so no later response can leave before the close.
                     self.close(turn, conn, CloseReason::UnansweredFailure);
                     return self.drop_request(turn, token);
                 }
@@ -509,7 +508,7 @@ impl Gateway {
         }
     }
 
-    /// Calls whose deadline has come: a fetch answers with what there is, others say so.
+    /// Handles expired deadlines: a fetch responds with what there is, and other requests time out.
     pub fn expire_requests(&mut self, turn: &mut Turn) {
         while let Some(token) = self.request_deadlines.pop_due(turn.now.mono) {
             self.drop_deadline(token);
@@ -520,14 +519,13 @@ impl Gateway {
         }
     }
 
-    /// The client has waited as long as it said. What it asked for may still come about; the bytes it
-    /// sent are held until that is known.
+    /// Sends the timeout response. The request may still take effect, and holds its memory until that is known.
     fn time_out(&mut self, turn: &mut Turn, token: u64) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;
         };
         let response = match &mut in_flight.awaits {
-            // Nobody waits for the answer.
+            // acks=0 has no response.
             Awaited::Partitions { silent: true, .. } => return,
             Awaited::Partitions { partial, .. } => {
                 partial.fill(ErrorCode::RequestTimedOut);
@@ -543,14 +541,14 @@ impl Gateway {
                     return self.request_ended(conn);
                 }
             },
-            // Nothing can be created: what there is already is told all the same.
+            // The topics could not be created, but the existing ones are still described.
             Awaited::AutoCreate(request) => Response::Metadata(Cluster::of(turn).describe(request)),
             Awaited::Coordinators(request) => {
                 Response::FindCoordinator(Cluster::of(turn).coordinators(request))
             }
             // As Kafka after `offsets.commit.timeout.ms`.
             Awaited::Groups(groups) => groups.respond_now(),
-            // Clients ask again (`RPCProducerIdManager.java`).
+            // Clients retry this error (`RPCProducerIdManager.java`).
             Awaited::ProducerIds => Response::InitProducerId(InitProducerIdResponse {
                 error: ErrorCode::CoordinatorLoadInProgress,
                 producer_id: -1,
@@ -564,7 +562,7 @@ impl Gateway {
         self.release_response(response_reserved);
         self.send_response(turn, conn, number, response);
         self.request_ended(conn);
-        // It is answered as if what it asked for might still come about: it need not.
+        // A timeout promises nothing, so the queued work can be dropped.
         self.cancel_queued_jobs(turn, token);
     }
 }

@@ -1,5 +1,7 @@
-//! Fetches that wait for records, and members of groups that wait for others. They are many and may wait long, so they have a pool of their own: what
-//! they hold must not keep requests out that could be answered now.
+//! The purgatory: fetches that wait for records, and group requests that wait for other members.
+//!
+//! Parked requests are many and may wait long, so they have their own pool and cannot keep out requests that could be
+//! served now. A parked request responds early when that pool is full, or when it blocks scarce memory.
 
 use std::collections::BTreeSet;
 
@@ -8,16 +10,15 @@ use crate::gateway::connection::state::Connection;
 use crate::gateway::Gateway;
 use crate::turn::Turn;
 
-/// Fetches that wait, by the tokens of their calls: the one that came first is the first.
+/// The tokens of the parked requests. The lowest is the oldest.
 #[derive(Clone, Debug, Default)]
 pub struct Purgatory {
     waiting: BTreeSet<u64>,
-    /// Those of them with other calls behind them on their connections.
+    /// The parked requests that have other requests queued behind them.
     blocking: BTreeSet<u64>,
 }
 
 impl Purgatory {
-    /// Rows, for reports.
     pub fn len(&self) -> usize {
         self.waiting.len() + self.blocking.len()
     }
@@ -26,7 +27,7 @@ impl Purgatory {
         self.waiting.contains(&token)
     }
 
-    /// A call was heard on a connection with these open ones.
+    /// Notes that a request has arrived on a connection with these in-flight requests.
     pub fn queued_behind(&mut self, open: &BTreeSet<u64>) {
         let purgatory = open.iter().filter(|token| self.waiting.contains(token));
         self.blocking.extend(purgatory);
@@ -34,8 +35,7 @@ impl Purgatory {
 }
 
 impl Gateway {
-    /// A fetch has too little and waits. Where all that wait hold too much, those that came first answer
-    /// with what there is; the last one stays in any case.
+    /// Parks a request. If the pool is full, the oldest ones respond with what there is. One always stays.
     pub fn park(&mut self, turn: &mut Turn, token: u64) {
         let Some(in_flight) = self.in_flight.get(&token) else {
             return;
@@ -55,13 +55,13 @@ impl Gateway {
                 self.evict(turn, first);
             }
         }
-        // Where many wait, going through all of them each time would take all there is of the turn.
+        // Only this request is checked, because scanning all of them each time would take the whole turn.
         if self.purgatory.blocking.contains(&token) && self.blocks_scarce_memory(token) {
             self.evict(turn, token);
         }
     }
 
-    /// A fetch waits no longer: it is one of the requests again.
+    /// Moves a request's bytes back to the pool of running requests.
     pub fn unpark(&mut self, token: u64) {
         if !self.purgatory.waiting.remove(&token) {
             return;
@@ -73,9 +73,8 @@ impl Gateway {
         }
     }
 
-    /// Where a pool of requests is nearly used up, fetches that wait before calls that hold some of it
-    /// answer with what there is, also before one that is not decoded. Kafka reads no call behind a fetch that
-    /// waits.
+    /// Under memory pressure, makes parked requests respond if requests behind them hold the scarce memory. Kafka does
+    /// not need this, as it reads nothing behind a waiting fetch.
     pub fn evict_blocking(&mut self, turn: &mut Turn) {
         let pools = [
             &self.pools.requests,
@@ -94,7 +93,7 @@ impl Gateway {
         }
     }
 
-    /// What comes behind this fetch on its connection holds some of a pool that is nearly used up.
+    /// Whether requests behind this one hold memory of a nearly full pool.
     fn blocks_scarce_memory(&self, token: u64) -> bool {
         let pools = &self.pools;
         let in_flight = self.in_flight.get(&token);
@@ -106,13 +105,14 @@ impl Gateway {
         })
     }
 
-    /// A fetch that waits answers with what there is, for the sake of others.
+    /// Makes a parked request respond early.
     fn evict(&mut self, turn: &mut Turn, token: u64) {
         self.unpark(token);
         self.respond_now(turn, token);
     }
 
-    /// Parked are fetches, each for a limited time and for somebody, and the pool holds what they hold.
+    /// Panics unless every parked request has a live connection, every parked fetch has a deadline, and the pool counts
+    /// their bytes.
     pub fn check_parked(&self) {
         let purgatory = self.purgatory.waiting.iter();
         let held: u64 = purgatory

@@ -1,10 +1,9 @@
-//! What no job has begun with, for calls that hold others up.
+//! Cancels the queued CPU jobs of requests that hold scarce request memory.
 //!
-//! Compressed batches and lookups by time wait for CPU jobs, and their requests hold room in a pool
-//! meanwhile. 12 KB can keep a job busy for a second: 128 such batches, and plain ones behind them, kept every
-//! other client from producing for minutes. So where a pool is nearly used up, whoever has waited long for a
-//! heavy job is told to try again later (REQUEST_TIMED_OUT), and who is gone waits for nothing. Light jobs are
-//! in proportion to what was sent: those who wait for them wait for their turn.
+//! Compressed batches and timestamp lookups wait for CPU jobs, and their requests hold pool memory meanwhile. A batch
+//! of 12 KB can take a second, so 128 of them could block every other producer for minutes. When a pool is nearly full,
+//! a request that has waited long for a heavy job gets REQUEST_TIMED_OUT. Light jobs cost in proportion to their bytes,
+//! and are not shed.
 
 use super::in_flight::Awaited;
 use crate::contract::NeighbourMessage;
@@ -12,13 +11,12 @@ use crate::gateway::Gateway;
 use crate::turn::Turn;
 
 impl Gateway {
-    /// What no job has begun with for this call is left, on all shards.
+    /// Cancels the request's queued jobs on all shards.
     pub fn cancel_queued_jobs(&mut self, turn: &mut Turn, token: u64) {
         turn.tell_all(&NeighbourMessage::Cancel { token });
     }
 
-    /// Where a pool of requests is nearly used up, or the shard is to stop, calls that have waited long do not
-    /// wait for heavy jobs.
+    /// Sheds the requests that have waited too long, if their pool is nearly full or the shard is stopping.
     pub fn shed_requests(&mut self, turn: &mut Turn, stopping: bool) {
         self.shedding.again_at = None;
         let pools = [self.pools.requests, self.pools.produces];
@@ -50,7 +48,7 @@ impl Gateway {
         }
     }
 
-    /// Calls of the other kind hold some of the pool up as well: what was sent behind them.
+    /// Also sheds slow requests of the other kind, if requests queued behind them hold the scarce memory.
     fn shed_blocking(&mut self, turn: &mut Turn, produce: bool) {
         let most_ms = turn.config.limits.pressed_stall_ms;
         if self.shedding.blocking_at <= turn.now.mono {

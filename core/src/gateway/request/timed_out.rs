@@ -1,9 +1,9 @@
-//! What a client is told whose request the controller has not answered in time.
+//! Builds the response to an admin request that the controller has not answered in time.
 
 use crate::api::*;
 use crate::error_code::ErrorCode;
 
-/// The answer to a request for the controller that has timed out. The change may still take effect (`KafkaApis.java`).
+/// The timeout response for an admin request. The change may still take effect (`KafkaApis.java`).
 pub fn timed_out(request: &Request) -> Response {
     let error = ErrorCode::RequestTimedOut;
     let why = "the request timed out; it may still take effect";

@@ -1,5 +1,6 @@
-//! Cold reads: a segment's rows if they are not loaded, then the batches, checked before they are
-//! served. Bytes that fail are a fault: the reader is told, and nothing shorter is passed off.
+//! Continues a read from a segment: loads the index page if needed, then verifies the batches before it serves them.
+//!
+//! A batch that fails verification is reported as a storage error. It is never skipped.
 
 use super::records::fetched;
 use crate::api::PartitionFetched;
@@ -42,11 +43,11 @@ impl Requests {
     ) -> Option<(OffsetRange, bool)> {
         let (file, range) = (pending.read.file().clone(), pending.read.range(1));
         match pending.purpose {
-            // Retention may have removed the file since; then the offset is out of range, not faulty.
+            // Retention may have removed the file meanwhile. Then the offset is out of range, and nothing is damaged.
             ReadFor::Fetch { offset, .. } if offset < replica.log().start() => {
                 self.read_failed(turn, pending, ErrorCode::OffsetOutOfRange)
             }
-            // Or compaction has replaced it.
+            // Compaction may have replaced the file.
             ReadFor::Fetch { .. }
                 if !replica.log().lists(&file) && !planted!(turn, AnswerReadOfReplacedSegment) =>
             {
@@ -68,8 +69,7 @@ impl Requests {
         None
     }
 
-    /// A read of this partition ended, if it is still hosted here. Returns the offsets that it has tried, and whether they
-    /// are faulty.
+    /// Handles a finished read. Returns the offsets that it covered, and whether they are damaged.
     pub fn read_done(
         &mut self,
         turn: &mut Turn,
@@ -117,7 +117,7 @@ impl Requests {
                 self.read_failed(turn, pending, ErrorCode::OffsetOutOfRange)
             }
             ReadFor::Fetch { at, by, .. } => {
-                // Damage, or a page's end, is where one read ends.
+                // A read ends early at damage, or at the end of an index page.
                 let damaged = good.len() < rows.len();
                 let by = if damaged || log.end_a_page(rows) {
                     Limit::Request
@@ -135,7 +135,7 @@ impl Requests {
         Some((range, false))
     }
 
-    /// The rows are there: look again, now for the data.
+    /// Plans the read again, now that its index page is loaded.
     fn read_again(&mut self, turn: &mut Turn, pending: DiskRead, replica: &Replica) {
         let (at, offset, by, found) = match pending.purpose {
             ReadFor::Time(lookup) => return self.continue_lookup(turn, lookup, Some(replica)),
@@ -146,7 +146,7 @@ impl Requests {
                 whole,
                 by,
             } => {
-                // Starting over could need rows again that have made room for these.
+                // Starting over could need an index page that this one has evicted.
                 let reached = match &pending.read {
                     ColdRead::Rows { wanted, .. } if offset >= replica.log().start() => wanted.from,
                     ColdRead::Rows { .. } | ColdRead::Data { .. } => offset,

@@ -1,4 +1,4 @@
-//! Fetch of one partition: from memory at once, or from the disk.
+//! Serves the fetch of one partition from memory, or starts a segment read for it.
 
 use crate::api::{DivergingEpoch, PartitionFetch, PartitionFetched};
 use crate::contract::PartitionResult;
@@ -10,8 +10,7 @@ use crate::requests::disk_reads::{DiskRead, Limit, ReadFor};
 use crate::requests::Requests;
 use crate::turn::Turn;
 
-/// What was read of a partition. `more` can be read behind it: beyond what all may have together, or
-/// beyond the partition's own limit.
+/// Builds a partition's result. `more` says that further records exist beyond `limit`.
 pub fn fetched(
     replica: &Replica,
     mut records: Vec<bytes::Bytes>,
@@ -41,17 +40,17 @@ pub fn fetched(
     PartitionResult::Fetched(part)
 }
 
-/// What a client is told that is to go on at another offset, or with another broker.
+/// The result for a client that must truncate or use another replica; `None` if it gets records here.
 fn redirect(
     turn: &Turn,
     fetch: PartitionFetch,
     replica: &Replica,
 ) -> Result<Option<PartitionResult>, ErrorCode> {
     let log = replica.log();
-    // Of a fetch every negative epoch is none (`FetchRequest.optionalEpoch`), not -1 alone.
+    // In a fetch every negative epoch means none, not only -1 (`FetchRequest.optionalEpoch`).
     let epoch = fetch.current_leader_epoch.max(-1);
     if replica.leader_epoch() < 0 {
-        // It is for the leader to say what is wrong: a follower's word would have the consumer reset its offset.
+        // Only the leader may report a bad offset, because that makes the consumer reset its position.
         let is_current = turn.image.partition(log.id()).is_some_and(|it| {
             [-1, it.leader_epoch].contains(&epoch) && it.isr.contains(&turn.config.node)
         });
@@ -78,7 +77,7 @@ fn redirect(
 }
 
 impl Requests {
-    /// Records of this partition are asked for.
+    /// Serves one partition of a fetch.
     pub fn fetch(&mut self, turn: &mut Turn, at: PartId, fetch: PartitionFetch, replica: &Replica) {
         let Some(pending) = self.pending.get_mut(&at.request) else {
             return;
@@ -89,7 +88,7 @@ impl Requests {
             return self.done(turn, at, part);
         }
         let wanted = usize::try_from(fetch.max_bytes).unwrap_or(0);
-        // The first partition with data always gives a whole batch; others only what fits.
+        // The first partition with data always returns a whole batch. The others return only what fits.
         let (limit, whole) = (wanted.min(pending.budget), !pending.served);
         let by = match pending.budget < wanted {
             true => Limit::Request,

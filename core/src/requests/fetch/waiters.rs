@@ -1,27 +1,24 @@
-//! Which fetches wait for which partitions, and for how many bytes more.
+//! Decides when to wake a fetch that waits for `min_bytes`.
 //!
-//! A fetch that has too little is looked at again when so much has been appended that it may have enough.
-//! Looking at it after each batch would read all of what it waits for again and again.
+//! A fetch is woken only when enough bytes have been committed that it may be complete. Waking it after every batch
+//! would read the same records again and again.
 //!
-//! Where it asks several shards, none knows what the others have. If all have enough together then one of
-//! them has its part of what was missing in the round before.
-//!
-//! A fetch that is woken asks for all its partitions again: without a session its answer names each of them anyway.
-//! Asking only for those that have changed needs the sessions of KIP-227.
+//! A fetch can wait on several shards, and none knows what the others have. Each waits for its share of the missing
+//! bytes: when all together have enough, at least one has its share.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{Caller, PartitionId};
 
-/// What one fetch waits for.
+/// One waiting fetch.
 #[derive(Clone, Debug)]
 struct Waiter {
     partitions: Vec<PartitionId>,
-    /// Bytes of them that are enough to look again, less what was read and what has been appended since.
+    /// The bytes that wake the fetch, less those that were read or have been committed since.
     missing: i64,
-    /// What there was to read has been read.
+    /// The current round has read what there was.
     read: bool,
-    /// More could be seen before it was.
+    /// The high watermark moved before the round had read.
     moved: bool,
 }
 
@@ -29,7 +26,7 @@ struct Waiter {
 #[derive(Clone, Debug, Default)]
 struct Watched {
     fetches: BTreeSet<Caller>,
-    /// Bytes appended since it last moved: they are counted for all of these fetches at once.
+    /// Bytes appended since the high watermark last moved. They count for all of these fetches.
     appended: u64,
 }
 
@@ -41,12 +38,11 @@ pub struct FetchWaiters {
 }
 
 impl FetchWaiters {
-    /// Rows, for reports.
+    /// Counts the entries of both tables.
     pub fn len(&self) -> usize {
         self.of_partition.len() + self.of_fetch.len()
     }
 
-    /// A fetch waits no longer.
     pub fn forget(&mut self, fetch: Caller) {
         let interest = self.of_fetch.remove(&fetch);
         for id in interest.map_or(Vec::new(), |interest| interest.partitions) {
@@ -59,14 +55,14 @@ impl FetchWaiters {
         }
     }
 
-    /// So much was appended.
+    /// Counts appended bytes, which take effect when the high watermark moves.
     pub fn appended(&mut self, id: PartitionId, bytes: u64) {
         if let Some(watched) = self.of_partition.get_mut(&id) {
             watched.appended += bytes;
         }
     }
 
-    /// More of this partition can be seen. Fetches that wait for it and may have enough.
+    /// The high watermark has moved. Returns the fetches that may now have enough.
     pub fn moved(&mut self, id: PartitionId) -> Vec<Caller> {
         let mut due = Vec::new();
         let Some(watched) = self.of_partition.get_mut(&id) else {
@@ -86,8 +82,8 @@ impl FetchWaiters {
         due
     }
 
-    /// So much was read for a fetch. True if it may have enough after all: there is more than it knew of,
-    /// or more could be seen meanwhile.
+    /// Records what a round has read. Returns true if the fetch may already have enough, because the round found more
+    /// than expected or the high watermark moved meanwhile.
     pub fn read(&mut self, fetch: Caller, enough: u64, bytes: u64) -> bool {
         let Some(interest) = self.of_fetch.get_mut(&fetch) else {
             return false;
@@ -99,8 +95,7 @@ impl FetchWaiters {
         bytes >= enough || (interest.moved && missing <= 0)
     }
 
-    /// A fetch waits until these partitions have so many bytes for it, of which so many are appended and not
-    /// to be seen yet.
+    /// Makes a fetch wait for `enough` bytes in these partitions. `hidden` bytes are appended but not yet committed.
     pub fn register(
         &mut self,
         fetch: Caller,
@@ -108,7 +103,7 @@ impl FetchWaiters {
         enough: u64,
         hidden: u64,
     ) {
-        // What was appended before counts as hidden, and is taken off again when the partition moves.
+        // Earlier appends are part of `hidden`, and would count twice when the high watermark moves.
         let appended = appended_to(&self.of_partition, &partitions);
         for id in &partitions {
             let watched = self.of_partition.entry(*id).or_default();
@@ -133,7 +128,7 @@ impl FetchWaiters {
     }
 }
 
-/// Bytes appended to these partitions that are not counted for the fetches which wait for them.
+/// Bytes appended to these partitions that their waiting fetches have not counted yet.
 fn appended_to(of: &BTreeMap<PartitionId, Watched>, partitions: &[PartitionId]) -> u64 {
     let watched = partitions.iter().filter_map(|id| of.get(id));
     watched.map(|watched| watched.appended).sum()
@@ -198,12 +193,12 @@ mod tests {
             "it is not known what was read"
         );
         assert!(fetch_waiters.read(FETCH, 100, 40));
-        // Nothing moved: what was appended cannot be seen yet.
+        // The high watermark has not moved, so the appended bytes are not visible.
         let (mut fetch_waiters, [first, _]) = waiting(100);
         fetch_waiters.appended(first, 60);
         assert!(!fetch_waiters.read(FETCH, 100, 40));
         assert_eq!(fetch_waiters.moved(first), [FETCH]);
-        // There is more than the round before knew of.
+        // The round finds more than the previous one.
         let (mut fetch_waiters, _) = waiting(100);
         assert!(fetch_waiters.read(FETCH, 100, 100));
     }

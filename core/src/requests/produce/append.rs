@@ -1,5 +1,4 @@
-//! Batches that come: compressed ones are looked into by a CPU job first ([`super::validation`]), and what is
-//! appended is answered once it can be seen.
+//! Takes a produced batch through validation, and responds once the high watermark has passed it.
 
 use std::collections::BTreeSet;
 
@@ -18,8 +17,8 @@ use crate::turn::Turn;
 use crate::work::WorkResult;
 
 impl Requests {
-    /// A batch has come for this partition. It is given back if its turn has come already; behind one that is
-    /// being looked into it waits.
+    /// Returns the batch if it can be appended now. A compressed batch is queued for validation, and later batches of
+    /// its partition queue behind it.
     pub fn receive_batch(
         &mut self,
         turn: &mut Turn,
@@ -55,7 +54,7 @@ impl Requests {
         None
     }
 
-    /// Look into the next compressed batches.
+    /// Starts the validation jobs that have a free slot.
     pub fn start_checks(&mut self, turn: &mut Turn) {
         let limits = &turn.config.limits;
         self.validator.start(limits, &mut self.next_work, turn.out);
@@ -67,7 +66,7 @@ impl Requests {
         }
     }
 
-    /// A job has looked into a compressed batch: batches of this partition may go on. True if it was a heavy job.
+    /// Applies the result of a validation job. Returns the batch's partition, and whether the job was heavy.
     pub fn batch_checked(
         &mut self,
         turn: &Turn,
@@ -78,7 +77,7 @@ impl Requests {
             .checked(id, |batch, header, bounds| match result {
                 WorkResult::Checked(checked) => Some(admit_checked(header, &checked, bounds)),
                 WorkResult::Recompressed(checked, recompressed) => {
-                    // What it has grown by is in no pool. Beyond a pool's worth its producer is to send it again.
+                    // No pool counts the growth from recompression. Beyond one pool's worth, the producer must retry.
                     let grown = recompressed.len().saturating_sub(batch.records.len()) as u64;
                     let most = turn
                         .image
@@ -115,15 +114,13 @@ impl Requests {
             })
     }
 
-    /// Batches of this ask that wait for a job, or for a heavy one unless `all`: they are to be refused, so
-    /// that others need not wait behind them.
+    /// Removes the request's batches that wait for a heavy job, or for any job if `all`. The caller refuses them.
     pub fn shed_batches(&mut self, request: u64, all: bool) -> Vec<Batch> {
         self.validator.shed_batches(request, all)
     }
 
-    /// Asks whose batches of this partition wait for heavy jobs, and others' behind them have waited too long for
-    /// that: 12 KB keep a job busy for a second. After a heavy job those of all partitions, as its own may come to
-    /// its turn a minute later.
+    /// The requests whose heavy batches have blocked another connection's batch for too long: 12 KB can keep a job busy
+    /// for a second. After a heavy job this covers all partitions, as a partition's next job may be a minute away.
     pub fn blocking_others(&self, turn: &Turn, id: PartitionId, heavy: bool) -> BTreeSet<u64> {
         let most_ms = turn.config.limits.pressed_stall_ms;
         let since = turn.now.mono.minus_millis(most_ms);
@@ -132,12 +129,12 @@ impl Requests {
         others.chain([id]).flat_map(of).collect()
     }
 
-    /// The next batch of the partition that nothing holds up any more.
+    /// The partition's next batch that has finished validation.
     pub fn next_batch(&mut self, id: PartitionId) -> Option<Batch> {
         self.validator.pop(id)
     }
 
-    /// What became of a batch: it is answered once it can be seen.
+    /// Responds with the result of an append, once the batch is committed.
     pub fn produced(&mut self, turn: &mut Turn, batch: &Batch, appending: Appending) {
         let (id, at) = (batch.id, batch.at);
         let appended = match appending {
@@ -163,7 +160,7 @@ impl Requests {
         if appended.visible {
             return self.done(turn, at, part);
         }
-        // A duplicate of a batch that is not durable yet waits with the original.
+        // A duplicate of an uncommitted batch waits with the original.
         let offset = planted!(
             turn,
             AckAtFirstOffset,
@@ -175,12 +172,12 @@ impl Requests {
             .park(id, Watermark { epoch, offset }, (at, part));
     }
 
-    /// A ledger has appended so many bytes: fetches may wait for them.
+    /// Counts bytes that a ledger has appended towards the fetches that wait for them.
     pub fn appended(&mut self, id: PartitionId, bytes: usize) {
         self.fetch_waiters.appended(id, bytes as u64);
     }
 
-    /// A batch is not taken. What the log refuses is answered with its start, as Kafka does.
+    /// Responds with an error. An error from the log carries the log start, as in Kafka.
     pub fn refused(&mut self, turn: &mut Turn, batch: &Batch, error: AppendError, log_start: i64) {
         let records = error.records.into_iter();
         let part = PartitionResult::Produced(PartitionProduced {

@@ -1,20 +1,19 @@
-//! Batches that wait for room in the journal: those of connections that ask for little, and of others.
+//! Queues the batches that wait for journal space, in two classes: those of small requests and those of large ones.
 //!
-//! The two kinds take turns, by bytes. Those that ask for much leave some room to the others, so where there is
-//! too little for one kind the other goes on meanwhile.
+//! The classes take turns by bytes. Large requests must leave some journal space to small ones, so one class can
+//! proceed while the other is still blocked.
 
 use crate::ids::ConnId;
 use crate::requests::fair_queue::{FairQueue, Weighted, QUANTUM_BYTES};
 use crate::requests::pending::Batch;
 
-/// Both kinds, by connection.
+/// The blocked batches of both classes, by connection.
 #[derive(Clone, Debug, Default)]
 pub struct BlockedBatches {
     small_requests: FairQueue<Batch>,
     large_requests: FairQueue<Batch>,
-    /// It is the turn of those that ask for much.
     large_is_next: bool,
-    /// Bytes that have gone on in this turn.
+    /// Bytes that the current class has taken in its turn.
     begun: usize,
 }
 
@@ -26,7 +25,7 @@ impl BlockedBatches {
         }
     }
 
-    /// One more; `large` if its connection asks for much. What it asked for before goes with it, in its order.
+    /// Queues a batch. A `large` one moves its connection's earlier batches to the large class, to keep their order.
     pub fn push(&mut self, conn: ConnId, large: bool, batch: Batch) {
         if large {
             let before = self.small_requests.take(conn);
@@ -35,17 +34,17 @@ impl BlockedBatches {
         self.of(large).push(conn, [batch]);
     }
 
-    /// A batch of this connection waits among those of large asks.
+    /// Whether this connection has a batch in the large class.
     pub fn holds_large(&self, conn: ConnId) -> bool {
         self.large_requests.has(conn)
     }
 
-    /// Others of its kind wait, or such as go before it.
+    /// Whether a new batch of this class must queue behind waiting ones.
     pub fn has_precedence(&self, large: bool) -> bool {
         !self.small_requests.is_empty() || (large && !self.large_requests.is_empty())
     }
 
-    /// The next of each kind, in the order of their turns.
+    /// The next batch of each class, with the class whose turn it is first.
     pub fn fronts(&self) -> impl Iterator<Item = (bool, &Batch)> {
         let kinds = [self.large_is_next, !self.large_is_next].into_iter();
         kinds.filter_map(|large| {
@@ -58,7 +57,7 @@ impl BlockedBatches {
         })
     }
 
-    /// The next of this kind goes on.
+    /// Takes the next batch of this class.
     pub fn pop(&mut self, large: bool) -> Option<Batch> {
         let batch = self.of(large).pop();
         if large == self.large_is_next {
@@ -70,7 +69,6 @@ impl BlockedBatches {
         batch
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.small_requests.len() + self.large_requests.len()
     }
@@ -83,7 +81,7 @@ mod tests {
     #[test]
     fn both_kinds_go_on_though_one_always_has_more() {
         let mut blocked = BlockedBatches::default();
-        // The first of them waited already when its connection asked for much.
+        // The first batch was already blocked when its connection sent a large request.
         (0..3).for_each(|slot| blocked.push(ConnId(1), slot > 0, Batch::sized(slot, 1 << 20)));
         assert!(blocked.small_requests.is_empty());
         let mut order = Vec::new();
@@ -93,7 +91,7 @@ mod tests {
             order.extend(blocked.pop(large).map(|batch| batch.at.slot));
         }
         assert_eq!(order, [9, 0, 9, 1, 9, 2, 9, 9, 9]);
-        // There is no room for it: the others go on, and it is still its turn.
+        // The large batch does not fit. Small ones proceed, and it keeps its turn.
         blocked.push(ConnId(1), true, Batch::sized(3, 1 << 20));
         let first = |blocked: &BlockedBatches| blocked.fronts().next().map(|(large, _)| large);
         assert_eq!(first(&blocked), Some(true));

@@ -1,12 +1,10 @@
-//! Compressed batches on their way into the log: a CPU job looks into each of them first, as Kafka does,
-//! and meanwhile later batches of the same partition wait behind it.
+//! Validates compressed batches in CPU jobs before they are appended, as Kafka does. Later batches of the same
+//! partition wait behind them.
 //!
-//! Two lanes. Nearly all batches hold no more than some times what they weigh, and are looked into at
-//! once, partitions in turn. One that turns out to hold more is looked into again, up to
-//! [`PLAIN_BATCH_MAX`], and of those only one at a time: so a client that sends batches of zeroes,
-//! packed a thousand to one, costs others no more than other clients do. A second for 12 KB is still
-//! much: what no job has begun with is given up when its client is gone or has waited long enough
-//! (`unbegun.rs`).
+//! There are two lanes. A batch starts in the light lane, which runs several jobs and stops at a small multiple of the
+//! compressed size. A batch that expands further runs again in the heavy lane, one at a time, up to
+//! [`PLAIN_BATCH_MAX`]. So a client that sends highly compressible batches cannot starve other clients. A heavy job can
+//! still take a second for 12 KB, so `gateway/request/shedding.rs` cancels those that have waited too long.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::collections::{BTreeSet, VecDeque};
@@ -21,7 +19,7 @@ use crate::requests::pending::Batch;
 use crate::time::Instant;
 use crate::work::{Weight, WorkJob, WorkRequest, PLAIN_BATCH_MAX};
 
-/// A batch's head, what its records must be, and how it is to be written anew if it is.
+/// The input of a validation job: the batch's header, the rules for its records, and the codec to recompress with.
 #[derive(Clone, Copy, Debug)]
 pub struct ToCheck {
     pub header: BatchHeader,
@@ -33,20 +31,17 @@ pub struct ToCheck {
 #[derive(Clone, Debug)]
 pub struct QueuedBatch {
     batch: Batch,
-    /// What must be looked into yet: its head, and the times that its records may have.
+    /// Set until the batch is validated.
     to_check: Option<ToCheck>,
-    /// No heavy job begins with it any more: it has waited long enough, or nobody waits for it.
+    /// The request was shed or cancelled, so no heavy job may start for it.
     is_shed: bool,
-    /// It was refused before its turn came, and only keeps its place.
+    /// The batch was refused while it waited, and only keeps its position in the queue.
     is_refused: bool,
-    /// Whose it is, and since when it waits.
     conn: ConnId,
     since: Instant,
 }
 
 impl QueuedBatch {
-    /// `to_check`: a compressed batch's head, and the times that its records may have. `is_shed`: its client is
-    /// gone already, or has waited long enough.
     pub fn new(
         batch: Batch,
         to_check: Option<ToCheck>,
@@ -70,10 +65,10 @@ impl QueuedBatch {
     }
 }
 
-/// Batches of one partition in the order they came.
+/// The batches of one partition, in arrival order.
 #[derive(Clone, Debug, Default)]
 struct Queue {
-    /// Number of the first of them.
+    /// The number of the first batch.
     first: u64,
     batches: VecDeque<QueuedBatch>,
 }
@@ -93,10 +88,10 @@ impl Queue {
     }
 }
 
-/// Batches that wait to be looked into: partitions in turn, and of each the first that came.
+/// Batches that wait for a job. Partitions take turns, each with its oldest batch.
 #[derive(Clone, Debug, Default)]
 struct Lane {
-    /// The partitions in `waiting`, some of them without a batch by now.
+    /// The partitions of `waiting` in round-robin order. Some may have no batch left.
     turn: VecDeque<PartitionId>,
     waiting: BTreeMap<PartitionId, BTreeSet<u64>>,
     running: usize,
@@ -127,32 +122,32 @@ impl Lane {
         }
     }
 
-    /// False if it does not stand here.
+    /// Returns false if the batch is not in this lane.
     fn remove(&mut self, id: PartitionId, number: u64) -> bool {
         let waiting = self.waiting.get_mut(&id);
         waiting.is_some_and(|waiting| waiting.remove(&number))
     }
 }
 
-/// The queues of a shard's partitions, and the jobs that look into what is in them.
+/// The queues of a shard's partitions, and their validation jobs.
 #[derive(Clone, Debug, Default)]
 pub struct Validator {
     queues: BTreeMap<PartitionId, Queue>,
     /// Light and heavy.
     lanes: [Lane; 2],
-    /// What stands in them, by ask.
+    /// The batches in the lanes, by request.
     by_request: BTreeMap<u64, BTreeSet<(PartitionId, u64)>>,
-    /// Each with the bytes that may come out.
+    /// The running jobs, each with its bound on decompressed bytes.
     jobs: BTreeMap<WorkId, (PartitionId, u64, Weight, u64)>,
 }
 
 impl Validator {
-    /// Batches of this partition wait.
+    /// Whether the partition has queued batches.
     pub fn holds(&self, id: PartitionId) -> bool {
         self.queues.contains_key(&id)
     }
 
-    /// One more, behind the others of its partition.
+    /// Queues a batch behind the others of its partition.
     pub fn push(&mut self, queued: QueuedBatch) {
         let id = queued.batch.id;
         let queue = self.queues.entry(id).or_default();
@@ -172,7 +167,7 @@ impl Validator {
             .insert((id, number));
     }
 
-    /// Start the jobs that may start: some light ones at once, and one heavy one. `next_work` names the next.
+    /// Fills the free job slots: several light ones and one heavy one. `next_work` numbers the jobs.
     pub fn start(&mut self, limits: &Limits, next_work: &mut u64, out: &mut Effects) {
         for (weight, most) in [(Weight::Light, limits.jobs_per_shard), (Weight::Heavy, 1)] {
             while self.lanes[weight as usize].running < most {
@@ -233,8 +228,8 @@ impl Validator {
         Some((request, plain_max))
     }
 
-    /// A job is done; `judge` says what came of it, or nothing if the batch holds more than was let
-    /// out. Returns the partition, if the job is one of these, and whether it was a heavy job.
+    /// Ends a job. `judge` returns the verdict, or `None` if the batch exceeded the job's bound. Returns the partition
+    /// and whether the job was heavy, or `None` for a job of another component.
     pub fn checked(
         &mut self,
         work: WorkId,
@@ -263,14 +258,13 @@ impl Validator {
         Some((id, weight == Weight::Heavy))
     }
 
-    /// Partitions with batches that wait for heavy jobs.
+    /// The partitions whose batches wait for heavy jobs.
     pub fn heavy(&self) -> impl Iterator<Item = PartitionId> + '_ {
         let heavy = &self.lanes[Weight::Heavy as usize];
         heavy.waiting.keys().copied()
     }
 
-    /// Asks whose batches wait for heavy jobs in this partition, before another connection's that has waited since
-    /// then.
+    /// The requests whose heavy batches in this partition block a batch that another connection sent before `since`.
     pub fn blocking_others(&self, id: PartitionId, since: Instant) -> BTreeSet<u64> {
         let mut requests = BTreeSet::new();
         let heavy = self.lanes[Weight::Heavy as usize].waiting.get(&id);
@@ -294,8 +288,7 @@ impl Validator {
         requests
     }
 
-    /// No heavy job begins with batches of this ask any more, nor, if `all`, a light one. Those that wait for
-    /// one are to be refused at once, and others of their partitions may go on then.
+    /// Stops heavy jobs for a request, and light ones too if `all`. Returns the batches that waited for such a job.
     pub fn shed_batches(&mut self, request: u64, all: bool) -> Vec<Batch> {
         for (id, number, ..) in self.jobs.values() {
             let queued = self
@@ -329,7 +322,7 @@ impl Validator {
         refused
     }
 
-    /// Take the partition's first batch, if nothing of it must be looked into any more.
+    /// Takes the partition's first batch if it needs no further validation.
     pub fn pop(&mut self, id: PartitionId) -> Option<Batch> {
         let queue = self.queues.get_mut(&id)?;
         let ready = |queued: &&QueuedBatch| queued.to_check.is_none();
@@ -345,13 +338,13 @@ impl Validator {
         next
     }
 
-    /// Rows, for reports.
+    /// Counts the entries of all tables.
     pub fn len(&self) -> usize {
         let waiting = self.lanes.iter().map(|lane| lane.waiting.len());
         self.queues.len() + self.by_request.len() + self.jobs.len() + waiting.sum::<usize>()
     }
 
-    /// Panics if an invariant is broken: a batch waits for something that never comes.
+    /// Panics if a batch waits for a job that will never run.
     pub fn check(&self) {
         let running: usize = self.lanes.iter().map(|lane| lane.running).sum();
         assert_eq!(running, self.jobs.len(), "batch checks are miscounted");
@@ -379,7 +372,7 @@ fn too_large() -> AppendError {
     AppendError::of_request(ErrorCode::MessageTooLarge, text)
 }
 
-/// Nobody has looked into the batch: the client may send it again.
+/// The retriable error for a batch that was shed before its validation.
 pub fn shed_error() -> AppendError {
     let text = "the batch has waited too long to be looked into";
     AppendError::of_request(ErrorCode::RequestTimedOut, text)
@@ -421,7 +414,7 @@ mod tests {
         ));
     }
 
-    /// The jobs that start: partition, and whether the batch may hold as much as any.
+    /// Starts jobs. Returns each one's id, its partition, and whether it is heavy.
     fn start(validator: &mut Validator, next: &mut u64) -> Vec<(WorkId, u32, bool)> {
         let mut out = Effects::default();
         validator.start(&Limits::DEFAULT, next, &mut out);
@@ -471,7 +464,7 @@ mod tests {
             assert_eq!(running.len(), 1, "one of those that hold much");
             let (work, of, heavy) = running.remove(0);
             assert_eq!((of, heavy), (index, true));
-            // It holds more than any batch may: that is said, and not tried again.
+            // The batch exceeds the largest bound, so it is refused and not tried again.
             let checked = validator.checked(work, |_, _, _| None);
             assert_eq!(checked, Some((partition(index), true)));
             let batch = validator.pop(partition(index)).expect("judged");

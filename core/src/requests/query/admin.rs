@@ -1,4 +1,4 @@
-//! What administrators ask of a partition: its size, its producers, and where its log may start.
+//! Answers admin requests for one partition: DescribeLogDirs, DescribeProducers and DeleteRecords.
 
 use crate::api::{PartitionProducers, PartitionSize};
 use crate::contract::{PartitionRequest, PartitionResult};
@@ -10,7 +10,6 @@ use crate::requests::Requests;
 use crate::turn::Turn;
 
 impl Requests {
-    /// For DescribeLogDirs.
     pub fn size(&mut self, turn: &mut Turn, at: PartId, log: &Log) {
         let size = PartitionSize {
             index: log.id().index as i32,
@@ -19,7 +18,6 @@ impl Requests {
         self.done(turn, at, PartitionResult::Size(Ok(size)));
     }
 
-    /// For DescribeProducers.
     pub fn producers(&mut self, turn: &mut Turn, at: PartId, log: &Log) {
         let part = PartitionProducers {
             index: log.id().index as i32,
@@ -29,7 +27,7 @@ impl Requests {
         self.done(turn, at, PartitionResult::Producers(part));
     }
 
-    /// DeleteRecords is answered at once, or this is the log start to be staged, and who waits for it to be durable.
+    /// Responds to DeleteRecords at once, or returns the log start to journal and the part that waits for it.
     pub fn delete(
         &mut self,
         turn: &mut Turn,

@@ -1,4 +1,4 @@
-//! Leader epochs as clients see them: does theirs fit, and where one ends (KIP-101, KIP-320).
+//! Checks a client's leader epoch, and finds where an epoch ends (KIP-101, KIP-320).
 
 use crate::api::EpochEnd;
 use crate::contract::{PartitionRequest, PartitionResult};
@@ -7,7 +7,7 @@ use crate::partition::Replica;
 use crate::requests::Requests;
 
 impl Requests {
-    /// Does the client's view of the leader epoch fit (KIP-320)? Only -1 is no view
+    /// The error for a client whose leader epoch is not the current one. Only -1 skips the check
     /// (`RequestUtils.getLeaderEpoch`).
     pub fn epoch_error(replica: &Replica, current: i32) -> Option<ErrorCode> {
         match current {
@@ -18,7 +18,7 @@ impl Requests {
         }
     }
 
-    /// Where the asked epoch ends here (OffsetForLeaderEpoch).
+    /// Answers OffsetForLeaderEpoch.
     pub fn epoch_end(replica: &Replica, current: i32, asked: i32) -> PartitionResult {
         let index = replica.log().id().index as i32;
         if let Some(code) = Self::epoch_error(replica, current) {

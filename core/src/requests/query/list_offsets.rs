@@ -1,4 +1,4 @@
-//! ListOffsets: where a partition begins and ends, and which record is the first of a time.
+//! Answers ListOffsets for one partition: its start, its end, or the first record at a timestamp.
 
 use super::lookups::{Lookup, SearchJob};
 use crate::api::{PartitionOffset, PartitionOffsetQuery};
@@ -24,7 +24,7 @@ fn offset_part(index: i32, offset: i64, timestamp: i64, leader_epoch: i32) -> Pa
 }
 
 impl Requests {
-    /// Answer one partition of a ListOffsets, at once or after a lookup.
+    /// Responds at once, or queues a timestamp lookup.
     pub fn list_offset(
         &mut self,
         turn: &mut Turn,
@@ -57,10 +57,10 @@ impl Requests {
                 );
                 Err(found(replica.log().start(), epoch))
             }
-            // The first of the youngest (KIP-734).
+            // The record with the max timestamp (KIP-734).
             (None, -3) => Ok(0),
             (None, time) if time >= 0 => Ok(time),
-            // Nothing is tiered: neither a latest tiered offset nor one that waits for its upload.
+            // There is no tiered storage, so both of these offsets are absent.
             (None, -5 | -6) => Err(failed(ErrorCode::None)),
             (None, _) => Err(failed(ErrorCode::UnsupportedVersion)),
         };
@@ -85,18 +85,16 @@ impl Requests {
         }
     }
 
-    /// A lookup waits that may begin.
     pub fn may_start_lookup(&self, limits: &Limits) -> bool {
         self.lookups.may_begin(limits.jobs_per_shard)
     }
 
-    /// The next lookup that waits and may begin.
+    /// Takes the next lookup that may start.
     pub fn next_lookup(&mut self, light_max: usize) -> Option<Lookup> {
         self.lookups.begin(light_max)
     }
 
-    /// Who asked is gone: what was not begun is not looked up. Or, unless `all`, who asked has waited long
-    /// enough for a heavy lookup.
+    /// Times out the request's waiting heavy lookups, and its light ones too if `all`.
     pub(in crate::requests) fn drop_lookups(&mut self, turn: &mut Turn, request: u64, all: bool) {
         for lookup in self.lookups.take(request, all) {
             let index = lookup.id.index as i32;
@@ -105,7 +103,7 @@ impl Requests {
         }
     }
 
-    /// Go on with a lookup in its partition: into the next batch that may hold the record.
+    /// Moves a lookup on to the next batch that may hold the record.
     pub fn continue_lookup(
         &mut self,
         turn: &mut Turn,
@@ -139,7 +137,7 @@ impl Requests {
         }
     }
 
-    /// The batch is in memory.
+    /// Starts the job that searches a batch in memory.
     pub(in crate::requests) fn search_batch(
         &mut self,
         turn: &mut Turn,
@@ -181,12 +179,12 @@ impl Requests {
         });
     }
 
-    /// The partition that a job looks something up in.
+    /// The partition that this job searches.
     pub fn searched_partition(&self, id: WorkId) -> Option<PartitionId> {
         self.search_jobs.get(&id).map(|pending| pending.lookup.id)
     }
 
-    /// A job has looked into a batch of this partition.
+    /// Applies the result of a search job.
     pub fn lookup_done(
         &mut self,
         turn: &mut Turn,
@@ -215,8 +213,7 @@ impl Requests {
                 let part = offset_part(index, offset, timestamp, epoch);
                 self.finish_lookup(turn, lookup, part);
             }
-            // A batch without a record of the time it bears: the records before it are not known to be
-            // older than those after it.
+            // No record has the max timestamp that the header claims, so the answer is unknown.
             WorkResult::Nothing if lookup.max_timestamp && lookup.from <= pending.base => {
                 self.fail_lookup(turn, lookup, ErrorCode::InvalidRecord)
             }
@@ -232,12 +229,12 @@ impl Requests {
                 let weight = Weight::Heavy;
                 self.lookups.push(Lookup { weight, ..lookup });
             }
-            // A producer compressed it wrongly: no later try will tell more.
+            // The batch is malformed, and a retry would not help.
             _ => self.fail_lookup(turn, lookup, ErrorCode::InvalidRecord),
         }
     }
 
-    /// It found nothing: for this reason, or, without an error, because nothing is that young.
+    /// Responds with no offset: because of `code`, or without an error because no record is that recent.
     pub(in crate::requests) fn fail_lookup(
         &mut self,
         turn: &mut Turn,

@@ -1,26 +1,26 @@
-//! Lookups by time: which record is the first of a time. It may lie in a compressed batch, so the looking is
-//! a CPU job.
+//! Schedules the timestamp lookups of ListOffsets. The wanted record may be in a compressed batch, so each search is a
+//! CPU job.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::ids::{PartId, PartitionId};
 use crate::work::Weight;
 
-/// A lookup by time.
+/// A search for the first record at or after a timestamp.
 #[derive(Clone, Copy, Debug)]
 pub struct Lookup {
     pub at: PartId,
     pub id: PartitionId,
     pub timestamp: i64,
-    /// Records below this offset are not meant, or were looked at.
+    /// Records below this offset are deleted or already searched.
     pub from: i64,
-    /// The first of the youngest is looked for; `timestamp` is then how young it is at least.
+    /// The search is for the record with the max timestamp, and `timestamp` is a lower bound of that.
     pub max_timestamp: bool,
-    /// Heavy once it has come to a batch that holds more than a light job lets out.
+    /// Becomes heavy when a batch expands beyond the bound of a light job.
     pub weight: Weight,
 }
 
-/// A batch that is being looked into.
+/// A running search of one batch.
 #[derive(Clone, Copy, Debug)]
 pub struct SearchJob {
     pub lookup: Lookup,
@@ -31,12 +31,12 @@ pub struct SearchJob {
     pub next: i64,
 }
 
-/// Lookups by time.
+/// The waiting and the running lookups of a shard.
 #[derive(Clone, Debug, Default)]
 pub struct Lookups {
-    /// Those that have not begun, light and heavy ones.
+    /// The lookups that have not started, light and heavy.
     waiting: [RoundRobin; 2],
-    /// How many have.
+    /// The numbers of running lookups, light and heavy.
     running: [usize; 2],
 }
 
@@ -45,19 +45,18 @@ impl Lookups {
         self.waiting[lookup.weight as usize].push(lookup);
     }
 
-    /// Which of [`Lookups::waiting`] the next one begins from: so many light ones run at once, and one heavy one.
+    /// The lane that may start a lookup. `light_max` light lookups run at once, and one heavy one.
     fn next(&self, light_max: usize) -> Option<usize> {
         let most = [light_max, 1];
         let may = |lane: &usize| self.running[*lane] < most[*lane] && self.waiting[*lane].len() > 0;
         (0..most.len()).find(may)
     }
 
-    /// One may begin.
     pub fn may_begin(&self, light_max: usize) -> bool {
         self.next(light_max).is_some()
     }
 
-    /// The next one that may begin.
+    /// Takes the next lookup that may start.
     pub fn begin(&mut self, light_max: usize) -> Option<Lookup> {
         let lane = self.next(light_max)?;
         self.running[lane] += 1;
@@ -68,7 +67,7 @@ impl Lookups {
         self.running[lookup.weight as usize] -= 1;
     }
 
-    /// Take those of this ask that have not begun; light ones only if `all`.
+    /// Removes the request's waiting heavy lookups, and its light ones too if `all`.
     pub fn take(&mut self, request: u64, all: bool) -> Vec<Lookup> {
         let [light, heavy] = &mut self.waiting;
         let light = all.then(|| light.waiting.remove(&request)).flatten();
@@ -76,23 +75,21 @@ impl Lookups {
         all.flatten().collect()
     }
 
-    /// How many have begun.
     pub fn running(&self) -> usize {
         self.running.iter().sum()
     }
 
-    /// How many there are.
     pub fn len(&self) -> usize {
         self.running() + self.waiting.iter().map(RoundRobin::len).sum::<usize>()
     }
 }
 
-/// Lookups that have not begun. Those who asked take turns: one request may ask for thousands.
+/// Waiting lookups. Requests take turns, because one request can hold thousands of lookups.
 #[derive(Clone, Debug, Default)]
 pub struct RoundRobin {
-    /// By ask; none is empty.
+    /// By request. No queue is empty.
     waiting: BTreeMap<u64, VecDeque<Lookup>>,
-    /// Whose turn it was last.
+    /// The request that was served last.
     last: u64,
 }
 

@@ -1,8 +1,9 @@
-//! How a replica stands, and what holds back its high watermark: DescribeQuorum of a topic's partition.
+//! Answers DescribeQuorum for a topic's partition: how far its replicas are, and what holds back the high watermark.
 //!
-//! Kafka answers that only for its metadata. Here the voters are those that a leader's commit waits for, with their
-//! durable ends; the one observer is the replica that was asked, with all that it has appended. While nobody leads, the
-//! epoch is that of its last batch. The message has a line for each reason, after one with [`UNFIT`] if there is any.
+//! Kafka answers that API only for the metadata log. Here the voters are the replicas that a commit waits for, with
+//! their durable ends. The only observer is the responding replica, with its log end. Without a leader, the epoch is
+//! that of the replica's last batch. The error message has one line per reason, after a line that starts with [`UNFIT`]
+//! if the replica is unhealthy.
 
 use crate::api::{DescribedQuorum, QuorumReplica, UNFIT};
 use crate::contract::{PartitionRequest, PartitionResult};
@@ -39,7 +40,7 @@ impl Requests {
             .is_unfit(log.id())
             .then(|| match log.faulty().first() {
                 Some(it) => format!("{UNFIT}cannot read offsets {} to {}", it.from, it.to - 1),
-                // Its journal has had no room to say where.
+                // The journal had no space to record the damaged range.
                 None if storage.is_faulty(log.id()) => {
                     format!("{UNFIT}cannot read offsets that it holds")
                 }
@@ -68,7 +69,7 @@ impl Requests {
     }
 }
 
-/// Each reason why this leader, which counts these durable ends, commits no more.
+/// Every reason why this leader's high watermark does not advance, given the durable ends that it counts.
 fn held_back_by(
     replica: &Replica,
     state: &PartitionState,
