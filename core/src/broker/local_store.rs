@@ -10,15 +10,13 @@ use bytes::Bytes;
 
 use crate::codec::{Form, Reader, Wire, Writer};
 use crate::contract::peer::VoterSet;
-use crate::contract::Note;
+use crate::contract::{DiskAction, HaltCause, LOCAL_STORE};
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult};
 use crate::ids::{NodeId, OpId, Uuid};
 use crate::log::format::ring::PAGE;
 use crate::schema;
 use crate::turn::Turn;
 
-/// Its name in the data folder. It is not with the journals: without it their loss would look like a new folder.
-pub const LOCAL_STORE: &str = "local-store";
 const DRAFT: &str = "local-store.new";
 const MAGIC: &[u8] = b"SEEDLOGL";
 /// The version that is written. All from 1 on are read.
@@ -66,7 +64,7 @@ impl Stored {
     }
 
     /// `None` if it is damaged; an error if it is whole and not for this broker to use.
-    fn decode(page: &Bytes, directory: Uuid) -> Result<Option<Stored>, String> {
+    fn decode(page: &Bytes, directory: Uuid) -> Result<Option<Stored>, HaltCause> {
         let (bytes, crc) = page.split_at_checked(PAGE as usize - 4).unwrap_or_default();
         if crc != crc32c::crc32c(bytes).to_be_bytes() || !bytes.starts_with(MAGIC) {
             return Ok(None);
@@ -74,11 +72,9 @@ impl Stored {
         let version = bytes[MAGIC.len()];
         let mut reader = Reader::new(page.slice(MAGIC.len() + 1..), version.into(), Form::Stored);
         match Stored::read(&mut reader).ok() {
-            _ if !(1..=VERSION).contains(&version) => {
-                Err(format!("format version {version} is unknown"))
-            }
+            _ if !(1..=VERSION).contains(&version) => Err(HaltCause::LocalStoreVersion(version)),
             Some(stored) if stored.directory != directory => {
-                Err(format!("it belongs to data folder {:?}", stored.directory))
+                Err(HaltCause::LocalStoreForeign(stored.directory))
             }
             stored => Ok(stored),
         }
@@ -186,20 +182,24 @@ impl LocalStore {
     ///
     /// # Errors
     /// Why the broker cannot go on.
-    pub fn done(&mut self, turn: &mut Turn, result: DiskResult) -> Result<(), String> {
+    pub fn done(&mut self, turn: &mut Turn, result: DiskResult) -> Result<(), HaltCause> {
         match self.reads.len() {
             0 => self.reads.push(result),
             1 => {
                 self.reads.push(result);
                 self.choose(turn)?;
             }
-            _ => drop(result.map_err(|error| format!("cannot be written: {error:?}"))?),
+            _ => drop(result.map_err(|error| HaltCause::Disk {
+                path: LOCAL_STORE.into(),
+                action: DiskAction::WriteLocalStore,
+                error,
+            })?),
         }
         self.go_on(turn);
         Ok(())
     }
 
-    fn choose(&mut self, turn: &mut Turn) -> Result<(), String> {
+    fn choose(&mut self, turn: &mut Turn) -> Result<(), HaltCause> {
         if self
             .reads
             .iter()
@@ -215,10 +215,7 @@ impl LocalStore {
             }
         }
         let newest = copies.into_iter().max_by_key(|(stored, _)| stored.sequence);
-        turn.out
-            .notes
-            .extend(newest.is_none().then_some(Note::Unrepairable));
-        self.newest = Some(newest.ok_or("neither of its two copies can be read")?);
+        self.newest = Some(newest.ok_or(HaltCause::LocalStoreDamaged)?);
         let (files, dirs) = (vec![LOCAL_STORE.into()], vec!["".into()]);
         self.requests
             .push_back(DiskRequest::SyncMany { files, dirs });

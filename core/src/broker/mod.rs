@@ -8,8 +8,8 @@ mod local_store;
 mod startup;
 mod stopping;
 
+pub use crate::contract::{LOCAL_STORE, OTHER_VOTERS};
+pub use local_store::lone_local_store;
 pub(crate) use local_store::Facts;
-pub use local_store::{lone_local_store, LOCAL_STORE};
-pub use startup::OTHER_VOTERS;
 pub(crate) use startup::{Startup, Step};
 pub(crate) use stopping::Stopping;

@@ -3,17 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::local_store::{Facts, LocalStore, LOCAL_STORE};
+use super::local_store::{Facts, LocalStore};
 use crate::config::Config;
-use crate::contract::{NeighbourMessage, Note};
+use crate::contract::{HaltCause, NeighbourMessage, Note};
 use crate::disk::DiskResult;
 use crate::ids::{OpId, ShardId};
 use crate::log::Log;
 use crate::metadata::{partitions_max, store_settings, Image, Record, RegisterBrokerRecord};
 use crate::turn::Turn;
-
-/// How the refusal of a start ends whose config names the wrong founders.
-pub const OTHER_VOTERS: &str = "is of a cluster with other voters";
 
 /// What a start needs next.
 #[derive(Clone, Debug)]
@@ -25,7 +22,7 @@ pub(crate) enum Step {
     /// In a cluster, in place of both: it takes part in the quorum, with these facts.
     Join(Facts),
     /// The broker cannot go on.
-    Halt(String),
+    Halt(HaltCause),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -78,11 +75,8 @@ impl Startup {
     }
 
     /// That has ended. Returns why the broker cannot go on, if so.
-    pub fn disk_done(&mut self, turn: &mut Turn, result: DiskResult) -> Option<String> {
-        self.store
-            .done(turn, result)
-            .err()
-            .map(|reason| format!("{LOCAL_STORE}: {reason}"))
+    pub fn disk_done(&mut self, turn: &mut Turn, result: DiskResult) -> Option<HaltCause> {
+        self.store.done(turn, result).err()
     }
 
     /// What the local store holds, unless it is being written.
@@ -167,9 +161,6 @@ impl Startup {
     fn all_opened(&mut self, turn: &mut Turn, log: Option<&Log>) -> Option<Step> {
         let lost = self.what_is_lost(turn, log);
         let lost = lost.filter(|_| !planted!(turn, LostJournalIsNew));
-        turn.out
-            .notes
-            .extend(lost.as_ref().map(|_| Note::Unrepairable));
         if let Some(reason) = lost.or_else(|| what_cannot_change(turn.config, self.store.facts()?))
         {
             return Some(Step::Halt(reason));
@@ -194,37 +185,42 @@ impl Startup {
 
     /// Unreadable is never absent (NATS #7556): a journal that is blank although it may hold something is lost data,
     /// and so is data that no metadata knows. The file's name and the reason.
-    fn what_is_lost(&self, turn: &Turn, log: Option<&Log>) -> Option<String> {
+    fn what_is_lost(&self, turn: &Turn, log: Option<&Log>) -> Option<HaltCause> {
         let Some(facts) = self.store.facts() else {
             let used = self.opened.values().any(|it| it.holds);
-            return used.then(|| {
-                format!("{LOCAL_STORE}: it is missing, and journal/ says that there was one")
-            });
+            return used.then_some(HaltCause::LocalStoreLost);
         };
         let quorum = turn.config.quorum();
         let is_blank = |shard| self.opened.get(&shard).is_none_or(|it| it.fresh);
         if let Some(shard) =
             (0..facts.journals).find(|it| *it >= quorum.0 || is_blank(ShardId(*it)))
         {
-            return Some(format!(
-                "journal/shard-{shard}.ring: it is missing or blank"
-            ));
+            return Some(HaltCause::JournalLost {
+                path: format!("journal/shard-{shard}.ring").into(),
+            });
         }
         let holds = self.opened.range(..quorum).any(|(_, it)| it.holds);
         if is_blank(quorum) || (holds && log.is_none_or(|log| log.end() == 0)) {
-            return Some("journal/metadata.ring: it is missing or blank".into());
+            return Some(HaltCause::JournalLost {
+                path: "journal/metadata.ring".into(),
+            });
         }
         let (led, _) = log?
             .epochs()
             .last()
             .filter(|(led, _)| *led > facts.vote_epoch)?;
-        Some(format!("{LOCAL_STORE}: it is older than journal/metadata.ring (epochs {} and {led}): restore both from one backup", facts.vote_epoch))
+        Some(HaltCause::LocalStoreOutdated {
+            vote_epoch: facts.vote_epoch,
+            log_epoch: *led,
+        })
     }
 
     /// A new incarnation begins, unless partitions must move first.
     fn choose_way(&mut self, turn: &mut Turn, image: &Image) -> Option<Step> {
         if let Some(fault) = image.fault() {
-            return Some(Step::Halt(format!("journal/metadata: {fault}")));
+            return Some(Step::Halt(HaltCause::Metadata(format!(
+                "journal/metadata: {fault}"
+            ))));
         }
         let (shards, running) = (turn.config.shards, turn.config.running);
         let new = Facts {
@@ -237,10 +233,11 @@ impl Startup {
         let (all, most) = (image.partitions(), partitions_max(turn.config));
         let at_home = [running, facts.journals, facts.home] == [shards; 3];
         if !at_home && all > most {
-            return Some(Step::Halt(format!(
-                "{all} partitions cannot move to {shards} journals, which have room for {most}: start with more \
-                 shards, or with a larger --journal-max-bytes"
-            )));
+            return Some(Step::Halt(HaltCause::TooManyPartitions {
+                partitions: all,
+                shards,
+                capacity: most,
+            }));
         }
         // In a cluster shards are told of no metadata before this start's registration.
         if turn.config.is_alone() && self.tell_shards_ahead(turn, image.offset()) {
@@ -288,22 +285,18 @@ fn voters_checksum(config: &Config) -> u32 {
 }
 
 /// Why a folder with these facts cannot start with this config.
-fn what_cannot_change(config: &Config, facts: Facts) -> Option<String> {
-    let why = match facts.voters {
-        0 if config.is_alone() => return None,
-        // A majority of other voters need not know what this one has committed.
-        0 if config.voters != [config.node] => {
-            "is that of a broker that is alone: it can become a cluster's first voter, with no other in --voters".into()
+fn what_cannot_change(config: &Config, facts: Facts) -> Option<HaltCause> {
+    match facts.voters {
+        0 if config.is_alone() => None,
+        // A majority of other voters need not know what this broker has committed.
+        0 if config.voters != [config.node] => Some(HaltCause::StandaloneDirectory),
+        1.. if config.is_alone() => Some(HaltCause::ClusterDirectory),
+        // Once a leader has published the voter set, the config only says whom to contact.
+        voters @ 1.. if voters != voters_checksum(config) && facts.voter_set.epoch == 0 => {
+            Some(HaltCause::OtherVoters)
         }
-        1.. if config.is_alone() => "is of a cluster".into(),
-        // Once a leader has said who votes, the config only says whom to ask.
-        voters @ 1.. if voters != voters_checksum(config) && facts.voter_set.epoch == 0 => OTHER_VOTERS.into(),
-        // Only what is committed can leave a journal.
-        _ if facts.home != config.shards => format!(
-            "is of a cluster, and keeps its number of shards: start with --shards {}",
-            facts.home
-        ),
-        _ => return None,
-    };
-    Some(format!("{LOCAL_STORE}: this folder {why}"))
+        // Resharding needs empty tails, and only committed batches can leave a tail.
+        _ if facts.home != config.shards => Some(HaltCause::ShardCountFixed(facts.home)),
+        _ => None,
+    }
 }

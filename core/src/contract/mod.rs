@@ -2,10 +2,12 @@
 //!
 //! Plain values only: nothing here holds a handle, a closure or a future, so both drivers can keep and compare them.
 
+mod halt;
 mod note;
 pub mod peer;
 mod shard_message;
 
+pub use halt::{DiskAction, HaltCause, JournalFault, LOCAL_STORE, OTHER_VOTERS};
 pub use note::{Aside, Note};
 pub use shard_message::{Answer, Ask, NeighbourMessage, PartitionRequest, PartitionResult};
 
@@ -167,7 +169,7 @@ pub enum Halt {
     /// The partitions have moved to as many journals as there are to be shards: once every shard has
     /// said so, boot them again, as many as are wanted.
     Again,
-    /// It cannot go on: the text names the file and the reason.
+    /// The shard cannot go on. The text is that of a [`HaltCause`], which `Shard::halt_cause` returns.
     Fatal(String),
 }
 

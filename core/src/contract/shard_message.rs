@@ -8,7 +8,7 @@ use crate::api::*;
 use crate::disk::Path;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId};
-use crate::log::checkpoint::Manifest;
+use crate::log::format::checkpoint::Manifest;
 use crate::metadata::Record;
 
 /// One shard to another: lossless, in order per pair.

@@ -5,9 +5,9 @@ use bytes::{Bytes, BytesMut};
 use super::Script;
 use crate::codec::{Form, Reader};
 use crate::ids::{PartitionId, Uuid};
-use crate::log::frame::Frame;
-use crate::log::journal::{BlockHeader, BLOCK_HEADER, BLOCK_MAGIC};
-use crate::log::rows::{decode_rows, Owner, ROW_LEN, ROW_VERSION};
+use crate::log::format::batch_index::{decode_rows, Owner, ROW_LEN, ROW_VERSION};
+use crate::log::format::frame::Frame;
+use crate::log::format::ring::{BlockHeader, BLOCK_HEADER, BLOCK_MAGIC};
 
 /// One of the three, by the first byte.
 pub fn journal(input: &[u8]) {

@@ -6,7 +6,7 @@ use super::Script;
 use crate::batch::{build_batch, parse_header, BatchHeader, BatchSpec};
 use crate::codec::{Form, Reader};
 use crate::ids::{PartitionId, Uuid};
-use crate::log::checkpoint::Entry;
+use crate::log::format::checkpoint::Entry;
 use crate::log::{Log, Verdict};
 use crate::partition::Replica;
 

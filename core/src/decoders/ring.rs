@@ -6,11 +6,11 @@ use bytes::{Bytes, BytesMut};
 use super::Script;
 use crate::batch::{build_batch, place, BatchSpec};
 use crate::ids::{PartitionId, Uuid};
-use crate::log::frame::{seal, Fact, Frame};
-use crate::log::journal::{
+use crate::log::format::frame::{seal, Fact, Frame};
+use crate::log::format::ring::{
     file_header, BlockHeader, BlockSpec, Owner, BLOCK_HEADER, FIRST_PAGE, PAGE,
 };
-use crate::log::recovery::{recover, Recovery, RecoveryKnobs};
+use crate::log::format::ring_scan::{scan_journal, Recovery};
 use crate::log::Log;
 
 const OWNER: Owner = Owner {
@@ -24,7 +24,7 @@ const FRAMES_MAX: u8 = 8;
 /// Pages of the largest image.
 const PAGES_MAX: u64 = 48;
 
-/// `recover` over an image by this script, or over the bytes themselves.
+/// `scan_journal` over an image by this script, or over the bytes themselves.
 pub fn recovery(input: &[u8]) {
     recovery_of(input, |_| {});
 }
@@ -36,7 +36,11 @@ pub fn recovery_of(input: &[u8], seen: impl FnOnce(&Recovery)) {
         0xff => Bytes::copy_from_slice(script.all()),
         _ => image(&mut script),
     };
-    let found = recover(&file.clone().into(), OWNER, RecoveryKnobs::default());
+    let found = Recovery::from(scan_journal(
+        &file.clone().into(),
+        OWNER,
+        &Default::default(),
+    ));
     seen(&found);
     let Recovery::Journal(recovered) = found else {
         return;
@@ -67,7 +71,7 @@ fn replay(frames: &[(u64, Frame)]) {
 }
 
 /// A block is written where the ring says that there is room: all frames are there once more, and its own.
-fn goes_on(file: &Bytes, mut ring: crate::log::journal::Ring, mut frames: Vec<(u64, Frame)>) {
+fn goes_on(file: &Bytes, mut ring: crate::log::format::ring::Ring, mut frames: Vec<(u64, Frame)>) {
     let Some(page) = ring.room_for(1) else {
         return;
     };
@@ -91,7 +95,11 @@ fn goes_on(file: &Bytes, mut ring: crate::log::journal::Ring, mut frames: Vec<(u
     let block = pieces.concat();
     bytes[at..at + block.len()].copy_from_slice(&block);
     frames.push((seq, frame));
-    match recover(&bytes.freeze().into(), OWNER, RecoveryKnobs::default()) {
+    match Recovery::from(scan_journal(
+        &bytes.freeze().into(),
+        OWNER,
+        &Default::default(),
+    )) {
         Recovery::Journal(again) => assert_eq!(again.frames(), frames),
         other => panic!("a ring that was gone on from: {other:?}"),
     }

@@ -11,7 +11,7 @@ use crate::api::{Listener, Request, Response};
 use crate::broker::Facts;
 use crate::config::LISTENERS_SINCE;
 use crate::contract::peer::*;
-use crate::contract::Note;
+use crate::contract::{HaltCause, Note};
 use crate::ids::{Caller, NodeId, ShardId, Uuid};
 use crate::metadata::{Command, Image, Space, LEVEL};
 use crate::partition::{CommitRule, Leadership, Replica};
@@ -180,7 +180,7 @@ impl Member {
         &mut self,
         turn: &mut Turn,
         Datagram { from, to, message }: Datagram,
-    ) -> Result<(), String> {
+    ) -> Result<(), HaltCause> {
         match message {
             PeerMessage::Status(_)
                 if planted!(turn, BusyControllerMissesHeartbeats)
@@ -213,7 +213,7 @@ impl Member {
         turn: &mut Turn,
         (from, to): (Address, Address),
         status: Status,
-    ) -> Result<(), String> {
+    ) -> Result<(), HaltCause> {
         let (me, vote, known) = (self.standing.me, self.election.vote(), status.receiver);
         if vote.voters.is_foreign(&status.voters) {
             turn.out.notes.extend(
@@ -222,7 +222,7 @@ impl Member {
                     .then_some(Note::Foreign(from.node)),
             );
             return match vote.voters.nodes == [me.node] && known.incarnation != 0 {
-                true => Err(format!("this folder has founded a cluster of its own, and node {} is of an older one with that id: start with an empty folder, and name its voters in --voters", from.node.0)),
+                true => Err(HaltCause::RivalCluster(from.node)),
                 false => Ok(()),
             };
         }
@@ -541,7 +541,7 @@ impl Member {
     ///
     /// # Errors
     /// Why the broker cannot go on.
-    pub fn applied(&mut self, turn: &mut Turn, image: &Image) -> Result<bool, String> {
+    pub fn applied(&mut self, turn: &mut Turn, image: &Image) -> Result<bool, HaltCause> {
         for member in image.members().values() {
             self.locate(turn, member.node, &member.peer_address);
         }
@@ -572,13 +572,12 @@ impl Member {
                 if !self.registration.listeners.is_empty() && image.level() < LISTENERS_SINCE {
                     turn.out.notes.push(Note::ListenersUnregistered);
                 }
-                image.fault().map_or(Ok(true), Err)
+                image
+                    .fault()
+                    .map_or(Ok(true), |fault| Err(HaltCause::Metadata(fault)))
             }
-            (true, false) if process == 0 => Err(format!("broker {} was unregistered", node.0)),
-            (true, false) => Err(format!(
-                "another process has registered as broker {}",
-                node.0
-            )),
+            (true, false) if process == 0 => Err(HaltCause::Unregistered(node)),
+            (true, false) => Err(HaltCause::Superseded(node)),
             (_, is_registered) => Ok(is_registered),
         }
     }

@@ -50,7 +50,7 @@ impl Shard {
                 let other = self.replication.hear(turn, *datagram);
                 if let (Some(datagram), Some(member)) = (other, &mut self.member) {
                     let heard = member.hear(turn, datagram);
-                    heard.unwrap_or_else(|reason| self.storage.halt(turn, reason));
+                    heard.unwrap_or_else(|reason| self.storage.fail(turn, reason));
                 }
             }
             Input::PeerLost(node) => self.member.iter_mut().for_each(|it| it.lose(node)),
@@ -147,7 +147,7 @@ impl Shard {
         } else if self.startup.running() != Some(op) {
             self.storage.disk_done(turn, op, result);
         } else if let Some(reason) = self.startup.disk_done(turn, result) {
-            self.storage.halt(turn, reason);
+            self.storage.fail(turn, reason);
         }
     }
 

@@ -22,7 +22,7 @@ use std::collections::VecDeque;
 
 use crate::broker::{Startup, Stopping};
 use crate::config::{ClientListener, Config};
-use crate::contract::{Effects, NeighbourMessage};
+use crate::contract::{Effects, HaltCause, NeighbourMessage};
 use crate::gateway::Gateway;
 use crate::group::GroupCoordinator;
 use crate::ids::{Caller, Uuid};
@@ -128,6 +128,11 @@ impl Shard {
     /// The config that the shard was booted with.
     pub fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// Why the shard reported [`Halt::Fatal`](crate::contract::Halt::Fatal), if it has.
+    pub fn halt_cause(&self) -> Option<&HaltCause> {
+        self.storage.halt_cause()
     }
 
     /// Whether the shard serves clients.

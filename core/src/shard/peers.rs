@@ -1,7 +1,7 @@
 //! Runs the cluster's part of a turn: the election, replication, and applying committed metadata.
 
 use super::{turn, Shard};
-use crate::contract::Effects;
+use crate::contract::{Effects, HaltCause};
 use crate::disk::DiskResult;
 use crate::metadata::METADATA;
 use crate::time::Now;
@@ -93,6 +93,7 @@ impl Shard {
         let outcome = self
             .committed
             .step(turn, replica, read)
+            .map_err(HaltCause::Metadata)
             .and_then(|(from, records)| {
                 if !records.is_empty() && member.applied(turn, self.committed.hard())? {
                     self.publisher
@@ -100,6 +101,6 @@ impl Shard {
                 }
                 Ok(())
             });
-        outcome.unwrap_or_else(|reason| self.storage.halt(turn, reason));
+        outcome.unwrap_or_else(|reason| self.storage.fail(turn, reason));
     }
 }

@@ -3,7 +3,7 @@
 use super::{turn, Shard};
 use crate::api::Response;
 use crate::broker::Step;
-use crate::contract::Effects;
+use crate::contract::{Effects, HaltCause};
 use crate::ids::Caller;
 use crate::ledger::{Event, Proposal};
 use crate::metadata::{Command, Controller, Image, METADATA};
@@ -43,7 +43,7 @@ impl Shard {
                 self.storage.begin_epoch(METADATA);
                 self.command(now, None, Command::Append(records), out);
             }
-            Some(Step::Halt(reason)) => self.storage.halt(turn, reason),
+            Some(Step::Halt(reason)) => self.storage.fail(turn, reason),
             None => {}
         }
     }
@@ -99,7 +99,7 @@ impl Shard {
             // The startup sees the loaded ledger at the end of this turn.
             Event::Loaded | Event::Parked(_) => {}
             Event::Failed(_) if self.storage.may_be_repaired(METADATA) => {}
-            Event::Failed(reason) => self.storage.halt(turn, reason),
+            Event::Failed(reason) => self.storage.fail(turn, HaltCause::Metadata(reason)),
             Event::Committed(offset, records) => {
                 if let (Some(image), None) = (self.controller.hard(METADATA), &self.member) {
                     self.publisher.publish(turn, offset, records, image);

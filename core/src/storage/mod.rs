@@ -55,8 +55,8 @@ use through::WritingThrough;
 use unlinked::Unlinking;
 
 use crate::config::Config;
-use crate::contract::{Halt, Note};
-use crate::disk::{DiskRequest, DiskResult, Path};
+use crate::contract::{DiskAction, Halt, HaltCause, Note};
+use crate::disk::{DiskError, DiskRequest, DiskResult, Path};
 use crate::ids::{OpId, PartitionId, ShardId};
 use crate::log::format::batch_index::Row;
 use crate::log::format::checkpoint::Manifest;
@@ -118,6 +118,7 @@ pub enum Released {
 #[derive(Clone, Debug)]
 pub struct Storage {
     stage: Stage,
+    halt_cause: Option<HaltCause>,
     ops: BTreeMap<OpId, DiskTask>,
     released: VecDeque<Released>,
     draws: Stream,
@@ -189,6 +190,7 @@ impl Storage {
         let path = format!("journal/{}.ring", config.shard_name()).into();
         Storage {
             stage: Stage::Listing,
+            halt_cause: None,
             ops: BTreeMap::new(),
             released: VecDeque::new(),
             draws,
@@ -327,16 +329,31 @@ impl Storage {
         self.ops.insert(turn.disk(request), task);
     }
 
-    /// It cannot go on: the text names the file and the reason.
-    pub fn halt(&mut self, turn: &mut Turn, reason: String) {
+    /// Halts the shard for this cause.
+    pub fn fail(&mut self, turn: &mut Turn, cause: HaltCause) {
+        if cause.is_unrepairable() {
+            turn.out.notes.push(Note::Unrepairable);
+        }
         self.stage = Stage::Halted;
-        turn.out.halt = Some(Halt::Fatal(reason));
+        turn.out.halt = Some(Halt::Fatal(cause.to_string()));
+        self.halt_cause = Some(cause);
     }
 
-    /// [`Storage::halt`] for a journal or a checkpoint log that is damaged or cannot be written.
-    fn halt_unrepairable(&mut self, turn: &mut Turn, reason: String) {
-        turn.out.notes.push(Note::Unrepairable);
-        self.halt(turn, reason);
+    /// The cause of the last [`Storage::fail`].
+    pub fn halt_cause(&self) -> Option<&HaltCause> {
+        self.halt_cause.as_ref()
+    }
+
+    fn journal_failed(&mut self, turn: &mut Turn, action: DiskAction, error: DiskError) {
+        let path = self.journal.path().clone();
+        self.fail(
+            turn,
+            HaltCause::Disk {
+                path,
+                action,
+                error,
+            },
+        );
     }
 
     /// End a turn: what is due is removed, the ring is freed, and the frames of this turn go out.
@@ -491,6 +508,7 @@ impl Storage {
             dropping,
             leftovers,
             stage: _,
+            halt_cause: _,
             scrubber,
             replicas: _,
             unreplicated: _,

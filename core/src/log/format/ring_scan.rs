@@ -13,7 +13,9 @@ use super::ring::{
     FIRST_PAGE, FORMAT_VERSION, PAGE,
 };
 use crate::codec::{Form, Malformed, Reader};
+use crate::contract::JournalFault;
 use crate::ids::Uuid;
+use crate::planted::Knobs;
 
 /// What a journal file turned out to be.
 #[derive(Clone, Debug, PartialEq)]
@@ -90,102 +92,95 @@ impl PartialEq for Recovered {
     }
 }
 
-/// The planted bugs that live here (M43, M44, M79, M143).
-#[derive(Clone, Copy, Debug, Default)]
-pub struct RecoveryKnobs {
-    /// M44: damage below the attested point is taken for a torn tail.
-    pub bad_block_is_torn_tail: bool,
-    /// M43: a closing block is the end although blocks follow it.
-    pub stale_closing_block: bool,
-    /// M79: any format version is read as this one.
-    pub ignore_format_version: bool,
-    /// M143: a file that is shorter than its header says is read as far as it goes.
-    pub short_file_is_whole: bool,
-    /// M310: blocks come back without their time.
-    pub blocks_without_time: bool,
+impl From<Result<Recovered, JournalFault>> for Recovery {
+    fn from(scanned: Result<Recovered, JournalFault>) -> Recovery {
+        match scanned {
+            Ok(recovered) => Recovery::Journal(Box::new(recovered)),
+            Err(fault) => Recovery::Unusable(fault.to_string()),
+        }
+    }
 }
 
-const HEADERS_DAMAGED: &str = "both header pages are damaged";
+/// One copy of the file header.
+#[derive(Clone, Copy)]
+struct FileHeader {
+    ring: u64,
+    pages: u64,
+}
 
-/// The ring and how many pages it has.
-fn read_header(page: &[u8], owner: Owner, knobs: RecoveryKnobs) -> Result<(u64, u64), String> {
-    let whole = |len: usize| {
+fn read_header(page: &[u8], owner: Owner, knobs: &Knobs) -> Result<FileHeader, JournalFault> {
+    let is_intact = |len: usize| {
         let (fields, crc) = page.split_at_checked(len).unwrap_or_default();
         crc.starts_with(&crc32c::crc32c(fields).to_be_bytes())
     };
-    let damaged = || HEADERS_DAMAGED.to_string();
-    if !whole(FILE_PRELUDE) {
-        return Err(damaged());
+    if !is_intact(FILE_PRELUDE) {
+        return Err(JournalFault::HeaderDamaged);
     }
     let mut bytes = page;
     if bytes.get_u64() != FILE_MAGIC {
-        return Err("it is not a journal".into());
+        return Err(JournalFault::NotAJournal);
     }
-    let version = bytes.get_u32();
-    if version != FORMAT_VERSION && !knobs.ignore_format_version {
-        return Err(format!(
-            "format version {version} is unknown (this build reads {FORMAT_VERSION})"
-        ));
+    let (found, supported) = (bytes.get_u32(), FORMAT_VERSION);
+    if found != supported && !planted!(knobs, IgnoreFormatVersion) {
+        return Err(JournalFault::UnknownVersion { found, supported });
     }
     let ring = bytes.get_u64();
     let mut id = [0; 16];
     bytes.copy_to_slice(&mut id);
     if Uuid(id) != owner.cluster {
-        return Err(format!("it belongs to cluster {:?}", Uuid(id)));
+        return Err(JournalFault::OtherCluster(Uuid(id)));
     }
     bytes.copy_to_slice(&mut id);
     if Uuid(id) != owner.directory {
-        return Err(format!("it belongs to data folder {:?}", Uuid(id)));
+        return Err(JournalFault::OtherDirectory(Uuid(id)));
     }
     let shard = bytes.get_u16();
     if shard != owner.shard {
-        return Err(format!("it belongs to shard {shard}"));
+        return Err(JournalFault::OtherShard(shard));
     }
-    if !whole(FILE_HEADER) {
-        return Err(damaged());
+    if !is_intact(FILE_HEADER) {
+        return Err(JournalFault::HeaderDamaged);
     }
-    Ok((ring, (&page[FILE_PRELUDE + 4..]).get_u64()))
+    let pages = (&page[FILE_PRELUDE + 4..]).get_u64();
+    Ok(FileHeader { ring, pages })
 }
 
-/// A header of this file is sound, and names another format or owner.
+/// Whether an intact copy of the file header names another format or owner.
 pub(crate) fn is_foreign(file: &Pieces, owner: Owner) -> bool {
-    let header = |page| read_header(&file.page(page), owner, RecoveryKnobs::default());
-    (0..FIRST_PAGE).any(|page| header(page).is_err_and(|why| why != HEADERS_DAMAGED))
+    let header = |page| read_header(&file.page(page), owner, &Knobs::default());
+    (0..FIRST_PAGE).any(|page| header(page).is_err_and(|it| it != JournalFault::HeaderDamaged))
 }
 
-/// Read a whole journal file.
-pub fn recover(file: &Pieces, owner: Owner, knobs: RecoveryKnobs) -> Recovery {
+/// Finds the live blocks in the contents of a journal file.
+///
+/// # Errors
+/// The first fault that makes the journal unusable.
+pub fn scan_journal(file: &Pieces, owner: Owner, knobs: &Knobs) -> Result<Recovered, JournalFault> {
     let copies = [0, 1].map(|page| read_header(&file.page(page), owner, knobs));
-    let ring = match &copies {
-        [Ok((ring, _)), _] | [_, Ok((ring, _))] => *ring,
-        [Err(reason), _] => return Recovery::Unusable(reason.clone()),
+    let ring = match copies {
+        [Ok(header), _] | [_, Ok(header)] => header.ring,
+        [Err(fault), _] => return Err(fault),
     };
-    let named = |copy: &Result<(u64, u64), String>| copy.as_ref().map_or(0, |(_, pages)| *pages);
-    let capacity = file.size() / PAGE;
-    let pages = copies.iter().map(named).max().unwrap_or(0);
-    if capacity < pages.max(FIRST_PAGE + 1) && !knobs.short_file_is_whole {
-        return Recovery::Unusable(format!(
-            "it has {} bytes, and had {pages} pages of {PAGE}: its end is missing",
-            file.size()
-        ));
+    let pages_in = |copy: &u64| copies[*copy as usize].map_or(0, |header| header.pages);
+    let (capacity, pages) = (file.size() / PAGE, pages_in(&0).max(pages_in(&1)));
+    if capacity < pages.max(FIRST_PAGE + 1) && !planted!(knobs, AcceptShortJournalFile) {
+        return Err(JournalFault::Shortened {
+            bytes: file.size(),
+            pages,
+            page_bytes: PAGE,
+        });
     }
-    let blocks = scan(file, ring, capacity);
-    match chain(file, &blocks, knobs) {
-        Ok(chain) => {
-            let mut stale_headers = vec![0, 1];
-            let named = |copy: &u64| named(&copies[*copy as usize]);
-            stale_headers.retain(|copy| named(copy) < capacity);
-            stale_headers.sort_by_key(named);
-            assemble(
-                file,
-                Ring::fresh(ring, capacity),
-                chain,
-                stale_headers,
-                knobs,
-            )
-        }
-        Err(reason) => Recovery::Unusable(reason),
-    }
+    let chain = chain(file, &scan(file, ring, capacity), knobs)?;
+    let mut stale_headers = vec![0, 1];
+    stale_headers.retain(|copy| pages_in(copy) < capacity);
+    stale_headers.sort_by_key(pages_in);
+    assemble(
+        file,
+        Ring::fresh(ring, capacity),
+        chain,
+        stale_headers,
+        knobs,
+    )
 }
 
 /// Blocks by sequence. Two may carry the same one: a block cut off by an earlier recovery, and the
@@ -236,29 +231,22 @@ const OVERLAP_MAX: u64 = 16;
 ///
 /// A block above the highest attested sequence without such a run was never promised: it is torn, or
 /// was cut off by an earlier recovery. One at or below it is damage.
-fn chain(file: &Pieces, blocks: &Blocks, knobs: RecoveryKnobs) -> Result<Chain, String> {
+fn chain(file: &Pieces, blocks: &Blocks, knobs: &Knobs) -> Result<Chain, JournalFault> {
     let headers = || blocks.values().flatten().map(|(header, _)| header);
     let attested = headers().map(|header| header.attested).max().unwrap_or(0);
     let last = blocks.keys().next_back().copied().unwrap_or(0);
     if last.max(attested) > SEQ_MAX {
-        let most = last.max(attested);
-        return Err(format!(
-            "a block speaks of block {most}: no journal has as many"
-        ));
+        return Err(JournalFault::ImpossibleSequence(last.max(attested)));
     }
     let payload: u64 = headers().map(|header| u64::from(header.payload)).sum();
     if payload > file.size() * OVERLAP_MAX {
-        return Err("its blocks lie over each other".into());
+        return Err(JournalFault::OverlappingBlocks);
     }
     let runs = Runs::new(file, blocks);
-    let damaged = |seq: u64| {
-        format!(
-            "block {seq} is damaged or missing, though it was durable (attested up to {attested})"
-        )
-    };
+    let damaged = |seq| JournalFault::BlockDamaged { seq, attested };
     // Only the blocks that are there are gone through: the numbers between them may be any.
     for (&seq, here) in blocks.range(1..).rev() {
-        if seq < attested && !knobs.bad_block_is_torn_tail {
+        if seq < attested && !planted!(knobs, DamageTakenForTornTail) {
             return Err(damaged(attested));
         }
         let whole = (0..here.len()).filter(|index| runs.gap(seq, *index).is_none());
@@ -266,9 +254,12 @@ fn chain(file: &Pieces, blocks: &Blocks, knobs: RecoveryKnobs) -> Result<Chain, 
         // Of two that fit, neither was attested; the later one knew more to be durable.
         if let Some(newest) = whole.max_by_key(|index| here[*index].0.attested) {
             let mut live = runs.live(seq, newest);
-            let closing = live.iter().rposition(|(block, _)| block.payload == 0);
-            if let Some(at) = closing.filter(|_| knobs.stale_closing_block) {
-                live.truncate(at + 1);
+            if planted!(knobs, TrustStaleClosingBlock) {
+                live.truncate(
+                    live.iter()
+                        .rposition(|it| it.0.payload == 0)
+                        .map_or(usize::MAX, |at| at + 1),
+                );
             }
             let torn = last.saturating_sub(seq);
             return Ok(Chain {
@@ -278,12 +269,12 @@ fn chain(file: &Pieces, blocks: &Blocks, knobs: RecoveryKnobs) -> Result<Chain, 
                 attested,
             });
         }
-        if seq == attested && !knobs.bad_block_is_torn_tail {
+        if seq == attested && !planted!(knobs, DamageTakenForTornTail) {
             let gap = (0..here.len()).filter_map(|index| runs.gap(seq, index));
             return Err(damaged(gap.min().unwrap_or(seq)));
         }
     }
-    if attested > 0 && !knobs.bad_block_is_torn_tail {
+    if attested > 0 && !planted!(knobs, DamageTakenForTornTail) {
         return Err(damaged(attested));
     }
     Ok(Chain {
@@ -411,23 +402,28 @@ fn assemble(
     mut out: Ring,
     chain: Chain,
     stale_headers: Vec<u64>,
-    knobs: RecoveryKnobs,
-) -> Recovery {
+    knobs: &Knobs,
+) -> Result<Recovered, JournalFault> {
     let mut blocks = Vec::new();
     if !are_in_a_ring(&chain.live) {
-        return Recovery::Unusable("its blocks lie over each other".into());
+        return Err(JournalFault::OverlappingBlocks);
     }
     for (header, page) in &chain.live {
         blocks.push(Payload {
             seq: header.seq,
             slices: payload(file, header, *page).collect(),
         });
-        let written_ms = header.written_ms * i64::from(!knobs.blocks_without_time);
+        let written_ms = header.written_ms;
+        let written_ms = if planted!(knobs, RecoveredBlocksLoseTime) {
+            0
+        } else {
+            written_ms
+        };
         out.hold(header, *page, written_ms);
     }
     out.synced(chain.attested);
     let last = chain.live.last().map(|(block, _)| block);
-    Recovery::Journal(Box::new(Recovered {
+    Ok(Recovered {
         ring: out,
         blocks,
         torn: chain.torn,
@@ -435,7 +431,7 @@ fn assemble(
         proof: last.map(|block| block.proof).unwrap_or_default(),
         unsynced_acks: last.is_some_and(|block| block.unsynced_acks),
         stale_headers,
-    }))
+    })
 }
 
 #[cfg(test)]
@@ -444,6 +440,11 @@ mod tests {
     use crate::ids::PartitionId;
     use crate::log::format::frame::Fact;
     use crate::log::format::ring::{file_header, BlockSpec};
+    use crate::planted::Bug;
+
+    fn recover(file: &Pieces, owner: Owner, knobs: Knobs) -> Recovery {
+        scan_journal(file, owner, &knobs).into()
+    }
 
     const OWNER: Owner = Owner {
         cluster: Uuid([1; 16]),
@@ -492,7 +493,7 @@ mod tests {
         let mut pieces = Pieces::default();
         file.chunks(PAGE as usize)
             .for_each(|page| pieces.push(Bytes::copy_from_slice(page)));
-        recover(&pieces, OWNER, RecoveryKnobs::default())
+        recover(&pieces, OWNER, Knobs::default())
     }
 
     #[test]
@@ -547,10 +548,7 @@ mod tests {
                 found => panic!("{len}: {found:?}"),
             }
         }
-        let knobs = RecoveryKnobs {
-            short_file_is_whole: true,
-            ..RecoveryKnobs::default()
-        };
+        let knobs = Knobs::with(Bug::AcceptShortJournalFile);
         let cut = Bytes::copy_from_slice(&file[..4 * PAGE as usize]);
         match recover(&cut.into(), OWNER, knobs) {
             Recovery::Journal(found) => assert_eq!(found.frames().len(), 2, "the planted bug"),
@@ -589,10 +587,7 @@ mod tests {
     fn the_planted_bug_cuts_durable_blocks() {
         let (mut file, _) = journal(5);
         file[((FIRST_PAGE + 2) * PAGE) as usize + BLOCK_HEADER + 3] ^= 1;
-        let knobs = RecoveryKnobs {
-            bad_block_is_torn_tail: true,
-            ..RecoveryKnobs::default()
-        };
+        let knobs = Knobs::with(Bug::DamageTakenForTornTail);
         let Recovery::Journal(found) = recover(&Bytes::from(file).into(), OWNER, knobs) else {
             panic!()
         };
@@ -758,7 +753,7 @@ mod tests {
         };
         let bytes = Bytes::from(file.clone());
         assert!(matches!(
-            recover(&bytes.into(), other, RecoveryKnobs::default()),
+            recover(&bytes.into(), other, Knobs::default()),
             Recovery::Unusable(_)
         ));
         for version in [FORMAT_VERSION as u8 - 1, FORMAT_VERSION as u8 + 1] {

@@ -7,6 +7,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::log::checkpoint_path;
+use crate::contract::{DiskAction, HaltCause};
 use crate::disk::{DiskError, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::format::checkpoint::Entry;
@@ -195,7 +196,14 @@ impl Storage {
             }
             Err(error) => {
                 let path = checkpoint_path(turn.config, file);
-                self.halt_unrepairable(turn, format!("{path}: write failed: {error:?}"));
+                self.fail(
+                    turn,
+                    HaltCause::Disk {
+                        path,
+                        action: DiskAction::Write,
+                        error,
+                    },
+                );
             }
         }
     }

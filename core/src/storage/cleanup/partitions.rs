@@ -1,6 +1,6 @@
 //! How what is left of partitions that are gone is removed: see `dropped.rs`.
 
-use crate::contract::{NeighbourMessage, Note};
+use crate::contract::{DiskAction, HaltCause, NeighbourMessage, Note};
 use crate::disk::{DiskDone, DiskRequest, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::format::checkpoint::{Entry, Tombstone};
@@ -206,7 +206,14 @@ impl Storage {
             }
             (Step::Waiting | Step::SentOff | Step::Removed, _) => {}
             (Step::Removing, Err(error)) if planted!(turn, HaltOnFailedRemoval) => {
-                self.halt(turn, format!("{dir}: cannot be removed: {error:?}"));
+                self.fail(
+                    turn,
+                    HaltCause::Disk {
+                        path: dir,
+                        action: DiskAction::Remove,
+                        error,
+                    },
+                );
             }
             (Step::Listing | Step::Removing, _) => self.removal_failed(turn, id),
         }

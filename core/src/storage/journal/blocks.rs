@@ -19,7 +19,7 @@
 use std::collections::BTreeMap;
 
 use super::{Change, Frames};
-use crate::contract::Note;
+use crate::contract::{DiskAction, Note};
 use crate::disk::{DiskError, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::Position;
@@ -143,10 +143,7 @@ impl Storage {
         if let Err(error) = result {
             let retried = planted!(knobs, TrustRetriedSync) && error == DiskError::Io;
             if !retried && !planted!(knobs, IgnoreJournalWriteError) {
-                return self.halt_unrepairable(
-                    turn,
-                    format!("{}: write failed: {error:?}", self.journal.path()),
-                );
+                return self.journal_failed(turn, DiskAction::Write, error);
             }
         }
         if !block.synced && !planted!(turn, UnsyncedBlockIsDurable) {

@@ -1,6 +1,7 @@
 //! The journal's file: found, made, and grown.
 
 use super::{Journal, RETRY_AFTER_MS};
+use crate::contract::DiskAction;
 use crate::disk::{DiskError, DiskRequest, DiskResult, Path};
 use crate::log::format::ring::{file_header, Owner, Ring, FIRST_PAGE, PAGE};
 use crate::storage::{shards_to_run, DiskTask, Stage, Storage};
@@ -101,10 +102,7 @@ impl Storage {
 
     pub(in crate::storage) fn formatted(&mut self, turn: &mut Turn, result: DiskResult) {
         if let Err(error) = result {
-            return self.halt(
-                turn,
-                format!("{}: cannot be made: {error:?}", self.journal.path()),
-            );
+            return self.journal_failed(turn, DiskAction::Create, error);
         }
         let Stage::Formatting { left } = &mut self.stage else {
             return;
@@ -163,10 +161,7 @@ impl Storage {
                 self.no_growth_until = turn.now.mono.plus_millis(RETRY_AFTER_MS);
                 self.set_disk_full(turn, true);
             }
-            Err(error) => self.halt(
-                turn,
-                format!("{}: growing failed: {error:?}", self.journal.path()),
-            ),
+            Err(error) => self.journal_failed(turn, DiskAction::Grow, error),
         }
     }
 
@@ -211,11 +206,7 @@ impl Storage {
         result: DiskResult,
     ) {
         if let Err(error) = result {
-            let path = self.journal.path();
-            return self.halt(
-                turn,
-                format!("{path}: its header cannot be written: {error:?}"),
-            );
+            return self.journal_failed(turn, DiskAction::WriteHeader, error);
         }
         self.write_headers(turn, left, pages);
     }

@@ -7,14 +7,14 @@ use bytes::Bytes;
 
 use super::Journal;
 use crate::codec::{Form, Malformed, Reader};
-use crate::contract::{NeighbourMessage, Note};
+use crate::contract::{DiskAction, HaltCause, NeighbourMessage, Note};
 use crate::disk::{DiskDone, DiskRequest, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::format::checkpoint::{Entry, Tombstone, CHECKPOINT_HEADER};
 use crate::log::format::frame::{Fact, Frame};
 use crate::log::format::pieces::Pieces;
 use crate::log::format::ring::{Extent, Proof, PAGE};
-use crate::log::format::ring_scan::{is_foreign, recover, Recovered, Recovery, RecoveryKnobs};
+use crate::log::format::ring_scan::{is_foreign, scan_journal, Recovered};
 use crate::log::Log;
 use crate::metadata::TopicConfig;
 use crate::storage::checkpoint::log::{checkpoint_path, CheckpointLog};
@@ -58,7 +58,14 @@ impl Storage {
                 }
             }
             Ok(done) => self.wrong_kind(turn, &done),
-            Err(error) => self.halt(turn, format!("journal: cannot be listed: {error:?}")),
+            Err(error) => self.fail(
+                turn,
+                HaltCause::Disk {
+                    path: "journal".into(),
+                    action: DiskAction::List,
+                    error,
+                },
+            ),
         }
     }
 
@@ -84,9 +91,7 @@ impl Storage {
             Ok(DiskDone::Data(bytes)) => bytes,
             Ok(done) => return self.wrong_kind(turn, &done),
             Err(_) if planted!(turn, UnreadableJournalIsNew) => return self.format_journal(turn),
-            Err(error) => {
-                return self.halt_unrepairable(turn, format!("{path}: cannot be read: {error:?}"))
-            }
+            Err(error) => return self.journal_failed(turn, DiskAction::Read, error),
         };
         // After a short read the header tells that the end is missing.
         let whole = bytes.len() as u64 == piece_bytes(size);
@@ -94,23 +99,14 @@ impl Storage {
         if whole && read.size() < size {
             return self.read_journal(turn, read, size);
         }
-        let knobs = RecoveryKnobs {
-            stale_closing_block: planted!(turn, TrustStaleClosingBlock),
-            bad_block_is_torn_tail: planted!(turn, DamageTakenForTornTail),
-            ignore_format_version: planted!(turn, IgnoreFormatVersion),
-            short_file_is_whole: planted!(turn, AcceptShortJournalFile),
-            blocks_without_time: planted!(turn, RecoveredBlocksLoseTime),
-        };
-        let found = recover(&read, self.owner(turn), knobs);
+        let found = scan_journal(&read, self.owner(turn), &turn.config.knobs);
         let is_foreign = is_foreign(&read, self.owner(turn));
         // Its memory is wanted for the logs.
         drop(read);
         match found {
-            Recovery::Unusable(reason) if is_foreign => {
-                self.halt(turn, format!("{path}: {reason}"))
-            }
-            Recovery::Unusable(reason) => self.halt_unrepairable(turn, format!("{path}: {reason}")),
-            Recovery::Journal(recovered) => self.read_checkpoints(turn, recovered, 1),
+            Err(fault) if is_foreign => self.fail(turn, HaltCause::JournalForeign { path, fault }),
+            Err(fault) => self.fail(turn, HaltCause::JournalDamaged { path, fault }),
+            Ok(recovered) => self.read_checkpoints(turn, Box::new(recovered), 1),
         }
     }
 
@@ -129,8 +125,9 @@ impl Storage {
                 request,
                 DiskTask::ReadCheckpoints(recovered, (number, extent)),
             );
-        } else if let Err(reason) = self.adopt(turn, *recovered) {
-            self.halt(turn, format!("{}: {reason}", self.journal.path()));
+        } else if let Err(detail) = self.adopt(turn, *recovered) {
+            let path = self.journal.path().clone();
+            self.fail(turn, HaltCause::JournalReplay { path, detail });
         }
     }
 
@@ -151,16 +148,22 @@ impl Storage {
                 return match self.adopt_entries(turn, file, bytes) {
                     Ok(()) => self.read_checkpoints(turn, recovered, file + 1),
                     // Its checksum holds, so a newer build may have written it.
-                    Err(Malformed(why)) => self.halt(turn, format!("{path}: {why}")),
+                    Err(Malformed(detail)) => {
+                        self.fail(turn, HaltCause::CheckpointUnknown { path, detail })
+                    }
                 };
             }
-            Ok(_) => format!(
-                "it is damaged, or of another time than {}",
-                self.journal.path()
-            ),
-            Err(error) => format!("cannot be read: {error:?}"),
+            Ok(_) => HaltCause::CheckpointDamaged {
+                path,
+                journal: self.journal.path().clone(),
+            },
+            Err(error) => HaltCause::Disk {
+                path,
+                action: DiskAction::Read,
+                error,
+            },
         };
-        self.halt_unrepairable(turn, format!("{path}: {damage}"));
+        self.fail(turn, damage);
     }
 
     fn adopt_entries(&mut self, turn: &Turn, file: u32, bytes: Bytes) -> Result<(), Malformed> {
@@ -299,8 +302,7 @@ impl Storage {
             return;
         };
         if let Err(error) = result {
-            let reason = format!("{}: cannot be synced: {error:?}", self.journal.path());
-            return self.halt(turn, reason);
+            return self.journal_failed(turn, DiskAction::Sync, error);
         }
         self.journal.opened();
         self.checkpoints
@@ -341,10 +343,8 @@ impl Storage {
 
     /// Whether a completed operation carries a listing or data is the driver's promise.
     pub(in crate::storage) fn wrong_kind(&mut self, turn: &mut Turn, done: &DiskDone) {
-        self.halt(
-            turn,
-            format!("{}: the driver answered {done:?}", self.journal.path()),
-        );
+        let (journal, result) = (self.journal.path().clone(), done.clone());
+        self.fail(turn, HaltCause::UnexpectedDiskResult { journal, result });
     }
 }
 

@@ -9,7 +9,7 @@
 //! number of shards the next start wants.
 
 use super::{Leaving, Rehoming};
-use crate::contract::{Halt, NeighbourMessage};
+use crate::contract::{DiskAction, Halt, HaltCause, NeighbourMessage};
 use crate::disk::{DiskRequest, DiskResult, Path};
 use crate::ids::{PartitionId, ShardId};
 use crate::log::format::checkpoint::Manifest;
@@ -111,11 +111,15 @@ impl Storage {
             match self.replicas.log(&id) {
                 Some(here) if here.is_listed_by(&manifest) => {}
                 Some(_) => {
-                    let (path, other) = (self.journal.path(), from.0);
-                    let text = format!(
-                        "{path}: {id:?} also stands in journal/shard-{other}.ring, and they differ"
+                    let path = self.journal.path().clone();
+                    return self.fail(
+                        turn,
+                        HaltCause::ConflictingCopies {
+                            path,
+                            partition: id,
+                            other: from,
+                        },
                     );
-                    return self.halt(turn, text);
                 }
                 None => self.adopt_arrival(turn, id, manifest),
             }
@@ -199,8 +203,7 @@ impl Storage {
 
     pub(in crate::storage) fn left(&mut self, turn: &mut Turn, result: DiskResult) {
         if let Err(error) = result {
-            let path = self.journal.path();
-            self.halt(turn, format!("{path}: cannot be removed: {error:?}"));
+            self.journal_failed(turn, DiskAction::Remove, error);
         }
     }
 }

@@ -1,0 +1,283 @@
+//! The causes of a fatal halt, so that a driver can classify a halt without matching on its text.
+//!
+//! [`Halt::Fatal`](super::Halt::Fatal) carries the `Display` text of a [`HaltCause`].
+
+use thiserror::Error;
+
+use crate::disk::{DiskDone, DiskError, Path};
+use crate::ids::{NodeId, PartitionId, ShardId, Uuid};
+
+/// The name of the local store in the data directory. It is outside `journal/`, because the loss of both together
+/// would look like a new data directory.
+pub const LOCAL_STORE: &str = "local-store";
+
+/// The end of the text of [`HaltCause::OtherVoters`].
+pub const OTHER_VOTERS: &str = "is of a cluster with other voters";
+
+/// Why a shard cannot go on.
+#[derive(Clone, Debug, PartialEq, Error)]
+#[non_exhaustive]
+pub enum HaltCause {
+    /// A disk operation on a journal, a checkpoint log or the local store failed.
+    #[error("{path}: {action}: {error:?}")]
+    Disk {
+        /// The file or directory, relative to the data directory.
+        path: Path,
+        /// What the shard was doing.
+        action: DiskAction,
+        /// What the disk reported.
+        error: DiskError,
+    },
+    /// The driver completed a disk operation with a result of the wrong kind.
+    #[error("{journal}: the driver answered {result:?}")]
+    UnexpectedDiskResult {
+        /// The journal of the shard.
+        journal: Path,
+        /// The result.
+        result: DiskDone,
+    },
+    /// A journal of this shard is damaged.
+    #[error("{path}: {fault}")]
+    JournalDamaged {
+        /// The journal.
+        path: Path,
+        /// The first fault that recovery found.
+        fault: JournalFault,
+    },
+    /// An intact file header names another owner or format version, such as that of a newer build.
+    #[error("{path}: {fault}")]
+    JournalForeign {
+        /// The journal.
+        path: Path,
+        /// The first fault that recovery found.
+        fault: JournalFault,
+    },
+    /// The blocks of a journal are intact, but a frame is unknown to this build or contradicts its log.
+    #[error("{path}: {detail}")]
+    JournalReplay {
+        /// The journal.
+        path: Path,
+        /// Which block or partition failed, and how.
+        detail: String,
+    },
+    /// A journal that the broker has used before is missing or blank.
+    #[error("{path}: it is missing or blank")]
+    JournalLost {
+        /// The journal.
+        path: Path,
+    },
+    /// A checkpoint file does not have the length and checksum that its journal records.
+    #[error("{path}: it is damaged, or of another time than {journal}")]
+    CheckpointDamaged {
+        /// The checkpoint file.
+        path: Path,
+        /// The journal.
+        journal: Path,
+    },
+    /// A checkpoint file is intact, but this build cannot decode it. A newer build may have written it.
+    #[error("{path}: {detail}")]
+    CheckpointUnknown {
+        /// The checkpoint file.
+        path: Path,
+        /// What could not be decoded.
+        detail: &'static str,
+    },
+    /// Resharding found different copies of one partition in two journals.
+    #[error("{path}: {partition:?} also stands in journal/shard-{}.ring, and they differ", other.0)]
+    ConflictingCopies {
+        /// The journal of this shard.
+        path: Path,
+        /// The partition.
+        partition: PartitionId,
+        /// The shard with the other copy.
+        other: ShardId,
+    },
+    /// Both copies in the local store are unreadable.
+    #[error("{LOCAL_STORE}: neither of its two copies can be read")]
+    LocalStoreDamaged,
+    /// The local store is missing although a journal holds partitions.
+    #[error("{LOCAL_STORE}: it is missing, and journal/ says that there was one")]
+    LocalStoreLost,
+    /// The local store has this unknown format version.
+    #[error("{LOCAL_STORE}: format version {0} is unknown")]
+    LocalStoreVersion(u8),
+    /// The local store belongs to the data directory with this id.
+    #[error("{LOCAL_STORE}: it belongs to data folder {0:?}")]
+    LocalStoreForeign(Uuid),
+    /// The metadata log has a later epoch than the last vote in the local store.
+    #[error(
+        "{LOCAL_STORE}: it is older than journal/metadata.ring (epochs {vote_epoch} and {log_epoch}): restore both \
+         from one backup"
+    )]
+    LocalStoreOutdated {
+        /// The epoch of the last vote.
+        vote_epoch: i32,
+        /// The last epoch of the metadata log.
+        log_epoch: i32,
+    },
+    /// The data directory of a standalone broker was started with other voters than itself.
+    #[error(
+        "{LOCAL_STORE}: this folder is that of a broker that is alone: it can become a cluster's first voter, with \
+         no other in --voters"
+    )]
+    StandaloneDirectory,
+    /// The data directory of a cluster's broker was started as a standalone broker.
+    #[error("{LOCAL_STORE}: this folder is of a cluster")]
+    ClusterDirectory,
+    /// The configured voters differ from those that the data directory was bootstrapped with.
+    #[error("{LOCAL_STORE}: this folder {OTHER_VOTERS}")]
+    OtherVoters,
+    /// A cluster's broker was started with another shard count than this stored one.
+    #[error("{LOCAL_STORE}: this folder is of a cluster, and keeps its number of shards: start with --shards {0}")]
+    ShardCountFixed(u16),
+    /// The requested shard count is too small for the existing partitions.
+    #[error(
+        "{partitions} partitions cannot move to {shards} journals, which have room for {capacity}: start with more \
+         shards, or with a larger --journal-max-bytes"
+    )]
+    TooManyPartitions {
+        /// The number of partitions.
+        partitions: u64,
+        /// The requested shard count.
+        shards: u16,
+        /// How many partitions that many journals can hold.
+        capacity: u64,
+    },
+    /// The metadata log cannot be read, holds records of a newer build, or is inconsistent. The text says which.
+    #[error("{0}")]
+    Metadata(String),
+    /// This broker bootstrapped its own cluster, and the given node belongs to an older cluster with the same id.
+    #[error(
+        "this folder has founded a cluster of its own, and node {} is of an older one with that id: start with an \
+         empty folder, and name its voters in --voters",
+        .0.0
+    )]
+    RivalCluster(NodeId),
+    /// An operator has unregistered this broker.
+    #[error("broker {} was unregistered", .0.0)]
+    Unregistered(NodeId),
+    /// Another process has registered with this broker's id.
+    #[error("another process has registered as broker {}", .0.0)]
+    Superseded(NodeId),
+    /// A program that drives the storage itself gave this reason.
+    #[error("{0}")]
+    Other(String),
+}
+
+impl HaltCause {
+    /// Whether a file that no other broker can repair is damaged, lost or unwritable. The shard then also reports
+    /// [`Note::Unrepairable`](super::Note::Unrepairable). Never true for the intact files of a newer build.
+    pub fn is_unrepairable(&self) -> bool {
+        matches!(
+            self,
+            HaltCause::Disk {
+                action: DiskAction::Read | DiskAction::Write,
+                ..
+            } | HaltCause::JournalDamaged { .. }
+                | HaltCause::JournalLost { .. }
+                | HaltCause::CheckpointDamaged { .. }
+                | HaltCause::LocalStoreDamaged
+                | HaltCause::LocalStoreLost
+                | HaltCause::LocalStoreOutdated { .. }
+        )
+    }
+
+    /// Whether the disk was full.
+    pub fn is_out_of_space(&self) -> bool {
+        matches!(
+            self,
+            HaltCause::Disk {
+                error: DiskError::NoSpace,
+                ..
+            }
+        )
+    }
+}
+
+/// The disk operation behind a [`HaltCause::Disk`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum DiskAction {
+    /// Listing the journal directory.
+    #[error("cannot be listed")]
+    List,
+    /// Creating a journal.
+    #[error("cannot be made")]
+    Create,
+    /// Reading a journal or a checkpoint file.
+    #[error("cannot be read")]
+    Read,
+    /// Syncing a recovered journal.
+    #[error("cannot be synced")]
+    Sync,
+    /// Writing a journal block or checkpoint entries.
+    #[error("write failed")]
+    Write,
+    /// Extending a journal file.
+    #[error("growing failed")]
+    Grow,
+    /// Writing a journal's file header.
+    #[error("its header cannot be written")]
+    WriteHeader,
+    /// Removing a journal that resharding has emptied.
+    #[error("cannot be removed")]
+    Remove,
+    /// Writing or syncing the local store.
+    #[error("cannot be written")]
+    WriteLocalStore,
+}
+
+/// Why a journal file cannot be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum JournalFault {
+    /// The checksum of the file header fails.
+    #[error("both header pages are damaged")]
+    HeaderDamaged,
+    /// The file header has another magic number.
+    #[error("it is not a journal")]
+    NotAJournal,
+    /// An older or a newer build wrote the file.
+    #[error("format version {found} is unknown (this build reads {supported})")]
+    UnknownVersion {
+        /// The version in the file header.
+        found: u32,
+        /// The version that this build reads.
+        supported: u32,
+    },
+    /// The journal belongs to the cluster with this id.
+    #[error("it belongs to cluster {0:?}")]
+    OtherCluster(Uuid),
+    /// The journal belongs to the data directory with this id.
+    #[error("it belongs to data folder {0:?}")]
+    OtherDirectory(Uuid),
+    /// The journal belongs to this shard.
+    #[error("it belongs to shard {0}")]
+    OtherShard(u16),
+    /// The file is shorter than its header says.
+    #[error("it has {bytes} bytes, and had {pages} pages of {page_bytes}: its end is missing")]
+    Shortened {
+        /// The size of the file.
+        bytes: u64,
+        /// The page count in its header.
+        pages: u64,
+        /// The size of a page.
+        page_bytes: u64,
+    },
+    /// A block is damaged or missing although a later block attests that it was durable.
+    #[error(
+        "block {seq} is damaged or missing, though it was durable (attested up to {attested})"
+    )]
+    BlockDamaged {
+        /// The sequence number of the block.
+        seq: u64,
+        /// The highest attested sequence number.
+        attested: u64,
+    },
+    /// A block header names this sequence number, which no journal can reach.
+    #[error("a block speaks of block {0}: no journal has as many")]
+    ImpossibleSequence(u64),
+    /// Live blocks overlap.
+    #[error("its blocks lie over each other")]
+    OverlappingBlocks,
+}
