@@ -1,5 +1,5 @@
-//! Writes the first inputs for the fuzz targets, of what the core itself encodes:
-//! `cargo run -p seedlog-core --example fuzz_seeds -- FOLDER`.
+//! Writes the seed inputs of the core's fuzz targets, using the core's own encoders: `cargo run -p seedlog-core
+//! --example fuzz_seeds -- FOLDER`.
 
 #![allow(
     clippy::disallowed_methods,

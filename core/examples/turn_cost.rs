@@ -1,6 +1,8 @@
-//! What a shard's own work costs as it grows, beside the smallest case of the same run:
-//! `cargo run --release -p seedlog-core --example turn_cost`. The disk takes everything at once and keeps nothing.
-//! With `--count` it only runs the cases whose instructions `.ci/instructions/run` counts.
+//! Measures how the CPU cost of a turn grows with the size of a shard, relative to the smallest case of the same run:
+//! `cargo run --release -p seedlog-core --example turn_cost`.
+//!
+//! The disk completes every operation at once and stores nothing. With `--count`, only the cases run whose instructions
+//! `.ci/instructions/run` counts.
 
 #![allow(clippy::disallowed_types, reason = "a benchmark reads the clock")]
 

@@ -1,10 +1,11 @@
-//! Disk operations as data. The core asks, a driver does, the result comes back as an input.
+//! Disk operations as data. The core requests an operation, the driver performs it, and the result returns as an input.
 //!
-//! Paths are relative to the broker's data folder, `/`-separated. Mutations of one file complete in
-//! the order they were asked for; reads complete in any order. Nothing completes inline. A driver
-//! never retries: the first error is the answer, and it is the core that decides what it means.
+//! Paths are relative to the data directory and separated by `/`. Mutations of one file complete in request order, and
+//! reads in any order. Nothing completes within the call that requested it. A driver never retries: it returns the
+//! first error, and the core decides what that means.
 //!
-//! The core relies on no order for a write that [`DiskRequest::is_write_through`]: it is the only mutation of its file under way.
+//! A write for which [`DiskRequest::is_write_through`] holds needs no ordering, as it is the only running mutation of
+//! its file.
 
 use bytes::Bytes;
 use std::sync::Arc;

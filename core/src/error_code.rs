@@ -1,4 +1,4 @@
-//! Kafka's error codes (`Errors.java`), those that this broker answers.
+//! The Kafka error codes that this broker can return (`Errors.java`).
 
 macro_rules! error_codes {
     ($($(#[$doc:meta])* $name:ident = $value:literal, $text:literal;)*) => {

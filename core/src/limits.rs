@@ -1,8 +1,8 @@
-//! What a broker lets clients make it hold, and for how long: every bound in one place, with Kafka's
-//! name and default where Kafka has one.
+//! Every bound on the memory and time that clients can take from a broker, with Kafka's name and default where Kafka
+//! has one.
 //!
-//! Bytes are charged from the moment they arrive until they are gone ([`crate::pools`]). Bounds of
-//! bytes that are queued are a whole broker's, shared out evenly among its shards by [`Limits::for_shards`].
+//! Bytes are charged to a pool ([`crate::pools`]) from their arrival until they are released. A bound on bytes is for
+//! the whole broker, and [`Limits::for_shards`] divides it evenly among the shards.
 
 use crate::api::table::ApiRequest;
 use crate::api::{DescribeConfigsRequest, ListPartitionReassignmentsRequest};

@@ -1,14 +1,12 @@
-//! Pools: bytes that clients make a shard hold, each kind with a bound of its own, so that one that is
-//! used up does not stop the others (design.md section 2).
+//! Memory pools, which count the bytes that clients make a shard hold. Each kind of memory has its own bound, so that
+//! one full pool does not stop the others.
 //!
-//! A pool gives while it has any room, so that what is larger than the whole pool passes too, alone
-//! (`SimpleMemoryPool.java`): it holds less than its bound and one more taking.
+//! A pool grants a request while it has any free space, so a request larger than the whole pool passes too, alone
+//! (Kafka's `SimpleMemoryPool`). A pool therefore holds at most its bound plus one request.
 //!
-//! Answers have a pool with a part kept back. Who does not read what was answered can use up the rest, so
-//! that part is for small answers to those that have read all before.
-//!
-//! Large requests may have three quarters of their pool: those that wait for something leave room for small
-//! ones. Small ones may have all of it, and who waits for room takes turns with the others, large or small.
+//! A response pool reserves a part for small responses to clients that have read all earlier ones, because clients that
+//! do not read can fill the rest. Large requests may fill only three quarters of a request pool, which leaves space for
+//! small ones.
 
 /// Bytes held of one kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
-//! Breadth-first search through every state of a small model, for the tests called `exploration`.
+//! Breadth-first search over all states of a small model, for the `exploration` tests.
 //!
-//! `cargo test -p seedlog-core --lib exploration -- --nocapture` prints bounds and counts. States are told apart by a
-//! hash of 64 bits, as in TLC.
+//! `cargo test -p seedlog-core --lib exploration -- --nocapture` prints the bounds and the counts. States are
+//! identified by a 64-bit hash, as in TLC.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Debug;

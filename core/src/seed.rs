@@ -1,5 +1,7 @@
-//! Randomness: what a shard was given at its start, split into a stream for each machine, so that a draw of
-//! one never moves those of another. Nothing secret comes from here: a recording holds the seed.
+//! Deterministic randomness. A shard's seed is split into one stream per component, so that one component's draws never
+//! shift another's.
+//!
+//! Nothing secret may come from here, because a recorded run contains the seed.
 
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;

@@ -1,4 +1,4 @@
-//! Time as the core sees it: a monotonic instant and a wall clock, both handed in by the driver.
+//! The core's time: a monotonic instant and a wall clock, both passed in by the driver.
 
 /// Monotonic time of this process, in nanoseconds since an arbitrary start. Timeouts use it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

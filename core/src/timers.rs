@@ -1,4 +1,4 @@
-//! Timers: what is due when. Whatever waits for a time stands in such a table, as a row; nothing ticks.
+//! A table of deadlines. The core has no ticks: whatever waits for a time has an entry in such a table.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What a room works with: the time, the configs, the metadata in force, and where its words go.
+//! The context that a shard passes to a component: the time, the config, the metadata image, and the outputs.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,5 @@
-//! Writes the first inputs for the fuzz targets, one valid message for each API, version and direction:
-//! `cargo run -p seedlog-net --example fuzz_seeds -- FOLDER`.
+//! Writes the seed inputs of the fuzz targets, one valid message per API, version and direction: `cargo run -p
+//! seedlog-net --example fuzz_seeds -- FOLDER`.
 
 #![allow(
     clippy::disallowed_methods,

@@ -1,4 +1,4 @@
-//! A client's side of a connection: typed requests to frames, frames to typed responses.
+//! The client's side of a connection: encodes typed requests into frames, and decodes frames into typed responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 

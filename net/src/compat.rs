@@ -1,5 +1,5 @@
-//! What a version means beyond the fields that it has. The core knows one shape and one meaning of each message;
-//! these four functions translate, after a message is read and before it is written. Most APIs need nothing here.
+//! Translates between a message's version and the one shape that the core knows, where they differ by more than absent
+//! fields. It runs after decoding and before encoding. Most APIs need nothing here.
 
 use std::mem::take;
 

@@ -1,8 +1,8 @@
-//! What a connection answers by itself: ApiVersions, and SASL where the listener asks for none.
+//! Answers the requests that need no core: ApiVersions, and SASL on a listener without authentication.
 //!
-//! Kafka advertises both SASL requests on every listener and answers ILLEGAL_SASL_STATE (`KafkaApis`). A client set
-//! up for SASL then tells its user so; if they were not advertised, librdkafka would send bare SASL bytes, and the
-//! user would see a connection that closes without a reason.
+//! Like Kafka, the broker advertises both SASL requests and answers ILLEGAL_SASL_STATE, so that a client configured for
+//! SASL can tell its user why it failed. Otherwise librdkafka would send raw SASL bytes, and the connection would close
+//! without a reason.
 
 use seedlog_core::api::table::{Api, ApiRequest, APIS, API_VERSIONS};
 use seedlog_core::api::*;

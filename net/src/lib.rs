@@ -1,8 +1,8 @@
-//! Kafka's wire protocol to and from the core's version-free types. Sans-IO: bytes in, bytes out.
+//! Converts between Kafka's wire protocol and the core's version-free types, without I/O.
 //!
-//! [`server::Connection`] is a broker's side of a connection, [`client::Connection`] a client's: frames, headers
-//! and order. The messages are stated in [`seedlog_core::api`], and which of them are served, at which versions, in
-//! [`seedlog_core::api::table`] alone. What differs between versions beyond their fields is in `compat.rs`.
+//! [`server::Connection`] is the broker's side of a connection and [`client::Connection`] the client's. They handle
+//! frames, headers and ordering. The messages are defined in [`seedlog_core::api`], and [`seedlog_core::api::table`]
+//! lists the versions that are served.
 
 pub mod client;
 mod compat;

@@ -1,11 +1,11 @@
-//! The bytes between brokers: frames, the datagrams in them, and what two brokers say when they meet.
+//! The framing between brokers, and the handshake that opens a connection.
 //!
-//! | bytes | a frame |
+//! | bytes | field |
 //! |---|---|
-//! | 4 | how many follow |
+//! | 4 | the length of the rest |
 //! | 2 | [`VERSION`] |
-//! | 4 | CRC-32C of the body |
-//! | the rest | the body, in the codec's flexible form: a [`Hello`] in a connection's first frame, else a [`Datagram`] |
+//! | 4 | the CRC-32C of the body |
+//! | the rest | the body in the codec's flexible form: a [`Hello`] in the first frame, then a [`Datagram`] |
 //!
 //! A tagged field can be added without a new version.
 

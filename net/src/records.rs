@@ -1,5 +1,4 @@
-//! Records inside a batch, for clients: building batches and reading them. Uncompressed here; who
-//! decompresses hands in the plain records.
+//! Builds and reads the records of a batch, for clients. The caller does any decompression.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use seedlog_core::batch::{

@@ -1,5 +1,5 @@
-//! A broker's side of a client connection: frames in, typed calls out; typed answers in, bytes out
-//! in the order of the calls.
+//! The broker's side of a client connection: decodes frames into typed requests, and encodes responses in request
+//! order.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! What the fuzz targets share: running one of them and measuring its memory.
+//! Runs a fuzz target and checks its memory use. All targets share this code.
 
 pub mod meter;
 

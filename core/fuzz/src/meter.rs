@@ -1,5 +1,6 @@
-//! Memory that a decoder takes, measured by the allocator: a forged length must not make it allocate.
-//! Only what Rust code allocates counts; zstd's own memory is bounded by its window.
+//! An allocator that measures a decoder's peak memory, to prove that a forged length cannot make it allocate.
+//!
+//! Only Rust's allocations count. zstd's own memory is bounded by its window.
 
 #![allow(unsafe_code, reason = "an allocator cannot be stated without it")]
 

@@ -1,4 +1,4 @@
-//! The classic protocol of groups: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+//! The messages of the classic group protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
 
 use bytes::Bytes;
 

@@ -1,5 +1,5 @@
-//! What tools ask about the cluster: DescribeCluster, DescribeTopicPartitions, DescribeAcls, DescribeClientQuotas and
-//! DescribeUserScramCredentials.
+//! The messages that describe the cluster: DescribeCluster, DescribeTopicPartitions, DescribeAcls, DescribeClientQuotas
+//! and DescribeUserScramCredentials.
 
 use super::metadata::OPERATIONS_OMITTED;
 use crate::codec::NEVER;

@@ -1,4 +1,4 @@
-//! The committed offsets of groups: OffsetCommit, OffsetFetch and OffsetDelete.
+//! The messages for a group's committed offsets: OffsetCommit, OffsetFetch and OffsetDelete.
 
 use super::topic_ref::TopicRef;
 use crate::error_code::ErrorCode;

@@ -1,4 +1,4 @@
-//! DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
+//! The messages for configs: DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What a connection answers without the core: ApiVersions, SaslHandshake and SaslAuthenticate.
+//! The messages that `net` answers without the core: ApiVersions, SaslHandshake and SaslAuthenticate.
 
 use bytes::Bytes;
 

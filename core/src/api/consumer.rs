@@ -1,4 +1,4 @@
-//! The consumer protocol of groups (KIP-848): ConsumerGroupHeartbeat and ConsumerGroupDescribe.
+//! The messages of the consumer group protocol (KIP-848): ConsumerGroupHeartbeat and ConsumerGroupDescribe.
 
 use super::coordinator::Client;
 use super::metadata::OPERATIONS_OMITTED;

@@ -1,4 +1,4 @@
-//! FindCoordinator, and what a coordinator knows of a client beside its requests.
+//! The FindCoordinator messages, and the client details that accompany a group request.
 
 use crate::codec::NEVER;
 use crate::error_code::ErrorCode;

@@ -1,4 +1,4 @@
-//! Fetch.
+//! The Fetch request and response.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! DescribeGroups, ListGroups and DeleteGroups.
+//! The admin messages for groups: DescribeGroups, ListGroups and DeleteGroups.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! The memory that an answer is charged with.
+//! Computes the memory that a response holds, which the gateway charges to a pool.
 
 use super::fetch::PartitionFetched;
 use super::metadata::TopicMetadata;

@@ -1,4 +1,4 @@
-//! Metadata.
+//! The Metadata request and response.
 
 use super::topic_ref::TopicRef;
 use crate::codec::NEVER;

@@ -1,19 +1,19 @@
-//! Kafka's requests and responses, each stated once with [`schema!`](crate::schema).
+//! Kafka's requests and responses, each defined once with [`schema!`](crate::schema).
 //!
-//! The core never sees a version: a field that one lacks has its default, and what one implies is a named `bool`.
-//! The few things that older versions say in another shape are translated by `net` (`compat.rs`). Fields, versions
-//! and tags are those of Kafka 4.3's protocol guide.
+//! The core never sees a version. A field that a version lacks has its default, and behaviour that a version implies is
+//! a named `bool`. `net/src/compat.rs` translates the few older shapes. Fields, versions and tags follow Kafka 4.3's
+//! protocol guide.
 //!
 //! # Adding an API
 //!
-//! State its request and response in a file here, and give it a row in [`table`]. It is then decoded, encoded,
-//! advertised, fuzzed and compared with another codec (`net/tests/oracle`). Once its row stands under `core`, the
-//! compiler names the matches that must answer it and weigh the answer, and `net/tests/memory/shapes.rs` wants its
-//! arrays. By hand it goes into `net/tests/oracle/handshake.rs`, `.ci/hostile/asks.py` and the simulator
-//! (`sim/src/load`, and its errors in `sim/src/check/answers.rs`).
-//!
-//! What answers from the image is a method of `Cluster` (`gateway/handlers/metadata.rs`), and is tested in `net/tests/field`. An
-//! answer that names a broker needs an arm in `net/src/compat.rs`, which fills in the connection's address.
+//! 1. Define its request and response in a file here, and add a row to [`table`]. It is then decoded, encoded,
+//!    advertised, fuzzed and compared with another codec (`net/tests/oracle`).
+//! 2. List the row under `core`. The compiler then names the matches that must route it and size its response.
+//! 3. Add it by hand to `net/tests/memory/shapes.rs`, `net/tests/oracle/handshake.rs`, `.ci/hostile/asks.py` and the
+//!    simulator (`sim/src/load`, and its errors in `sim/src/check/answers.rs`).
+//! 4. If the metadata image can answer it, write a method of `Cluster` in `gateway/handlers/`, and test it in
+//!    `net/tests/field`. A response that names a broker also needs an arm in `gateway/handlers/listeners.rs` and in
+//!    `net/src/compat.rs`, which fill in its address.
 
 mod classic;
 mod cluster;

@@ -1,4 +1,4 @@
-//! ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
+//! The messages about a partition's offsets: ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
 
 use super::topic_ref::{per_topic, TopicRef};
 use crate::error_code::ErrorCode;

@@ -1,4 +1,4 @@
-//! The answers to operators' requests that have one outcome for all that was asked.
+//! Builds the response to an admin request in which every item has the same outcome.
 
 use super::quorum::*;
 use super::reassignments::*;

@@ -1,4 +1,4 @@
-//! Produce and InitProducerId.
+//! The Produce and InitProducerId messages.
 
 use bytes::Bytes;
 

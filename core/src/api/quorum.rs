@@ -1,5 +1,5 @@
-//! Who is in a cluster, and at which level: DescribeQuorum, AddRaftVoter, RemoveRaftVoter, UnregisterBroker and
-//! UpdateFeatures.
+//! The messages for a cluster's membership and feature level: DescribeQuorum, AddRaftVoter, RemoveRaftVoter,
+//! UnregisterBroker and UpdateFeatures.
 
 use super::topic_ref::{per_topic, TopicRef};
 use crate::error_code::ErrorCode;

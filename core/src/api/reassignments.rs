@@ -1,4 +1,5 @@
-//! Where partitions live and who leads them: AlterPartitionReassignments, ListPartitionReassignments and ElectLeaders.
+//! The messages that move replicas and leaders: AlterPartitionReassignments, ListPartitionReassignments and
+//! ElectLeaders.
 
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;

@@ -1,4 +1,4 @@
-//! What tools ask about the replicas of one broker: DescribeLogDirs, AlterReplicaLogDirs and DescribeProducers.
+//! The messages about one broker's replicas: DescribeLogDirs, AlterReplicaLogDirs and DescribeProducers.
 
 use super::commits::{PartitionOutcome, TopicIndexes};
 use super::topic_ref::{per_topic, TopicRef};

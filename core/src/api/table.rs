@@ -1,4 +1,4 @@
-//! Every API in one table, and what follows from it: [`APIS`], [`Request`], [`Response`] and their dispatch.
+//! The table of all APIs and their versions. It generates [`APIS`], [`Request`], [`Response`] and their dispatch.
 
 use crate::codec::{Form, Malformed, Reader, Type, Wire, Writer, NEVER};
 

@@ -1,4 +1,4 @@
-//! How requests name topics, and list partitions under them.
+//! A topic as a request names it, by name or by id, and the lists of partitions under it.
 
 use crate::ids::Uuid;
 

@@ -1,4 +1,4 @@
-//! CreateTopics, DeleteTopics and CreatePartitions.
+//! The messages that change topics: CreateTopics, DeleteTopics and CreatePartitions.
 
 use super::topic_ref::TopicRef;
 use crate::error_code::ErrorCode;

@@ -1,4 +1,4 @@
-//! Building a batch: for ledgers' records and for tests.
+//! Builds record batches, for the records of ledgers and for tests.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

@@ -1,5 +1,7 @@
-//! CRC-32C as arithmetic: it is linear, so the change of a head moves on over what follows without a look at
-//! that (Castagnoli's polynomial, RFC 3720 B.4; `crc32_combine` of zlib does the same with matrices).
+//! Updates a batch's CRC-32C after a change to its header, without reading the records.
+//!
+//! A CRC is linear, so the change can be carried over the remaining bytes by arithmetic alone (RFC 3720, B.4). zlib's
+//! `crc32_combine` does the same with matrices.
 
 /// The polynomial, lowest power in the highest bit, as the checksums themselves are.
 const POLYNOMIAL: u32 = 0x82f6_3b78;

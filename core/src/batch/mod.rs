@@ -1,7 +1,7 @@
-//! Kafka's record batch, magic 2, seen through its 61-byte head.
+//! Kafka's record batch (magic 2), accessed through its 61-byte header.
 //!
-//! Base offset and partition leader epoch lie outside the CRC, so a batch is placed in a log by
-//! patching 12 bytes of a small head; the body is never touched unless the topic demands it.
+//! The base offset and the partition leader epoch lie outside the CRC. An append therefore patches 12 bytes of the
+//! header, and touches the records only if the topic's config requires it.
 
 mod build;
 mod crc;

@@ -1,5 +1,5 @@
-//! Plain records inside a batch (`DefaultRecord.java`): their numbers, taking one after the other, and
-//! whether they have the shape that every client will expect of them.
+//! Parses the uncompressed records of a batch, and checks that they have the form that clients expect
+//! (`DefaultRecord.java`).
 
 use std::io::{self, Read};
 

@@ -1,5 +1,5 @@
-//! Types and fields as data. [`schema!`](crate::schema) builds them at compile time; the codec takes versions,
-//! tags and smallest sizes from them, and tests generate messages.
+//! Describes types and fields as data. [`schema!`](crate::schema) builds the descriptions at compile time. The codec
+//! reads versions, tags and minimum sizes from them, and tests generate messages from them.
 
 use super::form::Form;
 

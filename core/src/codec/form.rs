@@ -1,4 +1,4 @@
-//! What reader and writer must agree on beside a message's version.
+//! The encodings that a message can have besides its version, and the error for malformed bytes.
 
 /// How lengths are written, and whether structs end in tagged fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

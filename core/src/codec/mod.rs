@@ -1,15 +1,8 @@
-//! The one codec: Kafka's primitives, and [`schema!`](crate::schema), in which every versioned message is stated.
+//! The codec for every versioned message: Kafka's primitive types, and the [`schema!`](crate::schema) macro.
 //!
-//! It never trusts a length: what is read is bounded by the bytes that remain, by an element's smallest size and
-//! by a count of elements that the caller charges to a pool. It knows no API and no file. The rules are those of
-//! Kafka's protocol guide and of KIP-482 (compact lengths, tagged fields).
-//!
-//! | | |
-//! |---|---|
-//! | `schema.rs` | the macro: from one statement a struct, both directions, its description and its docs |
-//! | `description.rs` | a type and its fields as data, for sizes and for tests |
-//! | `wire.rs` | how each type, and a field of it, is read and written |
-//! | `reader.rs`, `writer.rs`, `form.rs` | bytes, lengths and tags, and the forms that they have |
+//! The codec never trusts a length. A read is bounded by the remaining bytes, by an element's minimum size, and by an
+//! element count that the caller charges to a pool. The codec knows no API and no file. It follows Kafka's protocol
+//! guide and KIP-482 (compact lengths, tagged fields).
 
 mod description;
 mod form;

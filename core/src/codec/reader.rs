@@ -1,4 +1,4 @@
-//! Reading: bounded by what remains, borrowing from the frame.
+//! Decodes primitive values from a frame. It borrows from the frame, and checks every length against the bytes left.
 
 use bytes::{Buf, Bytes};
 

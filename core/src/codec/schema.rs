@@ -1,4 +1,4 @@
-//! The one form in which a versioned message is stated.
+//! The `schema!` macro, which generates a message's struct, encoder, decoder, description and docs from one definition.
 
 /// States structs by their fields, in the order of their bytes. From that come the struct, its `Default`, both
 /// directions ([`Wire`](crate::codec::Wire)), its description ([`Type`](crate::codec::Type)) and a table of the

@@ -1,4 +1,4 @@
-//! How each type is read and written, and a field of it in a version.
+//! The `Wire` trait, which encodes and decodes a value at a version, and its implementations for the basic types.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Writing: small fields into one buffer, record batches as pieces of their own.
+//! Encodes primitive values. Small fields go into one buffer, and record batches stay separate pieces to avoid a copy.
 
 use bytes::{BufMut, Bytes, BytesMut};
 

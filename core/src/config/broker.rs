@@ -1,4 +1,4 @@
-//! What a shard is told at boot.
+//! The config that a driver gives a shard at boot.
 
 use super::settings::Settings;
 use crate::ids::{NodeId, ShardId, Uuid};

@@ -1,4 +1,4 @@
-//! Named listeners: one broker with several addresses for clients.
+//! Named listeners, which give one broker several addresses for clients.
 
 /// The name of the listener that a broker without named listeners has.
 pub const DEFAULT_LISTENER: &str = "default";

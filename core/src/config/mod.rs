@@ -1,4 +1,4 @@
-//! What an operator, or the simulator, decides: nothing here changes while a shard runs.
+//! The static configuration of a broker, from its operator or from the simulator. It never changes while a shard runs.
 
 mod broker;
 mod listeners;

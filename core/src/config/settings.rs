@@ -1,4 +1,4 @@
-//! What an operator may set when a broker starts, under Kafka's names and with its defaults
+//! The settings that an operator can give a broker at its start, with Kafka's names and defaults
 //! (`GroupCoordinatorConfig.java`).
 
 use super::TopicDefaults;

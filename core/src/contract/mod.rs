@@ -1,6 +1,7 @@
-//! The shard's contract: what goes in, what comes out (design.md section 2).
+//! The contract between a shard and its driver: the inputs that go in, and the effects that come out.
 //!
-//! Plain values only: nothing here holds a handle, a closure or a future, so both drivers can keep and compare them.
+//! All of them are plain values, with no handle, closure or future, so a driver can store, hash and compare them. See
+//! "The core's contract" in `docs/architecture.md`.
 
 mod halt;
 mod note;

@@ -1,4 +1,4 @@
-//! What a shard tells operators and tests.
+//! The events that a shard reports for the operator's log, for metrics and for tests.
 
 /// An event for logs, metrics and the simulator's coverage counters.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -1,6 +1,6 @@
-//! What brokers tell each other: datagrams that may be lost, repeated, reordered or late (design.md section 4).
+//! The messages between brokers. They are datagrams, which may be lost, duplicated, reordered or delayed.
 //!
-//! They are our own messages, in the codec's flexible form; `seedlog_net::peer` frames them.
+//! They are Seedlog's own, not Kafka's, and use the codec's flexible form. `seedlog_net::peer` frames them.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! What shards of one broker tell each other.
+//! The messages between the shards of one broker.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Compressed batches, as the CPU jobs look into them.
+//! The fuzz target for compressed batches, as the CPU jobs decompress them.
 
 use bytes::{Bytes, BytesMut};
 

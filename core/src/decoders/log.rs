@@ -1,4 +1,4 @@
-//! What a journal and a segment's side file hold: frames, block headers, rows.
+//! The fuzz targets for journal frames, journal block headers and a segment's batch index.
 
 use bytes::{Bytes, BytesMut};
 

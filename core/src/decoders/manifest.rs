@@ -1,4 +1,4 @@
-//! Entries of the checkpoint log, and the producer tables in them.
+//! The fuzz target for entries of the checkpoint log, with their producer tables.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Records of the metadata ledger.
+//! The fuzz target for the records of the metadata log.
 
 use bytes::Bytes;
 

@@ -1,9 +1,8 @@
-//! Every decoder of bytes that a disk or a client may have bent, one function each: bytes in, and a
-//! panic if the decoder breaks what it promises. `core/fuzz` feeds them what a fuzzer thinks of,
-//! `core/tests/decoders.rs` random and damaged bytes.
+//! One fuzz target for every decoder of bytes from a disk or a client. A target panics if its decoder misbehaves.
 //!
-//! A decoder promises: no panic, memory in proportion to its input, an end; what it took for whole
-//! comes back equal once encoded and decoded again.
+//! A decoder must terminate, must not panic, and must use memory in proportion to its input. A value that it accepts
+//! must survive being encoded and decoded again. `core/fuzz` runs the targets under libFuzzer, and
+//! `core/tests/decoders.rs` with random and damaged bytes.
 
 mod log;
 mod manifest;

@@ -1,4 +1,4 @@
-//! Record batches: heads, checksums, the records in them.
+//! The fuzz target for record batches: their headers, checksums and records.
 
 use bytes::{Bytes, BytesMut};
 

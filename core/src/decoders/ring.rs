@@ -1,5 +1,6 @@
-//! Recovery over the image of a ring. Checksums guard every block, so that random bytes are never one:
-//! the input is a script by which blocks are made, and then bent.
+//! The fuzz target for journal recovery.
+//!
+//! Random bytes never pass a block's checksum, so the input is a script that writes valid blocks and then damages them.
 
 use bytes::{Bytes, BytesMut};
 

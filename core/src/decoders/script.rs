@@ -1,4 +1,4 @@
-//! A fuzzer's bytes as numbers.
+//! Reads a fuzzer's input as a sequence of numbers.
 
 /// An input read as a script of numbers; when it has ended, all that follow are 0.
 #[derive(Clone, Debug)]

@@ -1,5 +1,4 @@
-//! Sets of partitions, and what a member of a consumer group has of them: in memory, and as records and requests
-//! list them.
+//! Sets of partitions, as a consumer group assigns them, and their conversion to and from records and requests.
 
 use std::collections::{BTreeMap, BTreeSet};
 

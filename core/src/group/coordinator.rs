@@ -1,4 +1,5 @@
-//! Groups as a ledger: which group a request is about, and what its answer rests on.
+//! The group coordinator as a ledger: dispatches each request to its group, and names the records that the response
+//! depends on.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{self, Excluded, Unbounded};

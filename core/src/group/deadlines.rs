@@ -1,8 +1,8 @@
 //! The timers of groups.
 //!
-//! Nearly every request is a heartbeat, which moves a session's timer to a later time. That changes only the group's
-//! own [`Deadlines`]: its row in the partition's [`Schedule`] stays until its time is near, and moves once for all the
-//! heartbeats since.
+//! Nearly every request is a heartbeat that postpones a session timeout. It changes only the group's own [`Deadlines`].
+//! The group's entry in the partition's [`Schedule`] stays until it is due, and then moves once for all heartbeats
+//! since.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

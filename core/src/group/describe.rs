@@ -1,4 +1,4 @@
-//! What administrators are told of a group, and what it waits for.
+//! Describes a group for admin clients, including what its rebalance waits for.
 
 use super::assignment::{by_topic, Partition, Progress};
 use super::classic::Phase;

@@ -1,7 +1,7 @@
-//! What consumers put into the bytes of the classic protocol (Kafka's `ConsumerProtocol`).
+//! Parses the subscriptions and assignments that consumers embed in the classic protocol (Kafka's `ConsumerProtocol`).
 //!
-//! A classic group never looks into them to rebalance. They are read for three things that can be refused: to tell
-//! which offsets may go, to make a consumer group of a classic one, and for a classic member of a consumer group.
+//! A classic rebalance never parses them. Only three operations do, and each can refuse malformed bytes: deciding which
+//! offsets may be deleted, converting a classic group, and serving a classic member of a consumer group.
 
 use bytes::Bytes;
 

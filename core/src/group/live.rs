@@ -1,4 +1,4 @@
-//! One group as it stands, hard and soft state together: whichever protocol it has answers its members.
+//! Joins a group's hard and soft state, and passes each member's request to the protocol that the group uses.
 
 use std::collections::BTreeSet;
 

@@ -1,13 +1,8 @@
-//! Groups of consumers and their committed offsets: the second ledger, on the partitions of `__consumer_offsets`.
+//! The group coordinator: consumer groups and their committed offsets, as a ledger on `__consumer_offsets`.
 //!
-//! It never appends and never knows a connection. `ledger/` loads it wherever this broker leads such a partition, and
-//! holds each answer back until what it rests on is committed. The rules are those of Kafka 4.3's group coordinator;
-//! each file names its own, and says where it differs.
-//!
-//! - `record.rs` folds to `state.rs`; `assignment.rs` sets of partitions; `embedded.rs` what consumers put into bytes
-//! - `coordinator.rs` the ledger; `step.rs` one decision; `deadlines.rs` timers; `standing.rs` which protocol answers
-//! - `classic/` and `consumer/` the two protocols; `offsets.rs` commits and expiry; `describe.rs` for administrators
-//! - `routing.rs` what a gateway needs to know
+//! It never appends and knows no connection. `ledger/` loads it for each partition that this broker leads, and holds
+//! every response until the records behind it are committed. The rules are those of Kafka 4.3's group coordinator, and
+//! each file says where it differs. Start at `coordinator.rs`; `classic/` and `consumer/` hold the two protocols.
 
 mod assignment;
 mod classic;

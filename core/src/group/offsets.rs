@@ -1,8 +1,7 @@
-//! Committed offsets: committed, fetched, deleted and expired (Kafka's `OffsetMetadataManager.java`).
+//! Commits, fetches, deletes and expires a group's offsets (Kafka's `OffsetMetadataManager.java`).
 //!
-//! An offset bears the id of its topic, and counts only while that topic has its name. So a topic that is deleted and
-//! made again has no offsets, at once and without a record that a crash could lose. The next search for what has
-//! expired deletes them.
+//! An offset stores its topic's id, and counts only while the topic of that name has that id. So a recreated topic has
+//! no offsets at once, without a record that a crash could lose. The next expiry scan deletes the stale ones.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
-//! The records of `__consumer_offsets`, in Kafka's bytes, so that its tools read them.
+//! The records of `__consumer_offsets`. They have Kafka's format, so that Kafka's tools can read them.
 //!
-//! A key is its type in 16 bits, the group's id and what else it needs, in the classic form. A value is its version
-//! in 16 bits and its fields; a tombstone has none. Types and versions are those of Kafka 4.3's
-//! `GroupCoordinatorRecordHelpers`.
+//! A key is a 16-bit type, the group id and further fields, in the non-flexible encoding. A value is a 16-bit version
+//! and its fields; a tombstone has no value. Types and versions follow Kafka 4.3's `GroupCoordinatorRecordHelpers`.
 
 use std::sync::Arc;
 

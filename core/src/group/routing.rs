@@ -1,5 +1,5 @@
-//! Requests about groups as a gateway sees them: which partition of `__consumer_offsets` each is for, how one about
-//! many groups is split and its answers joined, and how each says that it failed.
+//! Routes group requests for the gateway: maps a group to its partition of `__consumer_offsets`, splits a request for
+//! several groups, joins the responses, and builds error responses.
 
 use std::collections::BTreeMap;
 

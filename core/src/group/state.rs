@@ -1,7 +1,7 @@
-//! The hard state of groups: the last value of every key.
+//! The hard state of groups: the last value of every key in the log.
 //!
-//! Compaction leaves those in any order, so no record depends on an earlier one, and what is derived is counted: on
-//! the way two members may seem to have one partition.
+//! After compaction the records load in any order, so no record may depend on an earlier one. Derived state is
+//! reference-counted, because during a load two members can appear to own one partition.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! What one decision about one group is made with: its timers, and the records and answers that come of it.
+//! The context of one decision about one group: it sets timers, and collects the resulting records and responses.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Every topic config of Kafka 4.3 (`LogConfig.java`): its default, its type, the broker config that gives all topics
-//! another default (`ServerTopicConfigSynonyms.java`), and what it does here.
+//! The table of Kafka 4.3's topic configs (`LogConfig.java`): each one's type, its default, the broker config that
+//! overrides the default, and its effect in Seedlog.
 
 use crate::api::{ConfigSynonym, DescribedConfig, SOURCE_DEFAULT};
 

@@ -1,5 +1,5 @@
-//! What an error text quotes of a client's words. A name or a value of a request may have 32,767 bytes,
-//! which is as many as a text of an answer may have in all.
+//! Shortens a client's text for quoting in an error message. A name in a request can have 32,767 bytes, which is the
+//! limit for the whole message.
 
 use std::fmt::{self, Write};
 

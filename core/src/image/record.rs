@@ -1,8 +1,8 @@
-//! Metadata records and their bytes: a kind, a version, and the fields of that version.
+//! The records of the metadata log and their encoding: a type, a version, and the fields of that version.
 //!
-//! To add a field, raise the record's version in the table below and state the field `since` that version, with the
-//! default that older records shall have. They stay readable. A record is written at the lowest version that holds it, and
-//! what a build of a lower [`LEVEL`] cannot read is decided only once the cluster's level allows it.
+//! To add a field, raise the record's version in the table below, and declare the field `since` that version with a
+//! default for older records. A record is written at the lowest version that can hold it. The controller writes what an
+//! older build cannot read only once the cluster's feature level ([`LEVEL`]) allows it.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! The image: what the metadata's records fold to.
+//! The cluster state that results from applying the metadata records in order: brokers, topics, partitions and configs.
 
 use std::collections::BTreeMap;
 

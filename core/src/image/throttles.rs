@@ -1,4 +1,4 @@
-//! The configs that slow down replicas which are catching up (KIP-73), as `kafka-reassign-partitions` sets them.
+//! Parses the configs that throttle replicas while they catch up (KIP-73), as `kafka-reassign-partitions` sets them.
 
 use super::record::{value_of, ConfigEntry};
 use crate::ids::NodeId;

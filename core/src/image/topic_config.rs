@@ -1,4 +1,4 @@
-//! Topic configs: Kafka's names, defaults and bounds (`TopicConfig.java`).
+//! Parses and validates a topic's configs, with Kafka's names, defaults and bounds (`TopicConfig.java`).
 
 use super::config_keys::Key;
 use super::quote::Quote;

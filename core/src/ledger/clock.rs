@@ -1,6 +1,8 @@
-//! A ledger's clock. Nobody's session ends because the broker was busy (design.md section 2): where the process
-//! stood still, answers waited for the disk and heartbeats behind them, or a shard had no room for heartbeats, the time
-//! does not count.
+//! The clock that a ledger's timers use. It stops while the broker cannot process heartbeats, so that no session
+//! expires because the broker was busy.
+//!
+//! That covers a paused process, heartbeats queued behind responses that wait for the disk, and a shard without memory
+//! for heartbeats.
 
 use crate::time::Instant;
 

@@ -1,4 +1,5 @@
-//! The fold of what is committed of a ledger's log, on any replica: a load that never ends.
+//! Applies the committed records of a ledger's log as they arrive, on any replica. Every node follows the metadata log
+//! this way.
 
 use super::loading::{Loading, Progress};
 use super::rules::Ledger;

@@ -1,4 +1,4 @@
-//! A ledger that is loaded: decisions and snapshots become batches, and are applied once the log has them.
+//! A loaded ledger on the leader: turns decisions and snapshots into batches, and applies them once they are appended.
 
 use bytes::Bytes;
 

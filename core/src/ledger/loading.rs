@@ -1,4 +1,4 @@
-//! The fold of a ledger's log, and how it is loaded: a piece in each turn, from segments and from the tail.
+//! Rebuilds a ledger's state from its log, one piece per turn, from segments and from the tail.
 
 use std::collections::{BTreeMap, VecDeque};
 

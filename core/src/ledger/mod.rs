@@ -1,14 +1,14 @@
-//! Ledgers: state machines whose state is the fold of a partition's log. Metadata is one, and groups are
-//! another. A [`Ledger`] says what records mean and what to answer; [`Ledgers`] loads it wherever this broker leads,
-//! and holds every answer back until what it rests on is committed.
+//! Ledgers: replicated state machines whose state is rebuilt from a partition's log. The controller and the group
+//! coordinator are ledgers.
 //!
-//! It never appends and never changes a role: it proposes batches, and is told what became of them. The rules are
-//! design.md section 2; Kafka's `CoordinatorRuntime` has the same states. A whole ledger in one file is
-//! `sim/src/replicas/counters.rs`.
+//! A [`Ledger`] defines its records and decides on requests. [`Ledgers`] loads it wherever this broker leads, and holds
+//! every response until the records behind it are committed, like Kafka's `CoordinatorRuntime`. A ledger never appends
+//! and never changes a role: it proposes batches and is told the outcome. `sim/src/replicas/counters.rs` is a small
+//! complete example.
 //!
-//! Departure from the design: a decision changes soft state before its batch is appended. A rebalance is all soft
-//! state, and the size of its record is known only once it is decided. So a batch waits for room, and where none will
-//! come the ledger is told, and makes that part of its soft state anew.
+//! A decision changes soft state before its batch is appended, because a rebalance is all soft state and the size of
+//! its record is known only afterwards. So a batch waits for journal space. If the log refuses it, the ledger rebuilds
+//! that part of its soft state.
 
 mod clock;
 mod following;

@@ -1,4 +1,4 @@
-//! What one kind of ledger has to say.
+//! The `Ledger` trait, which each kind of replicated state machine implements.
 
 use std::fmt::Debug;
 

@@ -1,15 +1,15 @@
-//! The ledgers of one kind on one shard, by partition and leader epoch.
+//! Runs the ledgers of one kind on one shard: one per partition that the broker leads, for one leader epoch.
 //!
 //! | from | when | to |
 //! |---|---|---|
-//! | | this broker leads in an epoch | loading |
-//! | loading | the log is folded up to its end | leading |
+//! | | this broker becomes the leader | loading |
+//! | loading | the log is applied up to its end | leading |
 //! | loading | a record cannot be read | failed |
-//! | failed | some seconds have passed, or its log is repaired | loading |
-//! | any | the epoch ends | unloading |
+//! | failed | some seconds have passed, or the log is repaired | loading |
+//! | any | the leader epoch ends | unloaded |
 //!
-//! Unloading takes no time: hard and soft state are dropped, every request that has no answer yet ends as a "maybe",
-//! and a read that is still out finds nobody.
+//! Unloading is immediate. It drops hard and soft state, ends every open request with an unknown outcome, and ignores
+//! the result of a running read.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,7 +1,8 @@
-//! AlterConfigs and IncrementalAlterConfigs (Kafka's `ConfigAdminManager.scala`, `ConfigurationControlManager.java`).
+//! Decides AlterConfigs and IncrementalAlterConfigs (Kafka's `ConfigurationControlManager.java`).
 //!
-//! Topics and groups have configs of their own. Of a broker's only the defaults of topic configs can be changed, and
-//! only for all brokers: replicas of one partition must not go by different rules. Throttles are for one or for all.
+//! Topics and groups have their own configs. Of the broker configs, only the defaults for topics can change, and only
+//! for all brokers, because the replicas of a partition must follow the same rules. Throttles can be set for one broker
+//! or for all.
 
 use std::collections::BTreeMap;
 

@@ -1,10 +1,10 @@
-//! The controller's decisions about brokers, leaders and in-sync replicas (`ReplicationControlManager`, KIP-966).
+//! The controller's decisions about brokers, leaders and ISRs (Kafka's `ReplicationControlManager`, KIP-966).
 //!
-//! Each says what is to change in an image, a bounded part at a time, and is asked again until nothing is: a
-//! controller that takes over in the middle needs to know nothing of the one before it.
+//! Each function returns a bounded part of the changes that an image needs, and is called again until none are left. So
+//! a new controller can take over midway without knowing what its predecessor did.
 //!
-//! Every member of a partition's ISR and ELR holds all that is committed, and no other replica leads unless an
-//! operator says so. A leader commits nothing while there is an ELR, and only its own proposal empties that.
+//! Every member of the ISR and the ELR holds all committed records, and no other replica leads unless an operator asks
+//! for it. A leader commits nothing while the ELR is not empty, and only its own proposal clears the ELR.
 
 use super::space::{partitions_bytes, Space};
 use super::{Image, Topic};

@@ -1,4 +1,4 @@
-//! The metadata as a ledger: its hard state is the [`Image`].
+//! The controller as a ledger. Its hard state is the [`Image`].
 
 use bytes::Bytes;
 

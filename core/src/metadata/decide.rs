@@ -1,4 +1,4 @@
-//! Decisions about topics: pure functions of the metadata as appended so far.
+//! Decides the requests that create, delete and grow topics. Each decision is a pure function of the appended metadata.
 
 use std::collections::BTreeSet;
 

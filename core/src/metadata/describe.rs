@@ -1,5 +1,5 @@
-//! DescribeConfigs and ListConfigResources: functions of the metadata in force and of how the broker was started
-//! (Kafka's `ConfigHelper.scala`).
+//! Answers DescribeConfigs and ListConfigResources from the metadata image and the broker's settings (Kafka's
+//! `ConfigHelper.scala`).
 
 use crate::image::topic_config::TopicConfig;
 use std::sync::Arc;

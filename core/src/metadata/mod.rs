@@ -1,15 +1,7 @@
-//! The cluster's metadata, the first ledger: `record.rs` folds to `image.rs`, `decide.rs` looks at that and proposes
-//! records, `controller.rs` makes a ledger of the three, and `publisher.rs` tells the shards what is committed.
+//! The controller: decides admin requests and leader changes, and turns them into the records of `image/`.
 //!
-//! Clusters: `brokers.rs` registers and fences brokers and elects leaders, `placement.rs` places new partitions,
-//! `reassign.rs` moves them and `throttles.rs` says how fast. `alone.rs` answers operators where there is no cluster.
-//! `resend.rs` finds out what became of a request whose controller was replaced.
-//!
-//! Configs: `keys.rs` lists those of topics, `configs.rs` and `group_config.rs` parse them, `alter.rs` changes them
-//! and `describe.rs` tells them. `defaults.rs` stores a broker's settings for topics. `space.rs` bounds what all
-//! decisions may add.
-//!
-//! It holds nothing that concerns one node alone, and touches no log. What is refused, and with which error, follows
+//! `controller.rs` is the ledger, and `publisher.rs` sends committed records to the shards. The other files hold the
+//! decisions, by subject. Nothing here concerns a single node or touches a log. Refusals and their error codes follow
 //! Kafka's `ReplicationControlManager` and `ControllerApis`.
 
 mod alter;

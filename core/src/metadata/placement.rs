@@ -1,4 +1,4 @@
-//! Which brokers hold a new partition.
+//! Chooses the brokers for the replicas of a new partition.
 
 use super::{Image, PartitionState, PartitionsRecord, Record};
 use crate::config::Config;

@@ -1,5 +1,7 @@
-//! Committed metadata goes to every shard, and an answer follows once it is in force on all of them: a client that
-//! is told of a topic finds it on whichever connection it uses.
+//! Publishes committed metadata to every shard of this broker.
+//!
+//! An admin response waits until all shards have applied its records, so a client that has created a topic finds it on
+//! every connection.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,7 +1,7 @@
-//! What operators ask of partitions: other replicas (KIP-455) and other leaders (KIP-460).
+//! Decides partition reassignments (KIP-455) and leader elections (KIP-460).
 //!
-//! While a partition moves, its replicas are those that it had and then those that are added, so a cancel is no more
-//! than a move to the former. [`brokers::finish_move`] ends it.
+//! During a move, a partition's replicas are the old ones followed by the added ones, so a cancellation is a move to
+//! the old ones. [`brokers::finish_move`] completes a move.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! What every decision of the controller is held against: the room that there is, and the rules for names.
+//! The checks that every decision of the controller must pass: the bounds on topics, partitions and metadata bytes, and
+//! the rules for topic names.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What a broker that is alone says about its quorum, of which it is the only voter for good.
+//! Answers the quorum APIs for a standalone broker, which is the only voter and stays so.
 
 use super::Image;
 use crate::api::*;

@@ -1,8 +1,8 @@
-//! A replica of a partition: a [`Log`], and the role that this broker has for it.
+//! A replica of a partition: a [`Log`], and this broker's role for it (Kafka's `Partition.scala`).
 //!
-//! The log knows offsets, bytes and what is durable here. The role knows the leader epoch and the high watermark,
-//! and so what clients may see. Whatever needs both is a method of [`Replica`]. It never touches the journal or a
-//! file, and nothing but the commit rule in `role.rs` moves a high watermark (Kafka's `Partition.scala`).
+//! The log knows offsets, bytes and what is durable here. The role knows the leader epoch and the high watermark, and
+//! so what clients may see. An operation that needs both is a method of [`Replica`]. A replica never touches the
+//! journal or a file. Only the commit rule in `role.rs` moves a high watermark.
 
 mod role;
 mod waiters;

@@ -1,14 +1,14 @@
-//! What this broker is to a partition, and the commit rule.
+//! A replica's role, and the commit rule that moves its high watermark.
 //!
 //! | from | when | to |
 //! |---|---|---|
-//! | | a log is read back, created, or comes from another shard | offline |
-//! | any | committed metadata, or an election, names this broker | leader, in that epoch |
-//! | any | it names another | follower |
-//! | offline | the first metadata of a start lacks it, and is too old to say that it was deleted | quarantined |
+//! | | a log is recovered, created, or moved from another shard | offline |
+//! | any | committed metadata or an election names this broker | leader, in that epoch |
+//! | any | it names another broker | follower |
+//! | offline | the first metadata after a start lacks the partition, but is too old to prove a deletion | quarantined |
 //!
-//! The high watermark outlives every transition: what was committed stays so. What was heard of other replicas does
-//! not outlive its epoch.
+//! The high watermark survives every transition, because committed records stay committed. The progress of other
+//! replicas is forgotten when the leader epoch ends.
 
 use crate::ids::NodeId;
 use crate::log::Log;

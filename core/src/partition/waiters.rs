@@ -1,6 +1,6 @@
-//! Answers that wait for a partition's high watermark: of produces and of ledgers.
+//! Holds produce responses and ledger responses until a partition's high watermark reaches them.
 //!
-//! An offset names the same record only while the leadership lasts, so each waits for (epoch, offset).
+//! An offset identifies a record only within one leadership, so each waits for a leader epoch and an offset.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! DescribeQuorum, UnregisterBroker and UpdateFeatures: their answers rest on heartbeats as well as on the metadata.
+//! Answers DescribeQuorum, UnregisterBroker and UpdateFeatures on the controller. They need the brokers' heartbeats as
+//! well as the metadata.
 
 use super::view::View;
 use crate::api::*;

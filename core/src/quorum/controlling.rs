@@ -1,8 +1,8 @@
-//! What waits for this node while it is the controller, and in which order it is decided: sessions of brokers, the
-//! leaders that follow from those, leaders' proposals, and last what clients ask.
+//! Orders the work of the active controller: broker sessions first, then the resulting leader changes, then ISR
+//! proposals, and admin requests last.
 //!
-//! A controller may have been deposed without knowing it. An answer that has appended nothing, as a refusal, therefore waits
-//! until a later record is committed or most voters have answered a later heartbeat (Ongaro's dissertation, 6.4).
+//! A controller may have been deposed without knowing it. So a response that appended nothing, such as a refusal, waits
+//! until a later record is committed or a majority has answered a later heartbeat (Ongaro's dissertation, 6.4).
 
 use std::collections::BTreeMap;
 

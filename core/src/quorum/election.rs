@@ -1,26 +1,27 @@
-//! Who leads the metadata log: Raft's election, with pre-vote and check-quorum (Ongaro's thesis, 3.4, 6.2 and 9.6).
+//! Elects the leader of the metadata log: Raft's election with pre-vote and check-quorum (Ongaro's dissertation, 3.4,
+//! 6.2 and 9.6).
 //!
-//! There are no requests and responses. Each node tells each other one its whole [`Status`] again and again, and all
-//! rules are about the last one heard, so a datagram that is lost or repeated needs no care.
+//! There are no vote requests. Every node repeatedly sends its whole [`Status`] to every other, and the rules use only
+//! the latest one. A lost or duplicated datagram therefore needs no handling.
 //!
 //! | from | when | to |
 //! |---|---|---|
-//! | | a start | prospective |
-//! | any | a higher epoch is heard of, or it gives its vote | waiting |
-//! | any | the leader of its epoch is heard | follower |
-//! | follower | that is silent, gone, or leads no more | prospective |
-//! | prospective | most voters would vote for it | candidate, in the next epoch |
-//! | candidate | most have | leader |
-//! | candidate, waiting | an election timeout has passed | prospective |
-//! | leader | most do not follow it, or it is no voter any more | prospective |
+//! | | the node starts | prospective |
+//! | any | it sees a higher epoch, or grants its vote | waiting |
+//! | any | it hears the leader of its epoch | follower |
+//! | follower | the leader is silent, gone or has resigned | prospective |
+//! | prospective | a majority would vote for it | candidate, in the next epoch |
+//! | candidate | a majority has voted for it | leader |
+//! | candidate, waiting | the election times out | prospective |
+//! | leader | no majority follows it, or it is no longer a voter | prospective |
 //!
-//! An empty folder may be one that has voted before it was wiped. So it is no voter until every other one says that it
-//! has never seen an epoch, or until the others have committed its registration without it ([`Election::admit`]).
-//! The same holds for a folder of which another node knows a later start.
+//! An empty data directory may have voted before it was wiped. So it votes only once every other voter reports that it
+//! has never seen an epoch, or once the others have committed its registration without it ([`Election::admit`]). The
+//! same holds for a directory of which another node knows a later start.
 //!
-//! Who the voters are is not in the log, but beside the vote, and a node takes any newer set that it hears (Schultz and
-//! others, "Design and Analysis of a Logless Dynamic Reconfiguration Protocol", 2021). A vote comes with its voter's set,
-//! so a candidate counts by one that is at least as new as those of all who elect it. `voters.rs` changes it.
+//! The voter set is stored with the vote, not in the log, and a node adopts any newer set that it hears (Schultz et
+//! al., "Design and Analysis of a Logless Dynamic Reconfiguration Protocol", 2021). A vote carries its voter's set, so
+//! a candidate counts with a set at least as new as those of its electors. `voters.rs` changes the set.
 
 use std::collections::BTreeMap;
 

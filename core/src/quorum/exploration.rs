@@ -1,10 +1,10 @@
-//! Every history of a quorum of three nodes, up to so many epochs and changes of its voters.
+//! Model-checks a quorum of three nodes: explores every history up to a bound on epochs and voter changes.
 //!
-//! [`Election`], [`Change`], where logs diverge and the commit rule are the broker's own code. In a step a node hears how
-//! any of the others stand now, and what follows is durable. A leader appends one record when it is elected, and one for
-//! each change. Older datagrams, slow disks and wiped folders are left to the simulator.
+//! [`Election`], [`Change`], the divergence check and the commit rule are the broker's own code. In one step, a node
+//! hears the current status of some other nodes, and the result is durable. A leader appends one record on its election
+//! and one per voter change. Stale datagrams, slow disks and wiped directories are left to the simulator.
 //!
-//! What takes more nodes or changes than can be searched is told as stories, in the same steps.
+//! Cases too large to search are written out as tests with the same steps.
 
 use std::collections::BTreeSet;
 

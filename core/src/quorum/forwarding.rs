@@ -1,7 +1,8 @@
-//! Clients' requests on their way to the controller, and its answers on their way back (KIP-590).
+//! Forwards admin requests to the controller, and its responses back (KIP-590).
 //!
-//! A request takes effect at most once. When the controller is replaced, the request goes to the new one if the metadata
-//! shows that it has had no effect (`metadata/resend.rs`). If no answer comes, its client is told that the outcome is not known.
+//! A request takes effect at most once. When the controller changes, the request goes to the new one only if the
+//! metadata shows that it had no effect (`metadata/resend.rs`). Without a response, the client is told that the outcome
+//! is unknown.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,10 +1,11 @@
-//! What a broker's heartbeats mean to its shards (design.md sections 3 and 4).
+//! Turns a broker's heartbeats into a read lease for its shards, and detects a stalled shard.
 //!
-//! A leader that is cut off does not hear that another has taken its place. So a shard gives an answer that claims to be
-//! the latest only for one session after the last heartbeat that was answered, and only once it has the metadata that was
-//! committed then. Committed records need no lease: they never change. Nor do writes, which wait for the other replicas.
+//! A leader that is cut off does not learn that it was replaced. So a shard gives a response that claims to be current
+//! only for one session timeout after the last answered heartbeat, and only once it has the metadata that was committed
+//! then. Committed records need no lease, as they never change. Neither do writes, which wait for the other replicas.
 //!
-//! Each shard answers with what its journal does. A broker of which one does not, or does not get on, asks to be fenced.
+//! Each shard replies to a lease with the state of its journal. If a shard does not reply or makes no progress, the
+//! broker asks to be fenced.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The quorum's door: what it hears and tells, and what its leader has the controller decide.
+//! The entry point of the quorum: exchanges status messages with the other nodes, registers this broker, and feeds the
+//! controller while this node leads.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,13 +1,9 @@
-//! This node as a member of a cluster: it elects a controller with the other voters or observes them, registers with
-//! the controller, and passes its clients' requests on. While it is the controller, this room says what is to be decided.
+//! This node's membership in a cluster. It elects a controller with the other voters or observes them, registers with
+//! the controller, and forwards its clients' admin requests. On the active controller, it also chooses what is decided
+//! next.
 //!
-//! The metadata log itself is a partition like any other, with the Majority rule (`partition/`, `replication/`).
-//! A broker that is alone has no such room.
-//!
-//! - On every node: `member.rs` the door; `election.rs` Raft's election, and brokers' sessions; `lease.rs` how long
-//!   shards may serve reads; `forwarding.rs` clients' requests
-//! - On the controller: `controlling.rs` what comes next; `view.rs` what it knows of nodes; `voters.rs` changes of the
-//!   voters; `admin.rs` operators' other requests about nodes
+//! The metadata log itself is an ordinary partition with the majority commit rule (`partition/`, `replication/`). A
+//! standalone broker has no quorum component. Start at `member.rs`.
 
 mod admin;
 mod controlling;

@@ -1,4 +1,4 @@
-//! What a controller knows of the nodes: the metadata, and their last heartbeats.
+//! The controller's view of the nodes: the metadata image combined with their latest heartbeats.
 
 use std::collections::BTreeSet;
 

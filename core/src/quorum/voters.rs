@@ -1,9 +1,11 @@
-//! A leader adds or removes one voter (AddRaftVoter and RemoveRaftVoter, KIP-853).
+//! Adds or removes one voter (AddRaftVoter and RemoveRaftVoter, KIP-853).
 //!
-//! Any majority of a set meets any majority of the next one, but not of the one after that. So before a change
+//! A majority of one voter set overlaps every majority of the next set, but not of the one after that. So the leader
+//! waits for two conditions before a change:
 //!
-//! 1. most voters have the present set, in this leader's epoch: no older one can elect any more;
-//! 2. a record is committed that was appended after that: most of the present set hold all that older ones have committed.
+//! 1. A majority has the current set in this leader's epoch, so no older set can elect a leader.
+//! 2. A record appended after that is committed, so a majority of the current set holds everything that older sets
+//!    committed.
 
 use super::election::{Election, Vote};
 use super::view::View;

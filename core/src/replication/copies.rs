@@ -1,7 +1,9 @@
-//! Copies for repairs (`storage/repair.rs`): any replica asks any other, whoever leads and also while nobody does.
+//! Fetches batches from other replicas to repair a damaged segment, and serves such requests. Any replica may ask any
+//! other, with or without a leader.
 //!
-//! An answer names what it answers, so there is no session: one that is lost is asked for again, of the next peer. A
-//! peer that cannot read a batch sends nothing, and never what follows it: that would pass for a gap of compaction.
+//! A response names its request, so there is no session: a lost request is repeated to the next peer. A peer that
+//! cannot read a batch sends nothing. It never sends the following batches, as that would look like a gap left by
+//! compaction.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,8 +1,10 @@
-//! Every history of one partition on three brokers with min ISR 2, up to so many records and changes of its state.
+//! Model-checks one partition on three brokers with min ISR 2: explores every history up to a bound on records and
+//! state changes.
 //!
-//! The controller's decisions, who has caught up, where logs diverge and the commit rule are the broker's own code. A
-//! leader acts on metadata of any age, and its last proposal arrives at any time before it follows. A pull and its answer are one step;
-//! sessions, unsynced tails, log starts and reassignments are left to the simulator.
+//! The controller's decisions, the catch-up rule, the divergence check and the commit rule are the broker's own code. A
+//! leader acts on metadata of any age, and its last proposal may arrive at any time before it becomes a follower. A
+//! fetch and its response are one step. Sessions, unsynced tails, log starts and reassignments are left to the
+//! simulator.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! A follower's side: one session with each shard that leads some of its partitions.
+//! The follower's side of replication: one session with each shard that leads some of its partitions.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,8 +1,9 @@
-//! Replicas with a faulty range, a full disk or a folder that cannot be written do not lead, unless no other can (CTRL, FAST'18).
+//! Moves leadership away from unhealthy replicas: those with a damaged range, a full disk or an unwritable directory
+//! (CTRL, FAST '18).
 //!
-//! Such a leader names a successor, and such a follower leaves the ISR, from which leaders are chosen, until it is fit
-//! again. It stays where the ISR would be too small without it: what it takes is durable, and what it cannot read is
-//! never passed off as absent. Where all are unfit, one that can be read leads rather than one that cannot.
+//! An unhealthy leader names a successor. An unhealthy follower leaves the ISR until it recovers, unless the ISR would
+//! become too small; that is safe, because what it accepts is durable and what it cannot read is never reported as
+//! absent. If all replicas are unhealthy, a readable one leads.
 
 use crate::contract::peer::{IsrChange, Progress};
 use crate::ids::{NodeId, PartitionId};

@@ -1,11 +1,12 @@
-//! Who is in sync with the partitions that a shard leads (KIP-497, KIP-903).
+//! Tracks which followers are in sync with this shard's leaders, and proposes ISR changes to the controller (KIP-497,
+//! KIP-903).
 //!
-//! A leader only proposes, one change at a time and until the metadata has another partition epoch. A replica that is to
-//! join counts from the proposal on, and one that is to leave until the metadata says so.
+//! A leader proposes one change at a time, and repeats it until the partition epoch changes. A joining replica counts
+//! for commits from the proposal on, and a leaving one until the metadata has removed it.
 //!
-//! One that syncs more slowly than the others never reaches a high watermark that keeps moving. So it counts already when it is
-//! less than a sweep behind: that holds the watermark until it may be proposed. Not so a throttled one: commits
-//! would wait for its throttle.
+//! A follower that syncs more slowly than the others would never reach a moving high watermark. So it already counts
+//! when it is less than one sweep behind, which holds the high watermark until it can be proposed. A throttled follower
+//! does not count early, because commits would wait for its throttle.
 
 use std::collections::{BTreeMap, BTreeSet};
 

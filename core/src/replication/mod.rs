@@ -1,16 +1,12 @@
-//! Replication: followers pull their leaders' logs, for topics and for the metadata alike (design.md section 4).
+//! Replication: followers pull their leaders' logs, for topics and for the metadata log alike.
 //!
-//! A follower's shard has one session with each leader's shard. Both sides number their datagrams and say only what has
-//! changed, so an idle partition costs nothing. A gap in either direction ends the session, and the next one states all
-//! positions again: that is the one way in which loss, reordering and restarts are dealt with.
+//! A follower's shard has one session with each leader's shard. Both sides number their datagrams and send only
+//! changes, so an idle partition costs nothing. A gap in either direction ends the session, and the next session
+//! restates all positions. This one rule handles loss, reordering and restarts.
 //!
-//! A leader sends batches that it has not synced, and a follower asks for more before it has synced the last. Only
-//! durable ends count, and only as far as the leader has found the follower's log to be its own.
-//!
-//! - `fetcher.rs` a follower's sessions; `storage/continuing.rs` takes the answers into its logs
-//! - `server.rs` a leader's sessions, `position.rs` how a follower's log stands to its own; `isr.rs` who is in sync
-//! - `throttle.rs` how fast the others catch up
-//! - `copies.rs` batches for repairs; `fitness.rs` who had better not lead
+//! A leader sends batches before it has synced them, and a follower asks for more before it has synced the last. Only
+//! durable ends count for a commit, and only as far as the leader has verified that the follower's log matches its own.
+//! See "Replication rules" in `docs/architecture.md`.
 
 mod copies;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! How a follower's log stands to its leader's (KIP-101, KIP-279, KIP-595).
+//! Compares a follower's log position with the leader's log, and finds where they diverge (KIP-101, KIP-279, KIP-595).
 
 use crate::contract::peer::{Continuation, LogPosition};
 use crate::log::Log;

@@ -1,7 +1,7 @@
-//! A leader's side: where its followers stand, and what they are sent.
+//! The leader's side of replication: tracks each follower's position, and sends it batches.
 //!
-//! A position is kept whether this broker leads in its epoch or not, so one that is ahead of the metadata here is
-//! answered when that has come.
+//! A position is kept even if this broker does not lead in its epoch yet. It is served once the metadata here has
+//! caught up.
 
 use std::collections::{BTreeMap, VecDeque};
 

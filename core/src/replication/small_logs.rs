@@ -1,4 +1,5 @@
-//! For explorations a log is the epochs of its records, all durable. What becomes of one is asked of a real [`Replica`].
+//! A compact model of logs for the model checks: a log is the list of its records' epochs, all durable. Every operation
+//! on one is computed by a real [`Replica`].
 
 use std::collections::BTreeMap;
 

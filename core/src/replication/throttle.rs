@@ -1,7 +1,7 @@
-//! A bound on the bytes a second that a shard sends to, or fetches as, replicas that are not in sync (KIP-73).
+//! Limits the bytes per second that a shard replicates for replicas outside the ISR (KIP-73).
 //!
-//! An answer is paid for after it is made, and nothing throttled goes on until the debt is gone. There is no timer: every
-//! session brings about a turn each [`KEEPALIVE_MS`](super::fetcher::KEEPALIVE_MS).
+//! A response is charged after it is built, and throttled partitions wait until the debt is paid. No timer is needed,
+//! because every session causes a turn each [`KEEPALIVE_MS`](super::fetcher::KEEPALIVE_MS).
 
 use std::collections::BTreeSet;
 

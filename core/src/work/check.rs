@@ -1,5 +1,5 @@
-//! Checking the records of a compressed batch, as `LogValidator.java` does: they are read through once,
-//! in a small buffer, and nothing of them is kept.
+//! Validates the records of a compressed batch, as Kafka's `LogValidator` does. It streams them through a small buffer
+//! once and keeps nothing.
 
 use std::io::{self, ErrorKind, Read};
 

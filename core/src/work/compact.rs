@@ -1,5 +1,5 @@
-//! The jobs of a compaction: the keys of batches are found, and batches are written anew without the records that are
-//! replaced (Kafka's `Cleaner.java` and `MemoryRecords.filterTo`).
+//! The CPU jobs of compaction: one collects the keys of batches, and one rewrites batches without their superseded
+//! records (Kafka's `Cleaner.java`).
 
 use bytes::{BufMut, Bytes, BytesMut};
 

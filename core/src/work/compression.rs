@@ -1,7 +1,6 @@
-//! Kafka's compressions (`CompressionType.java`): gzip, snappy, lz4 frames, zstd.
+//! Kafka's compression codecs: gzip, snappy, lz4 and zstd (`CompressionType.java`).
 //!
-//! Records are read through, never unpacked as a whole, and what comes out is bounded: a small batch
-//! may claim to hold any number of bytes.
+//! Records are decompressed as a stream with a bound on the output, because a small batch can claim any size.
 
 use std::io::{self, Cursor, Read, Write};
 

@@ -1,8 +1,9 @@
-//! The keys of a compaction: for each the offset of its last record.
+//! The key map of a compaction pass: the offset of the last record of each key.
 //!
-//! A key is known by 96 bits of its SipHash under a secret of the pass, so nobody can make two keys meet, and by chance
-//! two of ten million do in one pass of 10^15. Hash and offset make one number; the numbers are kept sorted, in
-//! pieces that jobs share and never change. Kafka has a hash table of MD5 sums (`SkimpyOffsetMap.java`).
+//! A key is represented by 96 bits of its SipHash under a secret of the pass, so a producer cannot force a collision.
+//! With ten million keys, a chance collision occurs in one pass of 10^15. Hash and offset form one number, and the
+//! numbers are kept in sorted, immutable runs that jobs share. Kafka uses a hash table of MD5 sums
+//! (`SkimpyOffsetMap.java`).
 
 use std::sync::Arc;
 

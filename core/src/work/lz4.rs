@@ -1,8 +1,7 @@
-//! lz4 frames, block by block (`lz4_Frame_format.md`; what Kafka takes of it: `Lz4BlockInputStream.java`).
+//! Reads lz4 frames block by block, accepting the subset that Kafka accepts (`Lz4BlockInputStream.java`).
 //!
-//! A frame says how large its blocks may be, and Go clients always say 4 MiB: memory is taken for what a block
-//! holds, not for what it might. Kafka reads no blocks that lean on those before them, as other writers make by
-//! default, nor a frame without its end: no Java consumer would get past either.
+//! A frame declares its maximum block size, and Go clients always declare 4 MiB. So memory is allocated for a block's
+//! actual content. Linked blocks and frames without an end mark are refused, because Java consumers cannot read them.
 
 use std::hash::Hasher;
 use std::io::{self, Read};

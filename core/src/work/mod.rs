@@ -1,5 +1,5 @@
-//! Pure CPU jobs: what a shard must not spend its turn on. A driver runs them wherever it likes and
-//! brings the outcome back as an input; running one twice gives the same.
+//! CPU jobs: pure functions that would take too long inside a shard's turn. The driver runs them on any thread and
+//! returns each result as an input.
 
 #[cfg(feature = "work")]
 mod check;

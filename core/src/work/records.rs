@@ -1,4 +1,4 @@
-//! Looking at the records of a batch one by one, as far as needed.
+//! Runs a CPU job, and scans the records of a batch for a timestamp.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 

@@ -1,4 +1,4 @@
-//! Kafka's codecs the other way round: for tests.
+//! Compresses sample records with Kafka's codecs, for tests.
 
 use std::io::Write;
 

@@ -1,4 +1,4 @@
-//! One message at a time, there and back.
+//! The fuzz targets for single requests and responses: each is decoded, encoded and decoded again.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use seedlog_core::api::table::{find, Api, API_VERSIONS};

@@ -1,10 +1,9 @@
-//! Every decoder of bytes from a socket, for each API of the table and each direction: bytes in, and a
-//! panic if the decoder breaks what it promises (see `seedlog_core::decoders`). `net/fuzz` feeds them
-//! what a fuzzer thinks of, `net/tests/decoders.rs` random and damaged bytes.
+//! One fuzz target for every decoder of bytes from a socket. A target panics if its decoder misbehaves, by the rules of
+//! `seedlog_core::decoders`. `net/fuzz` runs the targets under libFuzzer, and `net/tests/decoders.rs` with random and
+//! damaged bytes.
 //!
-//! A message goes the way it goes on a connection: framed, with its header, through
-//! [`server::Connection`](crate::server::Connection) or [`client::Connection`](crate::client::Connection).
-//! The first byte of an input chooses the version.
+//! A message takes its real path, framed and with its header, through [`server::Connection`](crate::server::Connection)
+//! or [`client::Connection`](crate::client::Connection). The first byte of an input selects the version.
 
 mod messages;
 mod peers;

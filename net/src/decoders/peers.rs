@@ -1,4 +1,4 @@
-//! Frames between brokers. What a shard makes of the values in them is tried in `sim/src/cluster/hostile.rs`.
+//! The fuzz target for frames between brokers. `sim/src/cluster/hostile.rs` tests how a shard handles their values.
 
 use bytes::Bytes;
 use seedlog_core::codec::Wire;

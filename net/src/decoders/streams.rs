@@ -1,4 +1,4 @@
-//! Whole connections: any bytes, cut anywhere, mean the same as all at once.
+//! The fuzz targets for whole connections: bytes must decode the same however they are split into reads.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use seedlog_core::api::Response;

@@ -1,4 +1,5 @@
-//! A bug that only an input which recovery takes for a whole journal reaches: `.ci/fuzz/run --planted`.
+//! Proves that the fuzzer gets past recovery's checksums: this target panics only on a valid journal with a certain
+//! record. `.ci/fuzz/run --planted` runs it.
 #![no_main]
 
 use seedlog_core::decoders::recovery_of;

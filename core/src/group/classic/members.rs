@@ -1,4 +1,4 @@
-//! A classic group and its members, to and from their record.
+//! The state of a classic group and its members, and its conversion to and from the group's record.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,15 +1,17 @@
-//! Groups of the classic protocol: members join, the coordinator chooses a leader, and what that one assigns is
-//! handed to all (Kafka's `ClassicGroup.java`, and the `classicGroup` methods of `GroupMetadataManager.java`).
+//! The classic group protocol: members join, the coordinator picks a leader, and the leader's assignment goes to all
+//! (Kafka's `ClassicGroup.java`).
 //!
 //! | from | when | to |
 //! |---|---|---|
-//! | Empty | a member joins | PreparingRebalance, for the initial delay at least |
-//! | PreparingRebalance | all have joined, or the rebalance timeout is over | CompletingRebalance in a new generation; Empty if none is left |
+//! | Empty | a member joins | PreparingRebalance, for at least the initial delay |
+//! | PreparingRebalance | all have joined, or the rebalance times out | CompletingRebalance; Empty if no member is left
+//! |
 //! | CompletingRebalance | the leader syncs | Stable |
-//! | either of these two | a member comes, goes or changes, or does not sync in time | PreparingRebalance |
+//! | CompletingRebalance, Stable | a member joins, leaves, changes or fails to sync | PreparingRebalance |
 //!
-//! All of it is soft state. A record is written when the group becomes stable or empty, and when a static member gets
-//! another id; nobody is told an assignment before its record is committed. What members offer and are given is opaque.
+//! All of this is soft state. The coordinator writes a record when the group becomes stable or empty, and when a static
+//! member gets a new id. No member receives an assignment before its record is committed. Subscriptions and assignments
+//! are opaque bytes here.
 
 mod members;
 mod rebalance;

@@ -1,4 +1,4 @@
-//! How a classic group goes from one phase to the next, and its timers.
+//! The phase transitions of a classic group, and the timers that drive them.
 
 use super::members::{joined_with, pending_bytes, synced_with, ClassicGroup, Member, Phase};
 use crate::api::*;

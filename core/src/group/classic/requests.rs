@@ -1,4 +1,4 @@
-//! What members ask of a classic group. An error that is returned has changed nothing.
+//! Handles the requests of a classic group's members. A request that returns an error has changed nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

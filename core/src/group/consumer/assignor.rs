@@ -1,4 +1,4 @@
-//! Who is to have which partition: the two assignors that Kafka's brokers have. Members are known by their place.
+//! The two server-side assignors that Kafka has, uniform and range. Members are identified by their index.
 
 use std::collections::{BTreeMap, BTreeSet};
 

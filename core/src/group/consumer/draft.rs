@@ -1,5 +1,5 @@
-//! A consumer group while a decision changes it: members come and go, the epoch rises, a target assignment is made,
-//! and one member takes a step towards it.
+//! Applies one decision to a consumer group: changes its members, raises its epoch, computes the target assignment, and
+//! moves one member towards its target.
 
 use std::borrow::Cow;
 use std::sync::Arc;

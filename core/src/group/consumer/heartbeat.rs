@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat: a member joins, goes on or leaves. A refusal has changed nothing.
+//! Handles ConsumerGroupHeartbeat, by which a member joins, stays or leaves. A refused heartbeat has changed nothing.
 
 use super::assignor::ASSIGNORS;
 use super::draft::Draft;

@@ -1,8 +1,9 @@
-//! From one protocol to the other while members read on (KIP-848, "Supporting Online Consumer Group Upgrade").
+//! Converts a live group between the classic and the consumer protocol (KIP-848, "Supporting Online Consumer Group
+//! Upgrade").
 //!
-//! A classic group of consumers becomes a consumer group when the first member of that protocol joins, and a classic
-//! one again when the last has left. In between its classic members are answered in their own terms: their epoch is
-//! their generation, nobody leads, and each is told to join again whenever it has a step to take.
+//! A classic group becomes a consumer group when the first member of that protocol joins, and converts back when the
+//! last one leaves. Meanwhile its classic members see their member epoch as the generation, have no leader, and are
+//! told to rejoin whenever their assignment must change.
 
 use std::sync::Arc;
 

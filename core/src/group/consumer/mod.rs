@@ -1,12 +1,12 @@
-//! Groups of the consumer protocol (KIP-848): the coordinator assigns, and each member is led to its target by its
-//! own heartbeats, while the others read on.
+//! The consumer group protocol (KIP-848): the coordinator computes the assignment, and each member converges on it
+//! through its own heartbeats while the others keep consuming.
 //!
-//! Three epochs say how far that is. The group's rises when members, their subscriptions or their topics change. The
-//! target assignment has the epoch for which it was made. A member takes that epoch once it has given up what is not
-//! its target, and is given a partition once nobody else has it. All of this is hard state; soft are only timers, and
-//! what regular expressions match.
+//! The group epoch rises when members, subscriptions or topics change. The target assignment carries the group epoch
+//! that it was computed for. A member takes that epoch once it has revoked the partitions outside its target, and
+//! receives a partition once no other member owns it. All of this is hard state; only timers and the matches of regular
+//! expressions are soft.
 //!
-//! The rules are those of Kafka's `GroupMetadataManager.java` and `CurrentAssignmentBuilder.java`.
+//! The rules follow Kafka's `GroupMetadataManager.java` and `CurrentAssignmentBuilder.java`.
 
 mod assignor;
 mod draft;

@@ -1,8 +1,7 @@
-//! Which topics the members of a consumer group read: those that they name, and those that their regular expressions
-//! match. A client chooses the expression and there may be many topics, so they are gone through a piece at a time.
+//! Resolves a consumer group's subscriptions, by name and by regular expression, to topics.
 //!
-//! Kafka writes what an expression matches into the log. Here it is found again after a load, and the assignment stays
-//! as it is until then.
+//! A client chooses the expression and there may be many topics, so matching proceeds in bounded steps. Kafka stores
+//! the matches in the log. Seedlog recomputes them after a load, and keeps the assignment unchanged until then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher;

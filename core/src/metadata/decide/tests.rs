@@ -1,5 +1,5 @@
-//! The bounds of what one request may add, and what is named twice. What Kafka answers to the same
-//! requests is held by the wire's own tests (`net/tests/field/admin.rs`).
+//! Tests the bounds on what one admin request may add, and duplicate names in a request. `net/tests/field/admin.rs`
+//! compares the responses with Kafka's.
 
 use super::*;
 use crate::ids::NodeId;

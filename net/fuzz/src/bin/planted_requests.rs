@@ -1,4 +1,5 @@
-//! A bug that only a CreateTopics which parses to its end reaches: `.ci/fuzz/run --planted`.
+//! Proves that the fuzzer builds valid requests: this target panics only on a CreateTopics that parses to its end.
+//! `.ci/fuzz/run --planted` runs it.
 #![no_main]
 
 use seedlog_core::api::Request;
