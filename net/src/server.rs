@@ -68,7 +68,7 @@ const FRAMES_AT_ONCE: usize = 16;
 const FRAME_BYTES: usize = 1 << 10;
 /// A frame's room is taken at once up to this size; a larger one's grows as its bytes arrive, so that
 /// announcing them costs nobody memory.
-const ROOM_AT_ONCE: usize = 8 << 20;
+const RESERVE_AT_ONCE: usize = 8 << 20;
 
 /// A whole request that waits to be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -262,7 +262,7 @@ impl Connection {
         let here = self.partial.len();
         if self.partial.capacity() == here {
             let whole = here + self.missing;
-            let room = whole.min(ROOM_AT_ONCE.max(here * 2));
+            let room = whole.min(RESERVE_AT_ONCE.max(here * 2));
             self.partial.reserve(room - here);
         }
     }

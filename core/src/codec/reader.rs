@@ -19,7 +19,7 @@ pub struct Reader {
 }
 
 /// Elements of an array that room is made for before the first is read.
-const ROOM_AT_ONCE: usize = 16;
+const RESERVE_AT_ONCE: usize = 16;
 
 /// Bytes by which mended text may grow for the charge of one element.
 const GROWTH_PER_ITEM: usize = 64;
@@ -174,12 +174,12 @@ impl Reader {
         };
         // A short array finds its end soon enough without this sum.
         let smallest = || of.smallest(self.version, self.form).max(1);
-        if count > ROOM_AT_ONCE && count > self.bytes.len() / smallest() {
+        if count > RESERVE_AT_ONCE && count > self.bytes.len() / smallest() {
             return Err(SHORT);
         }
         self.charge(count as u32)?;
         // The room grows with what was really read.
-        let mut items = Vec::with_capacity(count.min(ROOM_AT_ONCE));
+        let mut items = Vec::with_capacity(count.min(RESERVE_AT_ONCE));
         for left in (1..=count).rev() {
             if items.len() == items.capacity() {
                 // Twice the room, but none for more than is to come.

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::deadlines::{Deadlines, Due, Schedule};
-use super::live::{Live, Standing};
+use super::live::{GroupView, Live};
 use super::record::{Change, Record};
 use super::routing::{group_of, refusal, unfetched};
 use super::state::Groups;
 use super::step::Step;
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::ledger::{Context, Decision, Ledger, Reads, Ticket, LOOK_MS};
+use crate::ledger::{Context, Decision, Ledger, Reads, Ticket, POLL_MS};
 use crate::seed::Stream;
 use crate::time::{Instant, Now};
 use crate::turn::Turn;
@@ -60,7 +60,7 @@ impl Sessions {
     /// Move rows to their timers' times, until the first is at its own or behind the next reading of the clock. No turn
     /// is then taken for a timer that was put off.
     fn reschedule(&mut self, now: Instant) {
-        let soon = now.plus_millis(LOOK_MS);
+        let soon = now.plus_millis(POLL_MS);
         while let Some((row, (id, due))) = self.schedule.first().filter(|it| it.0 <= soon) {
             let own = self.groups.get_mut(id).map(|(_, own)| (own.get(due), own));
             match own {
@@ -106,7 +106,7 @@ impl<'a> Deciding<'a> {
         &mut self,
         id: &str,
         offsets: bool,
-        act: impl FnOnce(&mut Standing, &mut Step) -> T,
+        act: impl FnOnce(&mut GroupView, &mut Step) -> T,
     ) -> T {
         let (live, deadlines) = match self.soft.groups.get_mut(id) {
             Some(known) => known,
@@ -133,7 +133,7 @@ impl<'a> Deciding<'a> {
             records: &mut self.records,
             replies: &mut self.replies,
         };
-        let outcome = act(&mut Standing { hard, live }, &mut step);
+        let outcome = act(&mut GroupView { hard, live }, &mut step);
         self.reads.extend(
             [(id.clone(), false)]
                 .into_iter()
@@ -270,11 +270,7 @@ impl<'a> Deciding<'a> {
         let believed_ms = last
             .wall_ms
             .saturating_add(turn.now.mono.millis_since(last.mono) as i64);
-        let now_ms = if planted!(turn, OffsetsExpireOnClockJump) {
-            turn.now.wall_ms
-        } else {
-            believed_ms.min(turn.now.wall_ms)
-        };
+        let now_ms = planted!(turn, OffsetsExpireOnClockJump => turn.now.wall_ms, else believed_ms.min(turn.now.wall_ms));
         let mut left = SWEPT_AT_ONCE.min(turn.config.batch_bytes_max() / 2);
         let from = std::mem::replace(&mut self.soft.sweep.from, Unbounded);
         for (id, group) in self.hard.all().range((from, Unbounded)) {

@@ -30,7 +30,7 @@ pub type Schedule = Timers<(Arc<str>, Due)>;
 struct Timer {
     at: Instant,
     /// The time of its row in the schedule.
-    row: Instant,
+    scheduled_at: Instant,
 }
 
 /// The timers of one group.
@@ -63,26 +63,36 @@ impl Deadlines {
     /// Set a timer, in place of the one that was set for the same.
     pub fn set(&mut self, schedule: &mut Schedule, due: Due, at: Instant) {
         match self.timers.get_mut(&due) {
-            Some(timer) if timer.row <= at => timer.at = at,
+            Some(timer) if timer.scheduled_at <= at => timer.at = at,
             _ => self.put(schedule, due, at),
         }
     }
 
     /// Set a timer, and its row to the same time.
     pub fn put(&mut self, schedule: &mut Schedule, due: Due, at: Instant) {
-        let before = self.timers.insert(due.clone(), Timer { at, row: at });
-        schedule.shift(before.map(|it| it.row), Some(at), (self.group.clone(), due));
+        let before = self.timers.insert(
+            due.clone(),
+            Timer {
+                at,
+                scheduled_at: at,
+            },
+        );
+        schedule.shift(
+            before.map(|it| it.scheduled_at),
+            Some(at),
+            (self.group.clone(), due),
+        );
     }
 
     pub fn cancel(&mut self, schedule: &mut Schedule, due: Due) {
         if let Some(timer) = self.timers.remove(&due) {
-            schedule.cancel(timer.row, (self.group.clone(), due));
+            schedule.cancel(timer.scheduled_at, (self.group.clone(), due));
         }
     }
 
     pub fn cancel_all(&mut self, schedule: &mut Schedule) {
         for (due, timer) in std::mem::take(&mut self.timers) {
-            schedule.cancel(timer.row, (self.group.clone(), due));
+            schedule.cancel(timer.scheduled_at, (self.group.clone(), due));
         }
     }
 }
@@ -94,10 +104,13 @@ mod tests {
     #[test]
     fn a_timer_has_one_row_and_that_is_never_late() {
         let (mut own, mut schedule) = (Deadlines::new("g".into()), Schedule::default());
-        for (at, row) in [(5, 5), (9, 5), (7, 5), (3, 3), (8, 3)] {
+        for (at, scheduled_at) in [(5, 5), (9, 5), (7, 5), (3, 3), (8, 3)] {
             own.set(&mut schedule, Due::Rebalance, Instant(at));
             assert_eq!(own.get(&Due::Rebalance), Some(Instant(at)));
-            assert_eq!((schedule.next(), schedule.len()), (Some(Instant(row)), 1));
+            assert_eq!(
+                (schedule.next(), schedule.len()),
+                (Some(Instant(scheduled_at)), 1)
+            );
         }
         own.set(&mut schedule, Due::Patterns, Instant(4));
         own.set(&mut schedule, Due::Patterns, Instant(6));

@@ -4,7 +4,7 @@ use super::assignment::{by_topic, Partition, Progress};
 use super::classic::Phase;
 use super::consumer::preferred_assignor;
 use super::deadlines::Due;
-use super::live::Standing;
+use super::live::GroupView;
 use super::state::ConsumerGroup;
 use super::step::{millis, Step};
 use crate::api::*;
@@ -85,7 +85,7 @@ fn why(step: &Step, group: &ConsumerGroup, id: &str) -> String {
     }
 }
 
-impl Standing<'_> {
+impl GroupView<'_> {
     fn phase(&self) -> Phase {
         self.live
             .classic

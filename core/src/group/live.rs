@@ -63,12 +63,12 @@ impl Reading<'_> {
 }
 
 /// A group, or the place of one.
-pub struct Standing<'a> {
+pub struct GroupView<'a> {
     pub(super) hard: Option<&'a Group>,
     pub(super) live: &'a mut Live,
 }
 
-impl<'a> Standing<'a> {
+impl<'a> GroupView<'a> {
     pub fn exists(&self) -> bool {
         self.hard.is_some() || self.live.classic.is_some()
     }

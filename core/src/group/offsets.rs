@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::embedded::CONSUMER;
-use super::live::{Reading, Standing};
+use super::live::{GroupView, Reading};
 use super::record::{Change, OffsetValue};
 use super::state::KEY_BYTES;
 use super::step::Step;
@@ -33,7 +33,7 @@ fn told(index: i32, value: &OffsetValue) -> PartitionCommitted {
     }
 }
 
-impl<'a> Standing<'a> {
+impl<'a> GroupView<'a> {
     fn offsets(&self) -> impl Iterator<Item = (&'a (Arc<str>, i32), &'a OffsetValue)> {
         self.hard.into_iter().flat_map(|it| &it.offsets)
     }
@@ -95,7 +95,7 @@ impl<'a> Standing<'a> {
                     more + bytes(&metadata).saturating_sub(before),
                 );
                 if batch > step.context.turn.config.batch_bytes_max()
-                    || !step.has_room(self.hard.map_or(0, |it| it.offset_bytes), more)
+                    || !step.has_capacity(self.hard.map_or(0, |it| it.offset_bytes), more)
                 {
                     return Err(ErrorCode::InvalidCommitOffsetSize);
                 }
@@ -243,10 +243,9 @@ impl<'a> Standing<'a> {
         if self.has_members() {
             return Err(ErrorCode::NonEmptyGroup);
         }
-        for ((name, index), _) in self
-            .offsets()
-            .skip(planted!(step, DeleteGroupsLeavesOffset).into())
-        {
+        let mut offsets = self.offsets();
+        planted!(step, DeleteGroupsLeavesOffset => offsets.next());
+        for ((name, index), _) in offsets {
             step.write(Change::Offset(name.clone(), *index, None));
         }
         if self.hard.is_some_and(|it| it.classic.is_some()) {
@@ -291,13 +290,12 @@ impl<'a> Standing<'a> {
                 .map(|(key, _)| key),
         );
         if !old.is_empty() {
-            let reading = if planted!(step, ExpireOffsetsOfSubscribedTopic) {
-                Reading::Nothing
-            } else if self.is_rebalancing() {
-                Reading::Unknown
-            } else {
-                self.reading()
+            let reading = match self.is_rebalancing() {
+                true => Reading::Unknown,
+                false => self.reading(),
             };
+            let reading =
+                planted!(step, ExpireOffsetsOfSubscribedTopic => Reading::Nothing, else reading);
             old.retain(|(name, _)| !reading.includes(step.image(), name));
         }
         // Their topic is gone. No image is too old to know it: that by which they were committed came before the one

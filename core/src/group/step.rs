@@ -44,7 +44,7 @@ impl<'a> Step<'a> {
 
     /// There is memory for so many bytes more of a group that holds so many. Its members take no more than half of the
     /// largest batch, and so do its offsets: all of either may change, or be deleted, in one.
-    pub fn has_room(&self, held: u64, more: u64) -> bool {
+    pub fn has_capacity(&self, held: u64, more: u64) -> bool {
         let config = self.context.turn.config;
         let fits = held + more <= config.batch_bytes_max() / 2;
         more == 0 || (fits && self.context.bytes + more <= config.limits.group_bytes)

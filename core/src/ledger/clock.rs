@@ -7,9 +7,9 @@
 use crate::time::Instant;
 
 /// While there are sessions the clock is read so often at least, ms, at the same moments in all ledgers.
-pub(crate) const LOOK_MS: u64 = 250;
+pub(crate) const POLL_MS: u64 = 250;
 /// Of the time between two readings no more than this counts, ms; and a commit that takes longer stops the clock.
-const LATE_MS: u64 = 2 * LOOK_MS;
+const LATE_MS: u64 = 2 * POLL_MS;
 
 /// The time by which a ledger's timers are due.
 #[derive(Clone, Copy, Debug)]
@@ -59,7 +59,7 @@ impl Clock {
     pub fn wake_at(&self, deadline: Instant, has_sessions: bool) -> Instant {
         let left = deadline.0.saturating_sub(self.time.0);
         let due = Instant(self.read_at.0.saturating_add(left));
-        let step = Instant(0).plus_millis(LOOK_MS).0;
+        let step = Instant(0).plus_millis(POLL_MS).0;
         let look = Instant((self.read_at.0 / step + 1) * step);
         match has_sessions {
             true if left > 0 && self.stands(self.read_at) => look,

@@ -169,11 +169,8 @@ impl<L: Ledger> Loading<L> {
         if self.fold.end < log.start() || self.swaps != Some(log.swaps()) {
             *self = Loading::new(log);
         }
-        let end = if planted!(log, LedgerLoadsToHighWatermark) {
-            replica.high_watermark()
-        } else {
-            log.end()
-        };
+        let end =
+            planted!(log, LedgerLoadsToHighWatermark => replica.high_watermark(), else log.end());
         let progress = self.read_to(replica, end)?;
         if let Progress::Over = progress {
             self.fold.end = log.end();
@@ -253,15 +250,9 @@ impl<L: Ledger> Loading<L> {
                     "{dir}: the records at offset {offset} are unknown to this build"
                 ));
             };
-            let kept = records
-                .into_iter()
-                .filter(|(offset, _)| *offset >= self.fold.end)
-                .filter(|(offset, _)| {
-                    !(planted!(replica.log(), FollowerSkipsMetadataRecord)
-                        && replica.is_follower()
-                        && offset % 64 == 63)
-                })
-                .collect();
+            let records = records.into_iter();
+            let mut kept = Vec::from_iter(records.filter(|(offset, _)| *offset >= self.fold.end));
+            planted!(replica.log(), FollowerSkipsMetadataRecord => kept.retain(|it| !replica.is_follower() || it.0 % 64 != 63));
             self.fold.apply(
                 kept,
                 end,

@@ -17,7 +17,7 @@ mod loading;
 mod rules;
 mod runtime;
 
-pub(crate) use clock::LOOK_MS;
+pub(crate) use clock::POLL_MS;
 pub(crate) use following::Following;
 pub use leading::Proposal;
 pub use rules::{Context, Decision, Ledger, Reads, Ticket};

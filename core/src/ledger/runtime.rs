@@ -60,7 +60,7 @@ enum State<L: Ledger> {
 }
 
 #[derive(Clone, Debug)]
-struct Room<L: Ledger, C> {
+struct Coordinator<L: Ledger, C> {
     epoch: i32,
     state: State<L>,
     /// Who waits for an answer that is not decided yet.
@@ -74,7 +74,7 @@ struct Room<L: Ledger, C> {
 /// All ledgers of one kind that a shard hosts.
 #[derive(Clone, Debug)]
 pub struct Ledgers<L: Ledger, C> {
-    rooms: BTreeMap<PartitionId, Room<L, C>>,
+    coordinators: BTreeMap<PartitionId, Coordinator<L, C>>,
     /// What follows from the rooms, so that a turn need not look at each.
     wakes: Timers<PartitionId>,
     loading: BTreeSet<PartitionId>,
@@ -97,7 +97,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     /// None is loaded.
     pub fn new(draws: Stream) -> Self {
         Ledgers {
-            rooms: BTreeMap::new(),
+            coordinators: BTreeMap::new(),
             wakes: Timers::default(),
             loading: BTreeSet::new(),
             bytes: 0,
@@ -126,9 +126,9 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     pub fn congested(&mut self, turn: &Turn, shard: ShardId, is_so: bool) {
         if self.congested.is_empty() && self.held.is_none() {
             // The time up to now counts: else short congestions, one after the other, would keep the dead for good.
-            for room in self.rooms.values_mut() {
-                if let State::Leading(room) = &mut room.state {
-                    room.read_clock(turn, self.held_until);
+            for coordinator in self.coordinators.values_mut() {
+                if let State::Leading(coordinator) = &mut coordinator.state {
+                    coordinator.read_clock(turn, self.held_until);
                 }
             }
         }
@@ -144,18 +144,21 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
 
     /// A room has changed.
     fn index(&mut self, id: PartitionId) {
-        let Some(room) = self.rooms.get_mut(&id) else {
+        let Some(coordinator) = self.coordinators.get_mut(&id) else {
             return;
         };
-        let (wake_at, bytes) = match &room.state {
+        let (wake_at, bytes) = match &coordinator.state {
             State::Loading(..) => (None, 0),
             State::Leading(it) => (it.wake_at(), it.memory()),
             State::Failed(at) => (Some(*at), 0),
         };
-        self.bytes = self.bytes + bytes - std::mem::replace(&mut room.bytes, bytes);
-        self.wakes
-            .shift(std::mem::replace(&mut room.wake_at, wake_at), wake_at, id);
-        match room.state {
+        self.bytes = self.bytes + bytes - std::mem::replace(&mut coordinator.bytes, bytes);
+        self.wakes.shift(
+            std::mem::replace(&mut coordinator.wake_at, wake_at),
+            wake_at,
+            id,
+        );
+        match coordinator.state {
             State::Loading(..) => self.loading.insert(id),
             State::Leading(_) | State::Failed(_) => self.loading.remove(&id),
         };
@@ -164,33 +167,37 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     /// The role or the high watermark of a ledger's partition may have changed, or its replica is gone.
     pub fn follow(&mut self, turn: &Turn, id: PartitionId, replica: Option<&Replica>) {
         let now = replica.map_or(Watermark::NONE, Replica::watermark);
-        match self.rooms.get_mut(&id) {
-            Some(room) if room.epoch == now.epoch => {
+        match self.coordinators.get_mut(&id) {
+            Some(coordinator) if coordinator.epoch == now.epoch => {
                 let is_whole = || {
                     replica.is_some_and(|it| !it.log().is_in_doubt_from(0))
                         && !planted!(turn, LedgerNotLoadedAfterRepair)
                 };
-                if matches!(room.state, State::Failed(_)) && !turn.config.is_alone() && is_whole() {
-                    room.state = State::Loading(Loading::anew(), None);
+                if matches!(coordinator.state, State::Failed(_))
+                    && !turn.config.is_alone()
+                    && is_whole()
+                {
+                    coordinator.state = State::Loading(Loading::anew(), None);
                 }
-                if let State::Leading(room) = &mut room.state {
+                if let State::Leading(coordinator) = &mut coordinator.state {
                     if self.held.is_none() {
-                        room.read_clock(turn, self.held_until);
+                        coordinator.read_clock(turn, self.held_until);
                     }
-                    let committed = room.commit(now.offset);
+                    let committed = coordinator.commit(now.offset);
                     let committed = committed.map(|(end, records)| Event::Committed(end, records));
-                    let start = room.committed_snapshot(now.offset);
-                    let start = start.map(|from| {
-                        Event::Snapshot(from + i64::from(planted!(turn, LogStartsInsideSnapshot)))
-                    });
+                    let start = coordinator.committed_snapshot(now.offset);
+                    let start = planted!(turn, LogStartsInsideSnapshot => start.map(|it| it + 1), else start);
+                    let start = start.map(Event::Snapshot);
                     self.events
                         .extend(committed.into_iter().chain(start).map(|event| (id, event)));
                 }
             }
-            Some(room) if planted!(turn, LedgerOutlivesEpoch) => room.epoch = now.epoch,
+            Some(coordinator) if planted!(turn, LedgerOutlivesEpoch) => {
+                coordinator.epoch = now.epoch
+            }
             _ => {
                 self.unload(id);
-                let room = replica.filter(|_| now.epoch >= 0).map(|it| Room {
+                let coordinator = replica.filter(|_| now.epoch >= 0).map(|it| Coordinator {
                     epoch: now.epoch,
                     state: State::Loading(Loading::new(it.log()), None),
                     callers: BTreeMap::new(),
@@ -198,7 +205,8 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                     wake_at: None,
                     bytes: 0,
                 });
-                self.rooms.extend(room.map(|room| (id, room)));
+                self.coordinators
+                    .extend(coordinator.map(|coordinator| (id, coordinator)));
             }
         }
         self.index(id);
@@ -213,30 +221,35 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     }
 
     fn unload(&mut self, id: PartitionId) {
-        let Some(room) = self.rooms.remove(&id) else {
+        let Some(coordinator) = self.coordinators.remove(&id) else {
             return;
         };
-        self.bytes -= room.bytes;
-        self.wakes.shift(room.wake_at, None, id);
+        self.bytes -= coordinator.bytes;
+        self.wakes.shift(coordinator.wake_at, None, id);
         self.loading.remove(&id);
         self.held.take_if(|(of, _)| *of == id);
-        self.events
-            .extend(room.callers.into_values().map(|it| (id, Event::Maybe(it))));
+        self.events.extend(
+            coordinator
+                .callers
+                .into_values()
+                .map(|it| (id, Event::Maybe(it))),
+        );
     }
 
     /// A partition whose load can go on: [`Ledgers::load`].
     pub fn to_load(&self) -> Option<PartitionId> {
-        let goes_on = |id: &PartitionId| matches!(self.rooms[id].state, State::Loading(_, None));
+        let goes_on =
+            |id: &PartitionId| matches!(self.coordinators[id].state, State::Loading(_, None));
         self.loading.iter().copied().find(goes_on)
     }
 
     /// Fold the next piece of its log, or ask the disk for it. True if that took some time.
     pub fn load(&mut self, turn: &mut Turn, replica: &Replica) -> bool {
         let id = replica.log().id();
-        let Some(room) = self.rooms.get_mut(&id) else {
+        let Some(coordinator) = self.coordinators.get_mut(&id) else {
             return false;
         };
-        let State::Loading(loading, out @ None) = &mut room.state else {
+        let State::Loading(loading, out @ None) = &mut coordinator.state else {
             return false;
         };
         match loading.step(replica) {
@@ -247,7 +260,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
                 let (mut fold, bytes) = loaded.finish();
                 fold.commit(replica.high_watermark());
                 let soft = L::lead(fold.hard(), turn, self.draws.split());
-                room.state = State::Leading(Leading::new(fold, soft, bytes, turn.now.mono));
+                coordinator.state = State::Leading(Leading::new(fold, soft, bytes, turn.now.mono));
                 self.events.push_back((id, Event::Loaded));
                 self.index(id);
             }
@@ -257,25 +270,30 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     }
 
     fn fail(&mut self, turn: &Turn, id: PartitionId, reason: String) {
-        if let Some(room) = self.rooms.get_mut(&id) {
-            room.state = State::Failed(turn.now.mono.plus_millis(RETRY_MS << room.failures.min(6)));
+        if let Some(coordinator) = self.coordinators.get_mut(&id) {
+            coordinator.state = State::Failed(
+                turn.now
+                    .mono
+                    .plus_millis(RETRY_MS << coordinator.failures.min(6)),
+            );
             self.events
-                .extend((room.failures == 0).then_some((id, Event::Failed(reason))));
-            room.failures += 1;
+                .extend((coordinator.failures == 0).then_some((id, Event::Failed(reason))));
+            coordinator.failures += 1;
         }
         self.index(id);
     }
 
     /// The partition that this operation loads.
     pub fn reads(&self, op: OpId) -> Option<PartitionId> {
-        let is_it = |id: &PartitionId| matches!(self.rooms[id].state, State::Loading(_, Some((out, _))) if out == op);
+        let is_it = |id: &PartitionId| matches!(self.coordinators[id].state, State::Loading(_, Some((out, _))) if out == op);
         self.loading.iter().copied().find(is_it)
     }
 
     /// That operation has ended.
     pub fn read_done(&mut self, turn: &mut Turn, replica: &mut Replica, result: DiskResult) {
         let id = replica.log().id();
-        let Some(State::Loading(loading, read)) = self.rooms.get_mut(&id).map(|it| &mut it.state)
+        let Some(State::Loading(loading, read)) =
+            self.coordinators.get_mut(&id).map(|it| &mut it.state)
         else {
             return;
         };
@@ -290,21 +308,22 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     }
 
     fn leading(&self, id: PartitionId) -> Option<&Leading<L>> {
-        match &self.rooms.get(&id)?.state {
-            State::Leading(room) => Some(room),
+        match &self.coordinators.get(&id)?.state {
+            State::Leading(coordinator) => Some(coordinator),
             State::Loading(..) | State::Failed(_) => None,
         }
     }
 
     /// The hard state of a ledger that is loaded, with all that was appended.
     pub fn hard(&self, id: PartitionId) -> Option<&L::Hard> {
-        self.leading(id).map(|room| room.fold().hard())
+        self.leading(id)
+            .map(|coordinator| coordinator.fold().hard())
     }
 
     /// It is loaded, and all of it is committed.
     pub fn is_committed(&self, id: PartitionId) -> bool {
         self.leading(id)
-            .is_some_and(|room| room.fold().awaited(&Reads::All).is_none())
+            .is_some_and(|coordinator| coordinator.fold().awaited(&Reads::All).is_none())
     }
 
     /// A request is to be decided, behind those before it: see [`Ledgers::next_proposal`].
@@ -340,15 +359,15 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
 
     /// Look at a room whose time has come. Returns what its timer asks, if one is due.
     fn wake(&mut self, turn: &Turn, id: PartitionId) -> Option<L::Request> {
-        let room = self.rooms.get_mut(&id)?;
-        room.wake_at = None;
-        let request = match &mut room.state {
+        let coordinator = self.coordinators.get_mut(&id)?;
+        coordinator.wake_at = None;
+        let request = match &mut coordinator.state {
             State::Leading(leading) => {
                 leading.read_clock(turn, self.held_until);
                 leading.timer()
             }
             State::Loading(..) | State::Failed(_) => {
-                room.state = State::Loading(Loading::anew(), None);
+                coordinator.state = State::Loading(Loading::anew(), None);
                 None
             }
         };
@@ -367,35 +386,38 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         request: L::Request,
         caller: Option<C>,
     ) -> Result<Proposal<L>, ErrorCode> {
-        let room = self.rooms.get_mut(&id).ok_or(ErrorCode::NotCoordinator)?;
-        let leading = match &mut room.state {
+        let coordinator = self
+            .coordinators
+            .get_mut(&id)
+            .ok_or(ErrorCode::NotCoordinator)?;
+        let leading = match &mut coordinator.state {
             State::Leading(leading) => leading,
             State::Loading(..) => return Err(ErrorCode::CoordinatorLoadInProgress),
             State::Failed(_) => return Err(ErrorCode::CoordinatorNotAvailable),
         };
         self.next_ticket += 1;
         let ticket = Ticket(self.next_ticket);
-        room.callers.extend(caller.map(|it| (ticket, it)));
+        coordinator.callers.extend(caller.map(|it| (ticket, it)));
         leading.read_clock(turn, self.held_until);
         Ok(leading.decide(turn, ticket, self.bytes, request))
     }
 
     /// See [`Ledger::snapshot`].
     pub fn snapshot(&mut self, turn: &Turn, id: PartitionId) -> Option<Proposal<L>> {
-        match &mut self.rooms.get_mut(&id)?.state {
-            State::Leading(room) => room.snapshot(turn),
+        match &mut self.coordinators.get_mut(&id)?.state {
+            State::Leading(coordinator) => coordinator.snapshot(turn),
             State::Loading(..) | State::Failed(_) => None,
         }
     }
 
     /// The log has the batches of this proposal.
     pub fn appended(&mut self, turn: &Turn, id: PartitionId, proposal: Proposal<L>) {
-        let Some(Room {
+        let Some(Coordinator {
             epoch,
-            state: State::Leading(room),
+            state: State::Leading(coordinator),
             callers,
             ..
-        }) = self.rooms.get_mut(&id)
+        }) = self.coordinators.get_mut(&id)
         else {
             return;
         };
@@ -404,7 +426,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         let parked = proposal.parks().and_then(|ticket| callers.get(&ticket));
         self.events
             .extend(parked.map(|caller| (id, Event::Parked(caller.clone()))));
-        let (replies, awaited) = room.appended(proposal);
+        let (replies, awaited) = coordinator.appended(proposal);
         for (ticket, reply) in replies {
             match (callers.remove(&ticket), awaited.filter(|_| !early)) {
                 (Some(caller), Some(offset)) => {
@@ -427,13 +449,13 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
         proposal: Proposal<L>,
         code: ErrorCode,
     ) {
-        if let Some(Room {
-            state: State::Leading(room),
+        if let Some(Coordinator {
+            state: State::Leading(coordinator),
             callers,
             ..
-        }) = self.rooms.get_mut(&id)
+        }) = self.coordinators.get_mut(&id)
         {
-            let ended = room
+            let ended = coordinator
                 .refused(turn, proposal)
                 .into_iter()
                 .filter_map(|it| callers.remove(&it));
@@ -469,7 +491,10 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     /// Requests that have no answer yet, and events that nobody has taken.
     pub fn unfinished(&self) -> usize {
         let undecided = self.asked.len() + usize::from(self.held.is_some());
-        let parked = self.rooms.values().map(|room| room.callers.len());
+        let parked = self
+            .coordinators
+            .values()
+            .map(|coordinator| coordinator.callers.len());
         undecided + parked.sum::<usize>() + self.waiters.count() + self.events.len()
     }
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::defaults::{with_fallbacks, MIN_ISR};
-use super::space::{doubled, Refusal, Room};
+use super::space::{doubled, Budget, Refusal};
 use crate::api::*;
 use crate::config::{check_batch_size, Config};
 use crate::error_code::ErrorCode;
@@ -190,8 +190,9 @@ pub(super) fn configs_of<'a>(
 
 /// The record that one resource's changes come to, unless they change nothing. With `replaces` nothing else stays.
 fn alter_one(
-    room: &mut Room,
-    (image, config): (&Image, &Config),
+    budget: &mut Budget,
+    image: &Image,
+    config: &Config,
     asked: &ConfigChanges,
     replaces: bool,
 ) -> Result<Option<Record>, Refusal> {
@@ -233,7 +234,7 @@ fn alter_one(
     } else {
         ConfigEntry::bytes(name, before)
     };
-    room.change(held, ConfigEntry::bytes(name, &configs))?;
+    budget.change(held, ConfigEntry::bytes(name, &configs))?;
     Ok(Some(match topic {
         Some((id, _)) => Record::Topic(TopicRecord {
             id,
@@ -250,8 +251,9 @@ fn alter_one(
 
 /// The records of a request, and the outcome for each of its resources.
 pub(super) fn alter(
-    mut room: Room,
-    cluster: (&Image, &Config),
+    mut budget: Budget,
+    image: &Image,
+    config: &Config,
     resources: &[ConfigChanges],
     replaces: bool,
 ) -> (Vec<Record>, Vec<ResourceAltered>) {
@@ -264,7 +266,7 @@ pub(super) fn alter(
     let results = resources.iter().map(|asked| {
         let outcome = match twice.contains(&(asked.resource_type, &asked.resource_name)) {
             true => Err((ErrorCode::InvalidRequest, "it is named twice".into())),
-            false => alter_one(&mut room, cluster, asked, replaces),
+            false => alter_one(&mut budget, image, config, asked, replaces),
         };
         let (error, error_message) = outcome.map(|record| records.extend(record)).err().unzip();
         let (resource_type, resource_name) = (asked.resource_type, asked.resource_name.clone());

@@ -90,7 +90,8 @@ pub fn fence(image: &Image, node: NodeId) -> Vec<Record> {
 /// This process, registered and unfenced.
 fn member_of(
     image: &Image,
-    (node, incarnation): (NodeId, u64),
+    node: NodeId,
+    incarnation: u64,
     wanted: &Registration,
     is_replaced: bool,
 ) -> MemberRecord {
@@ -123,7 +124,9 @@ pub fn register(
     turn: &Turn,
     image: &Image,
     node: NodeId,
-    (incarnation, wanted, applied): (u64, &Registration, i64),
+    incarnation: u64,
+    wanted: &Registration,
+    applied: i64,
     most: usize,
 ) -> Vec<Record> {
     let known = image.members().get(&node);
@@ -135,7 +138,7 @@ pub fn register(
     let is_replaced = known.is_some_and(|it| it.incarnation != incarnation)
         && before
             .is_some_and(|it| it.directory != wanted.directory || it.incarnation >= wanted.starts);
-    let member = member_of(image, (node, incarnation), wanted, is_replaced);
+    let member = member_of(image, node, incarnation, wanted, is_replaced);
     if wanted.wants_fence || wanted.level < image.level() {
         return fence(image, node);
     }
@@ -172,14 +175,10 @@ pub fn register(
 
 /// Fenced brokers leave ISRs, and partitions that have no leader get one where they can.
 pub fn reconcile(turn: &Turn, image: &Image, most: usize) -> Vec<Record> {
-    let last = image
-        .members()
-        .values()
-        .filter(|_| planted!(turn, FenceOnlyLastBroker))
-        .max_by_key(|it| it.fenced_at);
     changed(image, most, |state, topic| {
         shrink(state, topic.min_isr(state), |it| {
-            image.unfenced(it).is_none() && last.is_none_or(|last| last.node == it)
+            planted!(turn, FenceOnlyLastBroker => return super::planted::was_fenced_last(image, it));
+            image.unfenced(it).is_none()
         });
         elect(turn, image, state);
         finish_move(turn.config, topic, state);
@@ -257,14 +256,9 @@ fn changed(
 /// A reassignment ends once all that it adds are in sync, and enough of those that stay to commit without the others.
 pub(super) fn finish_move(config: &Config, topic: &Topic, state: &mut PartitionState) {
     let in_sync = |all: &[NodeId]| all.iter().filter(|it| state.isr.contains(it)).count();
-    let needed = match planted!(config, ReassignmentEndsUnderMinIsr) {
-        true => 1,
-        false => state
-            .target
-            .len()
-            .min(topic.effective().min_isr as usize)
-            .max(1),
-    };
+    let min_isr = topic.effective().min_isr as usize;
+    let needed = state.target.len().min(min_isr).max(1);
+    let needed = planted!(config, ReassignmentEndsUnderMinIsr => 1, else needed);
     if in_sync(&state.target) >= needed && in_sync(state.added_replicas()) == state.adding.into() {
         state.set_replicas(state.target.clone());
         state.leader = state.first_in_sync();

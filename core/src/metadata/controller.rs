@@ -78,11 +78,7 @@ impl Ledger for Controller {
                 })
             }
         };
-        let reads = if planted!(turn, RefusalBeforeCommit) {
-            Reads::Keys(Vec::new())
-        } else {
-            Reads::All
-        };
+        let reads = planted!(turn, RefusalBeforeCommit => Reads::Keys(Vec::new()), else Reads::All);
         Decision {
             records,
             replies: vec![(context.ticket, reply)],
@@ -97,10 +93,7 @@ impl Ledger for Controller {
 
     fn snapshot(image: &Image, turn: &Turn) -> Vec<Record> {
         let mut records = image.records();
-        records.retain(|record| {
-            !(planted!(turn, SnapshotOmitsNextProducerId)
-                && matches!(record, Record::ProducerIds(_)))
-        });
+        planted!(turn, SnapshotOmitsNextProducerId => records.retain(|it| !matches!(it, Record::ProducerIds(_))));
         records
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::alter::{alter, as_changes, check_level, check_topic, entries, Set};
 use super::describe::of_topic;
 use super::placement::{has_leader, is_assignment, place};
-use super::space::{check_name, doubled, Refusal, Room, Space};
+use super::space::{check_name, doubled, Budget, Refusal, Space};
 use super::{
     fold_name, ConfigEntry, Image, ProducerIdsRecord, Record, RemoveTopicRecord, TopicRecord,
 };
@@ -47,8 +47,9 @@ pub fn decide(
         Request::AlterConfigs(request) => {
             let resources = Vec::from_iter(request.resources.iter().map(as_changes));
             let (mut records, results) = alter(
-                Room::new(image, space, config),
-                (image, config),
+                Budget::new(image, space, config),
+                image,
+                config,
                 &resources,
                 true,
             );
@@ -58,8 +59,9 @@ pub fn decide(
         }
         Request::IncrementalAlterConfigs(request) => {
             let (mut records, results) = alter(
-                Room::new(image, space, config),
-                (image, config),
+                Budget::new(image, space, config),
+                image,
+                config,
                 &request.resources,
                 false,
             );
@@ -71,12 +73,8 @@ pub fn decide(
         Request::InitProducerId(_) => {
             let first = image.next_producer_id();
             let size = config.limits.producer_id_block;
-            let next = first
-                + if planted!(config, ProducerIdBlocksOverlap) {
-                    size / 2
-                } else {
-                    size
-                };
+            let next = first + size;
+            let next = planted!(config, ProducerIdBlocksOverlap => first + size / 2, else next);
             let response = InitProducerIdResponse {
                 error: ErrorCode::None,
                 producer_id: first,
@@ -115,7 +113,7 @@ fn create_topics(
     let mut told = BTreeSet::new();
     // Names that this request takes, as they look.
     let mut taken = BTreeSet::new();
-    let mut room = Room::new(image, space, config);
+    let mut budget = Budget::new(image, space, config);
     // Doubled topics are taken out before anything is counted (`ControllerApis.createTopics`).
     let single = |topic: &&NewTopic| !twice.contains(&topic.name[..]);
     let wanted = request.topics.iter().filter(single);
@@ -133,7 +131,7 @@ fn create_topics(
             Err((ErrorCode::InvalidRequest, text))
         } else {
             check_new_topic(image, config, topic, &taken).and_then(|checked| {
-                room.take(checked.0, ConfigEntry::bytes(&topic.name, &checked.1))?;
+                budget.take(checked.0, ConfigEntry::bytes(&topic.name, &checked.1))?;
                 Ok(checked)
             })
         };
@@ -143,9 +141,9 @@ fn create_topics(
                 taken.insert(fold_name(&topic.name));
                 if !request.validate_only {
                     records.push(topic_record(config, topic, id, configs.clone()));
-                    records.extend(new_partitions(image, config, topic, (id, partitions)));
+                    records.extend(new_partitions(image, config, topic, id, partitions));
                 }
-                created((image, config), topic, id, partitions, &configs)
+                created(image, config, topic, id, partitions, &configs)
             }
             Err((error, text)) => TopicCreated {
                 name: topic.name.clone(),
@@ -168,7 +166,7 @@ fn topic_record(
     id: Uuid,
     mut configs: Vec<ConfigEntry>,
 ) -> Record {
-    configs.retain(|it| it.key != "retention.bytes" || !planted!(config, IgnoreRetentionBytes));
+    planted!(config, IgnoreRetentionBytes => configs.retain(|it| it.key != "retention.bytes"));
     let name = topic.name.clone();
     Record::Topic(TopicRecord { id, name, configs })
 }
@@ -190,7 +188,8 @@ fn new_partitions(
     image: &Image,
     config: &Config,
     topic: &NewTopic,
-    all: (Uuid, u32),
+    id: Uuid,
+    partitions: u32,
 ) -> Vec<Record> {
     let mut assigned = Vec::from_iter(&topic.assignments);
     assigned.sort_by_key(|it| it.index);
@@ -198,7 +197,8 @@ fn new_partitions(
     place(
         image,
         config,
-        all,
+        id,
+        partitions,
         factor_of(image, config, topic),
         &assigned,
     )
@@ -221,7 +221,8 @@ fn wanted_partitions(config: &Config, topic: &NewTopic) -> u64 {
 }
 
 fn created(
-    (image, config): (&Image, &Config),
+    image: &Image,
+    config: &Config,
     topic: &NewTopic,
     id: Uuid,
     partitions: u32,
@@ -259,7 +260,8 @@ pub(super) fn already_created(
         && factor_in(image, id) == factor_of(image, config, topic);
     is_same.then(|| {
         created(
-            (image, config),
+            image,
+            config,
             topic,
             id,
             known.partitions(),
@@ -500,7 +502,7 @@ fn create_partitions(
     let mut topics = Vec::new();
     let twice = doubled(request.topics.iter().map(|it| &it.name[..]));
     let mut told = BTreeSet::new();
-    let mut room = Room::new(image, space, config);
+    let mut budget = Budget::new(image, space, config);
     for topic in &request.topics {
         let (name, total, assignment) = (&topic.name, &topic.total, &topic.assignments);
         let outcome = if twice.contains(&name[..]) {
@@ -511,11 +513,11 @@ fn create_partitions(
         } else {
             check_growth(image, config, name, *total, assignment.as_deref()).and_then(
                 |(id, added)| {
-                    if room.partitions() + u64::from(added) > ADDED_MAX {
+                    if budget.partitions() + u64::from(added) > ADDED_MAX {
                         let text = format!("a request may add {ADDED_MAX} partitions in all");
                         return Err((ErrorCode::PolicyViolation, text));
                     }
-                    room.take(added, 0)?;
+                    budget.take(added, 0)?;
                     Ok(id)
                 },
             )
@@ -528,7 +530,8 @@ fn create_partitions(
                     records.extend(place(
                         image,
                         config,
-                        (id, *total as u32),
+                        id,
+                        *total as u32,
                         factor_in(image, id),
                         &assigned,
                     ));

@@ -20,7 +20,7 @@ use crate::image::throttles::is_rate;
 /// Bytes of memory that the configs of one resource take in an answer, nearly.
 pub const DESCRIBED_BYTES: u64 = 8 << 10;
 /// One answer takes no more memory, beside a multiple of the metadata's own configs.
-const ANSWER_BYTES_MAX: u64 = 32 << 20;
+const RESPONSE_BYTES_MAX: u64 = 32 << 20;
 /// A config that is set takes about so many times more memory in an answer than in the metadata.
 const GROWTH: u64 = 8;
 /// The configs that the topics of one answer inherit stand for no more bytes, so that its length fits a frame.
@@ -446,16 +446,16 @@ pub fn describe_configs(
         configs.shrink_to_fit();
         configs
     };
-    let is_large = request.resources.len() as u64 * DESCRIBED_BYTES > ANSWER_BYTES_MAX;
+    let is_large = request.resources.len() as u64 * DESCRIBED_BYTES > RESPONSE_BYTES_MAX;
     let defaults = Arc::new(strip(of_topic(image, &[], usize::MAX, |_| is_large)));
     let fitting = INHERITED_BYTES_MAX
         .checked_div(defaults.heap_bytes())
         .unwrap_or(0);
     let mut heirs = fitting.min(image.topics().len() as u64);
-    let mut room = ANSWER_BYTES_MAX + GROWTH * image.topic_bytes();
+    let mut budget = RESPONSE_BYTES_MAX + GROWTH * image.topic_bytes();
     let results = request.resources.into_iter().map(|query| {
         let inherits = heirs > 0 && query.resource_type == RESOURCE_TOPIC && asks_for_all(&query);
-        let all = match room {
+        let all = match budget {
             0 => Err((ErrorCode::PolicyViolation, "ask for fewer at once".into())),
             _ => of_resource(image, config, listeners, &query, inherits),
         };
@@ -466,7 +466,7 @@ pub fn describe_configs(
             Err((error, text)) => ((error, Some(text)), Vec::new()),
         };
         // What is left out has cost its time too.
-        room = room.saturating_sub(configs.heap_bytes());
+        budget = budget.saturating_sub(configs.heap_bytes());
         configs.retain(|it| is_asked(&query, &it.name));
         configs.shrink_to_fit();
         ResourceConfigs {

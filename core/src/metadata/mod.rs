@@ -11,6 +11,7 @@ mod decide;
 mod defaults;
 mod describe;
 mod placement;
+mod planted;
 mod publisher;
 mod reassign;
 mod resend;

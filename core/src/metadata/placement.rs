@@ -36,7 +36,8 @@ pub(super) fn has_leader(image: &Image, config: &Config, brokers: &[NodeId]) -> 
 pub(super) fn place(
     image: &Image,
     config: &Config,
-    (topic, total): (Uuid, u32),
+    topic: Uuid,
+    total: u32,
     factor: usize,
     assigned: &[&[NodeId]],
 ) -> Vec<Record> {
@@ -155,7 +156,7 @@ mod tests {
         let mut loaded = Image::default();
         loaded.apply(&image.records(), 0);
         assert_eq!(loaded, image);
-        let placed = place(&loaded, &Config::of_tests(), (Uuid([2; 16]), 1), 1, &[]);
+        let placed = place(&loaded, &Config::of_tests(), Uuid([2; 16]), 1, 1, &[]);
         assert!(
             matches!(&placed[..], [Record::Partitions(it)] if it.state.leader_epoch == 7),
             "{placed:?}"

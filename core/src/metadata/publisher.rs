@@ -80,8 +80,8 @@ impl Publisher {
     }
 
     /// All that this answer rests on is published.
-    pub fn answer(&mut self, turn: &mut Turn, call: Caller, response: Response) {
-        self.answers.push_back((self.published, call, response));
+    pub fn answer(&mut self, turn: &mut Turn, caller: Caller, response: Response) {
+        self.answers.push_back((self.published, caller, response));
         self.release(turn);
     }
 

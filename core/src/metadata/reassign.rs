@@ -246,9 +246,7 @@ impl Changes<'_> {
             loss: Some(loss),
             ..before.clone()
         };
-        if planted!(self.config, UncleanElectionKeepsElr) {
-            state.elr.clone_from(&before.elr);
-        }
+        planted!(self.config, UncleanElectionKeepsElr => state.elr.clone_from(&before.elr));
         brokers::finish_move(self.config, topic, &mut state);
         Ok(state)
     }

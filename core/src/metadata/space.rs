@@ -49,7 +49,7 @@ pub(super) fn partitions_bytes(config: &Config) -> u64 {
 }
 
 /// What a request may still add, over all its topics.
-pub(super) struct Room<'a> {
+pub(super) struct Budget<'a> {
     image: &'a Image,
     config: &'a Config,
     space: Space,
@@ -58,13 +58,13 @@ pub(super) struct Room<'a> {
     topics: u64,
 }
 
-impl<'a> Room<'a> {
+impl<'a> Budget<'a> {
     pub fn partitions(&self) -> u64 {
         self.partitions
     }
 
-    pub fn new(image: &'a Image, space: Space, config: &'a Config) -> Room<'a> {
-        Room {
+    pub fn new(image: &'a Image, space: Space, config: &'a Config) -> Budget<'a> {
+        Budget {
             image,
             config,
             space,

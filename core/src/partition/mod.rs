@@ -120,11 +120,7 @@ impl Replica {
     /// A follower tells its leader its durable end, or a leader its follower the high watermark; either only as far as
     /// both logs are known to be the same. What is of another epoch is dropped. True if the high watermark moved.
     pub(crate) fn heard(&mut self, from: NodeId, Watermark { epoch, offset }: Watermark) -> bool {
-        let epoch = if planted!(self.log, CountProgressOfOldEpoch) {
-            epoch.max(self.leader_epoch())
-        } else {
-            epoch
-        };
+        let epoch = planted!(self.log, CountProgressOfOldEpoch => epoch.max(self.leader_epoch()), else epoch);
         self.role.heard(from, epoch, offset.min(self.log.end()));
         self.commit()
     }

@@ -241,10 +241,8 @@ impl Role {
             }
         };
         let before = self.high_watermark;
-        self.high_watermark = match planted!(own, DurableEndGoesBack) {
-            true => held,
-            false => before.max(by_role).max(held.min(own.committed())),
-        };
+        self.high_watermark = before.max(by_role).max(held.min(own.committed()));
+        planted!(own, DurableEndGoesBack => self.high_watermark = held);
         self.high_watermark != before
     }
 }

@@ -35,14 +35,14 @@ pub enum Outcome {
 /// What waits, by partition, epoch, offset and arrival.
 #[derive(Clone, Debug)]
 pub struct Waiters<T> {
-    rows: BTreeMap<PartitionId, BTreeMap<(i32, i64, u64), T>>,
+    waiting: BTreeMap<PartitionId, BTreeMap<(i32, i64, u64), T>>,
     parked: u64,
 }
 
 impl<T> Default for Waiters<T> {
     fn default() -> Self {
         Waiters {
-            rows: BTreeMap::new(),
+            waiting: BTreeMap::new(),
             parked: 0,
         }
     }
@@ -52,7 +52,7 @@ impl<T> Waiters<T> {
     /// Keep this until the partition is committed so far, or the epoch ends.
     pub fn park(&mut self, id: PartitionId, until: Watermark, what: T) {
         self.parked += 1;
-        self.rows
+        self.waiting
             .entry(id)
             .or_default()
             .insert((until.epoch, until.offset, self.parked), what);
@@ -60,27 +60,27 @@ impl<T> Waiters<T> {
 
     /// The next whose wait is over now.
     pub fn release(&mut self, id: PartitionId, now: Watermark) -> Option<(T, Outcome)> {
-        let rows = self.rows.get_mut(&id)?;
-        let first = rows.first_entry()?;
+        let waiting = self.waiting.get_mut(&id)?;
+        let first = waiting.first_entry()?;
         let outcome = match *first.key() {
             (epoch, ..) if epoch != now.epoch => Outcome::Maybe,
             (_, offset, _) if offset <= now.offset => Outcome::Definite,
             _ => return None,
         };
         let what = first.remove();
-        if rows.is_empty() {
-            self.rows.remove(&id);
+        if waiting.is_empty() {
+            self.waiting.remove(&id);
         }
         Some((what, outcome))
     }
 
     /// The partitions that something waits for.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> + '_ {
-        self.rows.keys().copied()
+        self.waiting.keys().copied()
     }
 
     /// How many wait.
     pub fn count(&self) -> usize {
-        self.rows.values().map(BTreeMap::len).sum()
+        self.waiting.values().map(BTreeMap::len).sum()
     }
 }

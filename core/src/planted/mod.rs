@@ -1,18 +1,25 @@
 //! Planted bugs: deliberate faults that prove that the simulator and the tests can find real ones.
 //!
-//! A site is one line beside the right code: `if planted!(turn, AckBeforeSync) { … }`. The first argument is any
+//! A site is one line beside the right code: `planted!(turn, UnblockedConnectionNotScheduled => return);`. The first argument is any
 //! value with a `knobs()` method, so the choice of bug is part of a shard's state and not a global. Without the
 //! cargo feature `planted`, every site is the constant `false`. Code that exists only for a bug lives in a
 //! `planted.rs` beside its site.
 
-/// Whether the bug `$bug` is planted in the shard or log that `$source` belongs to.
+/// Marks the site of a planted bug. The three forms:
 ///
-/// With two more arguments, it yields the first (wrong) one if the bug is planted, else the second (right) one.
+/// - `planted!(turn, Name)` is true if the bug is planted.
+/// - `planted!(turn, Name => statement);` runs the statement if it is.
+/// - `planted!(turn, Name => wrong, else right)` is the wrong value if it is, and otherwise the right one.
 macro_rules! planted {
     ($source:expr, $bug:ident) => {
         $source.knobs().plants($crate::planted::Bug::$bug)
     };
-    ($source:expr, $bug:ident, $wrong:expr, $right:expr) => {
+    ($source:expr, $bug:ident => $wrong:expr) => {
+        if planted!($source, $bug) {
+            $wrong;
+        }
+    };
+    ($source:expr, $bug:ident => $wrong:expr, else $right:expr) => {
         match planted!($source, $bug) {
             true => $wrong,
             false => $right,

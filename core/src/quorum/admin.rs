@@ -153,7 +153,10 @@ fn update(view: &View, request: &UpdateFeaturesRequest, next_voters: &[NodeId]) 
         ));
     }
     // One that is down may come back with any build.
-    let lacks = |node: &NodeId| view.process(*node).is_none_or(|it| it.1.level < level);
+    let lacks = |node: &NodeId| {
+        view.process(*node)
+            .is_none_or(|it| it.registration.level < level)
+    };
     if let Some(node) = view
         .nodes()
         .into_iter()

@@ -69,7 +69,7 @@ fn moves_in_vain(image: &Image, request: &Request) -> bool {
 
 impl Controlling {
     pub fn asked(&mut self, from: Address, request: Forwarded) {
-        self.incoming.hear(from, request);
+        self.incoming.receive(from, request);
     }
 
     pub fn proposed(&mut self, leader: NodeId, proposal: &AlterIsr) {
@@ -89,7 +89,8 @@ impl Controlling {
         &mut self,
         turn: &mut Turn,
         me: Address,
-        (number, offset): (u64, i64),
+        number: u64,
+        offset: i64,
         response: Response,
     ) {
         match self
@@ -98,7 +99,7 @@ impl Controlling {
             .filter(|it| offset <= it.end)
         {
             Some(it) => it.answer = Some((offset, response)),
-            None => self.incoming.answer(turn, me, (number, offset), &response),
+            None => self.incoming.answer(turn, me, number, offset, &response),
         }
     }
 
@@ -125,7 +126,7 @@ impl Controlling {
                 },
             ) = first.remove_entry()
             {
-                self.incoming.answer(turn, me, (number, offset), &response);
+                self.incoming.answer(turn, me, number, offset, &response);
             }
         }
     }
@@ -146,7 +147,8 @@ impl Controlling {
             self.incoming.answer(
                 turn,
                 me,
-                (*number, 0),
+                *number,
+                0,
                 if is_made { done } else { &Response::Nothing },
             );
             self.change = None;

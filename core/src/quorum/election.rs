@@ -119,10 +119,10 @@ pub struct Election {
     role: Role,
     peers: BTreeMap<NodeId, Peer>,
     /// When it last looked, and since when it has without a pause.
-    looked_at: Instant,
+    checked_at: Instant,
     awake_since: Instant,
-    /// See [`Election::set_unfit`].
-    unfit_since: Option<Instant>,
+    /// See [`Election::set_unhealthy`].
+    unhealthy_since: Option<Instant>,
     draws: Stream,
 }
 
@@ -135,9 +135,9 @@ impl Election {
             vote,
             role: Role::Waiting { until: now },
             peers: BTreeMap::new(),
-            looked_at: now,
+            checked_at: now,
             awake_since: now,
-            unfit_since: None,
+            unhealthy_since: None,
             draws,
         };
         election.role = election.prospective(turn);
@@ -197,9 +197,9 @@ impl Election {
 
     /// Its log has a faulty range, or its disk is full. It votes as before, as what it cannot read it still holds; but it
     /// stands after the others, and gives way to them.
-    pub fn set_unfit(&mut self, turn: &Turn, is_unfit: bool) {
-        self.unfit_since = self
-            .unfit_since
+    pub fn set_unhealthy(&mut self, turn: &Turn, is_unfit: bool) {
+        self.unhealthy_since = self
+            .unhealthy_since
             .or(Some(turn.now.mono))
             .filter(|_| is_unfit && !planted!(turn, UnhealthyControllerKeepsLeading));
     }
@@ -211,7 +211,7 @@ impl Election {
                 && !it.status.is_unfit
                 && self.vote.voters.nodes.contains(&it.address.node)
         };
-        self.unfit_since
+        self.unhealthy_since
             .is_some_and(|at| !within(Some(at.max(leads_since)), SESSION_MS, turn))
             && self.heard(turn, FRESH_MS).any(can_lead)
     }
@@ -221,7 +221,7 @@ impl Election {
     }
 
     /// Keep this status, unless a newer one is known. [`Election::advance`] acts on it.
-    pub fn hear(&mut self, turn: &Turn, (from, to): (Address, Address), status: Status) {
+    pub fn receive(&mut self, turn: &Turn, from: Address, to: Address, status: Status) {
         let known = self.peers.get(&from.node);
         let is_late = known.is_some_and(|it| match it.address == from {
             true => status.sequence <= it.status.sequence,
@@ -274,7 +274,7 @@ impl Election {
             .partition_point(|it| *it < self.me.node) as u64;
         let rank = rank
             + self
-                .unfit_since
+                .unhealthy_since
                 .map_or(0, |_| self.vote.voters.nodes.len() as u64);
         let wait = rank * STAGGER_MS + self.draws.number() % (STAGGER_MS / 2);
         Role::Prospective {
@@ -309,7 +309,8 @@ impl Election {
                 .heard(turn, millis)
                 .filter(|it| counts(it) && agrees(it))
                 .count();
-        2 * count + usize::from(planted!(turn, MinorityElects)) * 2 > voters.len()
+        let count = planted!(turn, MinorityElects => count + 1, else count);
+        2 * count > voters.len()
     }
 
     /// The pre-vote.
@@ -319,10 +320,9 @@ impl Election {
 
     /// Its log is at least as far as this one's (Raft, 5.4.1).
     fn may_lead(&self, turn: &Turn, status: &Status, log: (i32, i64)) -> bool {
-        let is_as_far = match planted!(turn, VoteComparesOffsetsOnly) {
-            true => status.end >= log.1,
-            false => (status.last_epoch, status.end) >= log || planted!(turn, VoteIgnoresLog),
-        };
+        let is_as_far = (status.last_epoch, status.end) >= log || planted!(turn, VoteIgnoresLog);
+        let is_as_far =
+            planted!(turn, VoteComparesOffsetsOnly => status.end >= log.1, else is_as_far);
         self.vote.is_voter && is_as_far
     }
 
@@ -330,7 +330,7 @@ impl Election {
     /// store holds for sure.
     pub fn advance(&mut self, turn: &Turn, log: (i32, i64), durable: &Vote) {
         if !within(
-            Some(std::mem::replace(&mut self.looked_at, turn.now.mono)),
+            Some(std::mem::replace(&mut self.checked_at, turn.now.mono)),
             FRESH_MS,
             turn,
         ) {
@@ -473,7 +473,7 @@ impl Election {
     /// When it may stand, if that is yet to come. All else is found at the next [`STATUS_MS`].
     pub fn next_deadline(&self) -> Option<Instant> {
         match self.role {
-            Role::Prospective { from } if from > self.looked_at => Some(from),
+            Role::Prospective { from } if from > self.checked_at => Some(from),
             _ => None,
         }
     }
@@ -486,7 +486,7 @@ impl Election {
             leader: self.leader().map_or(NodeId::NONE, |it| it.node),
             voted_for: self.vote.voted_for,
             is_voter: self.vote.is_voter,
-            is_unfit: self.unfit_since.is_some(),
+            is_unfit: self.unhealthy_since.is_some(),
             would_vote: matches!(self.role, Role::Prospective { .. })
                 && self.peers.get(&to).is_some_and(may_lead),
         }

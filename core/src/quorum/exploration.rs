@@ -109,9 +109,10 @@ impl Quorum {
                 all[from].role
             },
         );
-        election.hear(
+        election.receive(
             turn,
-            (address(to), address(from)),
+            address(to),
+            address(from),
             with_log(&all[to], Status::default()),
         );
         with_log(
@@ -123,9 +124,10 @@ impl Quorum {
     fn heard(&self, turn: &Turn, all: &[Node], (at, mask): (usize, u8), role: Role) -> Node {
         let (mut node, mut election) = (all[at].clone(), self.election(turn, all, at, role));
         for from in (0..all.len()).filter(|it| mask >> it & 1 == 1) {
-            election.hear(
+            election.receive(
                 turn,
-                (address(from), address(at)),
+                address(from),
+                address(at),
                 self.status(turn, all, from, at),
             );
         }
@@ -380,10 +382,10 @@ impl Story {
     }
 
     /// Some hear this node and are heard by it; some pull its log.
-    fn round(&mut self, at: usize, hear: &[usize], pull: &[usize]) {
-        self.take(hear.iter().map(|it| Step::Hears(*it, mask(&[at]))));
+    fn round(&mut self, at: usize, receive: &[usize], pull: &[usize]) {
+        self.take(receive.iter().map(|it| Step::Hears(*it, mask(&[at]))));
         self.take(pull.iter().flat_map(|it| [Step::PullsFrom(*it, at); 4]));
-        self.take([Step::Hears(at, mask(hear))]);
+        self.take([Step::Hears(at, mask(receive))]);
     }
 
     fn elect(&mut self, at: usize, by: &[usize]) {
@@ -392,10 +394,10 @@ impl Story {
     }
 
     /// Until the leader has the new voters, and nobody else.
-    fn toggle(&mut self, at: usize, other: usize, hear: &[usize], pull: &[usize]) {
+    fn toggle(&mut self, at: usize, other: usize, receive: &[usize], pull: &[usize]) {
         self.take([Step::Toggles(at, other)]);
-        self.round(at, hear, pull);
-        self.round(at, hear, pull);
+        self.round(at, receive, pull);
+        self.round(at, receive, pull);
     }
 }
 

@@ -16,7 +16,7 @@ use crate::time::Instant;
 use crate::turn::Turn;
 
 /// A controller that has not answered after so long is taken to have lost the request, ms.
-const ANSWER_MS: u64 = 10_000;
+const RESPONSE_MS: u64 = 10_000;
 /// A request waits for a controller as long as its client does, but no longer than this, ms.
 const WAIT_MAX_MS: u64 = 60_000;
 /// Bytes of requests that wait at the controller, nearly.
@@ -47,10 +47,10 @@ const VERSIONS: [(i16, i16, i16); 14] = [
 /// The request as every controller of a cluster at this level reads it; `None` if it is not passed on.
 fn encoded(request: &Request, level: i16) -> Option<Forwarded> {
     let api = request.api();
-    let rows = VERSIONS
+    let forwards = VERSIONS
         .iter()
         .filter(|it| it.0 == api.key && it.1 <= level);
-    let version = rows.map(|it| it.2).max()?;
+    let version = forwards.map(|it| it.2).max()?;
     let message = body(api, version, |writer| request.write(writer));
     match request {
         _ if message.body.len() <= REQUEST_BYTES => Some(message),
@@ -73,7 +73,7 @@ fn narrow(request: &Request, response: &mut Response) {
             topics: Some(asked),
             ..
         }),
-        Response::ListPartitionReassignments(told),
+        Response::ListPartitionReassignments(sent),
     ) = (request, response)
     else {
         return;
@@ -81,8 +81,8 @@ fn narrow(request: &Request, response: &mut Response) {
     let each = asked
         .iter()
         .flat_map(|it| it.partitions.iter().map(|index| (&it.name, *index)));
-    let asked = BTreeSet::from_iter(each.take_while(|_| !told.topics.is_empty()));
-    told.topics.retain_mut(|topic| {
+    let asked = BTreeSet::from_iter(each.take_while(|_| !sent.topics.is_empty()));
+    sent.topics.retain_mut(|topic| {
         topic
             .partitions
             .retain(|it| asked.contains(&(&topic.name, it.index)));
@@ -124,8 +124,8 @@ enum Stage {
 }
 
 #[derive(Clone, Debug)]
-struct Row {
-    call: Caller,
+struct Forward {
+    caller: Caller,
     request: Request,
     until: Instant,
     stage: Stage,
@@ -134,49 +134,49 @@ struct Row {
 /// What this broker's clients have asked.
 #[derive(Clone, Debug, Default)]
 pub struct Outgoing {
-    rows: BTreeMap<u64, Row>,
+    forwards: BTreeMap<u64, Forward>,
     tokens: u64,
 }
 
 impl Outgoing {
-    pub fn ask(&mut self, turn: &Turn, call: Caller, request: &Request) {
+    pub fn ask(&mut self, turn: &Turn, caller: Caller, request: &Request) {
         let wait_ms = u64::try_from(request.admin_timeout_ms()).unwrap_or(0);
-        self.insert(Row {
-            call,
+        self.insert(Forward {
+            caller,
             request: request.clone(),
             until: turn
                 .now
                 .mono
-                .plus_millis(wait_ms.clamp(ANSWER_MS, WAIT_MAX_MS)),
+                .plus_millis(wait_ms.clamp(RESPONSE_MS, WAIT_MAX_MS)),
             stage: Stage::Unsent,
         });
     }
 
     /// A controller takes tokens only in rising order, so each attempt has a new one.
-    fn insert(&mut self, row: Row) {
+    fn insert(&mut self, forward: Forward) {
         self.tokens += 1;
-        self.rows.insert(self.tokens, row);
+        self.forwards.insert(self.tokens, forward);
     }
 
     pub fn answered(&mut self, message: &Forwarded) {
-        if let Some(row) = self.rows.get_mut(&message.token) {
+        if let Some(forward) = self.forwards.get_mut(&message.token) {
             let response =
                 reader(message).and_then(|mut it| Response::read(message.key, &mut it).ok());
             let mut response = response.unwrap_or(Response::Nothing);
-            narrow(&row.request, &mut response);
-            row.stage = Stage::Answered(message.offset, response);
+            narrow(&forward.request, &mut response);
+            forward.stage = Stage::Answered(message.offset, response);
         }
     }
 
     /// Send what has waited for a controller.
-    pub fn send(&mut self, turn: &mut Turn, (me, controller): (Address, Address), epoch: i32) {
+    pub fn send(&mut self, turn: &mut Turn, me: Address, controller: Address, epoch: i32) {
         self.settle(turn);
-        for (token, row) in &mut self.rows {
-            if !matches!(row.stage, Stage::Unsent) {
+        for (token, forward) in &mut self.forwards {
+            if !matches!(forward.stage, Stage::Unsent) {
                 continue;
             }
-            let Some(message) = encoded(&row.request, turn.image.level()) else {
-                row.stage = Stage::Answered(0, Response::Nothing);
+            let Some(message) = encoded(&forward.request, turn.image.level()) else {
+                forward.stage = Stage::Answered(0, Response::Nothing);
                 continue;
             };
             let message = Forwarded {
@@ -185,8 +185,8 @@ impl Outgoing {
                 ..message
             };
             turn.send(me, controller, PeerMessage::Request(message));
-            let (at, before) = (turn.now.mono, Subjects::of(turn.image, &row.request));
-            row.stage = Stage::Sent { epoch, at, before };
+            let (at, before) = (turn.now.mono, Subjects::of(turn.image, &forward.request));
+            forward.stage = Stage::Sent { epoch, at, before };
         }
     }
 
@@ -196,16 +196,16 @@ impl Outgoing {
             turn.image.controller().map_or(-1, |it| it.epoch),
             Vec::new(),
         );
-        for (token, row) in &mut self.rows {
-            let fate = match &row.stage {
+        for (token, forward) in &mut self.forwards {
+            let fate = match &forward.stage {
                 Stage::Sent {
                     epoch,
                     before: Some(before),
                     ..
-                } if *epoch < newest => before.fate(turn.image, turn.config, &row.request),
+                } if *epoch < newest => before.fate(turn.image, turn.config, &forward.request),
                 _ => continue,
             };
-            row.stage = match fate {
+            forward.stage = match fate {
                 Fate::NotApplied => {
                     again.push(*token);
                     Stage::Unsent
@@ -215,8 +215,8 @@ impl Outgoing {
             };
         }
         for token in again {
-            if let Some(row) = self.rows.remove(&token) {
-                self.insert(row);
+            if let Some(forward) = self.forwards.remove(&token) {
+                self.insert(forward);
             }
         }
     }
@@ -229,8 +229,8 @@ impl Outgoing {
         published: i64,
     ) -> Vec<(Caller, Response)> {
         let mut over = Vec::new();
-        self.rows.retain(|_, row| {
-            let response = match &mut row.stage {
+        self.forwards.retain(|_, forward| {
+            let response = match &mut forward.stage {
                 Stage::Answered(offset, response) if *offset <= published => {
                     std::mem::replace(response, Response::Nothing)
                 }
@@ -240,21 +240,21 @@ impl Outgoing {
                     ..
                 } if *epoch != current => Response::Nothing,
                 Stage::Sent { epoch, at, .. }
-                    if *epoch == current && at.plus_millis(ANSWER_MS) <= now =>
+                    if *epoch == current && at.plus_millis(RESPONSE_MS) <= now =>
                 {
                     Response::Nothing
                 }
-                _ if row.until <= now => Response::Nothing,
+                _ if forward.until <= now => Response::Nothing,
                 _ => return true,
             };
-            over.push((row.call, response));
+            over.push((forward.caller, response));
             false
         });
         over
     }
 
     pub fn unfinished(&self) -> usize {
-        self.rows.len()
+        self.forwards.len()
     }
 }
 
@@ -271,7 +271,7 @@ pub struct Incoming {
 }
 
 impl Incoming {
-    pub fn hear(&mut self, from: Address, message: Forwarded) {
+    pub fn receive(&mut self, from: Address, message: Forwarded) {
         let last = self.tokens.entry(from).or_default();
         if message.token > *last && self.waiting_bytes < WAITING_BYTES {
             *last = message.token;
@@ -308,7 +308,8 @@ impl Incoming {
         &mut self,
         turn: &mut Turn,
         me: Address,
-        (number, offset): (u64, i64),
+        number: u64,
+        offset: i64,
         response: &Response,
     ) {
         let Some((
@@ -324,7 +325,7 @@ impl Incoming {
         else {
             return;
         };
-        let told = match find(key).filter(|_| *response != Response::Nothing) {
+        let sent = match find(key).filter(|_| *response != Response::Nothing) {
             Some(api) => Forwarded {
                 offset,
                 ..body(api, version, |writer| response.write(writer))
@@ -340,7 +341,7 @@ impl Incoming {
             PeerMessage::Response(Forwarded {
                 token,
                 epoch,
-                ..told
+                ..sent
             }),
         );
     }
@@ -381,19 +382,19 @@ mod tests {
         let request = Request::ListPartitionReassignments(asked);
         assert!(encoded(&request, LEVEL).is_some_and(|it| it.body.len() < 10));
         let moving = |indexes: &[i32]| {
-            let mut told = ListPartitionReassignmentsResponse {
+            let mut sent = ListPartitionReassignmentsResponse {
                 topics: vec![Default::default()],
                 ..Default::default()
             };
-            told.topics[0]
+            sent.topics[0]
                 .partitions
                 .resize_with(indexes.len(), Default::default);
-            told.topics[0]
+            sent.topics[0]
                 .partitions
                 .iter_mut()
                 .zip(indexes)
                 .for_each(|(it, index)| it.index = *index);
-            Response::ListPartitionReassignments(told)
+            Response::ListPartitionReassignments(sent)
         };
         let mut response = moving(&[0, 1]);
         narrow(&request, &mut response);

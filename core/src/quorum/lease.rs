@@ -39,7 +39,7 @@ pub struct Lease {
     /// It holds until then, once the metadata is published up to this offset.
     granted: Option<(i64, Instant)>,
     until: Instant,
-    told: Instant,
+    sent: Instant,
     round_at: Instant,
     shards: BTreeMap<ShardId, Attestation>,
     stalled: Option<ShardId>,
@@ -65,7 +65,7 @@ impl Lease {
     }
 
     /// The shards were told of the metadata up to this offset.
-    pub fn tell_shards(&mut self, turn: &mut Turn, published: i64) {
+    pub fn send_to_shards(&mut self, turn: &mut Turn, published: i64) {
         let now = turn.now.mono;
         if let Some((_, until)) = self
             .granted
@@ -74,10 +74,10 @@ impl Lease {
             self.until = self.until.max(until);
         }
         let is_round = self.round_at <= now;
-        if !is_round && (self.until == self.told || now.plus_millis(ROUND_MS) < self.told) {
+        if !is_round && (self.until == self.sent || now.plus_millis(ROUND_MS) < self.sent) {
             return;
         }
-        self.told = self.until;
+        self.sent = self.until;
         if is_round {
             self.round_at = now.plus_millis(ROUND_MS);
         }

@@ -7,7 +7,7 @@ use super::controlling::Controlling;
 use super::election::{within, Election, Stance, Vote, SESSION_MS, STATUS_MS};
 use super::forwarding::Outgoing;
 use super::lease::Lease;
-use super::view::View;
+use super::view::{Process, View};
 use crate::api::{Listener, Request, Response};
 use crate::broker::Facts;
 use crate::config::LISTENERS_SINCE;
@@ -16,7 +16,7 @@ use crate::contract::{HaltCause, Note};
 use crate::ids::{Caller, NodeId, ShardId, Uuid};
 use crate::metadata::{Command, Image, Space, LEVEL};
 use crate::partition::{CommitRule, Leadership, Replica};
-use crate::replication::Standing;
+use crate::replication::QuorumState;
 use crate::seed::Stream;
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -62,7 +62,7 @@ enum Stage {
 
 /// What of a status is news whenever it changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Told {
+struct SentStatus {
     to: Address,
     stance: Stance,
     answers: bool,
@@ -75,7 +75,7 @@ pub struct Member {
     election: Election,
     /// What the local store holds for sure, and what follows from that.
     durable: Vote,
-    standing: Standing,
+    state: QuorumState,
     registration: Registration,
     /// Offsets of the metadata: applied here, and known to be committed.
     applied: i64,
@@ -94,8 +94,8 @@ pub struct Member {
     /// While it is: a committed offset that it has not applied, and since when.
     lacks: Option<(i64, Instant)>,
     /// What each node was last told of the election, and when all are told again.
-    told: BTreeMap<NodeId, Told>,
-    tell_at: Instant,
+    sent: BTreeMap<NodeId, SentStatus>,
+    send_at: Instant,
     rounds: u64,
     sequence: u64,
     lease: Lease,
@@ -114,13 +114,11 @@ impl Member {
         };
         let (host, port) = config.advertised.clone().unwrap_or_default();
         let mut vote = vote_of(turn, &facts);
-        if planted!(turn, StartForgetsVote) {
-            vote.voted_for = NodeId::NONE;
-        }
+        planted!(turn, StartForgetsVote => vote.voted_for = NodeId::NONE);
         Member {
             election: Election::new(turn, me, vote, draws),
             durable: vote_of(turn, &facts),
-            standing: Standing {
+            state: QuorumState {
                 me,
                 epoch: -1,
                 leader: None,
@@ -150,8 +148,8 @@ impl Member {
             stage: Stage::Serving,
             is_unfit: false,
             lacks: None,
-            told: BTreeMap::new(),
-            tell_at: turn.now.mono,
+            sent: BTreeMap::new(),
+            send_at: turn.now.mono,
             rounds: 0,
             sequence: 0,
             lease: Lease::default(),
@@ -166,18 +164,18 @@ impl Member {
     }
 
     fn is_registered(&self) -> bool {
-        self.registration.replaces == self.standing.me.incarnation
+        self.registration.replaces == self.state.me.incarnation
     }
 
     fn leads(&self) -> bool {
-        self.standing.leader == Some(self.standing.me)
+        self.state.leader == Some(self.state.me)
     }
 
     /// Any datagram that is not of replication.
     ///
     /// # Errors
     /// Why the broker cannot go on.
-    pub fn hear(
+    pub fn receive(
         &mut self,
         turn: &mut Turn,
         Datagram { from, to, message }: Datagram,
@@ -187,13 +185,13 @@ impl Member {
                 if planted!(turn, BusyControllerMissesHeartbeats)
                     && self.controlling.unfinished() > 0 => {}
             PeerMessage::Status(status) if from.node != turn.config.node => {
-                return self.hear_status(turn, (from, to), status)
+                return self.receive_status(turn, from, to, status)
             }
             PeerMessage::Leaving(it) => self.election.lose(from, it.sequence),
-            PeerMessage::Request(it) if self.leads() && it.epoch == self.standing.epoch => {
+            PeerMessage::Request(it) if self.leads() && it.epoch == self.state.epoch => {
                 self.controlling.asked(from, it)
             }
-            PeerMessage::Response(it) if to == self.standing.me => self.outgoing.answered(&it),
+            PeerMessage::Response(it) if to == self.state.me => self.outgoing.answered(&it),
             PeerMessage::AlterIsr(it) if self.leads() => self.controlling.proposed(from.node, &it),
             PeerMessage::Status(_)
             | PeerMessage::Request(_)
@@ -209,13 +207,14 @@ impl Member {
         Ok(())
     }
 
-    fn hear_status(
+    fn receive_status(
         &mut self,
         turn: &mut Turn,
-        (from, to): (Address, Address),
+        from: Address,
+        to: Address,
         status: Status,
     ) -> Result<(), HaltCause> {
-        let (me, vote, known) = (self.standing.me, self.election.vote(), status.receiver);
+        let (me, vote, known) = (self.state.me, self.election.vote(), status.receiver);
         if vote.voters.is_foreign(&status.voters) {
             turn.out.notes.extend(
                 self.foreigners
@@ -240,7 +239,7 @@ impl Member {
             turn.out.notes.push(Note::Restored);
         }
         self.locate(turn, status.leader, &status.leader_address);
-        self.election.hear(turn, (from, to), status);
+        self.election.receive(turn, from, to, status);
         Ok(())
     }
 
@@ -288,14 +287,14 @@ impl Member {
         }
     }
 
-    /// See [`Election::set_unfit`].
-    pub fn set_unfit(&mut self, turn: &Turn, is_unfit: bool) {
+    /// See [`Election::set_unhealthy`].
+    pub fn set_unhealthy(&mut self, turn: &Turn, is_unfit: bool) {
         self.is_unfit = is_unfit;
         // A controller whose disk stands still cannot read for a voter that lags, and may need that one to commit.
         let is_stalled = self.lease.is_stalled() && !planted!(turn, StalledControllerKeepsLeading);
-        self.election.set_unfit(turn, is_unfit || is_stalled);
+        self.election.set_unhealthy(turn, is_unfit || is_stalled);
         let leader = self
-            .standing
+            .state
             .leader
             .and_then(|it| self.election.status_of(it.node));
         let marks = [self.lacks, leader.map(|it| (it.committed, turn.now.mono))];
@@ -320,9 +319,9 @@ impl Member {
     /// The broker stops: the others need not wait for its silence.
     pub fn leave(&mut self, turn: &mut Turn) {
         self.stage = Stage::Left;
-        for Told { to, .. } in std::mem::take(&mut self.told).into_values() {
+        for SentStatus { to, .. } in std::mem::take(&mut self.sent).into_values() {
             turn.send(
-                self.standing.me,
+                self.state.me,
                 to,
                 PeerMessage::Leaving(Leaving {
                     sequence: self.sequence,
@@ -338,7 +337,7 @@ impl Member {
         turn: &mut Turn,
         replica: &Replica,
         stored: Option<Facts>,
-    ) -> (Option<Facts>, Option<Standing>) {
+    ) -> (Option<Facts>, Option<QuorumState>) {
         if let Some(durable) = stored.as_ref().map(|it| vote_of(turn, it)) {
             if durable.voters.nodes != self.durable.voters.nodes {
                 turn.out
@@ -347,7 +346,7 @@ impl Member {
             }
             self.durable = durable;
         }
-        let (before, mut may_act) = (self.standing, false);
+        let (before, mut may_act) = (self.state, false);
         if self.stage != Stage::Left {
             let log = (replica.log().last_epoch(), replica.log().end());
             self.committed = replica.high_watermark();
@@ -362,9 +361,9 @@ impl Member {
                 || self.is_left_behind(turn);
             let is_due = std::mem::replace(&mut self.registration.wants_fence, wants_fence)
                 != wants_fence
-                || self.tell_at <= turn.now.mono;
+                || self.send_at <= turn.now.mono;
             if is_due {
-                self.tell_at = turn.now.mono.plus_millis(STATUS_MS);
+                self.send_at = turn.now.mono.plus_millis(STATUS_MS);
                 self.rounds += 1;
             }
             may_act =
@@ -385,20 +384,17 @@ impl Member {
             registered_at: self.registered_at,
             ..it
         });
-        (wanted, Some(self.standing).filter(|it| *it != before))
+        (wanted, Some(self.state).filter(|it| *it != before))
     }
 
     /// It leads or follows anew only once its vote is durable.
     fn stand(&mut self, turn: &mut Turn, may_act: bool) {
-        let (before, vote, has_left) = (
-            self.standing,
-            self.election.vote(),
-            self.stage == Stage::Left,
-        );
+        let (before, vote, has_left) =
+            (self.state, self.election.vote(), self.stage == Stage::Left);
         let leader = self.election.leader().filter(|it| {
             may_act || (!has_left && (before.leader, before.epoch) == (Some(*it), vote.epoch))
         });
-        self.standing = Standing {
+        self.state = QuorumState {
             me: before.me,
             epoch: vote.epoch,
             leader,
@@ -415,7 +411,7 @@ impl Member {
             self.controlling.resign();
         }
         if let Some(leader) = leader {
-            self.outgoing.send(turn, (before.me, leader), vote.epoch);
+            self.outgoing.send(turn, before.me, leader, vote.epoch);
         }
     }
 
@@ -425,11 +421,7 @@ impl Member {
         else {
             return false;
         };
-        let at = if planted!(turn, LeaseFromResponseTime) {
-            turn.now.mono
-        } else {
-            at
-        };
+        let at = planted!(turn, LeaseFromResponseTime => turn.now.mono, else at);
         let until = at.plus_millis(SESSION_MS);
         let is_informed = replica.leader_epoch() == self.election.vote().epoch
             && self.committed > replica.epoch_start();
@@ -452,7 +444,7 @@ impl Member {
             .config
             .voters
             .iter()
-            .filter(|_| self.standing.leader.is_none());
+            .filter(|_| self.state.leader.is_none());
         let known = self
             .durable
             .voters
@@ -476,7 +468,7 @@ impl Member {
             );
             let answers =
                 stance.leader == node || (grants && self.election.follower(turn, node).is_some());
-            let told = Told {
+            let sent = SentStatus {
                 to,
                 stance,
                 answers,
@@ -485,7 +477,7 @@ impl Member {
             let repeats = is_round
                 && (self.rounds.is_multiple_of(QUIET_ROUNDS)
                     || !self.election.follows_beside(node));
-            if self.told.insert(node, told) == Some(told) && !repeats {
+            if self.sent.insert(node, sent) == Some(sent) && !repeats {
                 continue;
             }
             let theirs = self.election.status_of(node);
@@ -510,7 +502,7 @@ impl Member {
                     .unwrap_or_default(),
                 ..stance.into()
             };
-            turn.send(self.standing.me, to, PeerMessage::Status(status));
+            turn.send(self.state.me, to, PeerMessage::Status(status));
         }
     }
 
@@ -518,7 +510,7 @@ impl Member {
     pub fn leadership(&self, turn: &Turn) -> Option<Leadership> {
         let (voters, me) = (self.voters(), turn.config.node);
         self.leads().then(|| Leadership {
-            epoch: self.standing.epoch,
+            epoch: self.state.epoch,
             rule: CommitRule::Majority,
             others: voters
                 .nodes
@@ -526,11 +518,7 @@ impl Member {
                 .copied()
                 .filter(|it| *it != me)
                 .collect(),
-            partition_epoch: if planted!(turn, OldVotersCommit) {
-                0
-            } else {
-                voters.version
-            },
+            partition_epoch: planted!(turn, OldVotersCommit => 0, else voters.version),
             is_under_min_isr: !voters.nodes.contains(&me)
                 && !planted!(turn, RemovedLeaderCountsItself),
             ..Leadership::default()
@@ -564,7 +552,7 @@ impl Member {
         let (node, was_registered) = (turn.config.node, self.is_registered());
         let process = self.registered.get(&node).map_or(0, |it| it.incarnation);
         if std::mem::replace(&mut self.registration.replaces, process) != process {
-            self.tell_at = turn.now.mono;
+            self.send_at = turn.now.mono;
         }
         match (was_registered, self.is_registered()) {
             (false, true) => {
@@ -584,8 +572,8 @@ impl Member {
     }
 
     /// A client of this broker asks the controller.
-    pub fn forward(&mut self, turn: &Turn, call: Caller, request: &Request) {
-        self.outgoing.ask(turn, call, request);
+    pub fn forward(&mut self, turn: &Turn, caller: Caller, request: &Request) {
+        self.outgoing.ask(turn, caller, request);
     }
 
     /// The turn ends, and the shards are told of the metadata up to this offset. Returns the answers to those requests
@@ -594,18 +582,18 @@ impl Member {
         if self.stage == Stage::Left {
             return self
                 .outgoing
-                .finished(Instant(u64::MAX), self.standing.epoch, offset);
+                .finished(Instant(u64::MAX), self.state.epoch, offset);
         }
-        self.lease.tell_shards(turn, offset);
+        self.lease.send_to_shards(turn, offset);
         self.finish_handing_over(turn);
         self.outgoing
-            .finished(turn.now.mono, self.standing.epoch, offset)
+            .finished(turn.now.mono, self.state.epoch, offset)
     }
 
     /// The controller here answers what [`Member::next_command`] has asked; the log is committed up to `offset`.
-    pub fn reply(&mut self, turn: &mut Turn, call: Caller, offset: i64, response: Response) {
+    pub fn reply(&mut self, turn: &mut Turn, caller: Caller, offset: i64, response: Response) {
         self.controlling
-            .reply(turn, self.standing.me, (call.token, offset), response);
+            .reply(turn, self.state.me, caller.token, offset, response);
     }
 
     /// What the controller here is to decide next, and who waits for that. `image` has all that was appended.
@@ -619,11 +607,11 @@ impl Member {
             turn,
             image,
             election: &self.election,
-            own: (
-                self.standing.me.incarnation,
-                &self.registration,
-                self.applied,
-            ),
+            own: Process {
+                incarnation: self.state.me.incarnation,
+                registration: &self.registration,
+                applied: self.applied,
+            },
             committed: self.committed,
             is_unfit: self.is_unfit,
         };
@@ -637,7 +625,7 @@ impl Member {
             .election
             .next_deadline()
             .into_iter()
-            .chain([self.tell_at]);
+            .chain([self.send_at]);
         all.min().filter(|_| self.stage != Stage::Left)
     }
 

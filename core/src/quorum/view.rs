@@ -8,8 +8,14 @@ use crate::ids::NodeId;
 use crate::metadata::{brokers, Image, LevelRecord, Record, LEVEL};
 use crate::turn::Turn;
 
-/// A node's process: its incarnation, what it says of itself, and the offset that it has applied.
-pub type Process<'a> = (u64, &'a Registration, i64);
+/// A running node, as its last heartbeat describes it.
+#[derive(Clone, Copy)]
+pub struct Process<'a> {
+    pub incarnation: u64,
+    pub registration: &'a Registration,
+    /// The metadata offset that it has applied.
+    pub applied: i64,
+}
 
 /// What one decision is made with.
 #[derive(Clone, Copy)]
@@ -36,7 +42,11 @@ impl View<'_> {
             return Some(self.own);
         }
         let (incarnation, status) = self.election.follower(self.turn, node)?;
-        Some((incarnation, &status.registration, status.applied))
+        Some(Process {
+            incarnation,
+            registration: &status.registration,
+            applied: status.applied,
+        })
     }
 
     /// Those that are registered, or ask for that. A build of level 1 speaks to voters alone.
@@ -53,7 +63,7 @@ impl View<'_> {
     }
 
     /// This is a later process of a broker whose former one is not fenced yet.
-    fn is_restarted(&self, node: NodeId, (incarnation, ..): Process) -> bool {
+    fn is_restarted(&self, node: NodeId, Process { incarnation, .. }: Process) -> bool {
         let former = self
             .image
             .unfenced(node)
@@ -84,7 +94,7 @@ impl View<'_> {
             image
                 .brokers()
                 .get(&node)
-                .is_some_and(|it| it.directory != process.1.directory)
+                .is_some_and(|it| it.directory != process.registration.directory)
         };
         self.is_restarted(node, process)
             && (has_other_folder() || image.members().keys().all(is_known))
@@ -114,7 +124,15 @@ impl View<'_> {
             let process = self
                 .process(node)
                 .filter(|it| !self.is_restarted(node, *it))?;
-            Some(brokers::register(turn, image, node, process, most))
+            Some(brokers::register(
+                turn,
+                image,
+                node,
+                process.incarnation,
+                process.registration,
+                process.applied,
+                most,
+            ))
         });
         // One that was not heard since this start is taken to be as this one is.
         let founder = |node: &NodeId| {
@@ -122,7 +140,7 @@ impl View<'_> {
                 *node,
                 election
                     .status_of(*node)
-                    .map_or(self.own.1, |it| &it.registration),
+                    .map_or(self.own.registration, |it| &it.registration),
             )
         };
         let mut first = brokers::begin_epoch(

@@ -18,7 +18,7 @@ use crate::time::Instant;
 use crate::turn::Turn;
 
 /// The next peer is asked after so long a silence, ms, and each so often.
-const ANSWER_MS: u64 = 400;
+const RESPONSE_MS: u64 = 400;
 const TRIES: usize = 4;
 
 /// The side that repairs.
@@ -77,7 +77,7 @@ impl Borrower {
         self.heard.insert(node);
     }
 
-    pub fn hear(&mut self, turn: &Turn, from: NodeId, copy: Copied) {
+    pub fn receive(&mut self, turn: &Turn, from: NodeId, copy: Copied) {
         if self.wanted == Some(copy.asked) {
             self.peers.retain(|it| it.node != from);
             self.helpful = (!copy.batches.is_empty()).then_some(from);
@@ -89,7 +89,7 @@ impl Borrower {
     }
 
     /// The answers that have come.
-    pub fn take_answers(&mut self) -> Vec<Copied> {
+    pub fn take_responses(&mut self) -> Vec<Copied> {
         std::mem::take(&mut self.answers)
     }
 
@@ -107,18 +107,14 @@ impl Borrower {
                     Some(it.node) != self.helpful,
                 )
             });
-            peers.truncate(if planted!(turn, RepairAsksOnePeer) {
-                1
-            } else {
-                usize::MAX
-            });
+            planted!(turn, RepairAsksOnePeer => peers.truncate(1));
             self.peers = peers.repeat(TRIES).into();
         }
         let Some(peer) = self.peers.pop_front() else {
             self.wanted = None;
             return false;
         };
-        (self.awaited, self.ask_at) = (Some(peer.node), turn.now.mono.plus_millis(ANSWER_MS));
+        (self.awaited, self.ask_at) = (Some(peer.node), turn.now.mono.plus_millis(RESPONSE_MS));
         turn.send(me, peer, PeerMessage::CopyWanted(wanted));
         true
     }
@@ -181,7 +177,7 @@ impl Loan {
 pub struct Lender(BTreeMap<(NodeId, u16), Loan>);
 
 impl Lender {
-    pub fn hear(&mut self, turn: &Turn, to: Address, asked: CopyWanted) {
+    pub fn receive(&mut self, turn: &Turn, to: Address, asked: CopyWanted) {
         let walk = Walk::new(asked.offset, piece_bytes(turn.config));
         self.0.entry((to.node, to.shard)).or_insert(Loan {
             to,

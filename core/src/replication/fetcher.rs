@@ -25,17 +25,17 @@ const SILENCE_MS: u64 = 60_000;
 const RETRY_MS: u64 = 250;
 /// Batches wait so long for room in the journal, ms, and are then asked for again: an answer behind them may cut off the tail that
 /// keeps it from being freed.
-const ROOM_MS: u64 = 1_000;
+const SPACE_RETRY_MS: u64 = 1_000;
 
 /// A partition that is followed.
 #[derive(Clone, Debug, Default)]
-struct Row {
+struct Followed {
     leader: Address,
     epoch: i32,
     /// The leader's log start.
     start: i64,
     /// The last progress that the leader was told.
-    told: Progress,
+    reported: Progress,
     /// When its position was last to be told again. There is one such timer: else each new session would add a chain of retries.
     retry_at: Option<Instant>,
     /// The operator knows that it does not go on.
@@ -57,13 +57,13 @@ struct Session {
     partitions: BTreeSet<PartitionId>,
     /// Those whose position is to be told, and those whose progress may have changed.
     to_ask: BTreeSet<PartitionId>,
-    to_tell: BTreeSet<PartitionId>,
+    to_report: BTreeSet<PartitionId>,
     /// What has come and is not taken yet: the batches of one answer at most.
     answers: VecDeque<Continuing>,
     answered_at: Instant,
     watermarks: Vec<LeaderWatermark>,
     /// The first answer has found no room in this turn.
-    lacks_room: bool,
+    lacks_space: bool,
 }
 
 impl Session {
@@ -85,7 +85,7 @@ impl Session {
             .plus_millis(if is_quiet { QUIET_MS } else { KEEPALIVE_MS })
     }
 
-    fn begin_anew(&mut self, turn: &Turn, numbers: &mut u64) {
+    fn restart(&mut self, turn: &Turn, numbers: &mut u64) {
         *self = Session::new(turn, numbers, std::mem::take(&mut self.partitions));
     }
 }
@@ -100,7 +100,7 @@ enum Retry {
 /// All that a shard follows.
 #[derive(Clone, Debug, Default)]
 pub struct Fetcher {
-    rows: BTreeMap<PartitionId, Row>,
+    partitions: BTreeMap<PartitionId, Followed>,
     sessions: BTreeMap<Address, Session>,
     numbers: u64,
     retries: Timers<Retry>,
@@ -114,23 +114,24 @@ pub struct Fetcher {
 impl Fetcher {
     /// This replica follows that leader in that epoch, or nobody.
     pub fn follow(&mut self, turn: &Turn, id: PartitionId, wanted: Option<(Address, i32)>) {
-        if self.rows.get(&id).map(|it| (it.leader, it.epoch)) == wanted {
+        if self.partitions.get(&id).map(|it| (it.leader, it.epoch)) == wanted {
             return;
         }
-        if let Some(row) = self.rows.remove(&id) {
-            self.retries.shift(row.retry_at, None, Retry::Position(id));
-            if let Some(session) = self.sessions.get_mut(&row.leader) {
+        if let Some(followed) = self.partitions.remove(&id) {
+            self.retries
+                .shift(followed.retry_at, None, Retry::Position(id));
+            if let Some(session) = self.sessions.get_mut(&followed.leader) {
                 session.partitions.remove(&id);
                 session.to_ask.insert(id);
             }
         }
         if let Some((leader, epoch)) = wanted {
-            self.rows.insert(
+            self.partitions.insert(
                 id,
-                Row {
+                Followed {
                     leader,
                     epoch,
-                    ..Row::default()
+                    ..Followed::default()
                 },
             );
             let session = self
@@ -142,7 +143,7 @@ impl Fetcher {
         }
     }
 
-    pub fn hear(&mut self, turn: &Turn, from: Address, pulled: Pulled) {
+    pub fn receive(&mut self, turn: &Turn, from: Address, pulled: Pulled) {
         let takes_repeats = planted!(turn, RepeatedResponseTruncates)
             || (planted!(turn, ApplyStaleSnapshot)
                 && pulled.continuations.iter().any(|it| it.restart_at >= 0));
@@ -155,7 +156,7 @@ impl Fetcher {
         if session.expected < pulled.sequence
             && (!planted!(turn, FollowerIgnoresSessionGap) || pulled.sequence == u64::MAX)
         {
-            return session.begin_anew(turn, &mut self.numbers);
+            return session.restart(turn, &mut self.numbers);
         }
         (session.expected, session.heard_at) =
             (session.expected.max(pulled.sequence + 1), turn.now.mono);
@@ -168,12 +169,12 @@ impl Fetcher {
             let LogPosition {
                 id, leader_epoch, ..
             } = it.position;
-            let row = self
-                .rows
+            let followed = self
+                .partitions
                 .get_mut(&id)
                 .filter(|it| (it.leader, it.epoch) == (from, leader_epoch));
-            if let Some(row) = row.filter(|row| row.start < it.restart_at) {
-                row.start = it.restart_at;
+            if let Some(followed) = followed.filter(|followed| followed.start < it.restart_at) {
+                followed.start = it.restart_at;
                 self.restarted.insert(id);
             }
         }
@@ -191,20 +192,22 @@ impl Fetcher {
     pub fn take_watermarks(&mut self) -> Vec<(PartitionId, Learned)> {
         let mut learned = Vec::new();
         for (leader, session) in &mut self.sessions {
-            for told in std::mem::take(&mut session.watermarks) {
-                let (epoch, offset) = (told.leader_epoch, told.offset);
-                if let Some(row) = self
-                    .rows
-                    .get_mut(&told.id)
+            for reported in std::mem::take(&mut session.watermarks) {
+                let (epoch, offset) = (reported.leader_epoch, reported.offset);
+                if let Some(followed) = self
+                    .partitions
+                    .get_mut(&reported.id)
                     .filter(|it| (it.leader, it.epoch) == (*leader, epoch))
                 {
-                    row.start = told.start;
+                    followed.start = reported.start;
                     learned.extend(
-                        (told.cleaned_by_all > 0)
-                            .then_some((told.id, Learned::CleanedByAll(told.cleaned_by_all))),
+                        (reported.cleaned_by_all > 0).then_some((
+                            reported.id,
+                            Learned::CleanedByAll(reported.cleaned_by_all),
+                        )),
                     );
                     learned.push((
-                        told.id,
+                        reported.id,
                         Learned::Heard(leader.node, Watermark { epoch, offset }),
                     ));
                 }
@@ -213,17 +216,17 @@ impl Fetcher {
         learned
     }
 
-    /// The next answer that a log is to take. [`Fetcher::answer_taken`] follows.
-    pub fn next_answer(&mut self) -> Option<Continuing> {
+    /// The next answer that a log is to take. [`Fetcher::response_applied`] follows.
+    pub fn next_response(&mut self) -> Option<Continuing> {
         self.sessions
             .iter_mut()
-            .filter(|(_, it)| !it.lacks_room)
+            .filter(|(_, it)| !it.lacks_space)
             .find_map(|(leader, session)| {
                 std::iter::from_fn(|| session.answers.pop_front()).find(|answer| {
                     let LogPosition {
                         id, leader_epoch, ..
                     } = answer.position();
-                    self.rows
+                    self.partitions
                         .get(&id)
                         .is_some_and(|it| (it.leader, it.epoch) == (*leader, leader_epoch))
                 })
@@ -231,31 +234,31 @@ impl Fetcher {
     }
 
     /// What is left of it, and why.
-    pub fn answer_taken(&mut self, turn: &mut Turn, rest: Continuing, stop: Option<Stop>) {
+    pub fn response_applied(&mut self, turn: &mut Turn, rest: Continuing, stop: Option<Stop>) {
         let id = rest.position().id;
-        let Some(row) = self.rows.get_mut(&id) else {
+        let Some(followed) = self.partitions.get_mut(&id) else {
             return;
         };
-        match (stop, self.sessions.get_mut(&row.leader)) {
+        match (stop, self.sessions.get_mut(&followed.leader)) {
             (_, None) => {}
             (None, _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (None, Some(session)) => drop(session.to_ask.insert(id)),
             (Some(Stop::NoRoom), Some(session))
-                if turn.now.mono < session.answered_at.plus_millis(ROOM_MS) =>
+                if turn.now.mono < session.answered_at.plus_millis(SPACE_RETRY_MS) =>
             {
-                session.lacks_room = true;
+                session.lacks_space = true;
                 session.answers.push_front(rest);
             }
             (Some(Stop::NoRoom), _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (Some(stop), _) => {
                 let at = Some(turn.now.mono.plus_millis(RETRY_MS));
                 let before = std::mem::replace(
-                    &mut row.retry_at,
+                    &mut followed.retry_at,
                     at.filter(|_| !planted!(turn, FollowerRetriesPileUp)),
                 );
                 self.retries.shift(before, at, Retry::Position(id));
-                if let (Stop::Refused(why), false) = (stop, row.has_complained) {
-                    row.has_complained = true;
+                if let (Stop::Refused(why), false) = (stop, followed.has_complained) {
+                    followed.has_complained = true;
                     let name = turn.image.topic_of(id).map_or("metadata", |it| it.name());
                     let why = format!("{name}-{}: {why}", id.index);
                     turn.out.notes.push(Note::CannotReplicate { why });
@@ -268,7 +271,7 @@ impl Fetcher {
     pub fn due(&mut self, turn: &Turn) -> BTreeSet<PartitionId> {
         self.sessions
             .values_mut()
-            .for_each(|it| it.lacks_room = false);
+            .for_each(|it| it.lacks_space = false);
         for id in self.throttle.release(turn, ThrottleKeys::FOLLOWER) {
             self.retries.set(turn.now.mono, Retry::Position(id));
         }
@@ -286,21 +289,21 @@ impl Fetcher {
     }
 
     fn session_of(&mut self, id: PartitionId) -> Option<&mut Session> {
-        self.sessions.get_mut(&self.rows.get(&id)?.leader)
+        self.sessions.get_mut(&self.partitions.get(&id)?.leader)
     }
 
     /// This replica has changed.
-    pub fn look(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Option<Learned> {
-        self.session_of(id)?.to_tell.insert(id);
-        let (row, replica) = (self.rows.get(&id)?, storage.replica(id)?);
+    pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Option<Learned> {
+        self.session_of(id)?.to_report.insert(id);
+        let (followed, replica) = (self.partitions.get(&id)?, storage.replica(id)?);
         let own = replica.log().start().max(replica.log().pending_start());
         // One with a full disk may never get so far, unless it deletes first. The metadata starts only at a snapshot.
         let start = match id != METADATA
             && storage.is_unfit(id)
             && !planted!(turn, FullFollowerDeletesEarly)
         {
-            true => row.start.min(replica.high_watermark()),
-            false => row.start,
+            true => followed.start.min(replica.high_watermark()),
+            false => followed.start,
         };
         if own < start && start <= replica.high_watermark() {
             if storage.admin_room(true).is_some() {
@@ -318,13 +321,9 @@ impl Fetcher {
     pub fn send(&mut self, turn: &mut Turn, storage: &Storage, me: Address, counts: bool) {
         let now = turn.now.mono;
         for (leader, session) in &mut self.sessions {
-            let silence_ms = if planted!(turn, SlowSessionRestart) {
-                5_000
-            } else {
-                SILENCE_MS
-            };
+            let silence_ms = planted!(turn, SlowSessionRestart => 5_000, else SILENCE_MS);
             if session.heard_at.plus_millis(silence_ms) <= now {
-                session.begin_anew(turn, &mut self.numbers);
+                session.restart(turn, &mut self.numbers);
             }
             let mut pull = Pull {
                 session: session.number,
@@ -332,13 +331,18 @@ impl Fetcher {
                 wants_batches: !session.has_asked && session.answers.is_empty(),
                 ..Pull::default()
             };
-            let (to_ask, to_tell) = (
+            let (to_ask, to_report) = (
                 std::mem::take(&mut session.to_ask),
-                std::mem::take(&mut session.to_tell),
+                std::mem::take(&mut session.to_report),
             );
-            for &id in to_ask.union(&to_tell) {
-                let row = self.rows.get_mut(&id).filter(|it| it.leader == *leader);
-                let (Some(row), Some(log)) = (row, storage.replica(id).map(|it| it.log())) else {
+            for &id in to_ask.union(&to_report) {
+                let followed = self
+                    .partitions
+                    .get_mut(&id)
+                    .filter(|it| it.leader == *leader);
+                let (Some(followed), Some(log)) =
+                    (followed, storage.replica(id).map(|it| it.log()))
+                else {
                     pull.positions.push(LogPosition {
                         id,
                         leader_epoch: -1,
@@ -346,11 +350,8 @@ impl Fetcher {
                     });
                     continue;
                 };
-                let durable = if planted!(turn, ProgressBeforeSync) {
-                    log.end()
-                } else {
-                    log.durable_end()
-                };
+                let durable =
+                    planted!(turn, ProgressBeforeSync => log.end(), else log.durable_end());
                 let progress = Progress {
                     id,
                     start: log.start(),
@@ -361,9 +362,9 @@ impl Fetcher {
                 };
                 let asks = to_ask.contains(&id);
                 pull.positions
-                    .extend(asks.then(|| position_of(log, row.epoch)));
+                    .extend(asks.then(|| position_of(log, followed.epoch)));
                 pull.progress.extend(
-                    (std::mem::replace(&mut row.told, progress) != progress || asks)
+                    (std::mem::replace(&mut followed.reported, progress) != progress || asks)
                         .then_some(progress),
                 );
             }

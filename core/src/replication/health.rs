@@ -10,7 +10,7 @@ use crate::ids::{NodeId, PartitionId};
 use crate::turn::Turn;
 
 /// An ISR of this size could not commit, or not outlive its leader. At level 1 nothing is repaired, so none is left out.
-pub fn needs_unfit(turn: &Turn, id: PartitionId, in_sync: usize) -> bool {
+pub fn needs_unhealthy(turn: &Turn, id: PartitionId, in_sync: usize) -> bool {
     let known = turn.image.topic_of(id).zip(turn.image.partition(id));
     turn.image.level() < 2
         || known.is_none_or(|(topic, state)| in_sync < topic.min_isr(state).max(2))
@@ -62,7 +62,7 @@ pub fn propose(
             })
         }
         None => first(|it| it.is_unfit)
-            .filter(|_| !needs_unfit(turn, id, state.isr.len() - 1))
+            .filter(|_| !needs_unhealthy(turn, id, state.isr.len() - 1))
             .map(|node| IsrChange { node, ..nothing }),
     }
 }

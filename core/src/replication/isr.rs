@@ -48,8 +48,10 @@ impl Watch {
     fn propose(
         &mut self,
         turn: &Turn,
-        (replica, state): (&Replica, &PartitionState),
-        (sweep, late): (u64, Option<NodeId>),
+        replica: &Replica,
+        state: &PartitionState,
+        sweep: u64,
+        late: Option<NodeId>,
         progress: impl Fn(NodeId) -> Option<Progress> + Copy,
     ) -> Option<NodeId> {
         // One that is late holds the high watermark where all that are as late have reached it: they would take turns.
@@ -159,7 +161,7 @@ impl InSync {
     }
 
     /// This replica has changed, or what is known of its followers. Returns one that counts from now on.
-    pub fn look(
+    pub fn poll(
         &mut self,
         turn: &Turn,
         storage: &Storage,
@@ -220,7 +222,7 @@ impl InSync {
                 .awaited
                 .filter(|(since, _)| self.sweeps > since + LAG_SWEEPS)
                 .and_then(|(_, it)| lacks(it));
-            counts = watch.propose(turn, (replica, state), (self.sweeps, late), progress);
+            counts = watch.propose(turn, replica, state, self.sweeps, late, progress);
             let returns = |it: &&mut IsrChange| self.gave_way.get(&id) == Some(&it.incarnation);
             if let Some(it) = watch.proposal.as_mut().filter(returns) {
                 it.successor = me;
@@ -362,7 +364,7 @@ fn is_outdated(
 }
 
 fn is_left_out(turn: &Turn, state: &PartitionState, it: Progress) -> bool {
-    it.is_unfit && !health::needs_unfit(turn, it.id, state.isr.len())
+    it.is_unfit && !health::needs_unhealthy(turn, it.id, state.isr.len())
 }
 
 /// The durable end that it takes to join.

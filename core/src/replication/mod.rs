@@ -37,7 +37,7 @@ use crate::turn::Turn;
 
 /// How a broker stands to the metadata log. For topics the metadata says that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct QuorumState {
     pub me: Address,
     pub epoch: i32,
     pub leader: Option<Address>,
@@ -51,7 +51,7 @@ pub(crate) struct Standing {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Replication {
     /// Only on the quorum's shard.
-    standing: Option<Standing>,
+    quorum: Option<QuorumState>,
     fetcher: Fetcher,
     server: Server,
     in_sync: InSync,
@@ -62,8 +62,8 @@ pub(crate) struct Replication {
 
 impl Replication {
     /// The quorum has changed. The metadata log is given its role with this.
-    pub fn stand(&mut self, standing: Standing) {
-        self.standing = Some(standing);
+    pub fn set_quorum(&mut self, quorum: QuorumState) {
+        self.quorum = Some(quorum);
     }
 
     /// The broker stops: nothing more is fetched or served.
@@ -82,13 +82,13 @@ impl Replication {
                 shard: turn.config.shard.0,
             })
         };
-        self.standing.map(|it| it.me).or_else(registered)
+        self.quorum.map(|it| it.me).or_else(registered)
     }
 
     /// Whom this replica follows, and in which epoch.
     fn leader_of(&self, turn: &Turn, id: PartitionId) -> Option<(Address, i32)> {
-        let (leader, epoch) = match self.standing {
-            Some(standing) => (standing.leader?, standing.epoch),
+        let (leader, epoch) = match self.quorum {
+            Some(quorum) => (quorum.leader?, quorum.epoch),
             None => {
                 let state = turn.image.partition(id)?;
                 (
@@ -101,14 +101,14 @@ impl Replication {
     }
 
     /// Take a datagram, or give it back if it is not of replication. It is acted on at the end of the turn.
-    pub fn hear(&mut self, turn: &mut Turn, datagram: Datagram) -> Option<Datagram> {
+    pub fn receive(&mut self, turn: &mut Turn, datagram: Datagram) -> Option<Datagram> {
         let is_for_us = self.me(turn) == Some(datagram.to) && !self.is_stopped;
         match datagram.message {
             PeerMessage::Pull(_) | PeerMessage::Pulled(_) if !is_for_us => {}
-            PeerMessage::Pull(pull) => self.server.hear(turn, (datagram.from, datagram.to), pull),
-            PeerMessage::Pulled(pulled) => self.fetcher.hear(turn, datagram.from, pulled),
-            PeerMessage::CopyWanted(it) => self.lender.hear(turn, datagram.from, it),
-            PeerMessage::Copied(it) => self.borrower.hear(turn, datagram.from.node, it),
+            PeerMessage::Pull(pull) => self.server.receive(turn, datagram.from, datagram.to, pull),
+            PeerMessage::Pulled(pulled) => self.fetcher.receive(turn, datagram.from, pulled),
+            PeerMessage::CopyWanted(it) => self.lender.receive(turn, datagram.from, it),
+            PeerMessage::Copied(it) => self.borrower.receive(turn, datagram.from.node, it),
             _ => {
                 self.borrower.meet(datagram.from.node);
                 return Some(datagram);
@@ -138,11 +138,11 @@ impl Replication {
 
     /// What peers have answered to a repair.
     pub fn take_copies(&mut self) -> Vec<Copied> {
-        self.borrower.take_answers()
+        self.borrower.take_responses()
     }
 
     /// Ask for what a repair waits for. False if all peers were asked in vain.
-    pub fn ask_for_copy(&mut self, turn: &mut Turn, storage: &Storage) -> bool {
+    pub fn request_copy(&mut self, turn: &mut Turn, storage: &Storage) -> bool {
         self.me(turn)
             .is_none_or(|me| self.borrower.ask(turn, me, storage.wanted_copy()))
     }
@@ -172,7 +172,7 @@ impl Replication {
             self.fetcher.follow(turn, *id, leader);
         }
         changed.extend(self.fetcher.due(turn));
-        changed.extend(self.server.take_heard(turn));
+        changed.extend(self.server.take_received(turn));
         changed.extend(self.in_sync.due(turn));
         changed.extend(self.in_sync.unfenced(turn));
         changed.sort();
@@ -180,24 +180,24 @@ impl Replication {
         self.fetcher.take_watermarks()
     }
 
-    /// The next answer of a leader that a log is to take. [`Replication::answer_taken`] follows.
-    pub fn next_answer(&mut self) -> Option<Continuing> {
-        self.fetcher.next_answer()
+    /// The next answer of a leader that a log is to take. [`Replication::response_applied`] follows.
+    pub fn next_response(&mut self) -> Option<Continuing> {
+        self.fetcher.next_response()
     }
 
     /// What is left of it, and why.
-    pub fn answer_taken(&mut self, turn: &mut Turn, rest: Continuing, stop: Option<Stop>) {
-        self.fetcher.answer_taken(turn, rest, stop);
+    pub fn response_applied(&mut self, turn: &mut Turn, rest: Continuing, stop: Option<Stop>) {
+        self.fetcher.response_applied(turn, rest, stop);
     }
 
     /// What follows for this replica, in order: one that is proposed counts before the high watermark can pass it.
-    pub fn look(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<Learned> {
-        let mut learned = self.server.look(turn, storage, id);
+    pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<Learned> {
+        let mut learned = self.server.poll(turn, storage, id);
         if id != METADATA {
-            let proposed = self.in_sync.look(turn, storage, &self.server, id);
+            let proposed = self.in_sync.poll(turn, storage, &self.server, id);
             learned.splice(..0, proposed.map(Learned::Proposed));
         }
-        learned.extend(self.fetcher.look(turn, storage, id));
+        learned.extend(self.fetcher.poll(turn, storage, id));
         learned
     }
 
@@ -207,7 +207,7 @@ impl Replication {
             return Vec::new();
         };
         self.fetcher
-            .send(turn, storage, me, self.standing.is_none_or(|it| it.counts));
+            .send(turn, storage, me, self.quorum.is_none_or(|it| it.counts));
         self.server.send(turn, storage, me);
         self.lender.send(turn, storage, me);
         self.in_sync.send(turn, me)

@@ -20,18 +20,18 @@ use crate::time::Instant;
 use crate::turn::Turn;
 
 /// Bytes of batches in one answer, nearly, where the journal is not small.
-const ANSWER_BYTES: u64 = 2 << 20;
+const RESPONSE_BYTES: u64 = 2 << 20;
 /// A session whose follower says nothing for so long is forgotten, ms.
 const FORGOTTEN_MS: u64 = 10_000;
 /// After so many reads in a row have failed, the operator is told.
-const FAILURES_TOLD: u8 = 8;
+const FAILURES_REPORTED: u8 = 8;
 
-fn answer_bytes(turn: &Turn) -> usize {
-    ANSWER_BYTES.min(turn.config.journal_max_bytes / 32) as usize
+fn response_bytes(turn: &Turn) -> usize {
+    RESPONSE_BYTES.min(turn.config.journal_max_bytes / 32) as usize
 }
 
 #[derive(Clone, Debug, Default)]
-struct Row {
+struct FollowerState {
     position: LogPosition,
     progress: Progress,
     /// The position was found to be in this log.
@@ -39,11 +39,11 @@ struct Row {
     /// It has no answer yet; it stands in a queue for one.
     is_open: bool,
     is_queued: bool,
-    told: LeaderWatermark,
+    reported: LeaderWatermark,
     failures: u8,
 }
 
-impl Row {
+impl FollowerState {
     /// Its log, if that is led here in its epoch.
     fn log<'a>(&self, replica: Option<&'a Replica>) -> Option<&'a Log> {
         let replica = replica?;
@@ -102,20 +102,20 @@ struct Session {
     sent_at: Instant,
     heard_at: Instant,
     wants_batches: bool,
-    rows: BTreeMap<PartitionId, Row>,
+    partitions: BTreeMap<PartitionId, FollowerState>,
     /// Those that can be answered, in turn: maybe from memory, and from the disk.
     ready: VecDeque<PartitionId>,
     cold: VecDeque<PartitionId>,
     is_reading: bool,
     /// What goes out next.
     answers: Vec<Continuation>,
-    answer_bytes: usize,
+    response_bytes: usize,
     watermarks: Vec<LeaderWatermark>,
 }
 
 impl Session {
     fn push(&mut self, answer: Continuation) {
-        self.answer_bytes +=
+        self.response_bytes +=
             size_of::<Continuation>() + answer.batches.iter().map(|it| it.len()).sum::<usize>();
         self.answers.push(answer);
     }
@@ -129,12 +129,12 @@ impl Session {
         id: PartitionId,
         is_its_turn: bool,
     ) -> Option<(Continuation, ColdRead)> {
-        let row = self.rows.get_mut(&id)?;
-        row.is_queued = false;
-        let log = row.log(replica).filter(|_| row.is_open)?;
-        let (answer, read) = row.answer(log, answer_bytes(turn) / 2)?;
-        row.is_open = read.is_some() && !is_its_turn;
-        row.is_queued = row.is_open;
+        let state = self.partitions.get_mut(&id)?;
+        state.is_queued = false;
+        let log = state.log(replica).filter(|_| state.is_open)?;
+        let (answer, read) = state.answer(log, response_bytes(turn) / 2)?;
+        state.is_open = read.is_some() && !is_its_turn;
+        state.is_queued = state.is_open;
         match read {
             None => self.push(answer),
             Some(read) if is_its_turn => return Some((answer, read)),
@@ -173,7 +173,7 @@ pub fn registered(turn: &Turn, node: NodeId, id: PartitionId) -> Option<Address>
 }
 
 impl Server {
-    pub fn hear(&mut self, turn: &mut Turn, (from, me): (Address, Address), pull: Pull) {
+    pub fn receive(&mut self, turn: &mut Turn, from: Address, me: Address, pull: Pull) {
         let session = self.sessions.entry(from).or_default();
         if pull.session > session.number {
             *session = Session {
@@ -197,21 +197,21 @@ impl Server {
         session.expected += 1;
         session.wants_batches |= pull.wants_batches;
         for position in pull.positions {
-            let row = session.rows.entry(position.id).or_default();
-            if row.position.leader_epoch != position.leader_epoch
+            let state = session.partitions.entry(position.id).or_default();
+            if state.position.leader_epoch != position.leader_epoch
                 && !planted!(turn, MatchOutlivesEpoch)
             {
-                *row = Row::default();
+                *state = FollowerState::default();
             }
-            (row.position, row.is_open) = (position, true);
+            (state.position, state.is_open) = (position, true);
             if position.leader_epoch < 0 {
-                session.rows.remove(&position.id);
+                session.partitions.remove(&position.id);
             }
         }
         // Every position comes with its progress.
         for progress in pull.progress {
             session
-                .rows
+                .partitions
                 .entry(progress.id)
                 .and_modify(|it| it.progress = progress);
             self.heard.push(progress.id);
@@ -219,7 +219,7 @@ impl Server {
     }
 
     /// The partitions of which followers have told since this was last asked, and those that were throttled.
-    pub fn take_heard(&mut self, turn: &Turn) -> Vec<PartitionId> {
+    pub fn take_received(&mut self, turn: &Turn) -> Vec<PartitionId> {
         self.heard
             .extend(self.throttle.release(turn, ThrottleKeys::LEADER));
         std::mem::take(&mut self.heard)
@@ -238,12 +238,12 @@ impl Server {
             .keys()
             .take_while(|_| planted!(turn, ProgressOutlivesIncarnation))
             .find(|it| it.node == node);
-        let row = self
+        let state = self
             .sessions
             .get(&former.copied().or(registered(turn, node, id))?)?
-            .rows
+            .partitions
             .get(&id)?;
-        row.log(storage.replica(id)).and(row.verified())
+        state.log(storage.replica(id)).and(state.verified())
     }
 
     /// How far all replicas of a partition that is led here have compacted, if that is further than its log knows.
@@ -266,38 +266,38 @@ impl Server {
     }
 
     /// This replica has changed, or what is known of its followers.
-    pub fn look(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<Learned> {
+    pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<Learned> {
         let cleaned = self.cleaned_by_all(turn, storage, id);
         let mut learned = Vec::from_iter(cleaned.map(Learned::CleanedByAll));
         for (follower, session) in &mut self.sessions {
-            let Some(row) = session.rows.get_mut(&id) else {
+            let Some(state) = session.partitions.get_mut(&id) else {
                 continue;
             };
-            let (Some(log), Some(replica)) = (row.log(storage.replica(id)), storage.replica(id))
+            let (Some(log), Some(replica)) = (state.log(storage.replica(id)), storage.replica(id))
             else {
                 continue;
             };
-            row.has_matched = row.has_matched || is_match(&judge(log, row.position, false));
-            if row.is_open && !row.is_queued && (!row.has_matched || row.position.end < log.end()) {
-                row.is_queued = true;
-                match row.is_to_be_cut() {
+            state.has_matched = state.has_matched || is_match(&judge(log, state.position, false));
+            if state.is_open
+                && !state.is_queued
+                && (!state.has_matched || state.position.end < log.end())
+            {
+                state.is_queued = true;
+                match state.is_to_be_cut() {
                     true => session.ready.push_front(id),
                     false => session.ready.push_back(id),
                 }
             }
-            let Some(progress) = row
+            let Some(progress) = state
                 .verified()
-                .or(planted!(turn, CountUnverifiedProgress).then_some(row.progress))
+                .or(planted!(turn, CountUnverifiedProgress).then_some(state.progress))
                 .or(planted!(turn, HighWatermarkBeforeTruncation).then(Progress::default))
             else {
                 continue;
             };
             // A throttled follower keeps its next position back. What it has taken since the last is this log's too, and stays in
             // its journal until it hears that it is committed.
-            let shared = match planted!(turn, ThrottledFollowerMissesCommit) {
-                true => row.position.end,
-                false => row.position.end.max(row.progress.end),
-            };
+            let shared = planted!(turn, ThrottledFollowerMissesCommit => state.position.end, else state.position.end.max(state.progress.end));
             let (epoch, offset) = (replica.leader_epoch(), replica.high_watermark().min(shared));
             let watermark = LeaderWatermark {
                 id,
@@ -309,7 +309,8 @@ impl Server {
                 offset,
             };
             session.watermarks.extend(
-                (std::mem::replace(&mut row.told, watermark) != watermark).then_some(watermark),
+                (std::mem::replace(&mut state.reported, watermark) != watermark)
+                    .then_some(watermark),
             );
             // What a former process has said may be of a folder that is gone.
             let counts = id == METADATA || registered(turn, follower.node, id) == Some(*follower);
@@ -334,7 +335,7 @@ impl Server {
         for (follower, session) in self.sessions.iter_mut() {
             while session.wants_batches
                 && !session.is_broken
-                && session.answer_bytes < answer_bytes(turn)
+                && session.response_bytes < response_bytes(turn)
             {
                 let cold = if session.is_reading {
                     None
@@ -344,10 +345,16 @@ impl Server {
                 let Some(id) = cold.or_else(|| session.ready.pop_front()) else {
                     break;
                 };
-                if !session.rows.get(&id).is_some_and(Row::is_to_be_cut)
+                if !session
+                    .partitions
+                    .get(&id)
+                    .is_some_and(FollowerState::is_to_be_cut)
                     && self.throttle.holds(turn, id, follower.node)
                 {
-                    session.rows.entry(id).and_modify(|it| it.is_queued = false);
+                    session
+                        .partitions
+                        .entry(id)
+                        .and_modify(|it| it.is_queued = false);
                     continue;
                 }
                 if let Some((answer, read)) =
@@ -377,7 +384,7 @@ impl Server {
                 for answer in &mut pulled.continuations {
                     answer.ages = storage.append_ages(turn, answer);
                 }
-                (session.wants_batches, session.answer_bytes) = (false, 0);
+                (session.wants_batches, session.response_bytes) = (false, 0);
             }
             let is_owed = session.sent_at.plus_millis(KEEPALIVE_MS / 2) <= session.heard_at;
             if !session.is_broken
@@ -419,25 +426,25 @@ impl Server {
         };
         session.is_reading = false;
         let id = answer.position.id;
-        let row = session
-            .rows
+        let state = session
+            .partitions
             .get_mut(&id)
             .filter(|it| it.position == answer.position && !it.is_open);
-        let (Some(row), Some(log)) = (row, replica.as_mut().map(|it| it.log_mut())) else {
+        let (Some(state), Some(log)) = (state, replica.as_mut().map(|it| it.log_mut())) else {
             return;
         };
-        row.is_open = match (&read, result) {
+        state.is_open = match (&read, result) {
             _ if !log.lists(read.file()) => true,
             (ColdRead::Rows { page, wanted, .. }, Ok(DiskDone::Data(bytes))) => {
                 log.rows_loaded(page, *wanted, &bytes, turn.now.mono)
             }
-            (ColdRead::Data { rows, .. }, Ok(DiskDone::Data(bytes))) => {
-                answer.batches = log.verified_batches(rows, &bytes, true);
+            (ColdRead::Data { rows: entries, .. }, Ok(DiskDone::Data(bytes))) => {
+                answer.batches = log.verified_batches(entries, &bytes, true);
                 false
             }
             _ => false,
         };
-        if row.is_open {
+        if state.is_open {
             // At once: rows that were read may not be kept beyond this turn.
             if let Some((answer, read)) = session.serve(turn, replica.as_deref(), id, true) {
                 session.is_reading = true;
@@ -453,12 +460,12 @@ impl Server {
             }
             return;
         }
-        let failures = std::mem::take(&mut row.failures);
+        let failures = std::mem::take(&mut state.failures);
         if answer.batches.is_empty() {
-            (row.failures, answer.restart_at) = (failures.saturating_add(1), -1);
+            (state.failures, answer.restart_at) = (failures.saturating_add(1), -1);
             log.suspect(read.range(usize::MAX));
         }
-        if row.failures == FAILURES_TOLD {
+        if state.failures == FAILURES_REPORTED {
             turn.out.notes.push(Note::CannotReplicate {
                 why: format!("{}: it cannot be read", read.file()),
             });

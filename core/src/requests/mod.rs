@@ -323,7 +323,7 @@ impl Requests {
             ids.remove(0);
         }
         let hidden = ids.iter().map(|id| hidden(*id)).sum();
-        let hidden = planted!(turn, InFlightBatchDoesNotWakeFetch, 0, hidden);
+        let hidden = planted!(turn, InFlightBatchDoesNotWakeFetch => 0, else hidden);
         self.fetch_waiters.register(caller, ids, enough, hidden);
     }
 

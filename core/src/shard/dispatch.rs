@@ -47,9 +47,9 @@ impl Shard {
             Input::Disk { op, result } => self.disk_done(now, op, result, out),
             Input::Work { id, result } => self.work_done(now, id, result, out),
             Input::Peer(datagram) => {
-                let other = self.replication.hear(turn, *datagram);
+                let other = self.replication.receive(turn, *datagram);
                 if let (Some(datagram), Some(member)) = (other, &mut self.member) {
-                    let heard = member.hear(turn, datagram);
+                    let heard = member.receive(turn, datagram);
                     heard.unwrap_or_else(|reason| self.storage.fail(turn, reason));
                 }
             }

@@ -40,19 +40,19 @@ impl Shard {
         for (id, learned) in self.replication.begin(turn, &self.storage, &mut changed) {
             self.storage.learn(id, learned);
         }
-        while let Some(mut answer) = self.replication.next_answer() {
+        while let Some(mut answer) = self.replication.next_response() {
             let stop = answer.go_on(turn, &mut self.storage).err();
-            self.replication.answer_taken(turn, answer, stop);
+            self.replication.response_applied(turn, answer, stop);
         }
         for copy in self.replication.take_copies() {
             self.storage.take_copy(turn, &copy);
         }
-        if !self.replication.ask_for_copy(turn, &self.storage) {
+        if !self.replication.request_copy(turn, &self.storage) {
             self.storage.lack_copy(turn);
         }
         while !changed.is_empty() || self.storage.has_changed() {
             for id in changed {
-                for learned in self.replication.look(turn, &self.storage, id) {
+                for learned in self.replication.poll(turn, &self.storage, id) {
                     self.storage.learn(id, learned);
                 }
             }
@@ -69,16 +69,16 @@ impl Shard {
             return;
         };
         let turn = turn!(self, now, out);
-        member.set_unfit(turn, self.storage.is_unfit(METADATA));
-        let (facts, standing) = member.advance(turn, replica, self.startup.durable());
+        member.set_unhealthy(turn, self.storage.is_unfit(METADATA));
+        let (facts, quorum) = member.advance(turn, replica, self.startup.durable());
         facts
             .into_iter()
             .for_each(|it| self.startup.store(turn, it));
-        if let Some(standing) = standing {
-            self.replication.stand(standing);
+        if let Some(quorum) = quorum {
+            self.replication.set_quorum(quorum);
             match member.leadership(turn) {
                 Some(leadership) => self.storage.lead(METADATA, leadership),
-                None => self.storage.resign(METADATA, standing.epoch),
+                None => self.storage.resign(METADATA, quorum.epoch),
             }
         }
     }

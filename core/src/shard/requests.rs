@@ -214,9 +214,7 @@ impl Shard {
             if let Some(next) = self.requests.pop_batch(large) {
                 self.run(now, Blocked::Batch(next), out);
             }
-            if planted!(self.config, OneBlockedBatchPerTurn) {
-                break;
-            }
+            planted!(self.config, OneBlockedBatchPerTurn => break);
         }
     }
 

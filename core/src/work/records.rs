@@ -20,8 +20,7 @@ pub fn run(request: &WorkRequest) -> WorkResult {
             youngest,
             plain_max,
         } => {
-            let wanted = (*from, *timestamp, *youngest);
-            let found = find_timestamp(head, records, wanted, *plain_max);
+            let found = find_timestamp(head, records, *from, *timestamp, *youngest, *plain_max);
             found.unwrap_or_else(|error| match error.kind() {
                 ErrorKind::FileTooLarge => WorkResult::TooLarge,
                 _ => WorkResult::Unreadable,
@@ -95,7 +94,9 @@ impl<R: Read> Read for Bounded<R> {
 fn find_timestamp(
     head: &BatchHeader,
     records: &[u8],
-    (from, timestamp, youngest): (i64, i64, bool),
+    from: i64,
+    timestamp: i64,
+    youngest: bool,
     plain_max: u64,
 ) -> io::Result<WorkResult> {
     let by_broker = head.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;

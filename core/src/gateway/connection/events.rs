@@ -126,9 +126,7 @@ impl Gateway {
             left -= taken;
             self.pools.answers(lane).give(taken);
         }
-        if planted!(turn, UnblockedConnectionNotScheduled) {
-            return;
-        }
+        planted!(turn, UnblockedConnectionNotScheduled => return);
         self.schedule(conn);
     }
 
@@ -205,10 +203,7 @@ impl Gateway {
         self.sessions.close(conn);
         let (receiving, unsent) = (connection.receiving, connection.unsent);
         (connection.receiving, connection.unsent) = (0, [0; LANES]);
-        let open = match planted!(turn, ClosedConnectionStaysParked) {
-            true => Default::default(),
-            false => connection.open.clone(),
-        };
+        let open = planted!(turn, ClosedConnectionStaysParked => Default::default(), else connection.open.clone());
         let check_at = connection.check_at;
         self.pools.frames.give(receiving);
         for (lane, bytes) in unsent.into_iter().enumerate() {

@@ -196,15 +196,10 @@ impl Gateway {
         }
         fetch.have = fetch.partial.bytes_by_shard(&fetch.parts, shards);
         let bytes = fetch.have.values().sum::<u64>() as usize;
-        let granted = match planted!(turn, FetchExceedsMaxBytes) {
-            true => usize::MAX,
-            false => fetch.granted,
-        };
+        let granted = planted!(turn, FetchExceedsMaxBytes => usize::MAX, else fetch.granted);
         fetch.partial.limit_bytes(&fetch.parts, granted);
-        let least = match planted!(turn, FetchWaitsBeyondItsBudget) {
-            true => fetch.min_bytes,
-            false => fetch.wanted_least(),
-        };
+        let least =
+            planted!(turn, FetchWaitsBeyondItsBudget => fetch.min_bytes, else fetch.wanted_least());
         let enough = bytes >= least || fetch.partial.has_news(&fetch.parts);
         // A read ends at a segment boundary or at a size limit. More records exist then, so the fetch does not wait
         // (`DelayedFetch.scala`, case F).

@@ -107,16 +107,9 @@ impl Session {
             let Some(cached) = cached.get_mut(&part.index) else {
                 return true;
             };
-            let start = if planted!(turn, SessionOmitsLogStart) {
-                0
-            } else {
-                part.log_start_offset
-            };
-            let watermark = if planted!(turn, SessionOmitsHighWatermark) {
-                0
-            } else {
-                part.high_watermark
-            };
+            let start = planted!(turn, SessionOmitsLogStart => 0, else part.log_start_offset);
+            let watermark =
+                planted!(turn, SessionOmitsHighWatermark => 0, else part.high_watermark);
             // After an error, the next result is always sent.
             let reported = (part.error == ErrorCode::None
                 || planted!(turn, SessionReportsErrorOnce))

@@ -57,7 +57,8 @@ impl Cluster<'_> {
         if endpoints.iter().all(|it| it.node != state.leader) {
             endpoints.push(self.endpoint(state.leader)?);
         }
-        let epoch = state.leader_epoch + i32::from(planted!(self.config, OldEpochGetsFutureEpoch));
+        let epoch = state.leader_epoch;
+        let epoch = planted!(self.config, OldEpochGetsFutureEpoch => epoch + 1, else epoch);
         Some(Box::new(CurrentLeader {
             node: state.leader,
             epoch,

@@ -350,7 +350,8 @@ impl Gateway {
         if next == end {
             return self.send_to_controller(turn, in_flight, Request::InitProducerId(request));
         }
-        self.producer_ids.0 += i64::from(!planted!(turn, ProducerIdIssuedTwice));
+        self.producer_ids.0 = next + 1;
+        planted!(turn, ProducerIdIssuedTwice => self.producer_ids.0 = next);
         let response = InitProducerIdResponse {
             error: ErrorCode::None,
             producer_id: next,
@@ -446,10 +447,9 @@ impl Gateway {
             (Awaited::ProducerIds, Response::InitProducerId(block))
                 if block.error == ErrorCode::None =>
             {
-                let first =
-                    block.producer_id + i64::from(!planted!(turn, FirstProducerIdIssuedTwice));
                 let end = block.producer_id + turn.config.limits.producer_id_block;
-                self.producer_ids = (first, end);
+                self.producer_ids = (block.producer_id + 1, end);
+                planted!(turn, FirstProducerIdIssuedTwice => self.producer_ids.0 -= 1);
                 self.reply(turn, token, response);
             }
             (Awaited::TimedOut, Response::InitProducerId(block)) => {

@@ -94,11 +94,7 @@ impl ClassicGroup {
     /// As its record has it, with full timeouts.
     pub fn load(step: &mut Step, value: &ClassicValue) -> ClassicGroup {
         let mut group = ClassicGroup {
-            generation: if planted!(step, LoadForgetsGeneration) {
-                0
-            } else {
-                value.generation
-            },
+            generation: planted!(step, LoadForgetsGeneration => 0, else value.generation),
             protocol_type: value.protocol_type.clone(),
             protocol: value.protocol.clone(),
             leader: value.leader.clone(),

@@ -55,7 +55,7 @@ impl ClassicGroup {
             .bytes()
             .saturating_sub(before.map_or(0, Member::bytes));
         let is_full = before.is_none() && self.members.len() as u64 >= step.settings().max_size;
-        if is_full || !step.has_room(self.bytes, more) {
+        if is_full || !step.has_capacity(self.bytes, more) {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
         match (before.is_some(), replaced) {
@@ -221,7 +221,7 @@ impl ClassicGroup {
             .map(|it| it.saved.assignment.len())
             .sum();
         let after: usize = self.members.keys().map(|id| of(id).len()).sum();
-        if !step.has_room(self.bytes, 2 * after.saturating_sub(before) as u64) {
+        if !step.has_capacity(self.bytes, 2 * after.saturating_sub(before) as u64) {
             // As Kafka answers an assignment that is too large for a batch.
             return Err(ErrorCode::UnknownServerError);
         }

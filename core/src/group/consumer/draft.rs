@@ -92,7 +92,7 @@ impl<'a> Draft<'a> {
     }
 
     /// There is room for this member, in place of that one or as one more.
-    pub(super) fn has_room(
+    pub(super) fn has_capacity(
         &self,
         step: &Step,
         member: (&str, &MemberValue),
@@ -103,7 +103,7 @@ impl<'a> Draft<'a> {
         let is_full = before.is_none()
             && self.group.members.len() as u64 >= step.settings().consumer_max_size;
         !is_full
-            && step.has_room(
+            && step.has_capacity(
                 step.stored,
                 bytes(member.0, member.1).saturating_sub(before.unwrap_or(0)),
             )

@@ -200,7 +200,7 @@ impl Draft<'_> {
         let member = restated(self.group.members.get(was).map(|it| &**it), request);
         if member
             .as_ref()
-            .is_some_and(|it| !self.has_room(step, (&id, it), Some(was)))
+            .is_some_and(|it| !self.has_capacity(step, (&id, it), Some(was)))
         {
             return Err((
                 ErrorCode::GroupMaxSizeReached,

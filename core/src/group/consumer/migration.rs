@@ -59,7 +59,7 @@ impl Draft<'_> {
             "this is a classic group whose assignment the broker cannot take over",
         );
         let keys = classic.members.keys().map(|id| key_bytes(step, id));
-        if !step.has_room(step.stored, keys.sum()) {
+        if !step.has_capacity(step.stored, keys.sum()) {
             return Err((
                 ErrorCode::GroupMaxSizeReached,
                 "this classic group is too large to become a consumer group",
@@ -80,11 +80,7 @@ impl Draft<'_> {
                 .ok_or(unfit)?;
             let partitions = by_id(
                 step.image(),
-                if planted!(step, MigrationForgetsAssignment) {
-                    &[]
-                } else {
-                    &assignment.topics
-                },
+                planted!(step, MigrationForgetsAssignment => &[], else &assignment.topics),
             );
             let assigned = partitions.iter().map(|it| (*it, epoch)).collect();
             let current = Current {
@@ -212,7 +208,7 @@ impl Draft<'_> {
         } else if instance.is_some() {
             self.check_member(&id, instance).map_err(|(code, _)| code)?;
         }
-        if !self.has_room(step, (&id, &member), Some(old.as_deref().unwrap_or(&id))) {
+        if !self.has_capacity(step, (&id, &member), Some(old.as_deref().unwrap_or(&id))) {
             return Err(ErrorCode::GroupMaxSizeReached);
         }
         old.iter().for_each(|old| self.replace(step, old, &id));

@@ -170,9 +170,9 @@ fn the_broker_has_room_for_so_many_partitions() {
         ..config()
     };
     let empty = Image::default();
-    let mut room = Room::new(&empty, SPACE, &small);
-    assert!(room.take(2_000, 1).is_ok());
-    assert!(room.take(1, 1).is_err());
+    let mut budget = Budget::new(&empty, SPACE, &small);
+    assert!(budget.take(2_000, 1).is_ok());
+    assert!(budget.take(1, 1).is_err());
 }
 
 #[test]
@@ -181,8 +181,8 @@ fn partitions_that_are_gone_count_until_they_are_removed() {
     let config = config();
     let codes = |removing, partitions| {
         let space = Space { removing, ..SPACE };
-        let mut room = Room::new(&image, space, &config);
-        let refused = room.take(partitions, 1).err();
+        let mut budget = Budget::new(&image, space, &config);
+        let refused = budget.take(partitions, 1).err();
         refused.map_or(0, |(error, _)| error.code())
     };
     assert_eq!(codes(39_000, 1_000), 0);
@@ -216,8 +216,8 @@ fn a_topic_waits_for_room_in_the_journal_and_keeps_no_other_out() {
 
 #[test]
 fn topics_take_a_sixteenth_of_the_journal_and_no_more() {
-    let room = config().journal_max_bytes / 16;
-    let long = "x".repeat((room - topic_bytes(&new("a", 1)) - topic_bytes(&new("", 1))) as usize);
+    let budget = config().journal_max_bytes / 16;
+    let long = "x".repeat((budget - topic_bytes(&new("a", 1)) - topic_bytes(&new("", 1))) as usize);
     let mut image = image(&[(&long, 1)]);
     assert_eq!(create(&image, &[new("a", 1)], false).0, [0]);
     let (a, b) = (new("a", 1), new("b", 1));

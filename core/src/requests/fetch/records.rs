@@ -27,9 +27,7 @@ pub fn fetched(
         records,
         ..PartitionFetched::default()
     };
-    if planted!(replica.log(), StableOffsetOneTooLow) {
-        part.last_stable_offset -= 1;
-    }
+    planted!(replica.log(), StableOffsetOneTooLow => part.last_stable_offset -= 1);
     match limit {
         Limit::Request => part.ends_early = more,
         Limit::Partition(bytes) if more => {

@@ -161,12 +161,8 @@ impl Requests {
             return self.done(turn, at, part);
         }
         // A duplicate of an uncommitted batch waits with the original.
-        let offset = planted!(
-            turn,
-            AckAtFirstOffset,
-            appended.base_offset,
-            appended.next_offset
-        );
+        let offset =
+            planted!(turn, AckAtFirstOffset => appended.base_offset, else appended.next_offset);
         let epoch = appended.leader_epoch;
         self.commit_waiters
             .park(id, Watermark { epoch, offset }, (at, part));

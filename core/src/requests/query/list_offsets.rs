@@ -49,12 +49,7 @@ impl Requests {
             (None, -2 | -4) => {
                 let oldest = replica.log().epochs().first();
                 let epoch = oldest.map_or(replica.leader_epoch(), |(epoch, _)| *epoch);
-                let epoch = planted!(
-                    turn,
-                    EarliestOffsetCurrentEpoch,
-                    replica.leader_epoch(),
-                    epoch
-                );
+                let epoch = planted!(turn, EarliestOffsetCurrentEpoch => replica.leader_epoch(), else epoch);
                 Err(found(replica.log().start(), epoch))
             }
             // The record with the max timestamp (KIP-734).
@@ -158,12 +153,8 @@ impl Requests {
         self.search_jobs.insert(id, pending);
         let weight = lookup.weight;
         let growth = turn.config.limits.light_growth;
-        let from = planted!(
-            turn,
-            TimestampLookupIgnoresLogStart,
-            header.base_offset,
-            lookup.from
-        );
+        let from =
+            planted!(turn, TimestampLookupIgnoresLogStart => header.base_offset, else lookup.from);
         let request = WorkRequest::FindTimestamp {
             plain_max: weight.plain_max(records.len(), growth, PLAIN_LOGGED_MAX),
             head: header,
@@ -204,12 +195,7 @@ impl Requests {
         match result {
             WorkResult::Record { offset, timestamp } => {
                 let index = lookup.id.index as i32;
-                let epoch = planted!(
-                    turn,
-                    TimestampLookupCurrentEpoch,
-                    replica.map_or(-1, Replica::leader_epoch),
-                    pending.leader_epoch
-                );
+                let epoch = planted!(turn, TimestampLookupCurrentEpoch => replica.map_or(-1, Replica::leader_epoch), else pending.leader_epoch);
                 let part = offset_part(index, offset, timestamp, epoch);
                 self.finish_lookup(turn, lookup, part);
             }
