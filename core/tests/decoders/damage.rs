@@ -40,17 +40,17 @@ pub fn random(targets: &[Target]) {
     }
 }
 
-/// The inputs that the fuzzers keep for a target: `.ci/fuzz/corpus`.
+/// The kept corpus of a target: one input per line, in hex.
 fn inputs(target: &Target) -> Vec<Vec<u8>> {
     let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../.ci/fuzz/corpus");
-    let mut files: Vec<PathBuf> = fs::read_dir(folder.join(target.name))
-        .expect("the target's corpus")
-        .map(|entry| entry.expect("an entry").path())
-        .collect();
-    files.sort();
-    assert!(files.len() >= 10, "{} has a corpus", target.name);
-    let read = files.iter().map(|file| fs::read(file).expect("an input"));
-    read.collect()
+    let packed = fs::read_to_string(folder.join(format!("{}.hex", target.name)));
+    let decode = |line: &str| {
+        let byte = |at| u8::from_str_radix(&line[at..at + 2], 16).expect("hex");
+        (0..line.len()).step_by(2).map(byte).collect()
+    };
+    let inputs = Vec::from_iter(packed.expect("the target's corpus").lines().map(decode));
+    assert!(inputs.len() >= 10, "{} has a corpus", target.name);
+    inputs
 }
 
 /// One piece of damage.
