@@ -2,7 +2,7 @@
 
 bench.py BROKER [--runs N]      needs librdkafka-dev, a C compiler and the package crc32c
 
-One line per figure and run, the median last, as node/BENCHMARKS.md shows them. Nothing is asserted:
+One line per figure and run, the median last. Nothing is asserted:
 wall-clock time is no test.
 """
 import argparse
