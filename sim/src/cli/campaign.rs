@@ -35,7 +35,7 @@ pub struct Asked {
     /// Compare with such a file instead of judging: exit 3 if a hash, a verdict or a checkpoint differs.
     #[arg(long)]
     expect: Option<PathBuf>,
-    /// Append a row of range, commit, tree and result to sim/CAMPAIGNS.md.
+    /// Append the seeds, the commit and the result to campaigns.md in the repository's root, which git ignores.
     #[arg(long)]
     record: bool,
     /// Run only about this many per cent of the seeds.

@@ -1,11 +1,17 @@
-//! The row of a campaign in `sim/CAMPAIGNS.md`, as nobody has to write it.
+//! `run --record`: appends a campaign's seeds, build and result to a table in the repository's root.
+//!
+//! Git ignores the file. It is a developer's own record of which seeds have run on which code.
 
-use std::path::PathBuf;
+use std::fs::OpenOptions;
+use std::io::Write;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use seedlog_sim::campaign::{Summary, JUDGED_FROM};
 use seedlog_sim::report::Report;
 
+const FILE: &str = "campaigns.md";
+const HEADING: &str = "| seeds | build | result |\n|---|---|---|\n";
 /// Added to the tree's number by `.ci/fresh-range`, to keep away from the range that is always run.
 const FRESH_FROM: u64 = 1_000_000;
 
@@ -19,7 +25,7 @@ fn output(program: &str, args: &[&str]) -> Result<String, String> {
     Ok(String::from_utf8_lossy(&done.stdout).trim().to_string())
 }
 
-/// The commit, and the number of what the simulator runs, as `.ci/fresh-range` derives it.
+/// Returns the repository's root, and a label with the commit and the tree number that `.ci/fresh-range` derives.
 fn build() -> Result<(PathBuf, String), String> {
     let root = PathBuf::from(output("git", &["rev-parse", "--show-toplevel"])?);
     let commit = output("git", &["rev-parse", "--short", "HEAD"])?;
@@ -27,22 +33,19 @@ fn build() -> Result<(PathBuf, String), String> {
     let fresh = output(&script.to_string_lossy(), &["1"])?;
     let first = fresh.split("..").next().and_then(|n| n.parse::<u64>().ok());
     let tree = first.ok_or(".ci/fresh-range gives no range")? - FRESH_FROM;
-    let rooms = ["core", "net", "sim", "scenarios"].map(|room| root.join(room));
-    let mut args = vec!["status", "--porcelain", "--"];
-    let rooms = rooms.map(|room| room.to_string_lossy().into_owned());
-    args.extend(rooms.iter().map(String::as_str));
-    let status = output("git", &args)?;
-    let changed = status
-        .lines()
-        .any(|line| !line.ends_with("sim/CAMPAIGNS.md"));
-    let changed = if changed { ", changed since" } else { "" };
-    Ok((
-        root.join("sim/CAMPAIGNS.md"),
-        format!("{commit} (tree {tree:011x}{changed})"),
-    ))
+    let inputs = [":/core", ":/net", ":/sim", ":/scenarios"];
+    let status = output(
+        "git",
+        &[&["status", "--porcelain", "--"], &inputs[..]].concat(),
+    )?;
+    let changed = match status.is_empty() {
+        true => "",
+        false => ", changed since",
+    };
+    Ok((root, format!("{commit} (tree {tree:011x}{changed})")))
 }
 
-/// A table's row: a campaign's range, its build and what it came to.
+/// The table row for a campaign: its seeds, its build and its result.
 fn row(
     (from, to): (u64, u64),
     percent: Option<u64>,
@@ -84,26 +87,27 @@ fn list(seeds: &[u64]) -> String {
     names.join(", ")
 }
 
-/// The text with the row after the last one of its table.
-fn with_row(text: &str, row: &str) -> String {
-    let mut lines: Vec<&str> = text.lines().collect();
-    let last = lines.iter().rposition(|line| line.starts_with('|'));
-    lines.insert(last.map_or(lines.len(), |at| at + 1), row);
-    lines.join("\n") + "\n"
+/// Appends `row` to `file`, and starts a new file with the table's heading.
+fn append_row(file: &Path, row: &str) -> std::io::Result<()> {
+    let mut file = OpenOptions::new().create(true).append(true).open(file)?;
+    let heading = match file.metadata()?.len() {
+        0 => HEADING,
+        _ => "",
+    };
+    file.write_all(format!("{heading}{row}\n").as_bytes())
 }
 
-/// Append the row; returns what to tell.
+/// Records a campaign, and returns the line to print.
 pub fn append(
     seeds: (u64, u64),
     percent: Option<u64>,
     summary: &Summary,
     reports: &[Report],
 ) -> Result<String, String> {
-    let (file, build) = build()?;
-    let wrong = |error: std::io::Error| format!("{}: {error}", file.display());
-    let text = std::fs::read_to_string(&file).map_err(wrong)?;
+    let (root, build) = build()?;
+    let file = root.join(FILE);
     let row = row(seeds, percent, &build, summary, reports);
-    std::fs::write(&file, with_row(&text, &row)).map_err(wrong)?;
+    append_row(&file, &row).map_err(|error| format!("{}: {error}", file.display()))?;
     Ok(format!("{}: {row}\n", file.display()))
 }
 
@@ -114,12 +118,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_goes_below_the_table() {
-        let text = "# C\n\n| a |\n|---|\n| 1 |\n\nwords\n";
-        assert_eq!(
-            with_row(text, "| 2 |"),
-            "# C\n\n| a |\n|---|\n| 1 |\n| 2 |\n\nwords\n"
-        );
+    fn the_first_row_creates_the_table_and_later_rows_follow() {
+        let file = std::env::temp_dir().join(format!("seedlog-{}-{FILE}", std::process::id()));
+        append_row(&file, "| 1 |").expect("a new file");
+        append_row(&file, "| 2 |").expect("the same file");
+        let text = std::fs::read_to_string(&file).expect("text");
+        std::fs::remove_file(&file).expect("removed");
+        assert_eq!(text, format!("{HEADING}| 1 |\n| 2 |\n"));
+    }
+
+    #[test]
+    fn git_ignores_the_file() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../.gitignore");
+        let ignored = std::fs::read_to_string(path).expect("the list");
+        assert!(ignored.lines().any(|line| line == format!("/{FILE}")));
     }
 
     #[test]
