@@ -6,13 +6,13 @@ RUN CARGO_PROFILE_DIST_DEBUG=false cargo build --profile dist --locked -p seedlo
 
 FROM debian:bookworm-slim
 COPY --from=build /src/target/dist/seedlog /usr/local/bin/seedlog
-# A new volume takes the owner of the folder that it covers.
+# A new volume inherits the owner of the directory that it is mounted on.
 RUN install -d -o 10001 -g 10001 -m 700 /data /keys
 USER 10001:10001
 WORKDIR /data
 VOLUME /data
 EXPOSE 9092 9094
-# Another command than the default needs --metrics-port 9094 to turn healthy.
+# If you replace the default command, keep --metrics-port 9094: the health check reads it.
 HEALTHCHECK --interval=2s --start-period=60s CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/9094 && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q '200 OK' <&3"]
 ENTRYPOINT ["seedlog"]
 CMD ["start", "--data", "/data", "--format-if-empty", "--listen", "0.0.0.0:9092", "--advertise", "127.0.0.1:9092", "--metrics-host", "0.0.0.0", "--metrics-port", "9094"]

@@ -11,7 +11,8 @@ x-broker: &broker
   stop_grace_period: 30s
   depends_on:
     key: {condition: service_completed_successfully}
-  # A volume that was removed becomes a new replica. A folder keeps its number of shards, on a host with other cores too.
+  # A broker whose volume was removed returns as a new replica. --shards is fixed because a data directory keeps its
+  # number of shards, even on a host with another number of cores.
   entrypoint: >-
     seedlog start --data /data --format-if-empty --shards 2 --cluster-id compose --cluster-key-file /keys/cluster.key
     --voters 1@broker-1:9093,2@broker-2:9093,3@broker-3:9093
