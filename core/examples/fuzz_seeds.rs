@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use bytes::{Bytes, BytesMut};
 use seedlog_core::batch::{build_batch, BatchSpec, HEAD_LEN};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
-use seedlog_core::log::checkpoint::{Entry, Tombstone};
-use seedlog_core::log::frame::{Fact, Frame};
-use seedlog_core::log::journal::Ring;
-use seedlog_core::log::rows::{Owner, Row};
+use seedlog_core::log::format::batch_index::{BatchEntry, Owner};
+use seedlog_core::log::format::checkpoint::{Entry, Tombstone};
+use seedlog_core::log::format::frame::{Frame, JournalRecord};
+use seedlog_core::log::format::ring::Ring;
 use seedlog_core::log::Log;
 use seedlog_core::metadata::{
     encode_records, ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
@@ -49,14 +49,14 @@ fn frames() -> [(&'static str, Frame); 11] {
     let facts = [
         (
             "create",
-            Fact::Create {
+            JournalRecord::Create {
                 seen: 1,
                 dir: dir.into(),
             },
         ),
         (
             "batch",
-            Fact::Batch {
+            JournalRecord::Batch {
                 after: 0,
                 committed: 2,
                 seal: 9,
@@ -65,21 +65,21 @@ fn frames() -> [(&'static str, Frame); 11] {
         ),
         (
             "extent",
-            Fact::Extent {
+            JournalRecord::Extent {
                 after: 0,
                 committed: 2,
                 seal: 9,
                 head: batch().slice(..seedlog_core::batch::HEAD_LEN),
             },
         ),
-        ("log-start", Fact::LogStart(5)),
-        ("epoch-start", Fact::EpochStart(2, 5)),
-        ("truncate", Fact::Truncate(5)),
-        ("roll", Fact::Roll(5)),
-        ("faulty", Fact::Faulty(5, 7)),
-        ("readable", Fact::Readable(5, 7)),
-        ("carried", Fact::Carried(5)),
-        ("drop", Fact::Drop(dir.into())),
+        ("log-start", JournalRecord::LogStart(5)),
+        ("epoch-start", JournalRecord::EpochStart(2, 5)),
+        ("truncate", JournalRecord::Truncate(5)),
+        ("roll", JournalRecord::Roll(5)),
+        ("faulty", JournalRecord::Faulty(5, 7)),
+        ("readable", JournalRecord::Readable(5, 7)),
+        ("carried", JournalRecord::Carried(5)),
+        ("drop", JournalRecord::Drop(dir.into())),
     ];
     let (partition, generation) = (PARTITION, 1);
     facts.map(|(name, fact)| {
@@ -107,7 +107,7 @@ fn entries() -> Vec<Entry> {
             base_sequence: 0,
         };
         let batch = build_batch(spec, &[(None, b"v")]);
-        let admitted = log.admit(&batch, 70).expect("a batch");
+        let admitted = log.validate(&batch, 70).expect("a batch");
         log.append(&batch, &admitted, (epoch, true), now_ms)
             .expect("appended");
         log.made_durable(log.position());
@@ -183,7 +183,7 @@ fn journals(folder: &Path) {
     let (_, pieces) = ring.next_block(2, vec![frames()[0].1.encode()], Default::default());
     write(folder, "journal", "block", &[&[1], &pieces[0]]);
     let mut rows = BytesMut::new();
-    let row = Row {
+    let row = BatchEntry {
         base: 5,
         next: 9,
         position: 100,

@@ -3,10 +3,13 @@
 //! The base offset and the partition leader epoch lie outside the CRC. An append therefore patches 12 bytes of the
 //! header, and touches the records only if the topic's config requires it.
 
+mod attributes;
 mod build;
 mod crc;
 mod records;
 
+pub(crate) use attributes::{attributes_of, CODEC_ZSTD};
+pub use attributes::{is_compressed, is_transactional, is_zstd};
 pub use build::{build_batch, build_nullable, BatchSpec};
 pub use records::{
     check_records, get_varint, narrow, put_varint, take_record, Checked, Compression, Headers,

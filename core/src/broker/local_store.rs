@@ -24,7 +24,7 @@ const VERSION: u8 = 1;
 
 schema! {
     /// What the store holds.
-    pub struct Facts {
+    pub struct NodeState {
         /// Starts of this broker so far.
         incarnation: i32;
         /// Shards whose journals may hold something.
@@ -50,7 +50,7 @@ schema! {
         directory: Uuid;
         /// One up with every change.
         sequence: u64;
-        facts: Facts;
+        facts: NodeState;
     }
 }
 
@@ -83,14 +83,14 @@ impl Stored {
 
 /// The file of a lone broker that has started so often, and has every partition at home in one of so many journals.
 /// A migration writes it.
-pub fn lone_local_store(node: NodeId, directory: Uuid, shards: u16, starts: i32) -> Bytes {
-    let facts = Facts {
+pub fn standalone_local_store(node: NodeId, directory: Uuid, shards: u16, starts: i32) -> Bytes {
+    let facts = NodeState {
         incarnation: starts,
         journals: shards,
         home: shards,
         vote_epoch: starts,
         voted_for: node,
-        ..Facts::default()
+        ..NodeState::default()
     };
     let stored = Stored {
         directory,
@@ -136,12 +136,12 @@ impl LocalStore {
     }
 
     /// What it holds; `None` if there is no such file.
-    pub fn facts(&self) -> Option<Facts> {
+    pub fn facts(&self) -> Option<NodeState> {
         self.newest.as_ref().map(|(stored, _)| stored.facts.clone())
     }
 
     /// It holds these from now on.
-    pub fn write(&mut self, turn: &mut Turn, facts: Facts) {
+    pub fn write(&mut self, turn: &mut Turn, facts: NodeState) {
         let sequence = self
             .newest
             .as_ref()

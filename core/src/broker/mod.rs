@@ -9,7 +9,7 @@ mod startup;
 mod stopping;
 
 pub use crate::contract::{LOCAL_STORE, OTHER_VOTERS};
-pub use local_store::lone_local_store;
-pub(crate) use local_store::Facts;
+pub use local_store::standalone_local_store;
+pub(crate) use local_store::NodeState;
 pub(crate) use startup::{Startup, Step};
 pub(crate) use stopping::Stopping;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::local_store::{Facts, LocalStore};
+use super::local_store::{LocalStore, NodeState};
 use crate::config::Config;
 use crate::contract::{HaltCause, NeighbourMessage, Note};
 use crate::disk::DiskResult;
@@ -20,7 +20,7 @@ pub(crate) enum Step {
     /// It is: the epoch begins with this record.
     Register(Vec<Record>),
     /// In a cluster, in place of both: it takes part in the quorum, with these facts.
-    Join(Facts),
+    Join(NodeState),
     /// The broker cannot go on.
     Halt(HaltCause),
 }
@@ -80,12 +80,12 @@ impl Startup {
     }
 
     /// What the local store holds, unless it is being written.
-    pub fn durable(&self) -> Option<Facts> {
+    pub fn durable(&self) -> Option<NodeState> {
         self.store.facts().filter(|_| self.running().is_none())
     }
 
     /// It is to hold these.
-    pub fn store(&mut self, turn: &mut Turn, facts: Facts) {
+    pub fn store(&mut self, turn: &mut Turn, facts: NodeState) {
         self.store.write(turn, facts);
     }
 
@@ -95,7 +95,7 @@ impl Startup {
     }
 
     /// A shard holds nothing any more that is not at home there.
-    pub fn shard_rehomed(&mut self, from: ShardId) {
+    pub fn shard_resharded(&mut self, from: ShardId) {
         if let Phase::Rehoming(done) = &mut self.phase {
             done.insert(from);
         }
@@ -126,7 +126,7 @@ impl Startup {
                 let (journals, home) = (config.shards, config.shards);
                 self.store.write(
                     turn,
-                    Facts {
+                    NodeState {
                         journals,
                         home,
                         ..facts
@@ -223,11 +223,11 @@ impl Startup {
             ))));
         }
         let (shards, running) = (turn.config.shards, turn.config.running);
-        let new = Facts {
+        let new = NodeState {
             journals: shards,
             home: shards,
             voters: voters_checksum(turn.config),
-            ..Facts::default()
+            ..NodeState::default()
         };
         let mut facts = self.store.facts().unwrap_or(new);
         let (all, most) = (image.partitions(), partitions_max(turn.config));
@@ -285,7 +285,7 @@ fn voters_checksum(config: &Config) -> u32 {
 }
 
 /// Why a folder with these facts cannot start with this config.
-fn what_cannot_change(config: &Config, facts: Facts) -> Option<HaltCause> {
+fn what_cannot_change(config: &Config, facts: NodeState) -> Option<HaltCause> {
     match facts.voters {
         0 if config.is_alone() => None,
         // A majority of other voters need not know what this broker has committed.

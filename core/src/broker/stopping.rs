@@ -22,12 +22,12 @@ pub(crate) struct Stopping {
 
 impl Stopping {
     /// The operator asks for it.
-    pub fn ask(&mut self) {
+    pub fn request(&mut self) {
         self.asked = true;
     }
 
     /// No request is heard any more.
-    pub fn is_asked(&self) -> bool {
+    pub fn is_requested(&self) -> bool {
         self.asked
     }
 

@@ -5,7 +5,7 @@ use bytes::{Bytes, BytesMut};
 use super::Script;
 use crate::codec::{Form, Reader};
 use crate::ids::{PartitionId, Uuid};
-use crate::log::format::batch_index::{decode_rows, Owner, ROW_LEN, ROW_VERSION};
+use crate::log::format::batch_index::{decode_entries, Owner, ENTRY_LEN, ENTRY_VERSION};
 use crate::log::format::frame::Frame;
 use crate::log::format::ring::{BlockHeader, BLOCK_HEADER, BLOCK_MAGIC};
 
@@ -53,7 +53,7 @@ pub fn block_headers(input: &[u8]) {
     }
 }
 
-/// [`decode_rows`] of any number of rows, with checksums as they are or as they must be.
+/// [`decode_entries`] of any number of rows, with checksums as they are or as they must be.
 pub fn rows(input: &[u8]) {
     let mut script = Script::new(input);
     let complete = script.byte() % 2 == 1;
@@ -64,15 +64,15 @@ pub fn rows(input: &[u8]) {
     };
     let owner = Owner::of(Uuid([1; 16]), partition);
     if complete {
-        for row in bytes.chunks_exact_mut(ROW_LEN) {
-            row[0] = ROW_VERSION;
-            let crc = owner.crc(&row[..ROW_LEN - 4]);
-            row[ROW_LEN - 4..].copy_from_slice(&crc.to_be_bytes());
+        for row in bytes.chunks_exact_mut(ENTRY_LEN) {
+            row[0] = ENTRY_VERSION;
+            let crc = owner.crc(&row[..ENTRY_LEN - 4]);
+            row[ENTRY_LEN - 4..].copy_from_slice(&crc.to_be_bytes());
         }
     }
-    let rows = decode_rows(owner, &bytes, false);
-    assert_eq!(rows.len(), bytes.len() / ROW_LEN);
-    for (row, stored) in rows.iter().zip(bytes.chunks(ROW_LEN)) {
+    let rows = decode_entries(owner, &bytes);
+    assert_eq!(rows.len(), bytes.len() / ENTRY_LEN);
+    for (row, stored) in rows.iter().zip(bytes.chunks(ENTRY_LEN)) {
         let Some(row) = row else {
             assert!(!complete, "a whole row was refused");
             continue;

@@ -7,7 +7,7 @@ use crate::batch::{build_batch, parse_header, BatchHeader, BatchSpec};
 use crate::codec::{Form, Reader};
 use crate::ids::{PartitionId, Uuid};
 use crate::log::format::checkpoint::Entry;
-use crate::log::{Log, Verdict};
+use crate::log::{Log, SequenceCheck};
 use crate::partition::Replica;
 
 fn log() -> Log {
@@ -31,12 +31,12 @@ pub fn manifest(input: &[u8]) {
         }
     }
     let mut producers = first.producers().clone();
-    if producers.judge(&asked) == Verdict::Next {
+    if producers.check_sequence(&asked) == SequenceCheck::Next {
         producers.record(&asked, 1);
-        assert_ne!(producers.judge(&asked), Verdict::Next);
+        assert_ne!(producers.check_sequence(&asked), SequenceCheck::Next);
     }
     producers.expire(0);
-    if first.fault().is_some() {
+    if first.find_inconsistency().is_some() {
         return;
     }
     first.open(1);
@@ -50,7 +50,7 @@ pub fn manifest(input: &[u8]) {
     replica.made_durable(again.position());
     replica.check();
     let _ = replica.committed().read(again.start(), 100, true);
-    replica.committed().locate_youngest(&mut 0);
+    replica.committed().locate_max_timestamp(&mut 0);
 }
 
 /// The head of a batch with a producer.

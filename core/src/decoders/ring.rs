@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use super::Script;
 use crate::batch::{build_batch, place, BatchSpec};
 use crate::ids::{PartitionId, Uuid};
-use crate::log::format::frame::{seal, Fact, Frame};
+use crate::log::format::frame::{identity_checksum, Frame, JournalRecord};
 use crate::log::format::ring::{
     file_header, BlockHeader, BlockSpec, Owner, BLOCK_HEADER, FIRST_PAGE, PAGE,
 };
@@ -64,7 +64,7 @@ fn replay(frames: &[(u64, Frame)]) {
         .iter()
         .filter(|(_, frame)| frame.partition == partition(0));
     if own.all(|(seq, it)| log.replay(*seq, it.generation, it.fact.clone()).is_ok())
-        && log.fault().is_none()
+        && log.find_inconsistency().is_none()
     {
         log.open(1);
         log.check();
@@ -73,13 +73,13 @@ fn replay(frames: &[(u64, Frame)]) {
 
 /// A block is written where the ring says that there is room: all frames are there once more, and its own.
 fn goes_on(file: &Bytes, mut ring: crate::log::format::ring::Ring, mut frames: Vec<(u64, Frame)>) {
-    let Some(page) = ring.room_for(1) else {
+    let Some(page) = ring.find_space(1) else {
         return;
     };
     let frame = Frame {
         partition: partition(0),
         generation: 0,
-        fact: Fact::LogStart(17),
+        fact: JournalRecord::LogStart(17),
     };
     let tail = ring
         .live()
@@ -220,26 +220,26 @@ fn frame(script: &mut Script) -> Bytes {
     let (kind, partition) = (script.byte(), partition(script.byte()));
     let generation = u32::from(kind / 64);
     let fact = match kind % 12 {
-        0 => Fact::Create {
+        0 => JournalRecord::Create {
             seen: script.signed(),
             dir: "topics/a-0".into(),
         },
         1 => batch(script, partition, generation),
-        2 => Fact::LogStart(script.signed()),
-        3 => Fact::EpochStart(script.number() as i32, script.signed()),
-        4 => Fact::Carried(script.signed()),
-        5 => Fact::Drop("topics/a-0".into()),
-        6 => Fact::Truncate(script.signed()),
-        7 => Fact::Roll(script.signed()),
-        8 => Fact::Faulty(script.signed(), script.signed()),
-        9 => Fact::Readable(script.signed(), script.signed()),
+        2 => JournalRecord::LogStart(script.signed()),
+        3 => JournalRecord::EpochStart(script.number() as i32, script.signed()),
+        4 => JournalRecord::Carried(script.signed()),
+        5 => JournalRecord::Drop("topics/a-0".into()),
+        6 => JournalRecord::Truncate(script.signed()),
+        7 => JournalRecord::Roll(script.signed()),
+        8 => JournalRecord::Faulty(script.signed(), script.signed()),
+        9 => JournalRecord::Readable(script.signed(), script.signed()),
         10 => match batch(script, partition, generation) {
-            Fact::Batch {
+            JournalRecord::Batch {
                 after,
                 committed,
                 seal,
                 batch,
-            } => Fact::Extent {
+            } => JournalRecord::Extent {
                 after,
                 committed,
                 seal,
@@ -261,7 +261,7 @@ fn frame(script: &mut Script) -> Bytes {
 }
 
 /// A batch that verifies, at any offset, mostly with its own seal.
-fn batch(script: &mut Script, partition: PartitionId, generation: u32) -> Fact {
+fn batch(script: &mut Script, partition: PartitionId, generation: u32) -> JournalRecord {
     let spec = BatchSpec {
         timestamp: script.signed(),
         producer_id: script.signed(),
@@ -274,8 +274,9 @@ fn batch(script: &mut Script, partition: PartitionId, generation: u32) -> Fact {
     let base = base & i64::MAX;
     let base = base.min(i64::MAX - 2);
     let (head, front, rest) = place(&built, base, epoch, None);
-    let seal = seal(OWNER.cluster, partition, generation, &head) ^ u32::from(script.byte() == 9);
-    Fact::Batch {
+    let seal = identity_checksum(OWNER.cluster, partition, generation, &head)
+        ^ u32::from(script.byte() == 9);
+    JournalRecord::Batch {
         after: base - i64::from(script.byte() % 4),
         committed: script.signed(),
         seal,

@@ -205,14 +205,16 @@ impl<L: Ledger> Loading<L> {
         now: Instant,
     ) -> Result<(), String> {
         match (read, &result) {
-            _ if !replica.log().lists(read.file()) => return Ok(()),
+            _ if !replica.log().is_live_file(read.file()) => return Ok(()),
             (ColdRead::Rows { page, wanted, .. }, Ok(DiskDone::Data(bytes)))
-                if replica.log_mut().rows_loaded(page, *wanted, bytes, now) =>
+                if replica
+                    .log_mut()
+                    .cache_index_page(page, *wanted, bytes, now) =>
             {
                 return Ok(())
             }
             (ColdRead::Data { rows, .. }, Ok(DiskDone::Data(bytes))) => {
-                let good = replica.log().verified_batches(rows, bytes, true);
+                let good = replica.log().verify_batches(rows, bytes);
                 if !good.is_empty() {
                     self.failures = 0;
                     return self.take(replica, &good);

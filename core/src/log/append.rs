@@ -4,18 +4,15 @@ use std::borrow::Cow;
 
 use bytes::Bytes;
 
-use super::{Log, OffsetRange, TailBatch, Verdict};
+use super::{Log, OffsetRange, SequenceCheck, TailBatch};
 use crate::batch::{
-    check_records, crc_holds, parse_header, place, verify, BatchError, BatchHeader, Checked,
-    Compression, RecordRules, Stamp, ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL,
-    ATTRIBUTE_LOG_APPEND_TIME, ATTRIBUTE_TRANSACTIONAL, HEAD_LEN,
+    attributes_of, check_records, crc_holds, parse_header, place, verify, BatchError, BatchHeader,
+    Checked, Compression, RecordRules, Stamp, ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL,
+    ATTRIBUTE_LOG_APPEND_TIME, ATTRIBUTE_TRANSACTIONAL, CODEC_ZSTD, HEAD_LEN,
 };
 use crate::error_code::ErrorCode;
-use crate::log::format::batch_index::Row;
-use crate::log::format::frame::{seal, OFFSET_MAX};
-
-/// The last of Kafka's codecs: zstd.
-const CODEC_MAX: i16 = 4;
+use crate::log::format::batch_index::BatchEntry;
+use crate::log::format::frame::{identity_checksum, OFFSET_MAX};
 
 /// A batch that is in: staged for the journal, or here already.
 #[derive(Clone, Debug, PartialEq)]
@@ -46,22 +43,22 @@ pub struct AppendError {
 
 /// A batch that may enter the log as far as its bytes go: its producer's sequence is yet to be judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Admitted {
+pub struct ValidatedBatch {
     head: BatchHeader,
     /// Timestamp of its youngest record, ms.
     youngest: i64,
 }
 
-impl Admitted {
+impl ValidatedBatch {
     /// Its head as it was sent.
-    pub fn head(&self) -> &BatchHeader {
+    pub fn header(&self) -> &BatchHeader {
         &self.head
     }
 
     /// A batch that this broker has built.
-    pub fn own(batch: &[u8]) -> Result<Admitted, AppendError> {
+    pub fn own(batch: &[u8]) -> Result<ValidatedBatch, AppendError> {
         let head = parse_header(batch).map_err(|error| unfit(error, batch))?;
-        Ok(Admitted {
+        Ok(ValidatedBatch {
             head,
             youngest: head.max_timestamp,
         })
@@ -96,36 +93,13 @@ fn decline<T>(code: ErrorCode, text: &'static str) -> Result<T, AppendError> {
     Err(AppendError::of_log(code, text))
 }
 
-/// True if what follows the head of this batch is compressed, by whatever its attributes name.
-pub fn is_compressed(records: &[u8]) -> bool {
-    attributes(records) & ATTRIBUTE_COMPRESSION != 0
-}
-
-/// True if its attributes name zstd.
-pub fn is_zstd(records: &[u8]) -> bool {
-    attributes(records) & ATTRIBUTE_COMPRESSION == CODEC_MAX
-}
-
-/// True if its attributes say that it belongs to a transaction.
-pub fn is_transactional(records: &[u8]) -> bool {
-    attributes(records) & ATTRIBUTE_TRANSACTIONAL != 0
-}
-
-/// Older formats have something else there.
-fn attributes(records: &[u8]) -> i16 {
-    match (records.get(16), records.get(21..23)) {
-        (Some(2), Some(&[high, low])) => i16::from_be_bytes([high, low]),
-        _ => 0,
-    }
-}
-
 impl Log {
     /// Check one produced batch that is not compressed.
-    pub fn admit(&self, records: &[u8], now_ms: i64) -> Result<Admitted, AppendError> {
-        let head = self.inspect(records)?;
+    pub fn validate(&self, records: &[u8], now_ms: i64) -> Result<ValidatedBatch, AppendError> {
+        let head = self.validate_header(records)?;
         let bounds = self.record_rules(&head, now_ms);
         match check_records(&head, &records[HEAD_LEN..], bounds) {
-            Ok(checked) => admit_checked(head, &checked, bounds),
+            Ok(checked) => validate_checked(head, &checked, bounds),
             Err(malformed) => decline(ErrorCode::InvalidRecord, malformed.0),
         }
     }
@@ -158,16 +132,16 @@ impl Log {
     pub fn append(
         &mut self,
         records: &Bytes,
-        admitted: &Admitted,
+        admitted: &ValidatedBatch,
         (leader_epoch, only): (i32, bool),
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         match self.judge(admitted) {
-            Verdict::Next => {}
-            Verdict::Refused(code) => {
+            SequenceCheck::Next => {}
+            SequenceCheck::Refused(code) => {
                 return decline(code, "the producer's sequence does not fit");
             }
-            Verdict::Duplicate(base_offset, next_offset) => {
+            SequenceCheck::Duplicate(base_offset, next_offset) => {
                 return Ok(Appended {
                     base_offset,
                     next_offset,
@@ -179,7 +153,7 @@ impl Log {
         let stamp = self.stamp(admitted, now_ms);
         let (head, front, rest) = place(records, self.log_end, leader_epoch, stamp);
         if only {
-            self.note_committed(head.next_offset());
+            self.advance_committed(head.next_offset());
         }
         let frames = self.take(&head, front, rest, now_ms);
         Ok(Appended {
@@ -230,7 +204,7 @@ impl Log {
         (self.is_shared, self.refused) = (true, Default::default());
     }
 
-    fn judge(&self, admitted: &Admitted) -> Verdict {
+    fn judge(&self, admitted: &ValidatedBatch) -> SequenceCheck {
         let head = &admitted.head;
         match head.has_producer() {
             // Of a producer that is known its sequences say what comes next.
@@ -238,80 +212,84 @@ impl Log {
                 && !self.producers.knows(head.producer_id)
                 && !planted!(self, AcceptBatchAfterRefusedOne) =>
             {
-                Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber)
+                SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber)
             }
-            true => match self.producers.judge(head) {
+            true => match self.producers.check_sequence(head) {
                 // A follower that began anew at its leader's log start has not seen the batches between.
-                Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber)
+                SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber)
                     if self.is_shared
                         && !self.refused.has_before(head)
                         && self
                             .producers
                             .is_beyond_deleted(head, self.log_start.max(self.pending_start)) =>
                 {
-                    Verdict::Next
+                    SequenceCheck::Next
                 }
-                Verdict::Refused(ErrorCode::InvalidProducerEpoch)
+                SequenceCheck::Refused(ErrorCode::InvalidProducerEpoch)
                     if planted!(self, AcceptOldProducerEpoch) =>
                 {
-                    Verdict::Next
+                    SequenceCheck::Next
                 }
-                Verdict::Next
+                SequenceCheck::Next
                     if planted!(self, SequenceDoesNotWrap) && self.producers.has_wrapped(head) =>
                 {
-                    Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber)
+                    SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber)
                 }
-                Verdict::Refused(_)
+                SequenceCheck::Refused(_)
                     if planted!(self, OverlapTakenForDuplicate)
                         && self.producers.overlaps(head) =>
                 {
-                    Verdict::Duplicate(self.log_end - 1, self.log_end)
+                    SequenceCheck::Duplicate(self.log_end - 1, self.log_end)
                 }
-                Verdict::Next
+                SequenceCheck::Next
                     if planted!(self, UnknownProducerMustStartAtZero)
                         && head.base_sequence > 0
                         && !self.producers.knows(head.producer_id) =>
                 {
-                    Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber)
+                    SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber)
                 }
                 verdict => verdict,
             },
-            false => Verdict::Next,
+            false => SequenceCheck::Next,
         }
     }
 
     /// A batch is refused that its producer will send again: none that it sent later may come before.
     pub fn refuse(&mut self, head: &BatchHeader) {
         // One that was sent again and is here already is owed by nobody.
-        let here = matches!(self.producers.judge(head), Verdict::Duplicate(..));
+        let here = matches!(
+            self.producers.check_sequence(head),
+            SequenceCheck::Duplicate(..)
+        );
         if head.has_producer() && !here {
-            self.refused.note(head);
+            self.refused.record(head);
         }
     }
 
     /// It would be taken on trust, and may have overtaken a batch that went to another leader, or came before this one
     /// led. A producer that is refused begins again with its oldest batch: what comes first twice has overtaken none.
-    pub fn may_have_overtaken(&self, admitted: &Admitted) -> bool {
+    pub fn may_have_overtaken(&self, admitted: &ValidatedBatch) -> bool {
         let head = &admitted.head;
         let follows = || {
-            self.producers.knows(head.producer_id) && self.producers.judge(head) == Verdict::Next
+            self.producers.knows(head.producer_id)
+                && self.producers.check_sequence(head) == SequenceCheck::Next
         };
         head.has_producer()
             && head.base_sequence > 0
             && !follows()
             && !self.refused.is_first(head)
-            && self.judge(admitted) == Verdict::Next
+            && self.judge(admitted) == SequenceCheck::Next
     }
 
     /// This batch is in the log already: its producer sent it again.
-    pub fn has(&self, admitted: &Admitted) -> bool {
-        matches!(self.judge(admitted), Verdict::Duplicate(..))
+    pub fn is_duplicate(&self, admitted: &ValidatedBatch) -> bool {
+        matches!(self.judge(admitted), SequenceCheck::Duplicate(..))
     }
 
     /// M63: the producer table learns of a batch that is not appended.
-    pub fn note_producer_early(&mut self, records: &Bytes, admitted: &Admitted, now_ms: i64) {
+    pub fn note_producer_early(&mut self, records: &Bytes, admitted: &ValidatedBatch, now_ms: i64) {
         let (head, ..) = place(records, self.log_end, -1, None);
-        if head.has_producer() && self.judge(admitted) == Verdict::Next {
+        if head.has_producer() && self.judge(admitted) == SequenceCheck::Next {
             self.producers.record(&head, now_ms);
         }
     }
@@ -328,7 +306,7 @@ impl Log {
         let wanted = self.config.compression;
         wanted
             .codec
-            .is_some_and(|it| it != attributes(records) & ATTRIBUTE_COMPRESSION)
+            .is_some_and(|it| it != attributes_of(records) & ATTRIBUTE_COMPRESSION)
             .then_some(wanted)
     }
 
@@ -339,7 +317,7 @@ impl Log {
             .tail
             .binary_search_by_key(&base_offset, |batch| batch.row.base);
         let by_broker =
-            |batch: &&TailBatch| attributes(&batch.pieces[0]) & ATTRIBUTE_LOG_APPEND_TIME != 0;
+            |batch: &&TailBatch| attributes_of(&batch.pieces[0]) & ATTRIBUTE_LOG_APPEND_TIME != 0;
         let time = match found {
             Ok(index) => {
                 let batch = Some(&self.tail[index]).filter(by_broker);
@@ -352,7 +330,7 @@ impl Log {
 
     /// The row of the batch at this offset, of a topic that has the broker's time: a row does not say whose
     /// time it is.
-    fn row_of(&self, base_offset: i64) -> Option<&Row> {
+    fn row_of(&self, base_offset: i64) -> Option<&BatchEntry> {
         let rows = self.rows.of(OffsetRange::at(base_offset))?;
         let at = rows.binary_search_by_key(&base_offset, |row| row.base);
         let row = at.ok().and_then(|at| rows.get(at));
@@ -361,7 +339,7 @@ impl Log {
 
     /// The placed batch becomes the log's end.
     fn take(&mut self, head: &BatchHeader, front: Bytes, rest: Bytes, now_ms: i64) -> [Bytes; 2] {
-        let seal = seal(self.cluster, self.id, self.generation, head);
+        let seal = identity_checksum(self.cluster, self.id, self.generation, head);
         self.push_tail(head, (self.generation, seal), [front, rest], 0);
         if head.has_producer() {
             self.producers.record(head, now_ms);
@@ -382,7 +360,7 @@ impl Log {
         self.note_epoch(head.leader_epoch, base);
         self.tail_bytes += head.size as u64;
         self.through.appended(head.size as u64);
-        let row = Row {
+        let row = BatchEntry {
             base,
             next: head.next_offset(),
             position: 0,
@@ -395,7 +373,7 @@ impl Log {
     }
 
     /// Everything in a batch's head that can refuse it, and its CRC. Returns its head as it was sent.
-    pub fn inspect(&self, records: &[u8]) -> Result<BatchHeader, AppendError> {
+    pub fn validate_header(&self, records: &[u8]) -> Result<BatchHeader, AppendError> {
         let head = parse_header(records).map_err(|error| unfit(error, records))?;
         if head.size != records.len() {
             return refuse(
@@ -425,7 +403,7 @@ impl Log {
             );
         }
         let codec = head.attributes & ATTRIBUTE_COMPRESSION;
-        if codec > CODEC_MAX || (codec == 1 && planted!(self, RefuseGzip)) {
+        if codec > CODEC_ZSTD || (codec == 1 && planted!(self, RefuseGzip)) {
             return decline(ErrorCode::InvalidRecord, "no such compression");
         }
         if head.attributes & (ATTRIBUTE_CONTROL | ATTRIBUTE_TRANSACTIONAL) != 0 {
@@ -441,7 +419,7 @@ impl Log {
     }
 
     /// What the log says of an admitted batch's time, where that is not what its producer said.
-    fn stamp(&self, admitted: &Admitted, now_ms: i64) -> Option<Stamp> {
+    fn stamp(&self, admitted: &ValidatedBatch, now_ms: i64) -> Option<Stamp> {
         let log_append_time = self.config.log_append_time;
         let max_timestamp = match log_append_time {
             true => now_ms,
@@ -458,11 +436,11 @@ impl Log {
 }
 
 /// A batch whose records are well formed is admitted, unless some are too old or too young, or lack a key.
-pub fn admit_checked(
+pub fn validate_checked(
     head: BatchHeader,
     checked: &Checked,
     bounds: RecordRules,
-) -> Result<Admitted, AppendError> {
+) -> Result<ValidatedBatch, AppendError> {
     if checked.outside.is_empty() && !checked.keyless.is_empty() {
         let text = "a record of a compacted topic needs a key";
         let records = checked
@@ -477,7 +455,7 @@ pub fn admit_checked(
     }
     if checked.outside.is_empty() {
         let youngest = checked.youngest;
-        return Ok(Admitted { head, youngest });
+        return Ok(ValidatedBatch { head, youngest });
     }
     let (oldest, youngest) = (bounds.oldest, bounds.youngest);
     let never = bounds == RecordRules::NEVER;
@@ -501,7 +479,7 @@ pub fn admit_checked(
 
 /// Why these bytes are refused before anything is asked about their partition, as far as they are
 /// looked at then (`ProduceRequest.validateRecords`): not the CRC, nor what a head says beyond them.
-pub fn unfit_at_sight(records: &[u8]) -> Option<ErrorCode> {
+pub fn precheck_batch(records: &[u8]) -> Option<ErrorCode> {
     match parse_header(records) {
         Ok(head) if head.size != records.len() => Some(ErrorCode::InvalidRecord),
         Ok(_) | Err(BatchError::BadCounts | BatchError::BadCrc) => None,
@@ -557,7 +535,7 @@ mod tests {
     }
 
     fn append(log: &mut Log, bytes: &Bytes) -> Result<Appended, AppendError> {
-        let admitted = log.admit(bytes, NOW_MS)?;
+        let admitted = log.validate(bytes, NOW_MS)?;
         log.append(bytes, &admitted, (4, true), NOW_MS)
     }
 

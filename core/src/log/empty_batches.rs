@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 
-use super::format::batch_index::Row;
+use super::format::batch_index::BatchEntry;
 use super::{Log, OffsetRange, Page, Prefix};
 use crate::batch::{header_alone, HEAD_LEN};
 
@@ -45,7 +45,7 @@ impl Prefix<'_> {
         if offset < log.log_start {
             return offset;
         }
-        let is_skipped = |row: &&Row| row.size as usize == HEAD_LEN && row.next < self.end;
+        let is_skipped = |row: &&BatchEntry| row.size as usize == HEAD_LEN && row.next < self.end;
         let is_empty =
             |page: &Page| page.to.position - page.from.position == page.count() * HEAD_LEN as u64;
         while let Some(page) = log.page_at(offset) {

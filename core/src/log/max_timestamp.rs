@@ -4,8 +4,8 @@
 //! start stands inside a batch or a segment, that record may be before it: what such a one bears says
 //! nothing of the records that are left, so it is looked into.
 
-use super::{Page, Place, Prefix, TailBatch};
-use crate::log::format::batch_index::Row;
+use super::{Page, Prefix, TailBatch, TimeLookup};
+use crate::log::format::batch_index::BatchEntry;
 
 /// What stands on both sides of an offset.
 #[derive(Clone, Copy, Debug)]
@@ -13,7 +13,7 @@ enum Cut<'a> {
     /// A page whose rows are not loaded.
     Page(Page),
     /// A batch of a segment.
-    Row(Page, &'a Row),
+    Entry(Page, &'a BatchEntry),
     /// A batch of the tail.
     Tail(&'a TailBatch),
 }
@@ -23,7 +23,7 @@ impl Cut<'_> {
     fn bears(&self) -> i64 {
         match self {
             Cut::Page(page) => page.from.max_timestamp,
-            Cut::Row(_, row) => row.max_timestamp,
+            Cut::Entry(_, row) => row.max_timestamp,
             Cut::Tail(batch) => batch.row.max_timestamp,
         }
     }
@@ -33,16 +33,16 @@ impl Prefix<'_> {
     /// Where the first of the youngest records may stand, from offset `from` on, and how young it must
     /// be, ms; who finds no such record there goes on after that batch. `from` moves past what does not
     /// hold it. Records of a time below 0 have none.
-    pub fn locate_youngest(&self, from: &mut i64) -> (Place, i64) {
+    pub fn locate_max_timestamp(&self, from: &mut i64) -> (TimeLookup, i64) {
         *from = self.log.log_start.max(*from);
         let (youngest, cut) = self.youngest_from(*from);
         let at_least = youngest.unwrap_or(0);
         // It comes before all others, so it is also meant if they are as young.
         let place = match cut.filter(|cut| cut.bears() >= at_least) {
-            Some(Cut::Page(page)) => Place::Cold(self.log.rows_first(page, page.range())),
-            Some(Cut::Row(page, row)) => Place::Cold(self.log.batches_of(&page, vec![*row])),
+            Some(Cut::Page(page)) => TimeLookup::Cold(self.log.index_read(page, page.range())),
+            Some(Cut::Entry(page, row)) => TimeLookup::Cold(self.log.data_read(&page, vec![*row])),
             Some(Cut::Tail(batch)) => self.log.inside_tail(batch),
-            None if youngest.is_none() => Place::Nowhere,
+            None if youngest.is_none() => TimeLookup::Nowhere,
             None => self.locate_time(at_least, from),
         };
         (place, at_least)
@@ -62,7 +62,7 @@ impl Prefix<'_> {
                     for row in rows.iter().filter(|row| row.next > from) {
                         match row.base >= from {
                             true => times.push(row.max_timestamp),
-                            false => cut = Some(Cut::Row(page, row)),
+                            false => cut = Some(Cut::Entry(page, row)),
                         }
                     }
                 }

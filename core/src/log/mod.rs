@@ -25,6 +25,7 @@ pub mod format;
 mod look;
 mod max_timestamp;
 mod persist;
+pub(crate) mod planted;
 mod producer;
 mod read;
 mod retention;
@@ -35,20 +36,17 @@ mod truncate;
 
 #[doc(hidden)]
 pub use crate::legacy::log::*;
-pub use append::{
-    admit_checked, is_compressed, is_transactional, is_zstd, unfit_at_sight, Admitted, AppendError,
-    Appended,
-};
-pub use compaction::rewrite::Cleaning;
+pub use append::{precheck_batch, validate_checked, AppendError, Appended, ValidatedBatch};
+pub use compaction::rewrite::CompactionDue;
 pub use persist::journaled::Position;
 pub use producer::refused::Refused;
-pub use producer::table::{Producer, Producers, Verdict, PRODUCER_WINDOW};
-pub use read::{ColdRead, Place, Prefix, ReadPlan};
+pub use producer::table::{Producer, Producers, SequenceCheck, PRODUCER_WINDOW};
+pub use read::{ColdRead, Prefix, ReadPlan, TimeLookup};
 pub use retention::{Ages, Retention};
-pub use segment::orphans::{Looked, SET_ASIDE};
-pub use segment::verify::{Found, Walk};
+pub use segment::orphans::{OrphanScanStep, SET_ASIDE};
+pub use segment::verify::{SegmentVerifier, Verified};
 pub use segment::writer::Job;
-pub use segment::{IndexEntry, OffsetRange, Page, Segment, SegmentName};
+pub use segment::{OffsetRange, Page, PageStart, Segment, SegmentName};
 pub use truncate::Committed;
 
 use bytes::Bytes;
@@ -58,7 +56,7 @@ use crate::batch::{header_alone, BatchHeader};
 use crate::config::Knobs;
 use crate::disk::Path;
 use crate::ids::{PartitionId, Uuid};
-use crate::log::format::batch_index::Row;
+use crate::log::format::batch_index::BatchEntry;
 use crate::metadata::TopicConfig;
 use crate::time::Instant;
 use segment::LoadedRows;
@@ -68,7 +66,7 @@ use through::Through;
 #[derive(Clone, Debug, PartialEq)]
 pub struct TailBatch {
     /// Where it will stand and its seal; `position` is set when it is written behind or through.
-    pub row: Row,
+    pub row: BatchEntry,
 
     /// Journal block that holds it; 0 while it is only staged.
     pub seq: u64,
@@ -162,7 +160,7 @@ pub struct Log {
     roll_next: bool,
     /// Segments roll by size and age; not while the shard has too many.
     rolls: bool,
-    /// In this life its folder was looked through for files that no manifest lists ([`Looked`]): before
+    /// In this life its folder was looked through for files that no manifest lists ([`OrphanScanStep`]): before
     /// anything is written there, and before a tail that was read back leaves otherwise, as files are
     /// compared with it.
     listed: bool,
@@ -216,7 +214,7 @@ impl Log {
 
     /// Batches at the front of the tail that the log start has passed: they go with the next manifest. None does while the
     /// last segment is pinned, which would leave a gap behind that.
-    pub fn passed(&self) -> usize {
+    pub fn batches_below_start(&self) -> usize {
         if self.is_pinned() {
             return 0;
         }
@@ -242,7 +240,7 @@ impl Log {
     }
 
     /// The side file of that segment.
-    pub fn rows_path(&self, name: SegmentName) -> Path {
+    pub fn index_path(&self, name: SegmentName) -> Path {
         format!("{}/{name}.seal", self.dir).into()
     }
 
@@ -252,7 +250,7 @@ impl Log {
     }
 
     /// The room of its rows is wanted; they can be read again.
-    pub(crate) fn forget_rows(&mut self) {
+    pub(crate) fn clear_index_cache(&mut self) {
         self.rows = LoadedRows::default();
     }
 
@@ -307,7 +305,7 @@ impl Log {
             self.id
         );
 
-        if let Some(fault) = self.fault() {
+        if let Some(fault) = self.find_inconsistency() {
             panic!("{:?}: {fault}", self.id);
         }
     }
@@ -328,7 +326,7 @@ impl Log {
 
     /// What in this log does not fit together, if anything: segments, tail, epochs and the ends of
     /// the log. What a journal holds is held against it before it serves.
-    pub fn fault(&self) -> Option<String> {
+    pub fn find_inconsistency(&self) -> Option<String> {
         if let Some(to) = self
             .hole
             .or((self.committed > self.log_end).then_some(self.committed))

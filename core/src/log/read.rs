@@ -6,8 +6,9 @@ use super::{Log, OffsetRange, Page, SegmentName, TailBatch};
 use crate::batch::{header_alone, verify, BatchHeader, HEAD_LEN};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;
-use crate::log::format::batch_index::{decode_rows, Owner, Row, ROW_LEN};
-use crate::log::format::frame::seal;
+use crate::log::format::batch_index::{decode_entries, BatchEntry, Owner, ENTRY_LEN};
+use crate::log::format::frame::identity_checksum;
+use crate::log::format::planted::decode_unchecked;
 use crate::time::Instant;
 
 /// A read that needs the disk.
@@ -27,7 +28,7 @@ pub enum ColdRead {
         /// The segment file.
         file: Path,
         /// The batches wanted, adjacent.
-        rows: Vec<Row>,
+        rows: Vec<BatchEntry>,
     },
 }
 
@@ -37,8 +38,8 @@ impl ColdRead {
         match self {
             ColdRead::Rows { page, file, .. } => DiskRequest::Read {
                 file: file.clone(),
-                offset: page.from.row * ROW_LEN as u64,
-                len: self.row_bytes(),
+                offset: page.from.row * ENTRY_LEN as u64,
+                len: self.index_bytes(),
                 past_cache: false,
             },
             ColdRead::Data { file, rows } => DiskRequest::Read {
@@ -52,7 +53,7 @@ impl ColdRead {
 
     /// After a failure: the same read of its first batch alone, so that a bad place further on does
     /// not take what stands before it. `None` if it is one batch already, or rows.
-    pub fn first_alone(&self) -> Option<ColdRead> {
+    pub fn first_batch_only(&self) -> Option<ColdRead> {
         match self {
             ColdRead::Data { file, rows } if rows.len() > 1 => Some(ColdRead::Data {
                 file: file.clone(),
@@ -98,9 +99,9 @@ impl ColdRead {
     }
 
     /// Bytes of rows that are read.
-    pub fn row_bytes(&self) -> u64 {
+    pub fn index_bytes(&self) -> u64 {
         match self {
-            ColdRead::Rows { page, .. } => page.count() * ROW_LEN as u64,
+            ColdRead::Rows { page, .. } => page.count() * ENTRY_LEN as u64,
             ColdRead::Data { .. } => 0,
         }
     }
@@ -129,7 +130,7 @@ impl ReadPlan {
 
 /// Where a timestamp leads.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Place {
+pub enum TimeLookup {
     /// No record is that young.
     Nowhere,
     /// A batch that may hold it: its head and its records.
@@ -145,6 +146,19 @@ pub struct Prefix<'a> {
     pub(super) end: i64,
 }
 
+/// The batches of `entries` in `bytes`, up to the first that is incomplete or fails its CRC.
+pub(super) fn intact_batches<'a>(
+    entries: &'a [BatchEntry],
+    bytes: &Bytes,
+) -> impl Iterator<Item = (&'a BatchEntry, BatchHeader, Bytes)> {
+    let mut rest = bytes.clone();
+    entries.iter().map_while(move |entry| {
+        let size = entry.size as usize;
+        let batch = (size <= rest.len()).then(|| rest.split_to(size))?;
+        Some((entry, verify(&batch).ok()?, batch))
+    })
+}
+
 impl Log {
     /// The batches that end at `end` or before it.
     pub fn below(&self, end: i64) -> Prefix<'_> {
@@ -157,15 +171,15 @@ impl Log {
         page.filter(|page| page.from.base <= offset)
     }
 
-    pub(super) fn rows_first(&self, page: Page, wanted: OffsetRange) -> ColdRead {
+    pub(super) fn index_read(&self, page: Page, wanted: OffsetRange) -> ColdRead {
         ColdRead::Rows {
             page,
             wanted,
-            file: self.rows_path(page.segment),
+            file: self.index_path(page.segment),
         }
     }
 
-    pub(super) fn batches_of(&self, page: &Page, rows: Vec<Row>) -> ColdRead {
+    pub(super) fn data_read(&self, page: &Page, rows: Vec<BatchEntry>) -> ColdRead {
         ColdRead::Data {
             file: self.segment_path(page.segment),
             rows,
@@ -173,7 +187,7 @@ impl Log {
     }
 
     /// One read goes no further than these rows: they are the last of their page, or of those that are loaded.
-    pub fn end_a_page(&self, rows: &[Row]) -> bool {
+    pub fn ends_index_page(&self, rows: &[BatchEntry]) -> bool {
         let end = rows.last().map_or(0, |row| row.next);
         self.page_at(end - 1)
             .is_none_or(|page| page.to.base == end || self.rows.of(OffsetRange::at(end)).is_none())
@@ -181,7 +195,7 @@ impl Log {
 
     /// The rows of a page came from the disk now. False if those of the `wanted` offsets are damaged, or their
     /// segment is not listed any more.
-    pub fn rows_loaded(
+    pub fn cache_index_page(
         &mut self,
         page: &Page,
         wanted: OffsetRange,
@@ -189,7 +203,12 @@ impl Log {
         now: Instant,
     ) -> bool {
         let owner = Owner::of(self.cluster, self.id);
-        let read = decode_rows(owner, bytes, planted!(self, IgnoreIndexChecksum));
+        let read = decode_entries(owner, bytes);
+        let read = if planted!(self, IgnoreIndexChecksum) {
+            decode_unchecked(bytes)
+        } else {
+            read
+        };
         let Some(rows) = page
             .sound_rows(&read, wanted)
             .filter(|_| self.is_listed(page.segment) || planted!(self, KeepIndexOfReplacedSegment))
@@ -201,56 +220,46 @@ impl Log {
         true
     }
 
-    /// The whole, right batches at the front of what the disk gave for `rows`. Fewer than asked
-    /// means that the next one is damaged or of another place. `check_seal` is off only for M47.
-    pub fn verified_batches(&self, rows: &[Row], bytes: &Bytes, check_seal: bool) -> Vec<Bytes> {
-        let mut good = Vec::new();
-        let mut at = 0;
-        for row in rows {
-            let end = at + row.size as usize;
-            if end > bytes.len() {
-                break;
-            }
-            let batch = bytes.slice(at..end);
-            let Ok(head) = verify(&batch) else { break };
-            let found = seal(self.cluster, self.id, row.generation, &head);
-            let right =
-                head.size == batch.len() && head.next_offset() == row.next && found == row.seal;
-            if check_seal && !right {
-                break;
-            }
-            good.push(batch);
-            at = end;
-        }
-        good
+    /// Splits the `bytes` that were read for `entries` into batches, up to the first that fails its CRC or its identity
+    /// checksum. Fewer batches than entries means that the next one is damaged or was written for another place.
+    pub fn verify_batches(&self, entries: &[BatchEntry], bytes: &Bytes) -> Vec<Bytes> {
+        let is_in_place = |(entry, header, batch): &(&BatchEntry, BatchHeader, Bytes)| {
+            header.size == batch.len()
+                && header.next_offset() == entry.next
+                && identity_checksum(self.cluster, self.id, entry.generation, header) == entry.seal
+        };
+        let good = intact_batches(entries, bytes).take_while(is_in_place);
+        good.map(|(.., batch)| batch).collect()
     }
 
     /// Batches that a lookup by time may have to go through here, nearly.
-    pub fn listed_batches(&self) -> usize {
-        self.tail.len() + self.rows.pages().map(<[Row]>::len).sum::<usize>()
+    pub fn cached_batch_count(&self) -> usize {
+        self.tail.len() + self.rows.pages().map(<[BatchEntry]>::len).sum::<usize>()
     }
 
     /// A batch that was read whole.
-    pub fn inside_whole(batch: &Bytes) -> Place {
+    pub fn lookup_in_batch(batch: &Bytes) -> TimeLookup {
         Self::inside(batch, batch.slice(HEAD_LEN.min(batch.len())..))
     }
 
     /// A batch of the tail.
-    pub(super) fn inside_tail(&self, batch: &TailBatch) -> Place {
+    pub(super) fn inside_tail(&self, batch: &TailBatch) -> TimeLookup {
         let [front, records] = &batch.pieces;
         match self.cold_tail(batch.row.base, |row| *row == batch.row) {
-            Some(read) => Place::Cold(read),
+            Some(read) => TimeLookup::Cold(read),
             None => Log::inside(front, records.clone()),
         }
     }
 
-    fn inside(front: &[u8], records: Bytes) -> Place {
+    fn inside(front: &[u8], records: Bytes) -> TimeLookup {
         // It was verified when it came in, or when it was read.
-        header_alone(front).map_or(Place::Nowhere, |head| Place::Inside(head, records))
+        header_alone(front).map_or(TimeLookup::Nowhere, |head| {
+            TimeLookup::Inside(head, records)
+        })
     }
 
     /// True if this is the name of a file of a segment that is listed.
-    pub fn lists(&self, file: &Path) -> bool {
+    pub fn is_live_file(&self, file: &Path) -> bool {
         let name = file
             .strip_prefix(&self.dir)
             .and_then(|it| SegmentName::of_file(it.strip_prefix('/')?));
@@ -313,16 +322,20 @@ impl Prefix<'_> {
         }
         let wanted = OffsetRange::at(offset);
         let Some(all) = self.log.rows.of(wanted) else {
-            return ReadPlan::Cold(self.log.rows_first(page, wanted));
+            return ReadPlan::Cold(self.log.index_read(page, wanted));
         };
         let from = all.partition_point(|row| row.next <= offset);
         let rows = all[from..].iter().copied();
         let rows = rows.take_while(self.takes(max_bytes, whole));
-        ReadPlan::of(self.log.batches_of(&page, rows.collect()))
+        ReadPlan::of(self.log.data_read(&page, rows.collect()))
     }
 
     /// Says of one row after the other whether a read goes that far.
-    pub(super) fn takes(&self, max_bytes: usize, mut whole: bool) -> impl FnMut(&Row) -> bool {
+    pub(super) fn takes(
+        &self,
+        max_bytes: usize,
+        mut whole: bool,
+    ) -> impl FnMut(&BatchEntry) -> bool {
         let (end, mut size) = (self.end, 0);
         move |row| {
             size += row.size as usize;
@@ -331,12 +344,12 @@ impl Prefix<'_> {
     }
 
     /// What can be read goes on behind these rows of a segment.
-    pub fn follows_rows(&self, rows: &[Row]) -> bool {
+    pub fn continues_after_entries(&self, rows: &[BatchEntry]) -> bool {
         rows.last().map_or(0, |row| row.next) < self.end
     }
 
     /// What can be read goes on in memory behind these batches, which were read there from `offset` on.
-    pub fn follows(&self, offset: i64, batches: &[Bytes]) -> bool {
+    pub fn continues_after_batches(&self, offset: i64, batches: &[Bytes]) -> bool {
         let from = self
             .log
             .tail
@@ -353,7 +366,7 @@ impl Prefix<'_> {
 
     /// Where the first record may stand, from offset `from` on, whose timestamp is at least
     /// `timestamp`. `from` moves past the pages that do not hold it, so that each is loaded once.
-    pub fn locate_time(&self, timestamp: i64, from: &mut i64) -> Place {
+    pub fn locate_time(&self, timestamp: i64, from: &mut i64) -> TimeLookup {
         *from = self.log.log_start.max(*from);
         let youngest = timestamp.saturating_add(i64::from(planted!(
             self.log,
@@ -373,11 +386,11 @@ impl Prefix<'_> {
         let pages = segments.flat_map(|segment| segment.pages_from(start));
         for page in pages.filter(|page| page.from.max_timestamp >= youngest) {
             let Some(all) = self.log.rows.of(page.range()) else {
-                return Place::Cold(self.log.rows_first(page, page.range()));
+                return TimeLookup::Cold(self.log.index_read(page, page.range()));
             };
-            let young = |row: &&Row| row.max_timestamp >= timestamp && row.next > *from;
+            let young = |row: &&BatchEntry| row.max_timestamp >= timestamp && row.next > *from;
             if let Some(row) = all.iter().find(young).filter(|row| row.next <= self.end) {
-                return Place::Cold(self.log.batches_of(&page, vec![*row]));
+                return TimeLookup::Cold(self.log.data_read(&page, vec![*row]));
             }
             *from = page.to.base;
         }
@@ -385,7 +398,7 @@ impl Prefix<'_> {
             let row = &batch.row;
             row.max_timestamp >= timestamp && row.next > *from && row.next <= self.end
         });
-        batch.map_or(Place::Nowhere, |batch| self.log.inside_tail(batch))
+        batch.map_or(TimeLookup::Nowhere, |batch| self.log.inside_tail(batch))
     }
 
     /// Bytes of batches that were appended and cannot be seen yet.

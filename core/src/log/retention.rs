@@ -91,7 +91,7 @@ impl Log {
             due.again_by(Some(ages.now_ms));
         }
         // Compaction leaves a pinned segment alone.
-        due.write_behind |= self.config.compacts && self.has_to_list();
+        due.write_behind |= self.config.compacts && self.can_list_extents();
         // Only a manifest makes backdated times durable.
         due.write_behind |= !self.backdated.is_empty() && self.job.is_none();
         due.start = due.start.filter(moves);
@@ -210,7 +210,7 @@ impl Log {
 
     /// What was written later than now was so while the wall clock was ahead: from now on it grows old, and not when
     /// the clock is there again. True if there was some.
-    pub fn end_future(&mut self, now_ms: i64) -> bool {
+    pub fn clamp_future_times(&mut self, now_ms: i64) -> bool {
         let later = |segment: &&mut Segment| segment.last_ms.max(segment.begun_ms) > now_ms;
         let later = self.segments.iter_mut().filter(later);
         let changed = later.map(|segment| {
@@ -226,7 +226,7 @@ impl Log {
 
     /// Let refusals grow old, and [`Producers::expire`](super::Producers::expire).
     pub(crate) fn expire_producers(&mut self, before_ms: i64) -> Option<i64> {
-        self.refused.grow_old();
+        self.refused.tick();
         self.producers.expire(before_ms)
     }
 
@@ -392,11 +392,14 @@ mod tests {
             (vec![], &[crate::log::SegmentName::at(0)].into())
         );
         // What a start makes of it fits together as well.
-        log.leave_tail(log.passed());
+        log.leave_tail(log.batches_below_start());
         let mut read_back = with_tail(0, 0);
         log.committed = 5;
         read_back.adopt_manifest(log.manifest(true), 1);
-        assert_eq!((read_back.log_start, read_back.fault()), (5, None));
+        assert_eq!(
+            (read_back.log_start, read_back.find_inconsistency()),
+            (5, None)
+        );
     }
 
     #[test]
@@ -411,7 +414,7 @@ mod tests {
         // Of imported records the timestamps say nothing.
         log.segments[1].max_timestamp = 17;
         assert_eq!(start(&log, 100_000), Some(3));
-        assert!(log.end_future(100_000) && !log.end_future(100_000));
+        assert!(log.clamp_future_times(100_000) && !log.clamp_future_times(100_000));
         assert_eq!(start(&log, 105_000), Some(3));
         assert_eq!(start(&log, 105_001), Some(6));
         // In the tail as well.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::format::batch_index::Row;
+use super::format::batch_index::BatchEntry;
 use super::{Job, Log, OffsetRange, Producers, Segment, SegmentName, TailBatch};
 use crate::config::Knobs;
 use crate::ids::{PartitionId, Uuid};
@@ -96,17 +96,17 @@ impl Log {
     }
 
     /// Rows of segments that are in memory, by page.
-    pub fn loaded_rows(&self) -> impl Iterator<Item = &[Row]> {
+    pub fn cached_index_pages(&self) -> impl Iterator<Item = &[BatchEntry]> {
         self.rows.pages()
     }
 
     /// When some were last read.
-    pub fn rows_read_at(&self) -> Instant {
+    pub fn index_read_at(&self) -> Instant {
         self.rows_read_at
     }
 
     /// Its folder was searched for unlisted files since the broker started.
-    pub fn listed(&self) -> bool {
+    pub fn orphans_scanned(&self) -> bool {
         self.listed
     }
 
@@ -116,12 +116,12 @@ impl Log {
     }
 
     /// Segments that are durably dropped, and whose files may still be there.
-    pub fn gone(&self) -> &BTreeSet<SegmentName> {
+    pub fn to_unlink(&self) -> &BTreeSet<SegmentName> {
         &self.gone
     }
 
     /// Only metadata beyond this offset says, by not having the topic, that it was deleted.
-    pub fn seen(&self) -> i64 {
+    pub fn topic_seen_at(&self) -> i64 {
         self.seen
     }
 
@@ -131,12 +131,12 @@ impl Log {
     }
 
     /// Its first block in this journal; 0 until that is durable.
-    pub fn since(&self) -> u64 {
+    pub fn first_seq(&self) -> u64 {
         self.since
     }
 
     /// The oldest block that a manifest would free it of.
-    pub fn unlisted_seq(&self) -> Option<u64> {
+    pub fn uncheckpointed_seq(&self) -> Option<u64> {
         self.unlisted_seq
     }
 

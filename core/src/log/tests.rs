@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::format::checkpoint::{Entry, Manifest};
-use super::format::frame::{Fact, Frame, OFFSET_MAX};
+use super::format::frame::{Frame, JournalRecord, OFFSET_MAX};
 use super::*;
 use crate::batch::{build_batch, place, BatchSpec};
 use crate::codec::{Form, Reader};
@@ -52,7 +52,7 @@ impl Stored {
                 .for_each(|(next, time)| this.plain(*next, *time));
             this.write_behind(this.log.end());
         }
-        this.log.forget_rows();
+        this.log.clear_index_cache();
         this
     }
 
@@ -66,12 +66,12 @@ impl Stored {
             .append_replicated(self.log.end(), batch, 0)
             .expect("it follows");
         self.frames.extend(frame.concat());
-        self.log.batches_in(1, self.log.position());
+        self.log.place_batches(1, self.log.position());
         self.log.made_durable(self.log.position());
     }
 
     fn write_behind(&mut self, end: i64) {
-        self.log.note_committed(end);
+        self.log.advance_committed(end);
         for request in self
             .log
             .begin_write_behind(&|_| 0, (u64::MAX, 3), false, &mut 0)
@@ -97,9 +97,9 @@ impl Stored {
     /// The page with the first offset is given the rows of that with the second.
     fn load(&mut self, offset: i64, from: i64) -> bool {
         let [page, from] = [offset, from].map(|it| self.log.page_at(it).expect("a page"));
-        let bytes = self.bytes(&self.log.rows_first(from, from.range()));
+        let bytes = self.bytes(&self.log.index_read(from, from.range()));
         let wanted = OffsetRange::at(offset);
-        self.log.rows_loaded(&page, wanted, &bytes, Instant(0))
+        self.log.cache_index_page(&page, wanted, &bytes, Instant(0))
     }
 
     /// What a start makes of it.
@@ -112,7 +112,7 @@ impl Stored {
             log.replay(1, frame.generation, frame.fact)
                 .expect("it fits");
         }
-        assert_eq!(log.fault(), None);
+        assert_eq!(log.find_inconsistency(), None);
         log.open(0);
         log
     }
@@ -122,17 +122,17 @@ impl Stored {
         let (place, at_least) = self
             .log
             .below(self.log.durable_end)
-            .locate_youngest(&mut from);
+            .locate_max_timestamp(&mut from);
         (wanted(place), at_least)
     }
 }
 
-fn wanted(place: Place) -> (&'static str, i64) {
+fn wanted(place: TimeLookup) -> (&'static str, i64) {
     match place {
-        Place::Nowhere => ("nowhere", -1),
-        Place::Inside(head, _) => ("inside", head.base_offset),
-        Place::Cold(ColdRead::Rows { page, .. }) => ("rows", page.from.base),
-        Place::Cold(ColdRead::Data { rows, .. }) => ("data", rows[0].base),
+        TimeLookup::Nowhere => ("nowhere", -1),
+        TimeLookup::Inside(head, _) => ("inside", head.base_offset),
+        TimeLookup::Cold(ColdRead::Rows { page, .. }) => ("rows", page.from.base),
+        TimeLookup::Cold(ColdRead::Data { rows, .. }) => ("data", rows[0].base),
     }
 }
 
@@ -224,7 +224,7 @@ fn a_follower_appends_only_at_its_own_end_and_never_in_an_older_epoch() {
         panic!("no data")
     };
     assert_eq!(
-        stored.log.verified_batches(rows, &stored.bytes(read), true),
+        stored.log.verify_batches(rows, &stored.bytes(read)),
         [of(7, 1)]
     );
 }
@@ -240,13 +240,15 @@ fn faulty_ranges_grow_shrink_and_are_replayed() {
         (9, 20, false, false),
         (4, 6, false, true),
     ] {
-        let fact = stored.log.note_range(OffsetRange { from, to }, faulty);
+        let fact = stored.log.mark_range(OffsetRange { from, to }, faulty);
         assert_eq!(fact.is_some(), news);
         stored
             .frames
             .extend(fact.map(|it| stored.log.frame(it)).unwrap_or_default());
     }
-    stored.frames.extend(stored.log.frame(Fact::LogStart(4)));
+    stored
+        .frames
+        .extend(stored.log.frame(JournalRecord::LogStart(4)));
     let ranges = |log: &Log| Vec::from_iter(log.faulty().iter().map(|it| (it.from, it.to)));
     assert_eq!(ranges(&stored.log), [(2, 4), (6, 9), (20, 22)]);
     assert_eq!(ranges(&stored.replayed()), [(6, 9), (20, 22)]);
@@ -260,15 +262,15 @@ fn rows_of_another_page_are_damage() {
         &[(7, 0), (8, 0), (9, 0)],
     ]);
     for (page, other) in [(0, 3), (3, 0), (0, 6), (6, 0)] {
-        assert!(!stored.load(page, other) && stored.log.loaded_rows().count() == 0);
+        assert!(!stored.load(page, other) && stored.log.cached_index_pages().count() == 0);
     }
     assert!([0, 3, 6].into_iter().all(|page| stored.load(page, page)));
     assert_eq!(
-        stored.log.loaded_rows().count(),
+        stored.log.cached_index_pages().count(),
         3,
         "readers leave each other their rows"
     );
-    let broken: [fn(&mut Row); 4] = [
+    let broken: [fn(&mut BatchEntry); 4] = [
         |row| row.base += 1,
         |row| row.next = row.base,
         |row| row.position += 1,
@@ -286,8 +288,8 @@ fn rows_of_another_page_are_damage() {
 impl Stored {
     /// A bit of this row of the first segment flips.
     fn rot_row(&mut self, row: usize) {
-        let file = self.files.get_mut(&self.log.rows_path(SegmentName::at(0)));
-        file.expect("written")[row * format::batch_index::ROW_LEN + 20] ^= 1;
+        let file = self.files.get_mut(&self.log.index_path(SegmentName::at(0)));
+        file.expect("written")[row * format::batch_index::ENTRY_LEN + 20] ^= 1;
     }
 }
 
@@ -298,7 +300,7 @@ fn a_lookup_by_time_needs_its_whole_page() {
     stored.rot_row(1);
     assert!(stored.load(0, 0) && stored.load(2, 2));
     let place = stored.log.below(3).locate_time(20, &mut 0);
-    let Place::Cold(read @ ColdRead::Rows { .. }) = place else {
+    let TimeLookup::Cold(read @ ColdRead::Rows { .. }) = place else {
         panic!("{place:?}");
     };
     assert_eq!(read.range(1), OffsetRange { from: 0, to: 3 });
@@ -310,7 +312,7 @@ fn a_read_ends_before_a_damaged_row() {
     stored.rot_row(2);
     assert!(stored.load(0, 0));
     let rows = stored.log.rows.of(OffsetRange::at(0)).expect("loaded");
-    assert!(stored.log.end_a_page(rows) && !stored.log.end_a_page(&rows[..1]));
+    assert!(stored.log.ends_index_page(rows) && !stored.log.ends_index_page(&rows[..1]));
 }
 
 #[test]
@@ -321,7 +323,7 @@ fn the_oldest_refusals_are_forgotten_first() {
         ..header_alone(&batch(BatchSpec::plain(0), (0, 1), 1)).expect("a head")
     };
     let mut refused = Refused::default();
-    (0..20).for_each(|id| refused.note(&head(id, 0)));
+    (0..20).for_each(|id| refused.record(&head(id, 0)));
     refused.forget_oldest();
     let owed = [2, 3, 19].map(|id| refused.has_before(&head(id, 1)));
     assert_eq!(owed, [false, true, true]);
@@ -357,10 +359,12 @@ fn a_folder_is_synced_before_batches_that_may_have_had_copies_there_leave_the_ta
         let mut stored = Stored::of(&[]);
         stored.plain(1, 0);
         stored.log.start_at(start);
-        stored.log.begin_look(false);
-        let looked = stored.log.look_on(Ok(DiskDone::Listing(Vec::new())));
-        let asks = matches!(looked, Looked::Ask(DiskRequest::SyncDir { .. }));
-        assert_eq!((asks, stored.log.listed()), (syncs, !syncs));
+        stored.log.begin_orphan_scan(false);
+        let looked = stored
+            .log
+            .orphan_scan_step(Ok(DiskDone::Listing(Vec::new())));
+        let asks = matches!(looked, OrphanScanStep::Ask(DiskRequest::SyncDir { .. }));
+        assert_eq!((asks, stored.log.orphans_scanned()), (syncs, !syncs));
     }
 }
 
@@ -369,7 +373,7 @@ fn the_index_of_a_hundred_gigabytes_of_the_smallest_batches_is_small() {
     // One segment of a hundred.
     let mut segment = Segment::empty(0, 0);
     while segment.size < 1_000_000_000 {
-        let row = Row {
+        let row = BatchEntry {
             base: segment.end,
             next: segment.end + 1,
             position: segment.size,
@@ -383,7 +387,7 @@ fn the_index_of_a_hundred_gigabytes_of_the_smallest_batches_is_small() {
     let mut log = empty();
     (log.log_end, log.segments) = (segment.end, vec![segment.clone()]);
     for page in segment.pages_from(0).step_by(20) {
-        let row = Row {
+        let row = BatchEntry {
             base: page.from.base,
             next: 0,
             position: 0,
@@ -394,7 +398,7 @@ fn the_index_of_a_hundred_gigabytes_of_the_smallest_batches_is_small() {
         };
         log.rows.keep(vec![row; page.count() as usize]);
     }
-    let loaded: usize = log.loaded_rows().map(size_of_val).sum();
+    let loaded: usize = log.cached_index_pages().map(size_of_val).sum();
     let bytes = 100 * log.manifest_bytes() as usize + loaded;
     assert!(
         segment.is_sound() && (10_000_000..16_000_000).contains(&bytes),
@@ -417,12 +421,12 @@ fn a_lookup_goes_through_each_page_once() {
             wanted(stored.log.below(30).locate_time(80, &mut from)),
             (what, base)
         );
-        stored.log.forget_rows();
+        stored.log.clear_index_cache();
         assert!(stored.load(base, base));
     }
     assert_eq!(
         stored.log.below(30).locate_time(101, &mut from),
-        Place::Nowhere
+        TimeLookup::Nowhere
     );
 }
 
@@ -431,7 +435,7 @@ fn a_lookup_does_not_go_back_to_before_the_log_start() {
     // The last two batches are being written behind, and the log starts between them.
     let mut stored = Stored::of(&[&[(1, 100)]]);
     [2, 3].into_iter().for_each(|next| stored.plain(next, 100));
-    stored.log.note_committed(3);
+    stored.log.advance_committed(3);
     assert!(!stored
         .log
         .begin_write_behind(&|_| 0, (9, 3), false, &mut 0)
@@ -465,7 +469,7 @@ fn what_is_left_of_a_batch_in_a_segment_is_looked_into_before_all_that_are_older
     assert_eq!(stored.youngest(0), (("data", 5), 90));
     // Nothing that young was left in it.
     assert_eq!(stored.youngest(10), (("rows", 12), 90));
-    stored.log.forget_rows();
+    stored.log.clear_index_cache();
     assert_eq!(stored.youngest(0), (("rows", 0), 90));
 }
 
@@ -493,11 +497,11 @@ fn a_manifest_has_only_the_segments_that_may_have_changed() {
         (&replayed.segments, &replayed.gone),
         (&stored.log.segments, &[SegmentName::at(0)].into())
     );
-    assert!(replayed.is_listed_by(&stored.log.manifest(true)));
+    assert!(replayed.matches_manifest(&stored.log.manifest(true)));
     replayed.start_at(4);
-    assert!(!replayed.is_listed_by(&stored.log.manifest(true)));
+    assert!(!replayed.matches_manifest(&stored.log.manifest(true)));
     // Times that are put right change all of them.
-    assert!(stored.log.end_future(-1));
+    assert!(stored.log.clamp_future_times(-1));
     assert_eq!(stored.log.manifest(false).segments.len(), 3);
 }
 
@@ -513,7 +517,7 @@ fn a_manifest_that_no_broker_wrote_is_refused() {
             return false;
         };
         log.adopt_manifest(*read, 1);
-        log.fault().is_none()
+        log.find_inconsistency().is_none()
     };
     assert!(is_taken(&|_| {}));
     let offsets: [fn(&mut Manifest) -> &mut i64; 6] = [

@@ -6,7 +6,7 @@
 //! behind and keep older producer tables; then a truncation would have to read segments, and to cut and rename files
 //! in steps that survive a crash. The price here is that an uncommitted tail stays in the journal.
 
-use super::format::frame::Fact;
+use super::format::frame::JournalRecord;
 use super::{Log, OffsetRange};
 
 /// The offset is among the committed records, which end at this one. Nothing has changed.
@@ -30,7 +30,7 @@ impl Log {
         offset: i64,
         open_seq: u64,
         now_ms: i64,
-    ) -> Result<Fact, Committed> {
+    ) -> Result<JournalRecord, Committed> {
         let kept = self.tail.partition_point(|it| it.row.next <= offset);
         let end = self.tail.get(kept).map_or(self.log_end, |it| it.row.base);
         if end.min(offset) < self.committed {
@@ -50,7 +50,7 @@ impl Log {
         if !planted!(self, TruncationKeepsProducers) {
             self.fold_tail(now_ms);
         }
-        Ok(Fact::Truncate(end))
+        Ok(JournalRecord::Truncate(end))
     }
 
     /// The frame that began this generation is durable.
@@ -64,7 +64,7 @@ impl Log {
 
     /// A batch that was written through may have been found damaged before it was cut off.
     pub(super) fn forget_marks_from(&mut self, from: i64) {
-        self.note_range(OffsetRange { from, to: i64::MAX }, false);
+        self.mark_range(OffsetRange { from, to: i64::MAX }, false);
     }
 
     /// Take the batches that end after `end` out of the tail.

@@ -9,7 +9,7 @@ use super::forwarding::Outgoing;
 use super::lease::Lease;
 use super::view::{Process, View};
 use crate::api::{Listener, Request, Response};
-use crate::broker::Facts;
+use crate::broker::NodeState;
 use crate::config::LISTENERS_SINCE;
 use crate::contract::peer::*;
 use crate::contract::{HaltCause, Note};
@@ -27,7 +27,7 @@ const HAND_OVER_MS: u64 = 2_000;
 /// who lives. Such pairs grow with the square of the nodes, and the others do not.
 const QUIET_ROUNDS: u64 = 5;
 
-fn vote_of(turn: &Turn, facts: &Facts) -> Vote {
+fn vote_of(turn: &Turn, facts: &NodeState) -> Vote {
     let config = turn.config;
     let founders = || VoterSet {
         founder: if config.voters == [config.node] {
@@ -80,7 +80,7 @@ pub struct Member {
     /// Offsets of the metadata: applied here, and known to be committed.
     applied: i64,
     committed: i64,
-    /// See [`Facts::registered_at`].
+    /// See [`NodeState::registered_at`].
     registered_at: i64,
     /// All nodes at `applied`.
     registered: BTreeMap<NodeId, Registered>,
@@ -105,7 +105,12 @@ pub struct Member {
 
 impl Member {
     /// After a start, with what the local store holds.
-    pub fn new(turn: &Turn, facts: Facts, listeners: Vec<Listener>, mut draws: Stream) -> Member {
+    pub fn new(
+        turn: &Turn,
+        facts: NodeState,
+        listeners: Vec<Listener>,
+        mut draws: Stream,
+    ) -> Member {
         let config = turn.config;
         let me = Address {
             node: config.node,
@@ -336,8 +341,8 @@ impl Member {
         &mut self,
         turn: &mut Turn,
         replica: &Replica,
-        stored: Option<Facts>,
-    ) -> (Option<Facts>, Option<QuorumState>) {
+        stored: Option<NodeState>,
+    ) -> (Option<NodeState>, Option<QuorumState>) {
         if let Some(durable) = stored.as_ref().map(|it| vote_of(turn, it)) {
             if durable.voters.nodes != self.durable.voters.nodes {
                 turn.out
@@ -375,8 +380,8 @@ impl Member {
         self.stand(turn, may_act);
         let vote = self.election.vote();
         let is_stored =
-            |it: &Facts| *vote == self.durable && it.registered_at == self.registered_at;
-        let wanted = stored.filter(|it| !is_stored(it)).map(|it| Facts {
+            |it: &NodeState| *vote == self.durable && it.registered_at == self.registered_at;
+        let wanted = stored.filter(|it| !is_stored(it)).map(|it| NodeState {
             vote_epoch: vote.epoch,
             voted_for: vote.voted_for,
             is_voter: vote.is_voter,

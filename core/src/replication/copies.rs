@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use crate::contract::peer::*;
 use crate::disk::DiskResult;
 use crate::ids::{NodeId, OpId, PartitionId};
-use crate::log::{ColdRead, Found, ReadPlan, Walk};
+use crate::log::{ColdRead, ReadPlan, SegmentVerifier, Verified};
 use crate::metadata::{shard_of, METADATA};
 use crate::partition::Replica;
 use crate::storage::{piece_bytes, Storage};
@@ -129,9 +129,9 @@ impl Borrower {
 struct Loan {
     to: Address,
     asked: CopyWanted,
-    walk: Walk,
+    walk: SegmentVerifier,
     read: Option<(OpId, ColdRead)>,
-    found: Found,
+    found: Verified,
 }
 
 impl Loan {
@@ -148,12 +148,12 @@ impl Loan {
         (copy.start, copy.high_watermark) = (log.start(), replica.high_watermark());
         // Below a start that is only staged stands the batch that leads a follower over a gap.
         let lacks = self.asked.offset < log.start().max(log.pending_start());
-        match std::mem::replace(&mut self.found, Found::Nothing) {
+        match std::mem::replace(&mut self.found, Verified::Nothing) {
             _ if lacks
                 || (planted!(turn, DamagedReplicaServesNoCopy) && !log.faulty().is_empty()) => {}
-            Found::Faulty(_) => {}
-            Found::Whole(_, batches) => copy.batches = batches,
-            Found::Nothing => {
+            Verified::Faulty(_) => {}
+            Verified::Whole(_, batches) => copy.batches = batches,
+            Verified::Nothing => {
                 if let Some(read) = self.walk.next_read(log) {
                     self.read = Some((turn.disk(read.request()), read));
                     return None;
@@ -178,13 +178,13 @@ pub struct Lender(BTreeMap<(NodeId, u16), Loan>);
 
 impl Lender {
     pub fn receive(&mut self, turn: &Turn, to: Address, asked: CopyWanted) {
-        let walk = Walk::new(asked.offset, piece_bytes(turn.config));
+        let walk = SegmentVerifier::new(asked.offset, piece_bytes(turn.config));
         self.0.entry((to.node, to.shard)).or_insert(Loan {
             to,
             asked,
             walk,
             read: None,
-            found: Found::Nothing,
+            found: Verified::Nothing,
         });
     }
 
@@ -218,11 +218,11 @@ impl Lender {
             return;
         };
         loan.found = loan.walk.read_done(log, &read, result);
-        if let Found::Faulty(range) = loan.found {
+        if let Verified::Faulty(range) = loan.found {
             log.suspect(range);
             if planted!(log, CopySkipsUnreadableBatch) {
                 loan.walk.skip_to(range.to);
-                loan.found = Found::Nothing;
+                loan.found = Verified::Nothing;
             }
         }
     }

@@ -9,7 +9,7 @@ use crate::contract::Note;
 use crate::ids::PartitionId;
 use crate::metadata::{ThrottleKeys, METADATA};
 use crate::partition::Watermark;
-use crate::storage::{Continuing, Learned, Stop, Storage};
+use crate::storage::{FetchedBatches, ReplicaUpdate, Stall, Storage};
 use crate::time::Instant;
 use crate::timers::Timers;
 use crate::turn::Turn;
@@ -59,7 +59,7 @@ struct Session {
     to_ask: BTreeSet<PartitionId>,
     to_report: BTreeSet<PartitionId>,
     /// What has come and is not taken yet: the batches of one answer at most.
-    answers: VecDeque<Continuing>,
+    answers: VecDeque<FetchedBatches>,
     answered_at: Instant,
     watermarks: Vec<LeaderWatermark>,
     /// The first answer has found no room in this turn.
@@ -183,13 +183,13 @@ impl Fetcher {
             pulled
                 .continuations
                 .into_iter()
-                .map(|it| Continuing::new(it, is_alone)),
+                .map(|it| FetchedBatches::new(it, is_alone)),
         );
         session.watermarks.extend(pulled.watermarks);
     }
 
     /// The high watermarks that have come.
-    pub fn take_watermarks(&mut self) -> Vec<(PartitionId, Learned)> {
+    pub fn take_watermarks(&mut self) -> Vec<(PartitionId, ReplicaUpdate)> {
         let mut learned = Vec::new();
         for (leader, session) in &mut self.sessions {
             for reported in std::mem::take(&mut session.watermarks) {
@@ -200,15 +200,13 @@ impl Fetcher {
                     .filter(|it| (it.leader, it.epoch) == (*leader, epoch))
                 {
                     followed.start = reported.start;
-                    learned.extend(
-                        (reported.cleaned_by_all > 0).then_some((
-                            reported.id,
-                            Learned::CleanedByAll(reported.cleaned_by_all),
-                        )),
-                    );
+                    learned.extend((reported.cleaned_by_all > 0).then_some((
+                        reported.id,
+                        ReplicaUpdate::CleanedByAll(reported.cleaned_by_all),
+                    )));
                     learned.push((
                         reported.id,
-                        Learned::Heard(leader.node, Watermark { epoch, offset }),
+                        ReplicaUpdate::Heard(leader.node, Watermark { epoch, offset }),
                     ));
                 }
             }
@@ -217,7 +215,7 @@ impl Fetcher {
     }
 
     /// The next answer that a log is to take. [`Fetcher::response_applied`] follows.
-    pub fn next_response(&mut self) -> Option<Continuing> {
+    pub fn next_response(&mut self) -> Option<FetchedBatches> {
         self.sessions
             .iter_mut()
             .filter(|(_, it)| !it.lacks_space)
@@ -234,7 +232,7 @@ impl Fetcher {
     }
 
     /// What is left of it, and why.
-    pub fn response_applied(&mut self, turn: &mut Turn, rest: Continuing, stop: Option<Stop>) {
+    pub fn response_applied(&mut self, turn: &mut Turn, rest: FetchedBatches, stop: Option<Stall>) {
         let id = rest.position().id;
         let Some(followed) = self.partitions.get_mut(&id) else {
             return;
@@ -243,13 +241,13 @@ impl Fetcher {
             (_, None) => {}
             (None, _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (None, Some(session)) => drop(session.to_ask.insert(id)),
-            (Some(Stop::NoRoom), Some(session))
+            (Some(Stall::NoRoom), Some(session))
                 if turn.now.mono < session.answered_at.plus_millis(SPACE_RETRY_MS) =>
             {
                 session.lacks_space = true;
                 session.answers.push_front(rest);
             }
-            (Some(Stop::NoRoom), _) if self.throttle.holds(turn, id, turn.config.node) => {}
+            (Some(Stall::NoRoom), _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (Some(stop), _) => {
                 let at = Some(turn.now.mono.plus_millis(RETRY_MS));
                 let before = std::mem::replace(
@@ -257,7 +255,7 @@ impl Fetcher {
                     at.filter(|_| !planted!(turn, FollowerRetriesPileUp)),
                 );
                 self.retries.shift(before, at, Retry::Position(id));
-                if let (Stop::Refused(why), false) = (stop, followed.has_complained) {
+                if let (Stall::Refused(why), false) = (stop, followed.has_complained) {
                     followed.has_complained = true;
                     let name = turn.image.topic_of(id).map_or("metadata", |it| it.name());
                     let why = format!("{name}-{}: {why}", id.index);
@@ -293,21 +291,26 @@ impl Fetcher {
     }
 
     /// This replica has changed.
-    pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Option<Learned> {
+    pub fn poll(
+        &mut self,
+        turn: &Turn,
+        storage: &Storage,
+        id: PartitionId,
+    ) -> Option<ReplicaUpdate> {
         self.session_of(id)?.to_report.insert(id);
         let (followed, replica) = (self.partitions.get(&id)?, storage.replica(id)?);
         let own = replica.log().start().max(replica.log().pending_start());
         // One with a full disk may never get so far, unless it deletes first. The metadata starts only at a snapshot.
         let start = match id != METADATA
-            && storage.is_unfit(id)
+            && storage.is_unhealthy(id)
             && !planted!(turn, FullFollowerDeletesEarly)
         {
             true => followed.start.min(replica.high_watermark()),
             false => followed.start,
         };
         if own < start && start <= replica.high_watermark() {
-            if storage.admin_room(true).is_some() {
-                return Some(Learned::LogStart(start));
+            if storage.admin_space(true).is_some() {
+                return Some(ReplicaUpdate::LogStart(start));
             }
             if self.unstarted.insert(id) && self.unstarted.len() == 1 {
                 self.retries
@@ -356,9 +359,9 @@ impl Fetcher {
                     id,
                     start: log.start(),
                     end: if counts { durable } else { 0 },
-                    is_unfit: storage.is_unfit(id),
+                    is_unfit: storage.is_unhealthy(id),
                     is_faulty: storage.is_faulty(id),
-                    cleaned_to: log.surely_cleaned_to(),
+                    cleaned_to: log.durable_cleaned_to(),
                 };
                 let asks = to_ask.contains(&id);
                 pull.positions

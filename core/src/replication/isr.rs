@@ -185,7 +185,7 @@ impl InSync {
             id,
             start,
             end,
-            is_unfit: storage.is_unfit(id),
+            is_unfit: storage.is_unhealthy(id),
             is_faulty: storage.is_faulty(id),
             cleaned_to: 0,
         };

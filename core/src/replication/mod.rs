@@ -31,7 +31,7 @@ use crate::disk::DiskResult;
 use crate::ids::{OpId, PartId, PartitionId};
 use crate::metadata::METADATA;
 use crate::partition::Replica;
-use crate::storage::{Continuing, Learned, Stop, Storage};
+use crate::storage::{FetchedBatches, ReplicaUpdate, Stall, Storage};
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -166,7 +166,7 @@ impl Replication {
         turn: &Turn,
         storage: &Storage,
         changed: &mut Vec<PartitionId>,
-    ) -> Vec<(PartitionId, Learned)> {
+    ) -> Vec<(PartitionId, ReplicaUpdate)> {
         for id in &*changed {
             let leader = storage.replica(*id).and(self.leader_of(turn, *id));
             self.fetcher.follow(turn, *id, leader);
@@ -181,21 +181,21 @@ impl Replication {
     }
 
     /// The next answer of a leader that a log is to take. [`Replication::response_applied`] follows.
-    pub fn next_response(&mut self) -> Option<Continuing> {
+    pub fn next_response(&mut self) -> Option<FetchedBatches> {
         self.fetcher.next_response()
     }
 
     /// What is left of it, and why.
-    pub fn response_applied(&mut self, turn: &mut Turn, rest: Continuing, stop: Option<Stop>) {
+    pub fn response_applied(&mut self, turn: &mut Turn, rest: FetchedBatches, stop: Option<Stall>) {
         self.fetcher.response_applied(turn, rest, stop);
     }
 
     /// What follows for this replica, in order: one that is proposed counts before the high watermark can pass it.
-    pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<Learned> {
+    pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<ReplicaUpdate> {
         let mut learned = self.server.poll(turn, storage, id);
         if id != METADATA {
             let proposed = self.in_sync.poll(turn, storage, &self.server, id);
-            learned.splice(..0, proposed.map(Learned::Proposed));
+            learned.splice(..0, proposed.map(ReplicaUpdate::Proposed));
         }
         learned.extend(self.fetcher.poll(turn, storage, id));
         learned

@@ -15,7 +15,7 @@ use crate::ids::{NodeId, OpId, PartitionId};
 use crate::log::{ColdRead, Log, ReadPlan};
 use crate::metadata::{shard_of, ThrottleKeys, METADATA};
 use crate::partition::{Replica, Watermark};
-use crate::storage::{Learned, Storage};
+use crate::storage::{ReplicaUpdate, Storage};
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -262,13 +262,13 @@ impl Server {
             self.progress(turn, storage, *node, id)
                 .map_or(0, |it| it.cleaned_to)
         });
-        Some(each.fold(log.surely_cleaned_to(), i64::min)).filter(|it| *it > log.cleaned_by_all())
+        Some(each.fold(log.durable_cleaned_to(), i64::min)).filter(|it| *it > log.cleaned_by_all())
     }
 
     /// This replica has changed, or what is known of its followers.
-    pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<Learned> {
+    pub fn poll(&mut self, turn: &Turn, storage: &Storage, id: PartitionId) -> Vec<ReplicaUpdate> {
         let cleaned = self.cleaned_by_all(turn, storage, id);
-        let mut learned = Vec::from_iter(cleaned.map(Learned::CleanedByAll));
+        let mut learned = Vec::from_iter(cleaned.map(ReplicaUpdate::CleanedByAll));
         for (follower, session) in &mut self.sessions {
             let Some(state) = session.partitions.get_mut(&id) else {
                 continue;
@@ -321,7 +321,10 @@ impl Server {
                     .iter()
                     .any(|(node, end)| *node == follower.node && *end < offset)
             {
-                learned.push(Learned::Heard(follower.node, Watermark { epoch, offset }));
+                learned.push(ReplicaUpdate::Heard(
+                    follower.node,
+                    Watermark { epoch, offset },
+                ));
             }
         }
         learned
@@ -434,12 +437,12 @@ impl Server {
             return;
         };
         state.is_open = match (&read, result) {
-            _ if !log.lists(read.file()) => true,
+            _ if !log.is_live_file(read.file()) => true,
             (ColdRead::Rows { page, wanted, .. }, Ok(DiskDone::Data(bytes))) => {
-                log.rows_loaded(page, *wanted, &bytes, turn.now.mono)
+                log.cache_index_page(page, *wanted, &bytes, turn.now.mono)
             }
             (ColdRead::Data { rows: entries, .. }, Ok(DiskDone::Data(bytes))) => {
-                answer.batches = log.verified_batches(entries, &bytes, true);
+                answer.batches = log.verify_batches(entries, &bytes);
                 false
             }
             _ => false,

@@ -88,7 +88,7 @@ impl SmallLogs {
         );
         replica.lead(leadership.clone());
         *replica.log_mut() = self.real(log).clone();
-        replica.log_mut().note_committed(committed);
+        replica.log_mut().advance_committed(committed);
         replica.lead(leadership);
         for (node, follower) in followers {
             if let Some(offset) = self.verified(follower, log, epoch) {

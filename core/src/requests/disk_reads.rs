@@ -60,7 +60,7 @@ pub struct DiskReads {
 impl DiskReads {
     /// Starts the read, or queues it until its index page fits.
     pub fn start(&mut self, turn: &mut Turn, pending: DiskRead) {
-        match pending.read.row_bytes() {
+        match pending.read.index_bytes() {
             0 => self.run(turn, pending),
             _ => {
                 self.waiting.push_back(pending);
@@ -70,14 +70,14 @@ impl DiskReads {
     }
 
     fn run(&mut self, turn: &mut Turn, pending: DiskRead) {
-        self.row_bytes += pending.read.row_bytes();
+        self.row_bytes += pending.read.index_bytes();
         let op = turn.disk(pending.read.request());
         self.running.insert(op, pending);
     }
 
     fn run_waiting(&mut self, turn: &mut Turn) {
         let most = turn.config.limits.row_bytes;
-        let fits = |held: u64, next: &DiskRead| held == 0 || held + next.read.row_bytes() <= most;
+        let fits = |held: u64, next: &DiskRead| held == 0 || held + next.read.index_bytes() <= most;
         while self
             .waiting
             .front()
@@ -97,7 +97,7 @@ impl DiskReads {
     /// Removes a finished read, and starts those that waited for it.
     pub fn end(&mut self, turn: &mut Turn, op: OpId) -> Option<DiskRead> {
         let pending = self.running.remove(&op)?;
-        self.row_bytes -= pending.read.row_bytes();
+        self.row_bytes -= pending.read.index_bytes();
         self.run_waiting(turn);
         Some(pending)
     }

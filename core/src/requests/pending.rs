@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::api::Request;
 use crate::contract::PartitionResult;
 use crate::ids::{Caller, ConnId, PartId, PartitionId};
-use crate::log::{Admitted, AppendError};
+use crate::log::{AppendError, ValidatedBatch};
 
 /// A request with unanswered parts.
 #[derive(Clone, Debug)]
@@ -59,7 +59,7 @@ pub struct Batch {
     pub id: PartitionId,
     pub records: Bytes,
     /// The result of validation; `None` before that.
-    pub admitted: Option<Result<Admitted, AppendError>>,
+    pub admitted: Option<Result<ValidatedBatch, AppendError>>,
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ impl Shard {
                 self.gateway.receiving(turn, conn, bytes, whole)
             }
             // The connection closes without a response, and the client retries.
-            Input::Client { .. } if self.stopping.is_asked() => {}
+            Input::Client { .. } if self.stopping.is_requested() => {}
             Input::Client {
                 conn,
                 call,
@@ -59,7 +59,7 @@ impl Shard {
                 None => out.notes.push(Note::HandedOver),
             },
             Input::Shutdown => {
-                self.stopping.ask();
+                self.stopping.request();
                 self.storage.stop();
                 self.replication.stop();
                 self.member.iter_mut().for_each(|it| it.leave(turn));
@@ -74,7 +74,7 @@ impl Shard {
     /// At most `parts` request parts start. If that is 0, no lookup starts either, since a turn may have many inputs.
     pub(super) fn run_pending(&mut self, now: Now, mut parts: usize, out: &mut Effects) {
         // Group timers fire only after all inputs of the turn.
-        let (mut calls, timers) = (0, parts > 0 && !self.stopping.is_asked());
+        let (mut calls, timers) = (0, parts > 0 && !self.stopping.is_requested());
         let mut batches = if parts > 0 { BATCHES_IN_TURN } else { 0 };
         loop {
             let part = (parts > 0).then(|| self.requests.next_part()).flatten();
@@ -91,7 +91,7 @@ impl Shard {
                 self.receive_message(now, self.config.shard, message, out);
             } else if let Some(lookup) = (batches > 0).then(|| self.next_lookup()).flatten() {
                 let replica = self.storage.replica(lookup.id);
-                let listed = replica.map_or(0, |it| it.log().listed_batches());
+                let listed = replica.map_or(0, |it| it.log().cached_batch_count());
                 batches = batches.saturating_sub(1 + listed);
                 self.requests
                     .continue_lookup(turn!(self, now, out), lookup, replica);
@@ -125,7 +125,7 @@ impl Shard {
                 self.requests
                     .read_done(turn, op, result, self.storage.replica_mut(id))
             {
-                self.storage.note_range(id, range, faulty);
+                self.storage.report_range(id, range, faulty);
             }
         } else if let Some(replica) = self
             .controller
@@ -178,7 +178,7 @@ impl Shard {
             }
             NeighbourMessage::Hurry { token } => self.shed(now, caller(token), false, out),
             NeighbourMessage::Congested(is_so) => self.groups.congested(turn, from, is_so),
-            NeighbourMessage::Misdirected(id) => self.storage.note_misdirected(turn, Some(id)),
+            NeighbourMessage::Misdirected(id) => self.storage.record_misdirected(turn, Some(id)),
             NeighbourMessage::BeginJournal => self.storage.begin_journal(),
             NeighbourMessage::Published {
                 first,
@@ -193,22 +193,22 @@ impl Shard {
                 .member
                 .iter_mut()
                 .for_each(|it| it.attested(from, block)),
-            NeighbourMessage::Rehome => self.storage.begin_rehoming(turn),
+            NeighbourMessage::Rehome => self.storage.begin_reshard(turn),
             NeighbourMessage::Move {
                 partition,
                 manifest,
-            } => self.storage.arrives(from, partition, *manifest),
+            } => self.storage.partition_arrives(from, partition, *manifest),
             NeighbourMessage::MoveRemoval { partition, dir } => {
                 self.storage.removal_arrives(turn, from, partition, dir);
             }
-            NeighbourMessage::Moved { partition } => self.storage.moved(turn, partition),
-            NeighbourMessage::Reboot => self.storage.leave_next(),
+            NeighbourMessage::Moved { partition } => self.storage.partition_moved(turn, partition),
+            NeighbourMessage::Reboot => self.storage.begin_reboot(),
             NeighbourMessage::Drained => self.stopping.shard_drained(from),
             NeighbourMessage::Opened { fresh, holds, seen } => {
                 self.startup.shard_opened(from, fresh, holds, seen)
             }
-            NeighbourMessage::MetadataEnds { offset } => self.storage.metadata_ends(offset),
-            NeighbourMessage::Rehomed => self.startup.shard_rehomed(from),
+            NeighbourMessage::MetadataEnds { offset } => self.storage.metadata_rolled_back(offset),
+            NeighbourMessage::Rehomed => self.startup.shard_resharded(from),
             NeighbourMessage::Applied { offset, removing } => {
                 self.publisher.shard_applied(turn, from, offset, removing)
             }
@@ -264,7 +264,8 @@ impl Shard {
         self.offsets_topic = image.names().get(OFFSETS_TOPIC).copied();
         let turn = turn!(self, now, out);
         if !self.config.is_quorum() {
-            self.storage.follow(turn, &image, (first, offset), records);
+            self.storage
+                .apply_metadata(turn, &image, first, offset, records);
         } else if begins {
             turn.out
                 .notes
@@ -274,7 +275,7 @@ impl Shard {
             self.released(now, released, out);
         }
         self.image = Some(image);
-        self.storage.tell_applied(turn!(self, now, out));
+        self.storage.report_applied(turn!(self, now, out));
         if !planted!(self.config, WaitingRequestsSeeFirstImageOnly) || first {
             for waited in self.requests.take_awaiting() {
                 self.receive_request(

@@ -13,7 +13,7 @@ impl Shard {
             .to_load()
             .and_then(|id| self.storage.replica(id))
         {
-            if self.stopping.is_asked() || self.groups.load(turn, replica) {
+            if self.stopping.is_requested() || self.groups.load(turn, replica) {
                 return;
             }
         }

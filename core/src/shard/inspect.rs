@@ -114,7 +114,7 @@ impl Shard {
             .requests
             .pending_counts()
             .into_iter()
-            .chain(self.storage.rows());
+            .chain(self.storage.pending_counts());
         let forwarded = self.member.as_ref().map_or(0, |it| it.unfinished());
         let own = [
             ("requests for the controller", forwarded),
@@ -132,7 +132,7 @@ impl Shard {
         let mut all = clients.chain(hosted).chain(own);
         match all.find(|(_, count)| *count > 0) {
             Some((name, count)) => Some(format!("{count} {name}")),
-            None => self.storage.busy(),
+            None => self.storage.busy_partition(),
         }
     }
 }

@@ -15,7 +15,9 @@ mod quorum;
 mod requests;
 mod settle;
 
-pub use crate::broker::{lone_local_store, LOCAL_STORE, OTHER_VOTERS};
+pub use crate::broker::{standalone_local_store, LOCAL_STORE, OTHER_VOTERS};
+#[doc(hidden)]
+pub use crate::legacy::storage::shard::*;
 pub use crate::storage::shards_to_run;
 
 use std::collections::VecDeque;

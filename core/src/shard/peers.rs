@@ -20,7 +20,7 @@ impl Shard {
         while let (Some(member), Some(image), Some(room)) = (
             &mut self.member,
             self.controller.hard(METADATA),
-            self.storage.admin_room(false),
+            self.storage.admin_space(false),
         ) {
             let turn = turn!(self, now, out);
             match member.next_command(turn, image, self.publisher.space(room)) {
@@ -38,22 +38,22 @@ impl Shard {
     fn replicate(&mut self, now: Now, out: &mut Effects) {
         let (turn, mut changed) = (turn!(self, now, out), self.storage.take_changed());
         for (id, learned) in self.replication.begin(turn, &self.storage, &mut changed) {
-            self.storage.learn(id, learned);
+            self.storage.apply_update(id, learned);
         }
         while let Some(mut answer) = self.replication.next_response() {
-            let stop = answer.go_on(turn, &mut self.storage).err();
+            let stop = answer.apply(turn, &mut self.storage).err();
             self.replication.response_applied(turn, answer, stop);
         }
         for copy in self.replication.take_copies() {
             self.storage.take_copy(turn, &copy);
         }
         if !self.replication.request_copy(turn, &self.storage) {
-            self.storage.lack_copy(turn);
+            self.storage.copy_unavailable(turn);
         }
         while !changed.is_empty() || self.storage.has_changed() {
             for id in changed {
                 for learned in self.replication.poll(turn, &self.storage, id) {
-                    self.storage.learn(id, learned);
+                    self.storage.apply_update(id, learned);
                 }
             }
             changed = self.storage.take_changed();
@@ -69,7 +69,7 @@ impl Shard {
             return;
         };
         let turn = turn!(self, now, out);
-        member.set_unhealthy(turn, self.storage.is_unfit(METADATA));
+        member.set_unhealthy(turn, self.storage.is_unhealthy(METADATA));
         let (facts, quorum) = member.advance(turn, replica, self.startup.durable());
         facts
             .into_iter()

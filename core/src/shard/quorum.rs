@@ -72,7 +72,7 @@ impl Shard {
                 .deleting(image.offset(), before.saturating_sub(image.partitions()));
         }
         let snapshot = self.controller.snapshot(turn, METADATA);
-        if let Some(snapshot) = snapshot.filter(|it| self.storage.has_room_for(it.bytes(), true)) {
+        if let Some(snapshot) = snapshot.filter(|it| self.storage.has_space_for(it.bytes(), true)) {
             self.append(now, snapshot, out);
         }
     }

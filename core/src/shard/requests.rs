@@ -77,7 +77,7 @@ impl Shard {
     ) {
         let turn = turn!(self, now, out);
         if let PartitionRequest::Produce(records) = &what {
-            self.storage.note_unless_led(turn, id, records);
+            self.storage.record_if_misdirected(turn, id, records);
         }
         let Some(replica) = self.storage.replica(id) else {
             return self.requests.unknown(turn, at, id, &what);
@@ -134,7 +134,7 @@ impl Shard {
     ) {
         let turn = turn!(self, now, out);
         match self.requests.searched_partition(id) {
-            _ if Storage::is_own(id) => self.storage.work_done(turn, id, result),
+            _ if Storage::owns_work(id) => self.storage.work_done(turn, id, result),
             Some(partition) => {
                 let replica = self.storage.replica(partition);
                 self.requests.lookup_done(turn, id, result, replica);
@@ -184,7 +184,7 @@ impl Shard {
                 self.lacks_journal_space(batch, self.requests.is_from_large_request(batch))
             }
             Blocked::DeleteRecords { .. } | Blocked::Admin(..) => {
-                self.storage.admin_room(what.frees_space()).is_none()
+                self.storage.admin_space(what.frees_space()).is_none()
             }
         }
     }
@@ -220,8 +220,9 @@ impl Shard {
 
     /// Whether a write needs a checkpoint to free journal space, and not only the end of the running sync.
     pub fn waits_for_room(&self) -> bool {
-        let lacks =
-            |(large, batch): (bool, &Batch)| !self.storage.has_room_for(batch.records.len(), large);
+        let lacks = |(large, batch): (bool, &Batch)| {
+            !self.storage.has_space_for(batch.records.len(), large)
+        };
         self.requests.first_blocked().next().is_some()
             || self.requests.first_batches().any(lacks)
             || self.groups_wait()
@@ -249,7 +250,7 @@ impl Shard {
         let turn = turn!(self, now, out);
         match what {
             Blocked::Admin(caller, request) => {
-                let room = self.storage.admin_room(false).unwrap_or(0);
+                let room = self.storage.admin_space(false).unwrap_or(0);
                 let command = Command::Admin(Box::new(request), self.publisher.space(room));
                 self.command(now, Some(caller), command, out);
             }

@@ -20,7 +20,7 @@ impl Shard {
     }
 
     fn run_turn(&mut self, now: Now, out: &mut Effects) {
-        if self.config.is_quorum() && !self.stopping.is_asked() {
+        if self.config.is_quorum() && !self.stopping.is_requested() {
             self.advance_startup(now, out);
         }
         self.load_groups(now, out);
@@ -30,8 +30,8 @@ impl Shard {
         if self.storage.is_halted() {
             return;
         }
-        if self.storage.is_leaving() {
-            return self.storage.leave(turn!(self, now, out));
+        if self.storage.is_rebooting() {
+            return self.storage.advance_reboot(turn!(self, now, out));
         }
         if !self.config.is_alone() {
             self.step_cluster(now, out);
@@ -40,12 +40,12 @@ impl Shard {
         self.run_pending(now, 0, out);
         let waited_for = self.waits_for_room();
         self.storage.settle(turn!(self, now, out), waited_for);
-        if self.stopping.is_asked() {
+        if self.stopping.is_requested() {
             self.drain_clients(now, out);
             self.run_pending(now, 0, out);
             self.shut_down(out);
         }
-        let stopping = self.stopping.is_asked();
+        let stopping = self.stopping.is_requested();
         self.gateway.shed_requests(turn!(self, now, out), stopping);
         if self.is_ready() && !stopping {
             self.gateway.report_congestion(turn!(self, now, out));
@@ -55,11 +55,11 @@ impl Shard {
 
     /// When the driver must call `settle` again, even without input.
     pub fn next_deadline(&self) -> Option<Instant> {
-        if self.storage.is_halted() || self.storage.is_leaving() {
+        if self.storage.is_halted() || self.storage.is_rebooting() {
             return None;
         }
         let runs = self.accepts_requests() && self.gateway.has_runnable();
-        let loads = self.controller.to_load().is_some() && !self.stopping.is_asked();
+        let loads = self.controller.to_load().is_some() && !self.stopping.is_requested();
         let metadata = self.member.as_ref().and_then(|_| self.metadata_replica());
         let loads = loads || metadata.is_some_and(|it| self.committed.is_behind(it));
         if runs
@@ -69,13 +69,13 @@ impl Shard {
         {
             return Some(Instant(0));
         }
-        let drains = self.stopping.is_asked() && !self.stopping.is_drained();
+        let drains = self.stopping.is_requested() && !self.stopping.is_drained();
         let clients = self.gateway.next_deadline(&self.config.limits, drains);
         let storage = self.storage.next_deadline(self.image.is_some());
         let resumes = self.groups.held_bytes().is_some() && !self.groups_wait();
         let groups = resumes
             .then_some(Instant(0))
-            .or(self.groups.next_deadline(!self.stopping.is_asked()));
+            .or(self.groups.next_deadline(!self.stopping.is_requested()));
         let member = self.member.as_ref().and_then(|it| it.next_deadline());
         let peers = self.replication.next_deadline();
         let all = [clients, storage, groups, member, peers];
@@ -99,7 +99,7 @@ impl Shard {
             && self.storage.is_at_rest()
             && self.requests.is_idle()
             && self.startup.running().is_none();
-        if idle && self.storage.end() {
+        if idle && self.storage.try_finish_stop() {
             out.halt = Some(Halt::Clean);
         }
     }

@@ -10,7 +10,7 @@ use crate::contract::Note;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
 use crate::limits::PRODUCERS_MAX;
-use crate::log::{Admitted, AppendError};
+use crate::log::{AppendError, ValidatedBatch};
 use crate::partition::Replica;
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -22,7 +22,7 @@ const LARGE_TRIED_EVERY_MS: u64 = 1_000;
 
 /// What became of a batch.
 #[derive(Clone, Debug)]
-pub enum Appending {
+pub enum AppendOutcome {
     /// It stands in the log.
     Appended(Appended),
     /// It is refused; the log starts at this offset, or that is nothing to be told.
@@ -55,15 +55,15 @@ impl Storage {
         turn: &mut Turn,
         id: PartitionId,
         records: &Bytes,
-        admitted: Option<Result<Admitted, AppendError>>,
-    ) -> Option<Appending> {
-        let room = self.has_room_for(records.len(), false);
+        admitted: Option<Result<ValidatedBatch, AppendError>>,
+    ) -> Option<AppendOutcome> {
+        let room = self.has_space_for(records.len(), false);
         let full = self.is_too_much_to_carry(turn, id, records.len());
         let largest = turn.config.batch_bytes_max();
         let unled = self.replicas.get(&id).and_then(cannot_commit);
         let leads_others = self.replicas.get(&id).is_some_and(Replica::leads_others);
         let log = self.replicas.log_mut(&id)?;
-        let admitted = admitted.unwrap_or_else(|| log.admit(records, turn.now.wall_ms));
+        let admitted = admitted.unwrap_or_else(|| log.validate(records, turn.now.wall_ms));
         let admitted = match admitted {
             Ok(_)
                 if records.len() as u64 > largest && planted!(turn, OversizedBatchIsRetriable) =>
@@ -88,7 +88,7 @@ impl Storage {
                 {
                     log.refuse(&head);
                 }
-                return Some(Appending::Refused(error, log.start()));
+                return Some(AppendOutcome::Refused(error, log.start()));
             }
         };
         if planted!(turn, ProducerStateBeforeAppend) && !room {
@@ -97,22 +97,22 @@ impl Storage {
         }
         // What is in the log already needs no room: refused, it would be acknowledged after others
         // that were sent later.
-        let here = log.has(&admitted) && !planted!(turn, DuplicateNeedsJournalSpace);
-        let is_suspect = leads_others || self.misdirected.contains(&admitted.head().producer_id);
+        let here = log.is_duplicate(&admitted) && !planted!(turn, DuplicateNeedsJournalSpace);
+        let is_suspect = leads_others || self.misdirected.contains(&admitted.header().producer_id);
         let is_early = is_suspect
             && log.may_have_overtaken(&admitted)
             && !planted!(turn, TrustUnknownSequenceAtOnce);
         if let Some(error) = unled.or(is_early.then(send_again)).filter(|_| !here) {
-            log.refuse(admitted.head());
-            self.note_misdirected(turn, producer_of(records));
-            return Some(Appending::Refused(error, -1));
+            log.refuse(admitted.header());
+            self.record_misdirected(turn, producer_of(records));
+            return Some(AppendOutcome::Refused(error, -1));
         }
         if (!room || full) && !here {
-            log.refuse(admitted.head());
+            log.refuse(admitted.header());
             if full && self.may_start_job(turn) {
                 self.start_job(turn, id);
             }
-            return Some(Appending::Refused(no_room(room), -1));
+            return Some(AppendOutcome::Refused(no_room(room), -1));
         }
         self.append(turn, id, records, &admitted)
     }
@@ -123,12 +123,12 @@ impl Storage {
         turn: &mut Turn,
         id: PartitionId,
         records: &Bytes,
-        admitted: &Admitted,
-    ) -> Option<Appending> {
+        admitted: &ValidatedBatch,
+    ) -> Option<AppendOutcome> {
         let replica = self.replicas.get_mut(&id)?;
         let appended = match replica.append(records, admitted, turn.now.wall_ms) {
             Ok(appended) => appended,
-            Err(error) => return Some(Appending::Refused(error, replica.log().start())),
+            Err(error) => return Some(AppendOutcome::Refused(error, replica.log().start())),
         };
         let until = appended.next_offset;
         let known = appended.frames.is_none() && planted!(turn, AckDuplicateBeforeSync);
@@ -150,7 +150,7 @@ impl Storage {
             None => turn.out.notes.push(Note::DuplicateSequence),
         }
         self.try_folder(turn, id);
-        Some(Appending::Appended(told))
+        Some(AppendOutcome::Appended(told))
     }
 
     /// If a log's files cannot be written, that shows while its tail can still be carried.
@@ -176,7 +176,7 @@ impl Storage {
     /// A batch of so many bytes is to wait: the ring grows or is freed soon. A full disk, and a batch that no ring
     /// would hold, are told at once.
     pub fn must_wait(&self, config: &Config, bytes: usize, large: bool) -> bool {
-        let waits = !self.has_room_for(bytes, large) || (large && self.has_enough_staged());
+        let waits = !self.has_space_for(bytes, large) || (large && self.has_enough_staged());
         (waits && bytes as u64 <= config.batch_bytes_max() && !self.disk_full)
             || self
                 .unreplicated
@@ -197,7 +197,8 @@ impl Storage {
         if bytes == 0 {
             return Ok(());
         }
-        let fits = bytes as u64 <= turn.config.batch_bytes_max() && self.has_room_for(bytes, false);
+        let fits =
+            bytes as u64 <= turn.config.batch_bytes_max() && self.has_space_for(bytes, false);
         let lacks_replicas = self.replica(id).is_some_and(Replica::is_under_min_isr);
         if !fits || lacks_replicas || self.is_too_much_to_carry(turn, id, bytes) {
             return Err(ErrorCode::CoordinatorNotAvailable);
@@ -210,7 +211,7 @@ impl Storage {
 
     /// A batch of this producer was refused before its partition was led here. Its later batches may be on their way,
     /// so even an only replica does not take one of them on trust at once.
-    pub fn note_misdirected(&mut self, turn: &Turn, producer_id: Option<i64>) {
+    pub fn record_misdirected(&mut self, turn: &Turn, producer_id: Option<i64>) {
         self.misdirected
             .extend(producer_id.filter(|_| !turn.config.is_alone()));
         if self.misdirected.len() > PRODUCERS_MAX {
@@ -218,10 +219,10 @@ impl Storage {
         }
     }
 
-    /// [`Storage::note_misdirected`] for a batch that has just arrived, if this broker does not lead its partition.
-    pub fn note_unless_led(&mut self, turn: &Turn, id: PartitionId, records: &Bytes) {
+    /// [`Storage::record_misdirected`] for a batch that has just arrived, if this broker does not lead its partition.
+    pub fn record_if_misdirected(&mut self, turn: &Turn, id: PartitionId, records: &Bytes) {
         if self.replica(id).is_none_or(|it| it.leader_epoch() < 0) {
-            self.note_misdirected(turn, producer_of(records));
+            self.record_misdirected(turn, producer_of(records));
         }
     }
 
@@ -233,7 +234,7 @@ impl Storage {
     }
 
     /// There is room in the journal for a batch of so many bytes, of a connection that asks for much if `large`.
-    pub fn has_room_for(&self, bytes: usize, large: bool) -> bool {
+    pub fn has_space_for(&self, bytes: usize, large: bool) -> bool {
         self.journal.has_room_for(bytes, large)
     }
 
@@ -244,7 +245,7 @@ impl Storage {
 
     /// Bytes that the journal has room for of what an administrator asks for, if it takes anything of that; more
     /// where it `frees_room`.
-    pub fn admin_room(&self, frees_room: bool) -> Option<u64> {
+    pub fn admin_space(&self, frees_room: bool) -> Option<u64> {
         self.journal.admin_room(frees_room)
     }
 }

@@ -9,8 +9,8 @@ use super::journal::Change;
 use super::{Released, Storage};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
-use crate::log::format::frame::{Fact, Frame};
-use crate::log::{Admitted, Committed, Log, OffsetRange};
+use crate::log::format::frame::{Frame, JournalRecord};
+use crate::log::{Committed, Log, OffsetRange, ValidatedBatch};
 use crate::partition::{Leadership, Replica, Watermark};
 use crate::turn::Turn;
 
@@ -50,7 +50,7 @@ impl Storage {
         &mut self,
         id: PartitionId,
         change: Change,
-        act: impl FnOnce(&mut Log) -> Option<Fact>,
+        act: impl FnOnce(&mut Log) -> Option<JournalRecord>,
     ) {
         let log = self.replicas.log_mut(&id);
         if let Some(frame) = log.and_then(|log| act(log).map(|fact| log.frame(fact))) {
@@ -81,7 +81,7 @@ impl Storage {
 
     /// A follower tells its durable end, or the leader its high watermark, as far as both logs are known to be the
     /// same. What is of another epoch is dropped.
-    pub fn heard(&mut self, id: PartitionId, from: NodeId, told: Watermark) {
+    pub fn receive_watermark(&mut self, id: PartitionId, from: NodeId, told: Watermark) {
         self.change_replica(id, |replica| replica.heard(from, told));
     }
 
@@ -96,17 +96,17 @@ impl Storage {
 
     /// The journal has room for a truncation. That keeps the log's blocks until its frame is durable: were the frame to
     /// wait for the ring to be freed, each would wait for the other.
-    pub fn has_room_to_truncate(&self) -> bool {
+    pub fn has_space_to_truncate(&self) -> bool {
         let frame = Frame {
             partition: PartitionId::default(),
             generation: 0,
-            fact: Fact::Truncate(0),
+            fact: JournalRecord::Truncate(0),
         };
         self.journal.is_sure_to_write(frame.encode().len())
     }
 
     /// Cut off the batches that end after this offset. The replica must not be leading, and there must be room
-    /// ([`Storage::has_room_to_truncate`]).
+    /// ([`Storage::has_space_to_truncate`]).
     ///
     /// # Errors
     /// If a committed record would go.
@@ -120,7 +120,7 @@ impl Storage {
         };
         let fact = log.truncate(offset, self.journal.open_seq(), turn.now.wall_ms)?;
         let change = Change::Truncated(log.position().generation);
-        assert!(self.has_room_to_truncate(), "a truncation without room");
+        assert!(self.has_space_to_truncate(), "a truncation without room");
         self.stage_fact(id, change, |_| Some(fact));
         Ok(())
     }
@@ -136,7 +136,7 @@ impl Storage {
         after: i64,
         batch: &Bytes,
     ) -> Result<(), ErrorCode> {
-        if !self.has_room_for(batch.len(), false)
+        if !self.has_space_for(batch.len(), false)
             || self.is_too_much_to_carry(turn, id, batch.len())
         {
             return Err(ErrorCode::KafkaStorageError);
@@ -169,8 +169,8 @@ impl Storage {
                 .replicas
                 .get_mut(&id)
                 .ok_or(ErrorCode::NotLeaderOrFollower)?;
-            let appended =
-                Admitted::own(batch).and_then(|it| replica.append(batch, &it, turn.now.wall_ms));
+            let appended = ValidatedBatch::own(batch)
+                .and_then(|it| replica.append(batch, &it, turn.now.wall_ms));
             let frames = appended.map_err(|error| error.code)?.frames;
             let change = Change::Batches(replica.log().position());
             self.stage(id, frames.into_iter().flatten(), change);
@@ -182,13 +182,13 @@ impl Storage {
     pub fn stage_log_start(&mut self, id: PartitionId, offset: i64, ask: Option<(u64, u32)>) {
         self.stage_fact(id, Change::LogStart(offset, ask), |log| {
             log.start_staged(offset);
-            Some(Fact::LogStart(offset))
+            Some(JournalRecord::LogStart(offset))
         });
     }
 
     /// A client's read has found these offsets `faulty`, or whole. In a cluster only the scrubber's word counts: a mark
     /// moves leaders, and the page cache may hold what the disk has lost.
-    pub fn note_range(&mut self, id: PartitionId, range: OffsetRange, faulty: bool) {
+    pub fn report_range(&mut self, id: PartitionId, range: OffsetRange, faulty: bool) {
         match self.unreplicated.has_peers() {
             false => self.mark_range(id, range, faulty),
             true if faulty => self
@@ -202,8 +202,8 @@ impl Storage {
 
     /// The journal is to say so. Without room in the journal it is left to the next read.
     pub(super) fn mark_range(&mut self, id: PartitionId, range: OffsetRange, faulty: bool) {
-        if self.has_room_for(0, false) {
-            self.stage_fact(id, Change::Noted, |log| log.note_range(range, faulty));
+        if self.has_space_for(0, false) {
+            self.stage_fact(id, Change::Noted, |log| log.mark_range(range, faulty));
         }
     }
 }

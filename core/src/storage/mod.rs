@@ -32,10 +32,12 @@ mod through;
 mod unlinked;
 mod write_behind;
 
-pub use append::{Appended, Appending};
+#[doc(hidden)]
+pub use crate::legacy::storage::Appending;
+pub use append::{AppendOutcome, Appended};
 pub(crate) use repair::rewrite::piece_bytes;
-pub(crate) use replication::follower::{Continuing, Stop};
-pub(crate) use replication::progress::Learned;
+pub(crate) use replication::follower::{FetchedBatches, Stall};
+pub(crate) use replication::progress::ReplicaUpdate;
 pub use reshard::moves::shards_to_run;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -58,7 +60,7 @@ use crate::config::Config;
 use crate::contract::{DiskAction, Halt, HaltCause, Note};
 use crate::disk::{DiskError, DiskRequest, DiskResult, Path};
 use crate::ids::{OpId, PartitionId, ShardId};
-use crate::log::format::batch_index::Row;
+use crate::log::format::batch_index::BatchEntry;
 use crate::log::format::checkpoint::Manifest;
 use crate::log::format::ring::{Proof, Ring};
 use crate::log::{Log, Position};
@@ -124,7 +126,7 @@ pub struct Storage {
     draws: Stream,
     /// A clean stop is asked for.
     stopping: bool,
-    /// The start waits to hear that the manifests of [`Storage::metadata_ends`] are proved.
+    /// The start waits to hear that the manifests of [`Storage::metadata_rolled_back`] are proved.
     owes_opened: bool,
     replicas: Hosted,
     unreplicated: Unreplicated,
@@ -141,7 +143,7 @@ pub struct Storage {
     /// Something waits for room in the journal.
     waited_for: bool,
     disk_full: bool,
-    /// Producers that have sent a batch which this broker did not lead: see [`Storage::note_misdirected`].
+    /// Producers that have sent a batch which this broker did not lead: see [`Storage::record_misdirected`].
     misdirected: std::collections::BTreeSet<i64>,
 
     through: WritingThrough,
@@ -253,7 +255,7 @@ impl Storage {
     }
 
     /// The shard ends because the broker is booted again.
-    pub fn is_leaving(&self) -> bool {
+    pub fn is_rebooting(&self) -> bool {
         self.leaving.is_some()
     }
 
@@ -321,7 +323,7 @@ impl Storage {
     }
 
     /// The broker is booted again: this shard ends.
-    pub fn leave_next(&mut self) {
+    pub fn begin_reboot(&mut self) {
         self.leaving = Some(Leaving::Asked);
     }
 
@@ -382,7 +384,7 @@ impl Storage {
         self.stage_creates();
         self.waited_for = waited_for || self.journal.is_stuck();
         let limits = &turn.config.limits;
-        let rows = limits.row_bytes as usize / size_of::<Row>();
+        let rows = limits.row_bytes as usize / size_of::<BatchEntry>();
         let forgot = self.replicas.bound(rows, limits.producers as usize);
         if forgot && !std::mem::replace(&mut self.forgot_producers, true) {
             turn.out.notes.push(Note::ProducersForgotten);
@@ -431,7 +433,7 @@ impl Storage {
     }
 
     /// A clean stop is over, if it may be: a journal that does not take frames yet only has to be left alone.
-    pub fn end(&mut self) -> bool {
+    pub fn try_finish_stop(&mut self) -> bool {
         let over = self.is_ready() || self.ops.is_empty();
         if over {
             self.stage = Stage::Halted;
@@ -490,7 +492,7 @@ impl Storage {
 
     /// What stands in tables that only work in progress fills. Every field is named, so that whoever adds a
     /// table decides whether a row that is left there is one too many.
-    pub fn rows(&self) -> [(&'static str, usize); 7] {
+    pub fn pending_counts(&self) -> [(&'static str, usize); 7] {
         let Storage {
             ops,
             journal,
@@ -564,12 +566,12 @@ impl Storage {
     }
 
     /// A partition that is not at rest.
-    pub fn busy(&self) -> Option<String> {
+    pub fn busy_partition(&self) -> Option<String> {
         let busy =
-            |log: &&Log| !log.is_idle() || !log.to_drop().is_empty() || !log.gone().is_empty();
+            |log: &&Log| !log.is_idle() || !log.to_drop().is_empty() || !log.to_unlink().is_empty();
         let busy = self.replicas.logs().find(busy)?;
         let (dir, job) = (busy.dir(), busy.job());
-        let (to_drop, gone) = (busy.to_drop(), busy.gone());
+        let (to_drop, gone) = (busy.to_drop(), busy.to_unlink());
         Some(format!("{dir}: {job:?}, to go: {to_drop:?} and {gone:?}"))
     }
 }

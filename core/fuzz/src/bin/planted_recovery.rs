@@ -3,15 +3,15 @@
 #![no_main]
 
 use seedlog_core::decoders::recovery_of;
-use seedlog_core::log::frame::Fact;
-use seedlog_core::log::recovery::Recovery;
+use seedlog_core::log::format::frame::JournalRecord;
+use seedlog_core::log::format::ring_scan::Recovery;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| recovery_of(input, |found| {
     let Recovery::Journal(journal) = found else {
         return;
     };
     for (seq, frame) in &journal.frames() {
-        let planted = matches!(frame.fact, Fact::LogStart(0x5e));
+        let planted = matches!(frame.fact, JournalRecord::LogStart(0x5e));
         assert!(!planted || *seq < 2, "the planted bug");
     }
 }));

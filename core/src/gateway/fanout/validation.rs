@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::partial::PartitionApi;
 use crate::api::*;
+use crate::batch::{is_transactional, is_zstd};
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
-use crate::log::{is_transactional, is_zstd, unfit_at_sight};
+use crate::log::precheck_batch;
 
 /// The operations on one topic, each with its partition index.
 pub type OfTopic = (TopicRef, Vec<(i32, PartitionRequest)>);
@@ -82,7 +83,7 @@ impl RequestOptions {
         };
         // Kafka checks the batch first (`ProduceRequest.validateRecords`).
         Some(match part {
-            PartitionRequest::Produce(batch) => unfit_at_sight(batch).unwrap_or(error),
+            PartitionRequest::Produce(batch) => precheck_batch(batch).unwrap_or(error),
             _ => error,
         })
     }

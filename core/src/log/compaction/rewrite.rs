@@ -12,13 +12,13 @@ use bytes::{Bytes, BytesMut};
 
 use crate::batch::{header_alone, BatchHeader};
 use crate::disk::{DiskRequest, Path};
-use crate::log::format::batch_index::{Owner, Row, ROW_LEN};
-use crate::log::format::frame::seal;
+use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
+use crate::log::format::frame::identity_checksum;
 use crate::log::{Log, Segment, SegmentName};
 
 /// What compaction asks for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Cleaning {
+pub struct CompactionDue {
     /// A pass is due over the segments below this offset.
     pub to: Option<i64>,
     /// If none is, none is before this wall time, ms, unless the log changes. `None`: never.
@@ -28,10 +28,10 @@ pub struct Cleaning {
 impl Log {
     /// What compaction asks for at this wall time: a pass, if enough is new, if something new has waited for
     /// `max.compaction.lag.ms`, or if a tombstone may go.
-    pub fn cleaning(&self, now_ms: i64) -> Cleaning {
+    pub fn compaction_due(&self, now_ms: i64) -> CompactionDue {
         let config = &self.config;
         if !config.compacts || self.job.is_some() {
-            return Cleaning {
+            return CompactionDue {
                 to: None,
                 again_ms: config.compacts.then_some(now_ms),
             };
@@ -64,7 +64,7 @@ impl Log {
                 .min()
         };
         if is_dirty_enough || deadline_ms(ripe).is_some_and(|at| at <= now_ms) {
-            return Cleaning {
+            return CompactionDue {
                 to: ripe.last().map(|it| it.end),
                 again_ms: Some(now_ms),
             };
@@ -74,7 +74,7 @@ impl Log {
             .into_iter()
             .chain(ripens_ms)
             .min();
-        Cleaning {
+        CompactionDue {
             to: None,
             again_ms: again_ms.filter(|at| *at < i64::MAX),
         }
@@ -127,7 +127,7 @@ impl Log {
     }
 
     /// The head of this batch stays though no record does: by it a replica that has only the log knows its producer.
-    pub(crate) fn keeps_head(&self, head: &BatchHeader) -> bool {
+    pub(crate) fn keeps_header(&self, head: &BatchHeader) -> bool {
         self.producers.last_is(head) && !planted!(self, CompactionDropsProducersLastBatch)
     }
 
@@ -159,8 +159,8 @@ impl Log {
             false => vec![
                 write(self.segment_path(name), at, batches),
                 write(
-                    self.rows_path(name),
-                    row * ROW_LEN as u64,
+                    self.index_path(name),
+                    row * ENTRY_LEN as u64,
                     vec![rows.freeze()],
                 ),
             ],
@@ -169,7 +169,7 @@ impl Log {
 
     /// What makes such a segment durable, once its writes are done.
     pub(crate) fn sync_rewritten(&self, name: SegmentName) -> DiskRequest {
-        let files = [self.segment_path(name), self.rows_path(name)].into_iter();
+        let files = [self.segment_path(name), self.index_path(name)].into_iter();
         let files = files
             .filter(|it| !(planted!(self, CompactedSegmentNotSynced) && it.ends_with(".log")))
             .collect();
@@ -187,7 +187,7 @@ impl Log {
         rows: &mut BytesMut,
         rows_per_page: u64,
     ) {
-        let row = Row {
+        let row = BatchEntry {
             base: segment.end,
             next: head.next_offset(),
             position: segment.size,
@@ -197,7 +197,7 @@ impl Log {
             } else {
                 -1
             },
-            seal: seal(self.cluster, self.id, self.end_generation, head),
+            seal: identity_checksum(self.cluster, self.id, self.end_generation, head),
             generation: self.end_generation,
         };
         row.encode(Owner::of(self.cluster, self.id), rows);
@@ -226,7 +226,7 @@ impl Log {
         self.replaced.extend(old);
         self.swaps += 1;
         if !planted!(self, ReplacedIndexStaysLoaded) {
-            self.forget_rows();
+            self.clear_index_cache();
         }
         true
     }
@@ -239,7 +239,7 @@ impl Log {
     }
 
     /// A segment was swapped in so long after it was begun.
-    pub(crate) fn segment_took(&mut self, millis: u64) {
+    pub(crate) fn record_segment_time(&mut self, millis: u64) {
         self.horizon_delay_ms = self.horizon_delay_ms.max(millis as i64);
     }
 
@@ -265,12 +265,12 @@ impl Log {
     }
 
     /// They have up to this offset at least; `None` if there is no other.
-    pub(crate) fn note_cleaned_by_all(&mut self, offset: Option<i64>) {
+    pub(crate) fn set_cleaned_by_all(&mut self, offset: Option<i64>) {
         self.cleaned_by_all = offset.and(offset.max(self.cleaned_by_all));
     }
 
     /// [`Log::cleaned_to`] as other replicas are told: nothing while a crash or a repair could take it back.
-    pub(crate) fn surely_cleaned_to(&self) -> i64 {
+    pub(crate) fn durable_cleaned_to(&self) -> i64 {
         match self.has_unproved_swap() || !self.faulty.is_empty() {
             true => 0,
             false => self.cleaned_to,

@@ -6,13 +6,13 @@ use bytes::{Buf, BufMut, BytesMut};
 use crate::ids::{PartitionId, Uuid};
 
 /// Bytes of a row on disk.
-pub const ROW_LEN: usize = 49;
+pub const ENTRY_LEN: usize = 49;
 /// Each row begins with it: rows are read a page at a time, so a header of their file would not be seen.
-pub(crate) const ROW_VERSION: u8 = 1;
+pub(crate) const ENTRY_VERSION: u8 = 1;
 
 /// A batch of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Row {
+pub struct BatchEntry {
     /// The log's end before the batch: the offset of its first record, unless compaction has left a gap.
     pub base: i64,
     /// Offset after its last record.
@@ -23,7 +23,7 @@ pub struct Row {
     pub size: u32,
     /// Largest timestamp, ms.
     pub max_timestamp: i64,
-    /// See [`super::frame::seal`].
+    /// See [`super::frame::identity_checksum`].
     pub seal: u32,
     /// The generation in which it was appended.
     pub generation: u32,
@@ -48,11 +48,11 @@ impl Owner {
     }
 }
 
-impl Row {
+impl BatchEntry {
     /// The row's bytes, its own checksum last.
     pub fn encode(&self, owner: Owner, out: &mut BytesMut) {
         let start = out.len();
-        out.put_u8(ROW_VERSION);
+        out.put_u8(ENTRY_VERSION);
         out.put_i64(self.base);
         out.put_i64(self.next);
         out.put_u64(self.position);
@@ -63,25 +63,28 @@ impl Row {
         let crc = owner.crc(&out[start..]);
         out.put_u32(crc);
     }
+
+    /// Decodes [`ENTRY_LEN`] bytes without looking at their checksum. Returns `None` for an unknown version.
+    pub(super) fn decode(mut bytes: &[u8]) -> Option<BatchEntry> {
+        (bytes.get_u8() == ENTRY_VERSION).then(|| BatchEntry {
+            base: bytes.get_i64(),
+            next: bytes.get_i64(),
+            position: bytes.get_u64(),
+            size: bytes.get_u32(),
+            max_timestamp: bytes.get_i64(),
+            seal: bytes.get_u32(),
+            generation: bytes.get_u32(),
+        })
+    }
 }
 
-/// The rows in these bytes; `None` for each that is damaged or not of this owner.
-/// `trust` is on only for M85.
-pub fn decode_rows(owner: Owner, bytes: &[u8], trust: bool) -> Vec<Option<Row>> {
-    let decode = |mut chunk: &[u8]| {
-        let crc = owner.crc(&chunk[..ROW_LEN - 4]);
-        let whole = chunk[ROW_LEN - 4..] == crc.to_be_bytes() || trust;
-        (whole && chunk.get_u8() == ROW_VERSION).then(|| Row {
-            base: chunk.get_i64(),
-            next: chunk.get_i64(),
-            position: chunk.get_u64(),
-            size: chunk.get_u32(),
-            max_timestamp: chunk.get_i64(),
-            seal: chunk.get_u32(),
-            generation: chunk.get_u32(),
-        })
+/// Decodes consecutive index entries. An entry that is damaged or belongs to another owner is `None`.
+pub fn decode_entries(owner: Owner, bytes: &[u8]) -> Vec<Option<BatchEntry>> {
+    let decode = |chunk: &[u8]| {
+        let (fields, crc) = chunk.split_at(ENTRY_LEN - 4);
+        BatchEntry::decode(chunk).filter(|_| crc == owner.crc(fields).to_be_bytes())
     };
-    bytes.chunks_exact(ROW_LEN).map(decode).collect()
+    bytes.chunks_exact(ENTRY_LEN).map(decode).collect()
 }
 
 #[cfg(test)]
@@ -90,7 +93,7 @@ mod tests {
 
     #[test]
     fn rows_come_back_and_damage_is_seen() {
-        let row = Row {
+        let row = BatchEntry {
             base: 5,
             next: 9,
             position: 100,
@@ -106,11 +109,11 @@ mod tests {
         };
         row.encode(owner(1), &mut out);
         row.encode(owner(1), &mut out);
-        assert_eq!(out.len(), 2 * ROW_LEN);
-        assert_eq!(decode_rows(owner(1), &out, false), [Some(row); 2]);
-        assert_eq!(decode_rows(owner(2), &out, false), [None; 2]);
-        assert_eq!(decode_rows(owner(1), &out[..97], false), [Some(row)]);
+        assert_eq!(out.len(), 2 * ENTRY_LEN);
+        assert_eq!(decode_entries(owner(1), &out), [Some(row); 2]);
+        assert_eq!(decode_entries(owner(2), &out), [None; 2]);
+        assert_eq!(decode_entries(owner(1), &out[..97]), [Some(row)]);
         out[50] ^= 1;
-        assert_eq!(decode_rows(owner(1), &out, false), [Some(row), None]);
+        assert_eq!(decode_entries(owner(1), &out), [Some(row), None]);
     }
 }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::frame::{is_folder, OFFSET_MAX};
+use super::frame::{is_log_dir, OFFSET_MAX};
 use super::ring::PAGE;
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
 use crate::ids::{PartitionId, Uuid};
@@ -107,7 +107,7 @@ impl Manifest {
             && self.segments.iter().all(Segment::is_sound)
             && self.cleaned_to <= self.end
             && self.since > 0
-            && is_folder(&self.dir)
+            && is_log_dir(&self.dir)
     }
 }
 
@@ -163,7 +163,7 @@ impl Entry {
         };
         let sound = match &entry {
             Entry::Manifest(manifest) => manifest.is_sound(),
-            Entry::Tombstone(Tombstone { dir, .. }) => dir.is_empty() || is_folder(dir),
+            Entry::Tombstone(Tombstone { dir, .. }) => dir.is_empty() || is_log_dir(dir),
             Entry::Removed => true,
         };
         match sound {

@@ -6,7 +6,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::batch_index::Row;
+use super::batch_index::BatchEntry;
 use crate::batch::{crc_over_records, BatchHeader, HEAD_LEN};
 use crate::codec::{Form, Malformed, Reader, Wire};
 use crate::ids::{PartitionId, Uuid};
@@ -19,7 +19,7 @@ const BATCH_FRONT_LEN: usize = HEADER_LEN + 20 + HEAD_LEN;
 const COMBINED_FROM: usize = 4 << 10;
 /// A frame of another version, or of an unknown kind, refuses the start.
 const VERSION: u8 = 1;
-/// The kind of [`Fact::Extent`].
+/// The kind of [`JournalRecord::Extent`].
 const EXTENT: u8 = 11;
 /// Folder of all partitions' folders, below the data folder.
 pub const TOPICS: &str = "topics";
@@ -37,15 +37,15 @@ pub struct Frame {
     /// How often its log had been truncated. Within one generation an offset names one record.
     pub generation: u32,
     /// What happened.
-    pub fact: Fact,
+    pub fact: JournalRecord,
 }
 
 /// What a frame says.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Fact {
+pub enum JournalRecord {
     /// The partition exists on this shard from here on.
     Create {
-        /// Metadata offset at which its topic was seen: see [`crate::log::Log::seen`].
+        /// Metadata offset at which its topic was seen: see [`crate::log::Log::topic_seen_at`].
         seen: i64,
         /// Folder of its segments, below the data folder.
         dir: String,
@@ -56,7 +56,7 @@ pub enum Fact {
         after: i64,
         /// Everything below is committed once this frame is durable.
         committed: i64,
-        /// See [`seal`].
+        /// See [`identity_checksum`].
         seal: u32,
         /// The whole batch.
         batch: Bytes,
@@ -94,7 +94,12 @@ pub enum Fact {
 
 /// A check over a batch's identity: who it belongs to and where it stands. Kafka's CRC covers
 /// neither base offset, length and epoch nor the topic, so a misdirected write passes it.
-pub fn seal(cluster: Uuid, partition: PartitionId, generation: u32, head: &BatchHeader) -> u32 {
+pub fn identity_checksum(
+    cluster: Uuid,
+    partition: PartitionId,
+    generation: u32,
+    head: &BatchHeader,
+) -> u32 {
     let mut identity = [0u8; 60];
     let mut out = &mut identity[..];
     out.put_slice(&cluster.0);
@@ -129,7 +134,7 @@ fn framed(
 /// The frame of a batch, in pieces: a small one with the batch's head, then the records, which are not copied.
 pub fn batch_pieces(
     partition: PartitionId,
-    row: &Row,
+    row: &BatchEntry,
     committed: i64,
     [head, records]: &[Bytes; 2],
 ) -> [Bytes; 2] {
@@ -178,7 +183,7 @@ fn head_of_front(piece: &[u8]) -> Option<&[u8; HEAD_LEN]> {
 }
 
 /// This can be a log's folder. What is in it is written and removed, so a forged one must not lead elsewhere.
-pub fn is_folder(dir: &str) -> bool {
+pub fn is_log_dir(dir: &str) -> bool {
     let name = dir.strip_prefix(TOPICS).and_then(|it| it.strip_prefix('/'));
     let stays = |name: &str| !matches!(name, "" | "." | "..") && !name.contains(['/', '\0']);
     name.is_some_and(stays) || dir == METADATA_DIR
@@ -193,7 +198,7 @@ fn offset(body: &mut Reader) -> Result<i64, Malformed> {
 
 fn folder(body: &mut Reader) -> Result<String, Malformed> {
     let name = String::from_utf8(body.raw(body.remaining())?.to_vec()).ok();
-    name.filter(|it| is_folder(it))
+    name.filter(|it| is_log_dir(it))
         .ok_or(Malformed("no partition's folder"))
 }
 
@@ -203,8 +208,8 @@ impl Frame {
         let of = |kind, body: &[&[u8]]| framed(kind, (self.partition, self.generation), body, 0);
         let long = |number: &i64| number.to_be_bytes();
         match &self.fact {
-            Fact::Create { seen, dir } => of(1, &[&long(seen), dir.as_bytes()]),
-            Fact::Batch {
+            JournalRecord::Create { seen, dir } => of(1, &[&long(seen), dir.as_bytes()]),
+            JournalRecord::Batch {
                 after,
                 committed,
                 seal,
@@ -213,7 +218,7 @@ impl Frame {
                 2,
                 &[&long(after), &long(committed), &seal.to_be_bytes(), batch],
             ),
-            Fact::Extent {
+            JournalRecord::Extent {
                 after,
                 committed,
                 seal,
@@ -222,14 +227,16 @@ impl Frame {
                 EXTENT,
                 &[&long(after), &long(committed), &seal.to_be_bytes(), head],
             ),
-            Fact::LogStart(offset) => of(3, &[&long(offset)]),
-            Fact::EpochStart(epoch, offset) => of(4, &[&epoch.to_be_bytes(), &long(offset)]),
-            Fact::Truncate(offset) => of(5, &[&long(offset)]),
-            Fact::Roll(offset) => of(6, &[&long(offset)]),
-            Fact::Faulty(from, to) => of(7, &[&long(from), &long(to)]),
-            Fact::Readable(from, to) => of(8, &[&long(from), &long(to)]),
-            Fact::Carried(offset) => of(9, &[&long(offset)]),
-            Fact::Drop(dir) => of(10, &[dir.as_bytes()]),
+            JournalRecord::LogStart(offset) => of(3, &[&long(offset)]),
+            JournalRecord::EpochStart(epoch, offset) => {
+                of(4, &[&epoch.to_be_bytes(), &long(offset)])
+            }
+            JournalRecord::Truncate(offset) => of(5, &[&long(offset)]),
+            JournalRecord::Roll(offset) => of(6, &[&long(offset)]),
+            JournalRecord::Faulty(from, to) => of(7, &[&long(from), &long(to)]),
+            JournalRecord::Readable(from, to) => of(8, &[&long(from), &long(to)]),
+            JournalRecord::Carried(offset) => of(9, &[&long(offset)]),
+            JournalRecord::Drop(dir) => of(10, &[dir.as_bytes()]),
         }
     }
 
@@ -246,26 +253,26 @@ impl Frame {
         let (generation, len) = (u32::read(reader)?, u32::read(reader)?);
         let body = &mut Reader::new(reader.raw(len as usize)?, 0, Form::Stored);
         let fact = match kind {
-            1 => Fact::Create {
+            1 => JournalRecord::Create {
                 seen: i64::read(body)?,
                 dir: folder(body)?,
             },
-            2 => Fact::Batch {
+            2 => JournalRecord::Batch {
                 after: offset(body)?,
                 committed: offset(body)?,
                 seal: u32::read(body)?,
                 batch: body.raw(body.remaining())?,
             },
-            3 => Fact::LogStart(offset(body)?),
-            4 => Fact::EpochStart(i32::read(body)?, offset(body)?),
-            5 => Fact::Truncate(offset(body)?),
-            6 => Fact::Roll(offset(body)?),
-            7 => Fact::Faulty(offset(body)?, offset(body)?),
-            8 => Fact::Readable(offset(body)?, offset(body)?),
-            9 => Fact::Carried(offset(body)?),
-            10 if len == 0 => Fact::Drop(String::new()),
-            10 => Fact::Drop(folder(body)?),
-            EXTENT => Fact::Extent {
+            3 => JournalRecord::LogStart(offset(body)?),
+            4 => JournalRecord::EpochStart(i32::read(body)?, offset(body)?),
+            5 => JournalRecord::Truncate(offset(body)?),
+            6 => JournalRecord::Roll(offset(body)?),
+            7 => JournalRecord::Faulty(offset(body)?, offset(body)?),
+            8 => JournalRecord::Readable(offset(body)?, offset(body)?),
+            9 => JournalRecord::Carried(offset(body)?),
+            10 if len == 0 => JournalRecord::Drop(String::new()),
+            10 => JournalRecord::Drop(folder(body)?),
+            EXTENT => JournalRecord::Extent {
                 after: offset(body)?,
                 committed: offset(body)?,
                 seal: u32::read(body)?,
@@ -295,7 +302,7 @@ mod tests {
         index: 3,
     };
 
-    fn frame(fact: Fact) -> Frame {
+    fn frame(fact: JournalRecord) -> Frame {
         Frame {
             partition: ID,
             generation: 6,
@@ -312,10 +319,10 @@ mod tests {
     fn frames_that_are_on_disks_keep_their_meaning() {
         let ([one, two], nine) = ([1, 2].map(i64::to_be_bytes), 9u32.to_be_bytes());
         let (dir, batch) = ("topics/a-3", Bytes::from_static(b"batch"));
-        let stored: [(u8, Fact, &[&[u8]]); 12] = [
+        let stored: [(u8, JournalRecord, &[&[u8]]); 12] = [
             (
                 1,
-                Fact::Create {
+                JournalRecord::Create {
                     seen: 1,
                     dir: dir.into(),
                 },
@@ -323,7 +330,7 @@ mod tests {
             ),
             (
                 2,
-                Fact::Batch {
+                JournalRecord::Batch {
                     after: 1,
                     committed: 2,
                     seal: 9,
@@ -331,18 +338,18 @@ mod tests {
                 },
                 &[&one, &two, &nine, b"batch"],
             ),
-            (3, Fact::LogStart(1), &[&one]),
-            (4, Fact::EpochStart(9, 1), &[&nine, &one]),
-            (5, Fact::Truncate(1), &[&one]),
-            (6, Fact::Roll(1), &[&one]),
-            (7, Fact::Faulty(1, 2), &[&one, &two]),
-            (8, Fact::Readable(1, 2), &[&one, &two]),
-            (9, Fact::Carried(1), &[&one]),
-            (10, Fact::Drop(dir.into()), &[dir.as_bytes()]),
-            (10, Fact::Drop(String::new()), &[]),
+            (3, JournalRecord::LogStart(1), &[&one]),
+            (4, JournalRecord::EpochStart(9, 1), &[&nine, &one]),
+            (5, JournalRecord::Truncate(1), &[&one]),
+            (6, JournalRecord::Roll(1), &[&one]),
+            (7, JournalRecord::Faulty(1, 2), &[&one, &two]),
+            (8, JournalRecord::Readable(1, 2), &[&one, &two]),
+            (9, JournalRecord::Carried(1), &[&one]),
+            (10, JournalRecord::Drop(dir.into()), &[dir.as_bytes()]),
+            (10, JournalRecord::Drop(String::new()), &[]),
             (
                 11,
-                Fact::Extent {
+                JournalRecord::Extent {
                     after: 1,
                     committed: 2,
                     seal: 9,
@@ -367,7 +374,7 @@ mod tests {
 
     #[test]
     fn the_checksum_of_frames_is_that_of_their_bytes() {
-        let row = Row {
+        let row = BatchEntry {
             base: 1,
             next: 2,
             position: 0,
@@ -387,7 +394,7 @@ mod tests {
         let [small, large] =
             [1, 70_001].map(|size| build_batch(BatchSpec::plain(1), &[(None, &vec![7; size])]));
         let whole = |batch| {
-            vec![frame(Fact::Batch {
+            vec![frame(JournalRecord::Batch {
                 after: 1,
                 committed: 2,
                 seal: 9,
@@ -403,7 +410,7 @@ mod tests {
         kinds.extend([
             whole(emptied),
             whole(large),
-            vec![frame(Fact::Roll(1)).encode()],
+            vec![frame(JournalRecord::Roll(1)).encode()],
         ]);
         for (first, second) in kinds.iter().flat_map(|a| kinds.iter().map(move |b| (a, b))) {
             let pieces = [&first[..], second].concat();
@@ -413,17 +420,26 @@ mod tests {
 
     #[test]
     fn forged_offsets_and_folders_are_bad_frames() {
-        let bad = |fact: Fact| read(frame(fact).encode()).is_none();
+        let bad = |fact: JournalRecord| read(frame(fact).encode()).is_none();
         for offset in [-1, i64::MIN, OFFSET_MAX + 1, i64::MAX] {
-            for fact in [Fact::LogStart, Fact::Carried, Fact::Truncate, Fact::Roll] {
+            for fact in [
+                JournalRecord::LogStart,
+                JournalRecord::Carried,
+                JournalRecord::Truncate,
+                JournalRecord::Roll,
+            ] {
                 assert!(bad(fact(offset)), "{offset}");
             }
         }
         let dirs =
             "|topics|topics/|topics/..|topics/.|topics/a/b|topics/../x|/etc|journal/a|topics/a\0";
         for dir in dirs.split('|').map(str::to_string) {
-            assert_ne!(bad(Fact::Drop(dir.clone())), dir.is_empty(), "{dir}");
-            assert!(bad(Fact::Create { seen: 1, dir }));
+            assert_ne!(
+                bad(JournalRecord::Drop(dir.clone())),
+                dir.is_empty(),
+                "{dir}"
+            );
+            assert!(bad(JournalRecord::Create { seen: 1, dir }));
         }
     }
 
@@ -432,7 +448,7 @@ mod tests {
         let head =
             parse_header(&build_batch(BatchSpec::plain(1), &[(None, b"a")])).expect("a head");
         let cluster = Uuid([1; 16]);
-        let good = seal(cluster, ID, 0, &head);
+        let good = identity_checksum(cluster, ID, 0, &head);
         let changes: [fn(&mut BatchHeader); 4] = [
             |it| it.base_offset += 1,
             |it| it.leader_epoch += 1,
@@ -442,13 +458,13 @@ mod tests {
         for change in changes {
             let mut other = head;
             change(&mut other);
-            assert_ne!(good, seal(cluster, ID, 0, &other));
+            assert_ne!(good, identity_checksum(cluster, ID, 0, &other));
         }
-        assert_ne!(good, seal(cluster, ID, 1, &head));
-        assert_ne!(good, seal(Uuid([2; 16]), ID, 0, &head));
+        assert_ne!(good, identity_checksum(cluster, ID, 1, &head));
+        assert_ne!(good, identity_checksum(Uuid([2; 16]), ID, 0, &head));
         assert_ne!(
             good,
-            seal(cluster, PartitionId { index: 4, ..ID }, 0, &head)
+            identity_checksum(cluster, PartitionId { index: 4, ..ID }, 0, &head)
         );
     }
 }

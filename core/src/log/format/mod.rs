@@ -4,5 +4,6 @@ pub mod batch_index;
 pub mod checkpoint;
 pub mod frame;
 pub mod pieces;
+pub(crate) mod planted;
 pub mod ring;
 pub mod ring_scan;

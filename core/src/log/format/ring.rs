@@ -310,7 +310,7 @@ impl Ring {
     }
 
     /// Free pages in a row: at the head, and those reached by going on at the ring's start.
-    pub fn runs(&self) -> (u64, u64) {
+    pub fn free_runs(&self) -> (u64, u64) {
         let Some(oldest) = self.live.front() else {
             return (self.capacity - FIRST_PAGE, 0);
         };
@@ -323,20 +323,20 @@ impl Ring {
     }
 
     /// True if blocks of `pages` in all, cut anywhere between frames, leave `reserve` pages free.
-    pub fn leaves(&self, pages: u64, reserve: u64) -> bool {
-        let (at_head, at_start) = self.runs();
+    pub fn leaves_free(&self, pages: u64, reserve: u64) -> bool {
+        let (at_head, at_start) = self.free_runs();
         let at_once = pages <= at_head && at_head - pages + at_start >= reserve;
         at_once || pages + reserve <= at_start
     }
 
     /// Pages of the largest block at the head that leaves `reserve` pages free.
-    pub fn at_most(&self, reserve: u64) -> u64 {
-        let (at_head, at_start) = self.runs();
+    pub fn largest_block(&self, reserve: u64) -> u64 {
+        let (at_head, at_start) = self.free_runs();
         at_head.min((at_head + at_start).saturating_sub(reserve))
     }
 
     /// The page where a block of `pages` can go now.
-    pub fn room_for(&self, pages: u64) -> Option<u64> {
+    pub fn find_space(&self, pages: u64) -> Option<u64> {
         let Some(oldest) = self.live.front() else {
             // Nothing is needed: anywhere will do, but not over the newest attestation.
             let at = if self.next_page + pages <= self.capacity {
@@ -364,7 +364,7 @@ impl Ring {
     }
 
     /// Blocks that were written later than now were so while the wall clock was ahead: they count as written now.
-    pub fn end_future(&mut self, now_ms: i64) {
+    pub fn clamp_future_times(&mut self, now_ms: i64) {
         for block in &mut self.live {
             block.written_ms = block.written_ms.min(now_ms);
         }

@@ -438,7 +438,7 @@ fn assemble(
 mod tests {
     use super::*;
     use crate::ids::PartitionId;
-    use crate::log::format::frame::Fact;
+    use crate::log::format::frame::JournalRecord;
     use crate::log::format::ring::{file_header, BlockSpec};
     use crate::planted::Bug;
 
@@ -459,7 +459,7 @@ mod tests {
                 index: 3,
             },
             generation: 0,
-            fact: Fact::LogStart(offset),
+            fact: JournalRecord::LogStart(offset),
         }
     }
 
@@ -479,7 +479,7 @@ mod tests {
         file[PAGE as usize..2 * PAGE as usize].copy_from_slice(&header);
         let mut ring = Ring::fresh(9, 64);
         for offset in 0..blocks {
-            let page = ring.room_for(1).expect("room");
+            let page = ring.find_space(1).expect("room");
             let (seq, pieces) = ring.next_block(page, vec![frame(offset).encode()], spec(5));
             ring.synced(seq);
             let at = (page * PAGE) as usize;

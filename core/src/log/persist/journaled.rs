@@ -5,7 +5,7 @@
 use bytes::Bytes;
 
 use crate::config::Knobs;
-use crate::log::format::frame::{batch_pieces, Fact, Frame};
+use crate::log::format::frame::{batch_pieces, Frame, JournalRecord};
 use crate::log::{Log, OffsetRange, TailBatch};
 use crate::metadata::TopicConfig;
 
@@ -43,7 +43,7 @@ impl Log {
     }
 
     /// The frame that says this of it.
-    pub fn frame(&self, fact: Fact) -> Bytes {
+    pub fn frame(&self, fact: JournalRecord) -> Bytes {
         let (partition, generation) = (self.id, self.generation);
         Frame {
             partition,
@@ -66,7 +66,7 @@ impl Log {
         let extent = Frame {
             partition: self.id,
             generation: batch.row.generation,
-            fact: Fact::Extent {
+            fact: JournalRecord::Extent {
                 after: batch.row.base,
                 committed,
                 seal: batch.row.seal,
@@ -86,13 +86,15 @@ impl Log {
 
     /// The frames that repeat its tail.
     pub(crate) fn carried_frames(&self) -> Vec<Bytes> {
-        let mut frames = vec![self.frame(Fact::Carried(self.tail_start()))];
+        let mut frames = vec![self.frame(JournalRecord::Carried(self.tail_start()))];
         frames.extend(self.tail.iter().flat_map(|it| self.frame_of(it)));
         let empty = self
             .epochs
             .last()
             .filter(|(_, start)| *start == self.log_end);
-        frames.extend(empty.map(|(epoch, start)| self.frame(Fact::EpochStart(*epoch, *start))));
+        frames.extend(
+            empty.map(|(epoch, start)| self.frame(JournalRecord::EpochStart(*epoch, *start))),
+        );
         frames
     }
 
@@ -118,7 +120,7 @@ impl Log {
     }
 
     /// The batches that were staged up to there are in block `seq`.
-    pub(crate) fn batches_in(&mut self, seq: u64, to: Position) {
+    pub(crate) fn place_batches(&mut self, seq: u64, to: Position) {
         let end = self.end_of(to);
         // A block may have 25,000 batches of one partition: the tail is not walked for each.
         let staged = self.tail.partition_point(|batch| batch.row.next <= end);
@@ -128,7 +130,7 @@ impl Log {
     }
 
     /// The tail up to there is in block `seq`, whatever of it was in others.
-    pub(crate) fn carried_in(&mut self, seq: u64, to: Position) {
+    pub(crate) fn place_carried(&mut self, seq: u64, to: Position) {
         let (end, skipped) = (
             self.end_of(to),
             usize::from(planted!(self, CarriedBatchInOldBlock)),
@@ -155,7 +157,7 @@ impl Log {
     }
 
     /// What it holds below `end` is committed once it counts as held, and is never cut off.
-    pub fn note_committed(&mut self, end: i64) {
+    pub fn advance_committed(&mut self, end: i64) {
         self.committed = self.committed.max(end);
     }
 
@@ -165,19 +167,19 @@ impl Log {
     }
 
     /// A leader epoch begins at its end. Returns what the journal is to say.
-    pub(crate) fn begin_epoch(&mut self, epoch: i32) -> Fact {
+    pub(crate) fn begin_epoch(&mut self, epoch: i32) -> JournalRecord {
         self.note_epoch(epoch, self.log_end);
-        Fact::EpochStart(epoch, self.log_end)
+        JournalRecord::EpochStart(epoch, self.log_end)
     }
 
     /// The next batch begins a segment. Returns what the journal is to say.
-    pub(crate) fn roll(&mut self) -> Fact {
+    pub(crate) fn roll(&mut self) -> JournalRecord {
         self.roll_at = self.log_end;
-        Fact::Roll(self.roll_at)
+        JournalRecord::Roll(self.roll_at)
     }
 
     /// These offsets are `faulty`, or could be read. Returns what the journal is to say, if that is news.
-    pub(crate) fn note_range(&mut self, range: OffsetRange, faulty: bool) -> Option<Fact> {
+    pub(crate) fn mark_range(&mut self, range: OffsetRange, faulty: bool) -> Option<JournalRecord> {
         let OffsetRange { from, to } = range;
         let before = std::mem::take(&mut self.faulty);
         let below = before.iter().map(|it| (it.from, it.to.min(from)));
@@ -190,7 +192,11 @@ impl Log {
                 _ => self.faulty.push(OffsetRange { from, to }),
             }
         }
-        let fact = if faulty { Fact::Faulty } else { Fact::Readable };
+        let fact = if faulty {
+            JournalRecord::Faulty
+        } else {
+            JournalRecord::Readable
+        };
         (self.faulty != before).then(|| fact(from, to))
     }
 
@@ -205,7 +211,7 @@ impl Log {
     /// The metadata at this offset has its topic; `None` if metadata has gone back to before it, which will be further
     /// one day and say no more about it then. True if that makes it owe a manifest: a start must know whether
     /// metadata can tell of its deletion.
-    pub(crate) fn seen_at(&mut self, offset: Option<i64>) -> bool {
+    pub(crate) fn set_topic_seen_at(&mut self, offset: Option<i64>) -> bool {
         let changes = (self.seen == i64::MAX) != offset.is_none();
         self.seen = offset.unwrap_or(i64::MAX);
         changes

@@ -73,7 +73,7 @@ impl Log {
     }
 
     /// Take over a manifest from the checkpoint file of this number; a whole one into an empty log. Whether all fits
-    /// together is for [`Log::fault`] to say.
+    /// together is for [`Log::find_inconsistency`] to say.
     pub fn adopt_manifest(&mut self, manifest: Manifest, file: u32) {
         let OffsetRange { from, to } = manifest.unchanged;
         self.segments
@@ -103,7 +103,7 @@ impl Log {
     }
 
     /// This whole manifest lists the records that this log has, all of them.
-    pub fn is_listed_by(&self, manifest: &Manifest) -> bool {
+    pub fn matches_manifest(&self, manifest: &Manifest) -> bool {
         let own = (self.log_start, self.log_end, &self.segments, &self.dir);
         self.tail.is_empty()
             && own

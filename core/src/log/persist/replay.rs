@@ -7,7 +7,7 @@
 use bytes::Bytes;
 
 use crate::batch::{crc_holds, header_alone, parse_header, HEAD_LEN};
-use crate::log::format::frame::{seal, Fact, OFFSET_MAX};
+use crate::log::format::frame::{identity_checksum, JournalRecord, OFFSET_MAX};
 use crate::log::{Log, OffsetRange};
 
 impl Log {
@@ -15,33 +15,33 @@ impl Log {
     ///
     /// # Errors
     /// If a batch is damaged, of another place, or overlaps the one before it.
-    pub fn replay(&mut self, seq: u64, generation: u32, fact: Fact) -> Result<(), String> {
+    pub fn replay(&mut self, seq: u64, generation: u32, fact: JournalRecord) -> Result<(), String> {
         if generation < self.end_generation {
             return Ok(());
         }
         self.generation = self.generation.max(generation);
         match fact {
-            Fact::Create { .. } | Fact::Drop(_) => return Ok(()),
-            Fact::Batch {
+            JournalRecord::Create { .. } | JournalRecord::Drop(_) => return Ok(()),
+            JournalRecord::Batch {
                 after,
                 committed,
                 seal,
                 batch,
             } => {
-                self.note_committed(committed);
+                self.advance_committed(committed);
                 return self.replay_batch((seq, generation), after, seal, (&batch, true));
             }
-            Fact::Extent {
+            JournalRecord::Extent {
                 after,
                 committed,
                 seal,
                 head,
             } => {
-                self.note_committed(committed);
+                self.advance_committed(committed);
                 return self.replay_batch((seq, generation), after, seal, (&head, false));
             }
-            Fact::LogStart(offset) => self.log_start = self.log_start.max(offset),
-            Fact::EpochStart(epoch, offset) => {
+            JournalRecord::LogStart(offset) => self.log_start = self.log_start.max(offset),
+            JournalRecord::EpochStart(epoch, offset) => {
                 if offset == self.log_end
                     && self.hole.is_none()
                     && !planted!(self, ReplaySkipsEpochStart)
@@ -49,25 +49,29 @@ impl Log {
                     self.note_epoch(epoch, offset);
                 }
             }
-            Fact::Truncate(_) if planted!(self, ReplaySkipsTruncation) => {}
-            Fact::Truncate(end) if end > self.log_end => {
+            JournalRecord::Truncate(_) if planted!(self, ReplaySkipsTruncation) => {}
+            JournalRecord::Truncate(end) if end > self.log_end => {
                 self.forget_marks_from(end);
                 self.hole = Some(end);
             }
-            Fact::Carried(end) if end > self.log_end => self.hole = Some(end),
-            Fact::Truncate(end) => {
+            JournalRecord::Carried(end) if end > self.log_end => self.hole = Some(end),
+            JournalRecord::Truncate(end) => {
                 self.cut_tail(end);
                 self.forget_marks_from(self.log_end);
                 self.epochs.retain(|(_, start)| *start < self.log_end);
                 self.hole = None;
             }
-            Fact::Carried(base) => {
+            JournalRecord::Carried(base) => {
                 self.cut_tail(base);
                 self.hole = None;
             }
-            Fact::Roll(offset) => self.roll_at = offset,
-            Fact::Faulty(from, to) => drop(self.note_range(OffsetRange { from, to }, true)),
-            Fact::Readable(from, to) => drop(self.note_range(OffsetRange { from, to }, false)),
+            JournalRecord::Roll(offset) => self.roll_at = offset,
+            JournalRecord::Faulty(from, to) => {
+                drop(self.mark_range(OffsetRange { from, to }, true))
+            }
+            JournalRecord::Readable(from, to) => {
+                drop(self.mark_range(OffsetRange { from, to }, false))
+            }
         }
         self.needs_block(seq);
         Ok(())
@@ -85,7 +89,7 @@ impl Log {
         if head.next_offset() > OFFSET_MAX || head.base_offset < after {
             return Err(format!("a batch stands at offset {}", head.base_offset));
         }
-        if seal(self.cluster, self.id, generation, &head) != stored {
+        if identity_checksum(self.cluster, self.id, generation, &head) != stored {
             return Err("a batch carries another place's seal".into());
         }
         if self.hole.is_some() || head.next_offset() <= self.tail_start() {
@@ -114,7 +118,7 @@ impl Log {
         Ok(())
     }
 
-    /// All frames are replayed, and [`Log::fault`] has found nothing.
+    /// All frames are replayed, and [`Log::find_inconsistency`] has found nothing.
     pub fn open(&mut self, now_ms: i64) {
         if !planted!(self, ReplaySkipsProducerTable) {
             self.fold_tail(now_ms);
@@ -123,7 +127,7 @@ impl Log {
             self.producers = Default::default();
         }
         self.open_through();
-        self.note_committed(self.log_start.max(self.tail_start()));
+        self.advance_committed(self.log_start.max(self.tail_start()));
         self.read_back();
         self.start_at(self.log_start);
         if planted!(self, NextOffsetFromSegments) && self.tail.is_empty() {

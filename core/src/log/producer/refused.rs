@@ -1,6 +1,6 @@
 //! Batches of idempotent producers that were refused, and that it sends again.
 //!
-//! A producer that the log does not know, or has forgotten since, may begin at any sequence ([`super::table::Producers::judge`]). It
+//! A producer that the log does not know, or has forgotten since, may begin at any sequence ([`super::table::Producers::check_sequence`]). It
 //! has up to five batches under way: were the first refused for want of room and the second taken, the first
 //! could never be taken any more, and librdkafka would report it as delivered when it hears of the second.
 //! Nothing of this is durable: with its connection a client's later batches are gone too.
@@ -36,7 +36,7 @@ pub struct Refused {
 
 impl Refused {
     /// This batch was refused, and its producer is to send it again.
-    pub fn note(&mut self, head: &BatchHeader) {
+    pub fn record(&mut self, head: &BatchHeader) {
         self.noted += 1;
         let refused = Owed {
             epoch: head.producer_epoch,
@@ -85,7 +85,7 @@ impl Refused {
     }
 
     /// Retention looks at the partition, as it does every few seconds: what nobody sends again is forgotten.
-    pub fn grow_old(&mut self) {
+    pub fn tick(&mut self) {
         self.looks = self.looks.wrapping_add(1);
         let looks = self.looks;
         self.rows

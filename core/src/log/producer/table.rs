@@ -98,7 +98,7 @@ impl Producer {
 
 /// What the table says of a batch that wants in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum SequenceCheck {
     /// Append it.
     Next,
     /// It is here already, at these offsets (first, after the last).
@@ -124,22 +124,22 @@ pub struct Producers {
 impl Producers {
     /// May this batch be appended? (`ProducerAppendInfo.checkSequence`; Kafka 4.3 never answers
     /// DUPLICATE_SEQUENCE_NUMBER.)
-    pub fn judge(&self, head: &BatchHeader) -> Verdict {
+    pub fn check_sequence(&self, head: &BatchHeader) -> SequenceCheck {
         // Of a producer that idled past its expiry, or whose topic is a new one of its old name, any
         // sequence is the next: it has no way to know, and refused it would never come back.
         let Some(producer) = self.get(head.producer_id) else {
-            return Verdict::Next;
+            return SequenceCheck::Next;
         };
         let first = head.base_sequence;
         let fits = match head.producer_epoch.cmp(&producer.epoch) {
-            Ordering::Less => return Verdict::Refused(ErrorCode::InvalidProducerEpoch),
+            Ordering::Less => return SequenceCheck::Refused(ErrorCode::InvalidProducerEpoch),
             Ordering::Greater => first == 0,
             Ordering::Equal => {
                 let same = |batch: &&Appended| {
                     batch.first_sequence == first && batch.last_sequence() == head.last_sequence()
                 };
                 if let Some(batch) = producer.window.iter().find(same) {
-                    return Verdict::Duplicate(batch.base_offset, batch.next_offset());
+                    return SequenceCheck::Duplicate(batch.base_offset, batch.next_offset());
                 }
                 let last = producer.window.last();
                 last.is_none_or(|batch| sequence_after(batch.last_sequence(), 1) == first)
@@ -148,8 +148,8 @@ impl Producers {
         // A gap; a repeat that is no longer remembered; or a part of it is old and a part is new, and
         // a client that is told of a duplicate would count the new part as written.
         match fits {
-            true => Verdict::Next,
-            false => Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber),
+            true => SequenceCheck::Next,
+            false => SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber),
         }
     }
 
@@ -382,7 +382,7 @@ mod tests {
         }
     }
 
-    const GAP: Verdict = Verdict::Refused(ErrorCode::OutOfOrderSequenceNumber);
+    const GAP: SequenceCheck = SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber);
 
     /// The head with so many records instead of two.
     fn of(records: i32, head: BatchHeader) -> BatchHeader {
@@ -398,39 +398,59 @@ mod tests {
         let mut producers = Producers::default();
         for index in 0..6 {
             let batch = head(0, index * 2, i64::from(index) * 2);
-            assert_eq!(producers.judge(&batch), Verdict::Next);
+            assert_eq!(producers.check_sequence(&batch), SequenceCheck::Next);
             producers.record(&batch, 1);
         }
-        assert_eq!(producers.judge(&head(0, 10, 0)), Verdict::Duplicate(10, 12));
-        assert_eq!(producers.judge(&head(0, 2, 0)), Verdict::Duplicate(2, 4));
-        assert_eq!(producers.judge(&head(0, 0, 0)), GAP, "no longer remembered");
-        assert_eq!(producers.judge(&head(0, 14, 0)), GAP);
         assert_eq!(
-            producers.judge(&head(1, 2, 0)),
+            producers.check_sequence(&head(0, 10, 0)),
+            SequenceCheck::Duplicate(10, 12)
+        );
+        assert_eq!(
+            producers.check_sequence(&head(0, 2, 0)),
+            SequenceCheck::Duplicate(2, 4)
+        );
+        assert_eq!(
+            producers.check_sequence(&head(0, 0, 0)),
+            GAP,
+            "no longer remembered"
+        );
+        assert_eq!(producers.check_sequence(&head(0, 14, 0)), GAP);
+        assert_eq!(
+            producers.check_sequence(&head(1, 2, 0)),
             GAP,
             "a new epoch begins at 0"
         );
-        assert_eq!(producers.judge(&head(1, 12, 0)), GAP);
-        assert_eq!(producers.judge(&head(1, 0, 0)), Verdict::Next);
+        assert_eq!(producers.check_sequence(&head(1, 12, 0)), GAP);
+        assert_eq!(
+            producers.check_sequence(&head(1, 0, 0)),
+            SequenceCheck::Next
+        );
         producers.record(&head(1, 0, 12), 2);
-        let fenced = Verdict::Refused(ErrorCode::InvalidProducerEpoch);
-        assert_eq!(producers.judge(&head(0, 12, 0)), fenced);
+        let fenced = SequenceCheck::Refused(ErrorCode::InvalidProducerEpoch);
+        assert_eq!(producers.check_sequence(&head(0, 12, 0)), fenced);
     }
 
     #[test]
     fn any_first_sequence_of_an_unknown_producer_is_taken() {
         // Field case 1: 55, 56, then 60.
         let mut producers = Producers::default();
-        for (sequence, verdict) in [(55, Verdict::Next), (56, Verdict::Next), (60, GAP)] {
+        for (sequence, verdict) in [
+            (55, SequenceCheck::Next),
+            (56, SequenceCheck::Next),
+            (60, GAP),
+        ] {
             let batch = of(1, head(0, sequence, 0));
-            assert_eq!(producers.judge(&batch), verdict, "{sequence}");
-            if verdict == Verdict::Next {
+            assert_eq!(producers.check_sequence(&batch), verdict, "{sequence}");
+            if verdict == SequenceCheck::Next {
                 producers.record(&batch, 1);
             }
         }
         // Expired, it is unknown once more.
         producers.expire(2);
-        assert_eq!(producers.judge(&of(1, head(0, 99, 0))), Verdict::Next);
+        assert_eq!(
+            producers.check_sequence(&of(1, head(0, 99, 0))),
+            SequenceCheck::Next
+        );
     }
 
     #[test]
@@ -440,19 +460,22 @@ mod tests {
         for sequence in 0..7 {
             producers.record(&of(1, head(0, sequence, i64::from(sequence))), 1);
         }
-        assert_eq!(producers.judge(&head(0, 6, 0)), GAP);
-        assert_eq!(producers.judge(&of(1, head(0, 1, 0))), GAP);
+        assert_eq!(producers.check_sequence(&head(0, 6, 0)), GAP);
+        assert_eq!(producers.check_sequence(&of(1, head(0, 1, 0))), GAP);
         let three = of(3, head(0, 7, 7));
-        assert_eq!(producers.judge(&three), Verdict::Next);
+        assert_eq!(producers.check_sequence(&three), SequenceCheck::Next);
         producers.record(&three, 1);
-        assert_eq!(producers.judge(&of(1, head(0, 8, 0))), GAP);
-        assert_eq!(producers.judge(&three), Verdict::Duplicate(7, 10));
+        assert_eq!(producers.check_sequence(&of(1, head(0, 8, 0))), GAP);
+        assert_eq!(
+            producers.check_sequence(&three),
+            SequenceCheck::Duplicate(7, 10)
+        );
         // 3 and 4 are the oldest of the five that are still known.
         assert_eq!(
-            producers.judge(&of(1, head(0, 3, 0))),
-            Verdict::Duplicate(3, 4)
+            producers.check_sequence(&of(1, head(0, 3, 0))),
+            SequenceCheck::Duplicate(3, 4)
         );
-        assert_eq!(producers.judge(&of(1, head(0, 2, 0))), GAP);
+        assert_eq!(producers.check_sequence(&of(1, head(0, 2, 0))), GAP);
     }
 
     #[test]
@@ -485,13 +508,19 @@ mod tests {
         let across = of(3, head(0, i32::MAX - 1, 0));
         producers.record(&across, 1);
         assert_eq!(across.last_sequence(), 0);
-        assert_eq!(producers.judge(&across), Verdict::Duplicate(0, 3));
-        assert_eq!(producers.judge(&head(0, 1, 0)), Verdict::Next);
-        assert_eq!(producers.judge(&head(0, 0, 0)), GAP);
+        assert_eq!(
+            producers.check_sequence(&across),
+            SequenceCheck::Duplicate(0, 3)
+        );
+        assert_eq!(
+            producers.check_sequence(&head(0, 1, 0)),
+            SequenceCheck::Next
+        );
+        assert_eq!(producers.check_sequence(&head(0, 0, 0)), GAP);
         let mut up_to = Producers::default();
         up_to.record(&head(0, i32::MAX - 1, 0), 1);
-        assert_eq!(up_to.judge(&head(0, 0, 2)), Verdict::Next);
-        assert_eq!(up_to.judge(&head(0, i32::MAX, 2)), GAP);
+        assert_eq!(up_to.check_sequence(&head(0, 0, 2)), SequenceCheck::Next);
+        assert_eq!(up_to.check_sequence(&head(0, i32::MAX, 2)), GAP);
     }
 
     #[test]

@@ -112,8 +112,8 @@ mod tests {
         };
         let (new, old, end) = log.begin_repair(15).expect("a segment");
         assert!(log.swap_repaired(Segment { end, ..new }, &old));
-        assert_eq!((log.cleaned_to(), log.surely_cleaned_to()), (10, 0));
+        assert_eq!((log.cleaned_to(), log.durable_cleaned_to()), (10, 0));
         log.release_replaced(&old);
-        assert_eq!(log.surely_cleaned_to(), 10);
+        assert_eq!(log.durable_cleaned_to(), 10);
     }
 }

@@ -1,6 +1,6 @@
 //! A segment, and the sparse index over its rows.
 //!
-//! The side file has a row for every batch. Memory has one [`IndexEntry`] of 32 bytes for each page of rows
+//! The side file has a row for every batch. Memory has one [`PageStart`] of 32 bytes for each page of rows
 //! ([`crate::limits::Limits::rows_per_page`]), and the rows of a few pages that were used last.
 
 pub(super) mod damage;
@@ -12,7 +12,7 @@ pub(super) mod writer;
 
 use std::collections::VecDeque;
 
-use super::format::batch_index::Row;
+use super::format::batch_index::BatchEntry;
 use super::format::frame::OFFSET_MAX;
 use crate::batch::HEAD_LEN;
 use crate::schema;
@@ -39,7 +39,7 @@ schema! {
         /// clock can do to retention (KIP-937).
         last_ms: i64;
         /// Where each page of its rows begins.
-        index: Vec<IndexEntry>;
+        index: Vec<PageStart>;
         /// See [`SegmentName::cleaning`].
         cleaning: u32, since(2);
         /// When the first of its tombstones may go, ms since 1970; -1 if compaction has given none a horizon.
@@ -66,7 +66,7 @@ schema! {
 
     /// The beginning of a page of rows.
     #[derive(Copy)]
-    pub struct IndexEntry {
+    pub struct PageStart {
         /// Offset.
         base: i64;
         /// Byte of the segment file.
@@ -121,9 +121,9 @@ pub struct Page {
     /// Their segment.
     pub segment: SegmentName,
     /// Where they begin.
-    pub from: IndexEntry,
+    pub from: PageStart,
     /// Where what follows them begins.
-    pub to: IndexEntry,
+    pub to: PageStart,
 }
 
 impl Page {
@@ -143,18 +143,22 @@ impl Page {
     /// Of what was read for it, the rows that hold the `wanted` offsets: all, or those before the first damaged one, or
     /// those behind the last. They must lead on from the page's beginning or up to its end. Those of another place do
     /// not: a reader would find nothing where something stands.
-    pub(super) fn sound_rows(&self, read: &[Option<Row>], wanted: OffsetRange) -> Option<Vec<Row>> {
+    pub(super) fn sound_rows(
+        &self,
+        read: &[Option<BatchEntry>],
+        wanted: OffsetRange,
+    ) -> Option<Vec<BatchEntry>> {
         let read = &read[..read.len().min(self.count() as usize)];
-        let start = |row: &Row| (row.base, row.position);
-        let end = |row: &Row| (row.next, row.position.saturating_add(row.size.into()));
+        let start = |row: &BatchEntry| (row.base, row.position);
+        let end = |row: &BatchEntry| (row.next, row.position.saturating_add(row.size.into()));
         let (from, to) = (self.from, self.to);
         let within =
-            |row: &Row| from.base <= row.base && row.base < row.next && row.next <= to.base;
-        let ends_well = |row: &Row| row.next < to.base || end(row).1 == to.position;
+            |row: &BatchEntry| from.base <= row.base && row.base < row.next && row.next <= to.base;
+        let ends_well = |row: &BatchEntry| row.next < to.base || end(row).1 == to.position;
         let sound = read.iter().map(|it| it.filter(within).filter(ends_well));
         let mut at = (from.base, from.position);
-        let follows = |row: &Row| std::mem::replace(&mut at, end(row)) == start(row);
-        let front: Vec<Row> = sound
+        let follows = |row: &BatchEntry| std::mem::replace(&mut at, end(row)) == start(row);
+        let front: Vec<BatchEntry> = sound
             .clone()
             .map_while(|it| it)
             .take_while(follows)
@@ -163,8 +167,8 @@ impl Page {
             return Some(front);
         }
         let mut at = (to.base, to.position);
-        let precedes = |row: &Row| std::mem::replace(&mut at, start(row)) == end(row);
-        let mut back: Vec<Row> = sound
+        let precedes = |row: &BatchEntry| std::mem::replace(&mut at, start(row)) == end(row);
+        let mut back: Vec<BatchEntry> = sound
             .rev()
             .map_while(|it| it)
             .take_while(precedes)
@@ -175,7 +179,7 @@ impl Page {
 }
 
 /// These adjacent rows hold all of these offsets.
-fn holds(rows: &[Row], wanted: OffsetRange) -> bool {
+fn holds(rows: &[BatchEntry], wanted: OffsetRange) -> bool {
     let ends = rows.first().zip(rows.last());
     ends.is_some_and(|(first, last)| first.base <= wanted.from && wanted.to <= last.next)
 }
@@ -200,8 +204,8 @@ impl Segment {
         }
     }
 
-    fn end_entry(&self) -> IndexEntry {
-        IndexEntry {
+    fn end_entry(&self) -> PageStart {
+        PageStart {
             base: self.end,
             position: self.size,
             row: self.row_count,
@@ -210,7 +214,7 @@ impl Segment {
     }
 
     /// One more batch, appended at this wall time, is written to its end.
-    pub fn add(&mut self, row: &Row, at_ms: i64, rows_per_page: u64) {
+    pub fn add(&mut self, row: &BatchEntry, at_ms: i64, rows_per_page: u64) {
         if self
             .index
             .last()
@@ -262,23 +266,23 @@ impl Segment {
 /// The rows of one log that are in memory: of each page all, its first ones, or those behind a damaged one. Those
 /// that came last are at the back.
 #[derive(Clone, Debug, Default)]
-pub(super) struct LoadedRows(VecDeque<Vec<Row>>);
+pub(super) struct LoadedRows(VecDeque<Vec<BatchEntry>>);
 
 impl LoadedRows {
     /// Adjacent rows of one page that hold these offsets, if they are here.
-    pub fn of(&self, wanted: OffsetRange) -> Option<&[Row]> {
+    pub fn of(&self, wanted: OffsetRange) -> Option<&[BatchEntry]> {
         let holding = self.pages().filter(|rows| holds(rows, wanted));
         holding.max_by_key(|rows| rows.last().map(|row| row.next))
     }
 
     /// Take those of the page that begins at this offset out.
-    pub fn take(&mut self, base: i64) -> Vec<Row> {
+    pub fn take(&mut self, base: i64) -> Vec<BatchEntry> {
         let at = self.0.iter().position(|rows| rows[0].base == base);
         at.and_then(|at| self.0.remove(at)).unwrap_or_default()
     }
 
     /// Keep the rows of a page, unless more of them are here.
-    pub fn keep(&mut self, mut rows: Vec<Row>) {
+    pub fn keep(&mut self, mut rows: Vec<BatchEntry>) {
         // They are counted by their number.
         rows.shrink_to_fit();
         let Some(before) = rows.first().map(|row| self.take(row.base)) else {
@@ -296,7 +300,7 @@ impl LoadedRows {
         self.0.retain(|rows| rows[0].base >= offset);
     }
 
-    pub fn pages(&self) -> impl Iterator<Item = &[Row]> {
+    pub fn pages(&self) -> impl Iterator<Item = &[BatchEntry]> {
         self.0.iter().map(Vec::as_slice)
     }
 }

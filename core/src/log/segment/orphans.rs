@@ -22,18 +22,18 @@ use bytes::BytesMut;
 use super::writer::Job;
 use crate::contract::Aside;
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult, Path};
-use crate::log::format::batch_index::{Owner, Row, ROW_LEN};
+use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
 use crate::log::look::{Look, Place, Step, Stray, Verdict};
 use crate::log::{Log, SegmentName};
 
 /// What a file's name that was set aside ends with; a number follows where one of that name is there.
 pub const SET_ASIDE: &str = ".unlisted";
 /// Bytes that are compared at a time, whole rows.
-const PIECE: usize = ROW_LEN << 14;
+const PIECE: usize = ENTRY_LEN << 14;
 
 /// What a look comes to, so far.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Looked {
+pub enum OrphanScanStep {
     /// This is to be done next.
     Ask(DiskRequest),
     /// It cannot go on.
@@ -74,7 +74,7 @@ impl Log {
     }
 
     /// Begin to look through the folder, before the tail is written behind if it is `to_write`.
-    pub fn begin_look(&mut self, to_write: bool) -> DiskRequest {
+    pub fn begin_orphan_scan(&mut self, to_write: bool) -> DiskRequest {
         self.job_number += 1;
         let leaving = self.gone.clone();
         self.job = Some(Job::Looking(Look {
@@ -87,9 +87,9 @@ impl Log {
     }
 
     /// What the look had asked for is done. Once it is over, what is of no use is doomed.
-    pub fn look_on(&mut self, result: DiskResult) -> Looked {
+    pub fn orphan_scan_step(&mut self, result: DiskResult) -> OrphanScanStep {
         let Some(Job::Looking(mut look)) = self.job.take() else {
-            return Looked::Over {
+            return OrphanScanStep::Over {
                 aside: Aside::default(),
                 to_write: false,
             };
@@ -113,15 +113,15 @@ impl Log {
                 self.next_of_look(&mut look)
             }
             (Step::Syncing, Ok(DiskDone::Done)) => None,
-            (_, Err(error)) => return Looked::Failed(error),
-            (_, Ok(done)) => return Looked::Wrong(done),
+            (_, Err(error)) => return OrphanScanStep::Failed(error),
+            (_, Ok(done)) => return OrphanScanStep::Wrong(done),
         };
         match aside {
             Some(request) => {
                 self.job = Some(Job::Looking(look));
-                Looked::Ask(request)
+                OrphanScanStep::Ask(request)
             }
-            None => Looked::Over {
+            None => OrphanScanStep::Over {
                 to_write: look.to_write,
                 aside: self.end_look(look),
             },
@@ -198,7 +198,7 @@ impl Log {
             let size = batch.row.size as usize;
             if rows {
                 let position = place.position;
-                let row = Row {
+                let row = BatchEntry {
                     position,
                     ..batch.row
                 };
@@ -265,7 +265,7 @@ impl Log {
         // power cut, nothing would tell what they are.
         look.step = Step::Syncing;
         let dir = self.dir.as_str().into();
-        (look.aside.0 > 0 || self.passed() > 0).then_some(DiskRequest::SyncDir { dir })
+        (look.aside.0 > 0 || self.batches_below_start() > 0).then_some(DiskRequest::SyncDir { dir })
     }
 
     fn end_look(&mut self, look: Look) -> Aside {

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use super::writer::Job;
 use crate::config::Knobs;
 use crate::disk::{DiskRequest, Path};
-use crate::log::format::batch_index::{Owner, Row, ROW_LEN};
+use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
 use crate::log::{Log, Segment, SegmentName, TailBatch};
 use crate::time::Instant;
 
@@ -29,7 +29,7 @@ impl Log {
     ) -> Vec<DiskRequest> {
         if self.job.is_some()
             || self.is_pinned()
-            || self.passed() > 0
+            || self.batches_below_start() > 0
             || self
                 .tail
                 .front()
@@ -93,7 +93,7 @@ impl Log {
     }
 
     /// This batch, appended at this wall time, begins a new segment. So many bytes stand `between` the last one and it.
-    pub(in crate::log) fn must_roll(&self, row: &Row, at_ms: i64, between: u64) -> bool {
+    pub(in crate::log) fn must_roll(&self, row: &BatchEntry, at_ms: i64, between: u64) -> bool {
         let Some(segment) = self.segments.last() else {
             return true;
         };
@@ -115,7 +115,7 @@ impl Log {
             file: self.segment_path(name),
         });
         requests.push(DiskRequest::Unlink {
-            file: self.rows_path(name),
+            file: self.index_path(name),
         });
         // The name is in use again: an older file of it is unlinked now, not later.
         self.to_drop.remove(&name);
@@ -136,7 +136,7 @@ impl Log {
         let (data, rows, at, row) = std::mem::take(pieces);
         let (file, side) = (
             self.segment_path(segment.name()),
-            self.rows_path(segment.name()),
+            self.index_path(segment.name()),
         );
         files.extend([file.clone(), side.clone()]);
         requests.push(DiskRequest::Write {
@@ -145,7 +145,7 @@ impl Log {
             pieces: data,
             sync: false,
         });
-        let offset = row * ROW_LEN as u64;
+        let offset = row * ENTRY_LEN as u64;
         requests.push(DiskRequest::Write {
             file: side,
             offset,

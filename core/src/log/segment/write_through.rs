@@ -1,5 +1,5 @@
 //! Writing through: batches go to the end of the last segment before the journal has them, and the journal then takes only
-//! their heads ([`Fact::Extent`](crate::log::format::frame::Fact::Extent)). So their records are written once (design.md section 3).
+//! their heads ([`JournalRecord::Extent`](crate::log::format::frame::Fact::Extent)). So their records are written once (design.md section 3).
 //!
 //! The journal is still the only authority. Bytes in a segment's files count once a durable frame or a manifest says so, and not
 //! before. Four rules keep this path small:
@@ -17,7 +17,7 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::disk::DiskRequest;
-use crate::log::format::batch_index::{Owner, Row, ROW_LEN};
+use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
 use crate::log::through::Writing;
 use crate::log::{ColdRead, Log, SegmentName, TailBatch};
 
@@ -75,7 +75,7 @@ impl Log {
     pub(in crate::log) fn cold_tail(
         &self,
         offset: i64,
-        takes: impl FnMut(&Row) -> bool,
+        takes: impl FnMut(&BatchEntry) -> bool,
     ) -> Option<ColdRead> {
         if !(self.tail_start()..self.through.cold_end).contains(&offset) {
             return None;
@@ -108,7 +108,11 @@ impl Log {
                 && (is_proved(place) || planted!(self, WriteThroughToUnlistedSegment))
         });
         let is_plain = !self.config.compacts && !self.config.opts_out_of_syncing();
-        is_found && is_plain && self.is_idle() && !self.is_writing_through() && self.passed() == 0
+        is_found
+            && is_plain
+            && self.is_idle()
+            && !self.is_writing_through()
+            && self.batches_below_start() == 0
     }
 
     /// Begin to write the tail through, as far as the last segment takes it at this wall time, if `least` bytes of that are only
@@ -168,8 +172,8 @@ impl Log {
                 sync: !planted!(self, WriteThroughNotSynced),
             },
             DiskRequest::Write {
-                file: self.rows_path(name),
-                offset: row * ROW_LEN as u64,
+                file: self.index_path(name),
+                offset: row * ENTRY_LEN as u64,
                 pieces: vec![rows.freeze()],
                 sync: !planted!(self, WriteThroughIndexNotSynced),
             },
@@ -234,7 +238,7 @@ impl Log {
     }
 
     /// The last segment may list that batch.
-    pub(crate) fn has_to_list(&self) -> bool {
+    pub(crate) fn can_list_extents(&self) -> bool {
         self.has_extent_below(self.stable_end())
     }
 
@@ -245,7 +249,7 @@ impl Log {
 
     /// The last segment lists the batches below `end` that are written through, durable and committed; they leave the tail. `written`
     /// says when a block was. True if there were any: a manifest is to follow.
-    pub(crate) fn list_through(
+    pub(crate) fn list_extents(
         &mut self,
         end: i64,
         written: &dyn Fn(u64) -> i64,

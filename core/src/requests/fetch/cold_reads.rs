@@ -8,7 +8,8 @@ use crate::contract::{Note, PartitionResult};
 use crate::disk::{DiskDone, DiskResult};
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, PartitionId};
-use crate::log::{ColdRead, Log, OffsetRange, Place, ReadPlan};
+use crate::log::planted::batches_ignoring_identity;
+use crate::log::{ColdRead, Log, OffsetRange, ReadPlan, TimeLookup};
 use crate::partition::Replica;
 use crate::requests::disk_reads::{DiskRead, Limit, ReadFor};
 use crate::requests::Requests;
@@ -49,11 +50,12 @@ impl Requests {
             }
             // Compaction may have replaced the file.
             ReadFor::Fetch { .. }
-                if !replica.log().lists(&file) && !planted!(turn, AnswerReadOfReplacedSegment) =>
+                if !replica.log().is_live_file(&file)
+                    && !planted!(turn, AnswerReadOfReplacedSegment) =>
             {
                 self.read_again(turn, pending, replica)
             }
-            ReadFor::Time(lookup) if !replica.log().lists(&file) => {
+            ReadFor::Time(lookup) if !replica.log().is_live_file(&file) => {
                 self.continue_lookup(turn, lookup, Some(replica))
             }
             ReadFor::Fetch { at, by, .. } if planted!(turn, UnreadableFetchLooksEmpty) => {
@@ -86,7 +88,7 @@ impl Requests {
         let Ok(DiskDone::Data(bytes)) = result else {
             let Some(read) = pending
                 .read
-                .first_alone()
+                .first_batch_only()
                 .filter(|_| !planted!(turn, FailedReadNotNarrowed))
             else {
                 return self.faulty(turn, pending, replica);
@@ -98,7 +100,7 @@ impl Requests {
             ColdRead::Rows { page, wanted, .. }
                 if replica
                     .log_mut()
-                    .rows_loaded(page, *wanted, &bytes, turn.now.mono) =>
+                    .cache_index_page(page, *wanted, &bytes, turn.now.mono) =>
             {
                 self.read_again(turn, pending, replica);
                 return None;
@@ -107,7 +109,12 @@ impl Requests {
             ColdRead::Data { rows, .. } => rows,
         };
         let log = replica.log();
-        let good = log.verified_batches(rows, &bytes, !planted!(turn, IgnoreIdentityChecksum));
+        let good = log.verify_batches(rows, &bytes);
+        let good = if planted!(turn, IgnoreIdentityChecksum) {
+            batches_ignoring_identity(rows, &bytes)
+        } else {
+            good
+        };
         let range = pending.read.range(good.len());
         match pending.purpose {
             _ if good.is_empty() => return self.faulty(turn, pending, replica),
@@ -119,17 +126,17 @@ impl Requests {
             ReadFor::Fetch { at, by, .. } => {
                 // A read ends early at damage, or at the end of an index page.
                 let damaged = good.len() < rows.len();
-                let by = if damaged || log.end_a_page(rows) {
+                let by = if damaged || log.ends_index_page(rows) {
                     Limit::Request
                 } else {
                     by
                 };
-                let more = damaged || replica.committed().follows_rows(rows);
+                let more = damaged || replica.committed().continues_after_entries(rows);
                 self.done(turn, at, fetched(replica, good, more, by));
             }
             ReadFor::Time(lookup) => {
-                let place = good.first().map(Log::inside_whole);
-                self.search_batch(turn, lookup, place.unwrap_or(Place::Nowhere));
+                let place = good.first().map(Log::lookup_in_batch);
+                self.search_batch(turn, lookup, place.unwrap_or(TimeLookup::Nowhere));
             }
         }
         Some((range, false))
@@ -163,7 +170,9 @@ impl Requests {
                 self.done(turn, at, fetched(replica, Vec::new(), more, by));
             }
             Ok(ReadPlan::Records(records)) => {
-                let more = replica.committed().follows(offset, &records);
+                let more = replica
+                    .committed()
+                    .continues_after_batches(offset, &records);
                 self.done(turn, at, fetched(replica, records, more, by));
             }
             Err(code) => self.read_failed(turn, pending, code),

@@ -101,7 +101,7 @@ impl Requests {
             }
             Ok(ReadPlan::Records(records)) => {
                 let size: usize = records.iter().map(bytes::Bytes::len).sum();
-                let more = replica.committed().follows(from, &records);
+                let more = replica.committed().continues_after_batches(from, &records);
                 pending.budget = pending.budget.saturating_sub(size);
                 pending.served |= size > 0 && !planted!(turn, EveryPartitionExceedsLimit);
                 self.done(turn, at, fetched(replica, records, more, by));

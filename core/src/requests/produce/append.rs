@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use super::validation::{shed_error, QueuedBatch, ToCheck};
 use crate::api::{PartitionProduced, RecordError};
-use crate::batch::parse_header;
+use crate::batch::{is_compressed, parse_header};
 use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
-use crate::log::{admit_checked, is_compressed, AppendError};
+use crate::log::{validate_checked, AppendError};
 use crate::partition::{Replica, Watermark};
 use crate::requests::pending::Batch;
 use crate::requests::Requests;
-use crate::storage::Appending;
+use crate::storage::AppendOutcome;
 use crate::turn::Turn;
 use crate::work::WorkResult;
 
@@ -28,7 +28,7 @@ impl Requests {
         let mut to_check = None;
         let recompressed = replica.log().recompression(&batch.records);
         if is_compressed(&batch.records) || recompressed.is_some() {
-            match replica.log().inspect(&batch.records) {
+            match replica.log().validate_header(&batch.records) {
                 Ok(header) => {
                     let bounds = replica.log().record_rules(&header, turn.now.wall_ms);
                     to_check = Some(ToCheck {
@@ -75,7 +75,7 @@ impl Requests {
     ) -> Option<(PartitionId, bool)> {
         self.validator
             .checked(id, |batch, header, bounds| match result {
-                WorkResult::Checked(checked) => Some(admit_checked(header, &checked, bounds)),
+                WorkResult::Checked(checked) => Some(validate_checked(header, &checked, bounds)),
                 WorkResult::Recompressed(checked, recompressed) => {
                     // No pool counts the growth from recompression. Beyond one pool's worth, the producer must retry.
                     let grown = recompressed.len().saturating_sub(batch.records.len()) as u64;
@@ -97,7 +97,7 @@ impl Requests {
                     self.pending.get_mut(&batch.at.request)?.grown += grown;
                     self.grown += grown;
                     batch.records = recompressed;
-                    Some(admit_checked(
+                    Some(validate_checked(
                         parse_header(&batch.records).unwrap_or(header),
                         &checked,
                         bounds,
@@ -135,11 +135,11 @@ impl Requests {
     }
 
     /// Responds with the result of an append, once the batch is committed.
-    pub fn produced(&mut self, turn: &mut Turn, batch: &Batch, appending: Appending) {
+    pub fn produced(&mut self, turn: &mut Turn, batch: &Batch, appending: AppendOutcome) {
         let (id, at) = (batch.id, batch.at);
         let appended = match appending {
-            Appending::Appended(appended) => appended,
-            Appending::Refused(error, log_start) => {
+            AppendOutcome::Appended(appended) => appended,
+            AppendOutcome::Refused(error, log_start) => {
                 return self.refused(turn, batch, error, log_start);
             }
         };

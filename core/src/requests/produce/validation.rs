@@ -14,7 +14,7 @@ use crate::contract::Effects;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
 use crate::limits::Limits;
-use crate::log::{Admitted, AppendError};
+use crate::log::{AppendError, ValidatedBatch};
 use crate::requests::pending::Batch;
 use crate::time::Instant;
 use crate::work::{Weight, WorkJob, WorkRequest, PLAIN_BATCH_MAX};
@@ -237,7 +237,7 @@ impl Validator {
             &mut Batch,
             BatchHeader,
             RecordRules,
-        ) -> Option<Result<Admitted, AppendError>>,
+        ) -> Option<Result<ValidatedBatch, AppendError>>,
     ) -> Option<(PartitionId, bool)> {
         let (id, number, weight, plain_max) = self.jobs.remove(&work)?;
         self.lanes[weight as usize].running -= 1;

@@ -6,7 +6,7 @@ use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{PartId, PartitionId, WorkId};
 use crate::limits::Limits;
-use crate::log::Place;
+use crate::log::TimeLookup;
 use crate::partition::Replica;
 use crate::requests::disk_reads::{DiskRead, ReadFor};
 use crate::requests::Requests;
@@ -115,7 +115,7 @@ impl Requests {
         };
         let place = match lookup.max_timestamp {
             true => {
-                let (place, at_least) = replica.committed().locate_youngest(&mut lookup.from);
+                let (place, at_least) = replica.committed().locate_max_timestamp(&mut lookup.from);
                 lookup.timestamp = at_least;
                 place
             }
@@ -124,7 +124,7 @@ impl Requests {
                 .locate_time(lookup.timestamp, &mut lookup.from),
         };
         match place {
-            Place::Cold(read) => {
+            TimeLookup::Cold(read) => {
                 let (id, purpose) = (lookup.id, ReadFor::Time(lookup));
                 self.start_read(turn, DiskRead { id, purpose, read });
             }
@@ -137,9 +137,9 @@ impl Requests {
         &mut self,
         turn: &mut Turn,
         lookup: Lookup,
-        place: Place,
+        place: TimeLookup,
     ) {
-        let Place::Inside(header, records) = place else {
+        let TimeLookup::Inside(header, records) = place else {
             return self.fail_lookup(turn, lookup, ErrorCode::None);
         };
         let id = WorkId(self.next_work);

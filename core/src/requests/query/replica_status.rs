@@ -37,7 +37,7 @@ impl Requests {
             ..Default::default()
         };
         let problem = storage
-            .is_unfit(log.id())
+            .is_unhealthy(log.id())
             .then(|| match log.faulty().first() {
                 Some(it) => format!("{UNFIT}cannot read offsets {} to {}", it.from, it.to - 1),
                 // The journal had no space to record the damaged range.

@@ -38,7 +38,7 @@ impl Storage {
         if pressed || is_tidied {
             // Producers also wait for the disk, or for followers. What is written through takes next to no room, and is wanted in memory.
             let largest = turn.config.batch_bytes_max() as usize;
-            let is_short = self.journal.is_pressed() || !self.has_room_for(largest, true);
+            let is_short = self.journal.is_pressed() || !self.has_space_for(largest, true);
             self.free_ring(turn, is_short || is_tidied || self.disk_full);
         }
         self.compact(turn);
@@ -97,7 +97,7 @@ impl Storage {
                 return;
             };
             after = Excluded((seq, id));
-            if !of_extents && self.replicas.log(&id).is_some_and(Log::has_to_list) {
+            if !of_extents && self.replicas.log(&id).is_some_and(Log::can_list_extents) {
                 continue;
             }
             // Of an uncommitted tail only the folder is looked through, which a cut may wait for.
@@ -118,7 +118,7 @@ impl Storage {
     /// What a log has dropped goes: files, and batches of its tail that the log start has passed.
     pub(in crate::storage) fn let_go(&mut self, id: PartitionId) {
         if let Some(log) = self.replicas.log_mut(&id) {
-            let is_passed = log.passed() > 0 || log.starts_in_extents();
+            let is_passed = log.batches_below_start() > 0 || log.starts_in_extents();
             self.owed.extend(is_passed.then_some(id));
             self.unlinking.go_again(id, &log.release_dropped());
             self.wants_unlinking(id);
@@ -144,10 +144,13 @@ impl Storage {
             let must_look = self.must_look_first(id);
             match self.replicas.log_mut(&id) {
                 _ if self.checkpoints.has_enough_staged(turn.config) => return,
-                Some(log) if !log.is_idle() || log.since() == 0 => {}
-                Some(log) if must_look && log.passed() > 0 => self.look_for_strays(turn, id, false),
+                Some(log) if !log.is_idle() || log.first_seq() == 0 => {}
+                Some(log) if must_look && log.batches_below_start() > 0 => {
+                    self.look_for_strays(turn, id, false)
+                }
                 log => {
-                    log.into_iter().for_each(|log| log.leave_tail(log.passed()));
+                    log.into_iter()
+                        .for_each(|log| log.leave_tail(log.batches_below_start()));
                     self.owed.remove(&id);
                     self.stage_manifest(id);
                 }

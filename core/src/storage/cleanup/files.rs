@@ -19,7 +19,7 @@ const RETRY_AFTER_MS: u64 = 5_000;
 impl Storage {
     /// The partition has files that may go.
     pub(in crate::storage) fn wants_unlinking(&mut self, id: PartitionId) {
-        let gone = |log: &&crate::log::Log| !log.gone().is_empty();
+        let gone = |log: &&crate::log::Log| !log.to_unlink().is_empty();
         if self.replicas.log(&id).filter(gone).is_some() {
             self.unlinking.waiting.set(Instant(0), id);
         }
@@ -42,7 +42,11 @@ impl Storage {
     }
 
     fn begin_unlinking(&mut self, turn: &mut Turn, id: PartitionId) {
-        let Some(log) = self.replicas.log(&id).filter(|it| !it.gone().is_empty()) else {
+        let Some(log) = self
+            .replicas
+            .log(&id)
+            .filter(|it| !it.to_unlink().is_empty())
+        else {
             return;
         };
         let behind = self
@@ -51,7 +55,7 @@ impl Storage {
             .get(&id)
             .copied()
             .unwrap_or(SegmentName::at(i64::MIN));
-        let next = log.gone().range((Excluded(behind), Unbounded));
+        let next = log.to_unlink().range((Excluded(behind), Unbounded));
         let names: Vec<SegmentName> = next.copied().take(SEGMENTS_MAX).collect();
         if names.is_empty() {
             // All were tried: those that failed are tried again later.
@@ -59,7 +63,7 @@ impl Storage {
             let at = turn.now.mono.plus_millis(RETRY_AFTER_MS);
             return self.unlinking.waiting.set(at, id);
         }
-        let paths = |name: &SegmentName| [log.segment_path(*name), log.rows_path(*name)];
+        let paths = |name: &SegmentName| [log.segment_path(*name), log.index_path(*name)];
         let files = names.iter().flat_map(paths);
         let rows =
             |file: &Path| file.ends_with(".seal") && planted!(turn, IndexOfDeletedSegmentStays);
@@ -101,7 +105,7 @@ impl Storage {
             }
             Some(log) if !failed => {
                 log.unlinked(&row.names);
-                if log.gone().is_empty() {
+                if log.to_unlink().is_empty() {
                     self.unlinking.failing.remove(&id);
                 }
             }

@@ -4,7 +4,7 @@ use crate::contract::{DiskAction, HaltCause, NeighbourMessage, Note};
 use crate::disk::{DiskDone, DiskRequest, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::format::checkpoint::{Entry, Tombstone};
-use crate::log::format::frame::{Fact, Frame, TOPICS};
+use crate::log::format::frame::{Frame, JournalRecord, TOPICS};
 use crate::log::Log;
 use crate::storage::dropped::{Step, ACTIVE_MAX};
 use crate::storage::journal::Change;
@@ -18,7 +18,7 @@ const RETRY_AFTER_MS: u64 = 5_000;
 
 impl Storage {
     /// The quorum is told how far this one follows its metadata, and how much of what is gone is left.
-    pub fn tell_applied(&mut self, turn: &mut Turn) {
+    pub fn report_applied(&mut self, turn: &mut Turn) {
         if !turn.has_metadata() {
             return;
         }
@@ -63,7 +63,7 @@ impl Storage {
             let frame = Frame {
                 partition: id,
                 generation: 0,
-                fact: Fact::Drop(row.tombstone().dir),
+                fact: JournalRecord::Drop(row.tombstone().dir),
             };
             self.journal.stage(id, [frame.encode()], Change::Dropped);
         }
@@ -256,6 +256,6 @@ impl Storage {
             }
         }
         // There is room for others.
-        self.tell_applied(turn);
+        self.report_applied(turn);
     }
 }

@@ -39,7 +39,7 @@ impl Storage {
             || (is_only && self.disk_full)
             || planted!(turn, RetentionWithoutLeadership);
         // The journal's last pages are for truncations.
-        turn.config.is_alone() || (decides && self.admin_room(true).is_some())
+        turn.config.is_alone() || (decides && self.admin_space(true).is_some())
     }
 
     fn find_due(&mut self, turn: &Turn) {
@@ -77,11 +77,11 @@ impl Storage {
         let log = replica.log_mut();
         log.allow_rolls(rolls);
         self.owed
-            .extend((sure && log.end_future(now_ms)).then_some(id));
+            .extend((sure && log.clamp_future_times(now_ms)).then_some(id));
         let oldest = log.expire_producers(now_ms.saturating_sub(expiration));
         let mut due = replica.retention(&ages);
         due.again_by(oldest.map(|seen| seen.saturating_add(expiration)));
-        let cleaning = replica.log().cleaning(now_ms);
+        let cleaning = replica.log().compaction_due(now_ms);
         due.again_by(cleaning.again_ms);
         if cleaning.to.is_some() {
             self.cleaner.push(id, turn.now.mono);

@@ -186,7 +186,7 @@ impl Pass {
             // Segments follow each other without a gap, and a reader is led on to the next.
             Some((
                 batch,
-                head.next_offset() == output.end || log.keeps_head(&head),
+                head.next_offset() == output.end || log.keeps_header(&head),
             ))
         });
         WorkRequest::Filter(Box::new(Filter {

@@ -57,8 +57,8 @@ impl Storage {
             if log.job().is_some() {
                 return;
             }
-            match log.cleaning(self.clock.earliest_ms()).to {
-                Some(to) if log.listed() => self.begin_pass(turn, id, to),
+            match log.compaction_due(self.clock.earliest_ms()).to {
+                Some(to) if log.orphans_scanned() => self.begin_pass(turn, id, to),
                 Some(_) => {
                     self.look_for_strays(turn, id, false);
                     if self.replicas.log(&id).is_some_and(|it| it.job().is_some()) {
@@ -198,14 +198,16 @@ impl Storage {
             return self.end_pass(turn, None);
         };
         match (what, result) {
-            (Cleans::Read(read), _) if !log.lists(read.file()) => return self.end_pass(turn, None),
+            (Cleans::Read(read), _) if !log.is_live_file(read.file()) => {
+                return self.end_pass(turn, None)
+            }
             (Cleans::Read(read), Ok(DiskDone::Data(bytes))) => {
                 let good = match &read {
                     ColdRead::Rows { page, wanted, .. } => log
-                        .rows_loaded(page, *wanted, &bytes, turn.now.mono)
+                        .cache_index_page(page, *wanted, &bytes, turn.now.mono)
                         .then(Vec::new),
                     ColdRead::Data { rows, .. } => {
-                        Some(log.verified_batches(rows, &bytes, true)).filter(|it| !it.is_empty())
+                        Some(log.verify_batches(rows, &bytes)).filter(|it| !it.is_empty())
                     }
                 };
                 match good {
@@ -237,7 +239,7 @@ impl Storage {
                 let Some(old) = running.pass.swap(log) else {
                     return self.end_pass(turn, None);
                 };
-                log.segment_took(turn.now.mono.millis_since(running.segment_begun));
+                log.record_segment_time(turn.now.mono.millis_since(running.segment_begun));
                 (running.waits, running.segment_begun) = (false, turn.now.mono);
                 self.swapped(id, old);
                 turn.out.notes.push(Note::Compacted);
@@ -273,7 +275,7 @@ impl Storage {
     }
 
     /// This job is one of a compaction.
-    pub fn is_own(id: WorkId) -> bool {
+    pub fn owns_work(id: WorkId) -> bool {
         id.0 & CLEANER_WORK != 0
     }
 

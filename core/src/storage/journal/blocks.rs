@@ -83,12 +83,12 @@ impl Storage {
         for (id, change) in frames.changes() {
             match (self.replicas.log_mut(id), *change) {
                 (Some(log), Change::Batches(to) | Change::Restarted(to)) => {
-                    log.batches_in(seq, to);
+                    log.place_batches(seq, to);
                     if planted!(turn, AckBeforeSync) {
                         self.batches_durable(*id, to);
                     }
                 }
-                (Some(log), Change::Carried(to)) => log.carried_in(seq, to),
+                (Some(log), Change::Carried(to)) => log.place_carried(seq, to),
                 _ => {}
             }
         }

@@ -91,7 +91,7 @@ impl Storage {
         }
         // It is asked for in every turn: frames are made only where there may be room.
         let whole = log.tail_bytes() - log.through_bytes();
-        if log.passed() > 0 || !journal.has_room_to_carry(whole, frees) {
+        if log.batches_below_start() > 0 || !journal.has_room_to_carry(whole, frees) {
             return false;
         }
         let frames = log.carried_frames();

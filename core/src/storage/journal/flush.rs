@@ -48,7 +48,7 @@ impl Storage {
 
     /// When the next flush is due, if it could be done then.
     pub(in crate::storage) fn flush_deadline(&self) -> Option<Instant> {
-        let able = !self.journal.is_writing() && self.journal.ring().room_for(1).is_some();
+        let able = !self.journal.is_writing() && self.journal.ring().find_space(1).is_some();
         self.flush_at.filter(|_| able)
     }
 

@@ -141,9 +141,9 @@ impl Journal {
         self.ring.grown(pages);
     }
 
-    /// See [`Ring::end_future`].
+    /// See [`Ring::clamp_future_times`].
     pub fn end_future(&mut self, now_ms: i64) {
-        self.ring.end_future(now_ms);
+        self.ring.clamp_future_times(now_ms);
     }
 
     pub fn stage(
@@ -222,12 +222,14 @@ impl Journal {
     fn pages_to_take(&self, kept: u64) -> u64 {
         let first = pages_for(self.changes.front().map_or(0, |(.., bytes)| *bytes) as u64);
         let (at_head, at_start) = (
-            self.ring.at_most(kept),
-            self.ring.runs().1.saturating_sub(kept),
+            self.ring.largest_block(kept),
+            self.ring.free_runs().1.saturating_sub(kept),
         );
         let wanted = self.wanted_pages();
         // To go on at the ring's start saves a sync and loses the pages before its end.
-        let roomy = self.ring.leaves(wanted, kept.max(self.ring.capacity() / 8));
+        let roomy = self
+            .ring
+            .leaves_free(wanted, kept.max(self.ring.capacity() / 8));
         let fits = [at_head, at_start].into_iter().find(|run| *run >= first);
         if roomy {
             wanted
@@ -252,7 +254,7 @@ impl Journal {
         let pages = self.pages_to_take(LAST_PAGES);
         let page = self
             .ring
-            .room_for(pages)
+            .find_space(pages)
             .filter(|_| pages > 0 && most > 0 && self.has_staged())?;
         Some(self.take_staged(page, (pages * PAGE) as usize - BLOCK_HEADER, most))
     }
@@ -261,8 +263,8 @@ impl Journal {
     pub fn no_frames(&self, needed: bool) -> Option<Frames> {
         let spare = self
             .ring
-            .leaves(1, LAST_PAGES.max(self.ring.capacity() / 8));
-        let page = self.ring.room_for(1).filter(|_| needed || spare)?;
+            .leaves_free(1, LAST_PAGES.max(self.ring.capacity() / 8));
+        let page = self.ring.find_space(1).filter(|_| needed || spare)?;
         Some(Frames {
             page,
             pieces: Vec::new(),
@@ -404,14 +406,14 @@ impl Journal {
     pub fn has_room_for(&self, bytes: usize, large: bool) -> bool {
         let pages = pages_for((self.staged_bytes + bytes) as u64);
         self.ring
-            .leaves(pages, self.ring.capacity() * (3 + u64::from(large)) / 16)
+            .leaves_free(pages, self.ring.capacity() * (3 + u64::from(large)) / 16)
     }
 
     /// All that is staged, and so many bytes behind it, go out though no block is freed meanwhile. What takes more than
     /// a page may become several blocks, each ending in a page that is nearly empty.
     pub fn is_sure_to_write(&self, bytes: usize) -> bool {
         let pages = pages_for((self.staged_bytes + bytes) as u64);
-        self.ring.leaves(3 * pages - 2, LAST_PAGES)
+        self.ring.leaves_free(3 * pages - 2, LAST_PAGES)
     }
 
     /// Room to carry so many bytes forward, in one block. Only a carry that `frees` the oldest block gets more than a client's batch.
@@ -420,7 +422,7 @@ impl Journal {
         let reserve = LAST_PAGES.max(self.ring.capacity() / 16);
         // A block says in 32 bits how long it is.
         bytes < u64::from(u32::MAX)
-            && self.ring.leaves(pages, reserve)
+            && self.ring.leaves_free(pages, reserve)
             && (frees || self.has_room_for(bytes as usize, false))
     }
 
@@ -450,14 +452,14 @@ impl Journal {
         // A few pages need not be counted.
         let few = capacity / 256 + 1;
         self.ring
-            .leaves(staged, kept)
+            .leaves_free(staged, kept)
             .then_some((left + few) * PAGE)
     }
 
     /// Pages that no block can take now. Those behind a ring's end that it grew by when it had wrapped
     /// already are among them: none is reached before the oldest block is free.
     pub fn used(&self) -> u64 {
-        let (at_head, at_start) = self.ring.runs();
+        let (at_head, at_start) = self.ring.free_runs();
         self.ring.capacity().saturating_sub(at_head + at_start)
     }
 

@@ -11,7 +11,7 @@ use crate::contract::{DiskAction, HaltCause, NeighbourMessage, Note};
 use crate::disk::{DiskDone, DiskRequest, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::format::checkpoint::{Entry, Tombstone, CHECKPOINT_HEADER};
-use crate::log::format::frame::{Fact, Frame};
+use crate::log::format::frame::{Frame, JournalRecord};
 use crate::log::format::pieces::Pieces;
 use crate::log::format::ring::{Extent, Proof, PAGE};
 use crate::log::format::ring_scan::{is_foreign, scan_journal, Recovered};
@@ -227,7 +227,7 @@ impl Storage {
         if let Some((id, fault)) = self
             .replicas
             .logs()
-            .find_map(|log| Some((log.id(), log.fault()?)))
+            .find_map(|log| Some((log.id(), log.find_inconsistency()?)))
         {
             return Err(format!("{id:?}: {fault}"));
         }
@@ -250,7 +250,7 @@ impl Storage {
         orphans: &mut BTreeSet<PartitionId>,
     ) -> Result<(), String> {
         let id = frame.partition;
-        if matches!(frame.fact, Fact::Extent { .. }) {
+        if matches!(frame.fact, JournalRecord::Extent { .. }) {
             self.journal.note_extent(seq);
         }
         let dropped = self
@@ -259,8 +259,9 @@ impl Storage {
             .get(&id)
             .is_some_and(|row| seq < row.since);
         match (frame.fact, self.replicas.log_mut(&id)) {
-            (_, Some(log)) if seq < log.since() && !planted!(turn, OldFramesApplyAfterReturn) => {}
-            (Fact::Drop(dir), log) => {
+            (_, Some(log))
+                if seq < log.first_seq() && !planted!(turn, OldFramesApplyAfterReturn) => {}
+            (JournalRecord::Drop(dir), log) => {
                 let needed_seq = log.as_ref().and_then(|log| log.oldest_seq()).unwrap_or(seq);
                 orphans.remove(&id);
                 // A folder may be removed twice: the frame may be all that tells of it.
@@ -274,10 +275,10 @@ impl Storage {
                 }
             }
             (fact, Some(log)) => log.replay(seq, frame.generation, fact)?,
-            (Fact::Create { seen, dir }, None) if !dropped => {
+            (JournalRecord::Create { seen, dir }, None) if !dropped => {
                 let mut log = empty_log(turn, id, dir);
                 log.begins_in(seq);
-                log.seen_at(Some(seen));
+                log.set_topic_seen_at(Some(seen));
                 self.dropping.cancel(id);
                 self.replicas.insert(log);
                 orphans.remove(&id);
@@ -311,7 +312,8 @@ impl Storage {
             if let Some(replica) = self.replicas.get_mut(&id) {
                 replica.log_mut().open(turn.now.wall_ms);
                 replica.made_durable(replica.log().position());
-                self.owed.extend(replica.log().has_to_list().then_some(id));
+                self.owed
+                    .extend(replica.log().can_list_extents().then_some(id));
             }
             if !planted!(turn, StartForgetsPendingUnlinks) {
                 self.let_go(id);
@@ -333,7 +335,7 @@ impl Storage {
 
     pub(in crate::storage) fn tell_opened(&mut self, turn: &mut Turn, fresh: bool) {
         let holds = !self.replicas.is_empty();
-        let known = self.replicas.logs().map(Log::seen);
+        let known = self.replicas.logs().map(Log::topic_seen_at);
         let seen = known.filter(|seen| *seen < i64::MAX).max().unwrap_or(-1);
         turn.tell(
             turn.config.quorum(),
@@ -370,11 +372,11 @@ mod tests {
         };
         let mut storage = Storage::new(&config, turn.now, Seed([1; 32]).stream(Key::Storage));
         let dir = || "topics/a-0".to_string();
-        let create = Fact::Create {
+        let create = JournalRecord::Create {
             seen: 0,
             dir: dir(),
         };
-        for (seq, fact) in [(3, create), (7, Fact::Drop(dir()))] {
+        for (seq, fact) in [(3, create), (7, JournalRecord::Drop(dir()))] {
             let frame = Frame {
                 partition: PartitionId::default(),
                 generation: 0,

@@ -113,21 +113,25 @@ impl Storage {
         self.let_go(id);
     }
 
-    /// [`Log::list_through`](crate::log::Log::list_through), and its manifest.
+    /// [`Log::list_extents`](crate::log::Log::list_extents), and its manifest.
     pub(in crate::storage) fn list_through(
         &mut self,
         turn: &Turn,
         id: PartitionId,
         end: i64,
     ) -> bool {
-        if !self.replicas.log(&id).is_some_and(|it| it.has_to_list()) {
+        if !self
+            .replicas
+            .log(&id)
+            .is_some_and(|it| it.can_list_extents())
+        {
             return false;
         }
         let (ring, latest_ms) = (self.journal.ring(), self.clock.latest_ms());
         let written = |seq: u64| ring.written_ms(seq).unwrap_or(latest_ms);
         let log = self.replicas.log_mut(&id);
         let rows_per_page = turn.config.limits.rows_per_page;
-        let is_listed = log.is_some_and(|it| it.list_through(end, &written, rows_per_page));
+        let is_listed = log.is_some_and(|it| it.list_extents(end, &written, rows_per_page));
         if is_listed {
             self.stage_manifest(id);
             self.let_go(id);

@@ -13,7 +13,7 @@ use super::repair::rewrite::{piece_bytes, Repair};
 use super::replicas::Hosted;
 use crate::config::Config;
 use crate::ids::PartitionId;
-use crate::log::{ColdRead, Log, OffsetRange, Walk};
+use crate::log::{ColdRead, Log, OffsetRange, SegmentVerifier};
 use crate::time::Instant;
 
 /// Between two suspicions, and two sweeps, ms. The latter doubles up to 32 times that while none repairs anything.
@@ -35,7 +35,7 @@ pub enum Cause {
 #[derive(Clone, Debug)]
 pub struct Check {
     pub(super) cause: Cause,
-    pub(super) walk: Walk,
+    pub(super) walk: SegmentVerifier,
     pub(super) to: i64,
     pub(super) read: Option<ColdRead>,
 }
@@ -64,7 +64,7 @@ pub struct Scrubber {
     sweep: (PartitionId, i64),
     sweep_at: Instant,
     vain_sweeps: u32,
-    round: (PartitionId, Walk),
+    round: (PartitionId, SegmentVerifier),
     round_at: Instant,
     /// Where the segments of the round's log ended when it came there: it may grow faster than it is read.
     round_to: i64,
@@ -75,7 +75,7 @@ pub struct Scrubber {
 fn check(config: &Config, cause: Cause, OffsetRange { from, to }: OffsetRange) -> Check {
     Check {
         cause,
-        walk: Walk::new(from, piece_bytes(config)),
+        walk: SegmentVerifier::new(from, piece_bytes(config)),
         to,
         read: None,
     }
@@ -178,13 +178,16 @@ impl Scrubber {
         let (at, mut walk) = std::mem::take(&mut self.round);
         for log in logs.logs_from(Included(at)) {
             if log.id() != at || self.round_to == 0 {
-                (walk, self.round_to) = (Walk::new(0, piece_bytes(config)), log.tail_start());
+                (walk, self.round_to) = (
+                    SegmentVerifier::new(0, piece_bytes(config)),
+                    log.tail_start(),
+                );
             }
             if let Some(read) = walk
                 .next_read(log)
                 .filter(|_| walk.offset() < self.round_to)
             {
-                let bytes = read.row_bytes() + read.expected_bytes(0) as u64;
+                let bytes = read.index_bytes() + read.expected_bytes(0) as u64;
                 self.round_at = if planted!(config, ScrubberUnthrottled) {
                     now
                 } else {

@@ -13,7 +13,7 @@ use crate::batch::{header_alone, verify};
 use crate::config::Config;
 use crate::contract::peer::Copied;
 use crate::disk::{DiskRequest, DiskResult};
-use crate::log::{ColdRead, Found, Log, Segment, SegmentName, Walk};
+use crate::log::{ColdRead, Log, Segment, SegmentName, SegmentVerifier, Verified};
 
 /// Bytes that are read, or sent by a peer, at once.
 pub fn piece_bytes(config: &Config) -> u64 {
@@ -44,7 +44,7 @@ struct Output {
 
 #[derive(Clone, Debug)]
 pub struct Repair {
-    walk: Walk,
+    walk: SegmentVerifier,
     /// What stands at the walk's offset cannot be read here.
     wants_copy: bool,
     /// `None` until a peer has shown that it can help: else gigabytes would be written again and again for nothing.
@@ -56,7 +56,7 @@ pub struct Repair {
 impl Repair {
     /// Of the segment in which this offset is faulty.
     pub fn new(config: &Config, offset: i64) -> Repair {
-        let walk = Walk::new(offset, piece_bytes(config));
+        let walk = SegmentVerifier::new(offset, piece_bytes(config));
         Repair {
             walk,
             wants_copy: true,
@@ -89,7 +89,7 @@ impl Repair {
             return Need::Disk(request);
         }
         let Some(Output { segment, old, end }) = &self.output else {
-            if log.job().is_some() || !log.listed() {
+            if log.job().is_some() || !log.orphans_scanned() {
                 return Need::Quiet;
             }
             if !log.unpin(self.walk.offset()) {
@@ -134,9 +134,9 @@ impl Repair {
             });
         };
         match self.walk.read_done(log, &read, result) {
-            Found::Nothing => {}
-            Found::Whole(_, batches) => self.add(log, config, batches),
-            Found::Faulty(_) => self.wants_copy = true,
+            Verified::Nothing => {}
+            Verified::Whole(_, batches) => self.add(log, config, batches),
+            Verified::Faulty(_) => self.wants_copy = true,
         }
         Ok(())
     }

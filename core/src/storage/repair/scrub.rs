@@ -6,7 +6,7 @@ use crate::contract::peer::{Copied, CopyWanted};
 use crate::contract::Note;
 use crate::disk::{DiskRequest, DiskResult};
 use crate::ids::PartitionId;
-use crate::log::{Found, OffsetRange};
+use crate::log::{OffsetRange, Verified};
 use crate::storage::{DiskTask, Storage};
 use crate::turn::Turn;
 
@@ -15,7 +15,7 @@ const FULL_FOR_MS: u64 = 3_000;
 
 impl Storage {
     /// Another replica had better lead: this one cannot read all that it holds, or will soon take no more.
-    pub fn is_unfit(&self, id: PartitionId) -> bool {
+    pub fn is_unhealthy(&self, id: PartitionId) -> bool {
         let is_damaged = self.replicas.log(&id).is_some_and(|it| {
             (!it.faulty().is_empty() && !planted!(it, DamagedReplicaKeepsLeading))
                 || (self.failing.contains(&id) && !planted!(it, UnwritableReplicaKeepsLeading))
@@ -44,7 +44,7 @@ impl Storage {
     fn watch_space(&mut self, turn: &Turn) {
         let (now, before) = (turn.now.mono, self.scrubber.full_until);
         // A tail that can be neither written behind nor carried stops all of its shard.
-        let is_blocked = !self.failing.is_empty() && !self.has_room_for(0, false);
+        let is_blocked = !self.failing.is_empty() && !self.has_space_for(0, false);
         self.scrubber.full_until =
             match (self.disk_full || is_blocked) && !planted!(turn, FullDiskKeepsLeading) {
                 true => Some(now.plus_millis(FULL_FOR_MS)),
@@ -60,7 +60,7 @@ impl Storage {
     /// Ledgers and peers hear of a log that is whole again, be it that its start has passed the damage.
     fn watch_marks(&mut self, turn: &mut Turn) {
         // Whoever comes to such damage next has it marked.
-        if !self.scrubber.unmarked.is_empty() && self.has_room_for(0, false) {
+        if !self.scrubber.unmarked.is_empty() && self.has_space_for(0, false) {
             for id in std::mem::take(&mut self.scrubber.unmarked) {
                 self.unreplicated.touch(id);
             }
@@ -160,7 +160,7 @@ impl Storage {
         };
         let (found, cause) = (check.walk.read_done(log, &read, result), check.cause);
         let (is_faulty, start, marks) = (
-            matches!(found, Found::Faulty(_)),
+            matches!(found, Verified::Faulty(_)),
             log.start(),
             log.faulty().to_vec(),
         );
@@ -169,15 +169,15 @@ impl Storage {
             false => self.scrubber.task = Some((id, Task::Check(check))),
         }
         match found {
-            Found::Whole(OffsetRange { from, to }, _) if cause == Cause::Mark => {
+            Verified::Whole(OffsetRange { from, to }, _) if cause == Cause::Mark => {
                 let from = if from <= start { 0 } else { from };
                 self.mark_range(id, OffsetRange { from, to }, false);
             }
-            Found::Whole(_, batches) if cause == Cause::Round => {
+            Verified::Whole(_, batches) if cause == Cause::Round => {
                 let bytes = batches.iter().map(|it| it.len() as u64).sum();
                 turn.out.notes.push(Note::Scrubbed { bytes });
             }
-            Found::Faulty(range) if range.to > start => {
+            Verified::Faulty(range) if range.to > start => {
                 self.mark_range(id, range, true);
                 if !self.is_faulty(id) {
                     self.scrubber.unmarked.insert(id);
@@ -199,7 +199,7 @@ impl Storage {
                         Some((id, Task::Repair(Repair::new(turn.config, range.from))));
                 }
             }
-            Found::Nothing | Found::Whole(..) | Found::Faulty(_) => {}
+            Verified::Nothing | Verified::Whole(..) | Verified::Faulty(_) => {}
         }
     }
 
@@ -264,7 +264,7 @@ impl Storage {
         }
     }
 
-    /// What a repair waits for. [`Storage::take_copy`] or [`Storage::lack_copy`] follows.
+    /// What a repair waits for. [`Storage::take_copy`] or [`Storage::copy_unavailable`] follows.
     pub fn wanted_copy(&self) -> Option<CopyWanted> {
         match &self.scrubber.task {
             Some((id, Task::Repair(repair))) => Some(CopyWanted {
@@ -292,14 +292,14 @@ impl Storage {
                 || planted!(turn, RepairTrustsPeersLogStart));
         if !repair.copied(replica.log(), turn.config, copy)
             && is_deleted
-            && self.admin_room(true).is_some()
+            && self.admin_space(true).is_some()
         {
             self.stage_log_start(id, copy.start, None);
         }
     }
 
     /// No peer has sent what is wanted.
-    pub fn lack_copy(&mut self, turn: &mut Turn) {
+    pub fn copy_unavailable(&mut self, turn: &mut Turn) {
         let Some(CopyWanted { id, offset }) = self.wanted_copy() else {
             return;
         };

@@ -2,7 +2,7 @@
 
 use crate::contract::Note;
 use crate::ids::{NodeId, PartitionId};
-use crate::log::format::frame::{Fact, METADATA_DIR, TOPICS};
+use crate::log::format::frame::{JournalRecord, METADATA_DIR, TOPICS};
 use crate::log::Log;
 use crate::metadata::{
     shard_of, Image, PartitionState, Record, RemoveTopicRecord, Topic, TopicConfig, METADATA,
@@ -35,11 +35,12 @@ fn stale_to(turn: &Turn, image: &Image, topic: &Topic, state: &PartitionState) -
 
 impl Storage {
     /// Committed metadata up to `offset` makes this image: partitions come and go with it.
-    pub fn follow(
+    pub fn apply_metadata(
         &mut self,
         turn: &mut Turn,
         image: &Image,
-        (first, offset): (bool, i64),
+        first: bool,
+        offset: i64,
         records: &[Record],
     ) {
         let touched: Vec<PartitionId> = match first {
@@ -56,13 +57,16 @@ impl Storage {
 
     /// The metadata has gone back to this offset: partitions that were seen later get a manifest which says that no
     /// metadata can tell of their deletion, until some has their topic again.
-    pub fn metadata_ends(&mut self, offset: i64) {
-        let ahead = self.replicas.logs().filter(|log| log.seen() > offset);
+    pub fn metadata_rolled_back(&mut self, offset: i64) {
+        let ahead = self
+            .replicas
+            .logs()
+            .filter(|log| log.topic_seen_at() > offset);
         for id in Vec::from_iter(ahead.map(Log::id)) {
             if self
                 .replicas
                 .log_mut(&id)
-                .is_some_and(|it| it.seen_at(None))
+                .is_some_and(|it| it.set_topic_seen_at(None))
             {
                 self.stage_manifest(id);
             }
@@ -120,8 +124,11 @@ impl Storage {
         if !turn.config.is_alone() && !self.make_way(turn, id, state, stale_to) {
             return;
         }
-        let still_stale =
-            stale_to.filter(|at| self.replicas.log(&id).is_some_and(|it| it.seen() <= *at));
+        let still_stale = stale_to.filter(|at| {
+            self.replicas
+                .log(&id)
+                .is_some_and(|it| it.topic_seen_at() <= *at)
+        });
         let (mut config, only) = (*topic.effective(), state.replicas == [me]);
         // A replica stays in the ISR after a loss of power, so it must have lost nothing.
         if !only {
@@ -141,7 +148,7 @@ impl Storage {
         self.owed.extend(
             replica
                 .log_mut()
-                .seen_at(still_stale.or(Some(image.offset())))
+                .set_topic_seen_at(still_stale.or(Some(image.offset())))
                 .then_some(id),
         );
         let mut epoch = state.leader_epoch;
@@ -182,9 +189,10 @@ impl Storage {
         let me = turn.config.node;
         let is_wanted = state.replicas.contains(&me);
         let is_stale = |log: &Log| {
-            state.leader != NodeId::NONE && stale_to.is_some_and(|offset| log.seen() <= offset)
+            state.leader != NodeId::NONE
+                && stale_to.is_some_and(|offset| log.topic_seen_at() <= offset)
         };
-        let loss_since = |log: &Log| state.loss.filter(|it| log.seen() <= it.offset);
+        let loss_since = |log: &Log| state.loss.filter(|it| log.topic_seen_at() <= it.offset);
         let is_void = |log: &Log| loss_since(log).is_some_and(|it| it.leader != me);
         if let Some(log) = self.replicas.log(&id).filter(|it| {
             (!is_wanted && !planted!(turn, RemovedReplicaStays)) || is_void(it) || is_stale(it)
@@ -255,7 +263,7 @@ impl Storage {
     /// First frames of new partitions. Nothing waits for them, so they leave the reserve to what deletes.
     pub(in crate::storage) fn stage_creates(&mut self) {
         while let Some(id) = self.to_create.first().copied() {
-            if !self.has_room_for(0, true) || self.has_enough_staged() {
+            if !self.has_space_for(0, true) || self.has_enough_staged() {
                 return;
             }
             self.stage_create(id);
@@ -269,9 +277,12 @@ impl Storage {
             .take(&id)
             .and_then(|id| self.replicas.log(&id))
         {
-            let (seen, dir) = (log.seen(), log.dir().to_string());
-            self.journal
-                .stage(id, [log.frame(Fact::Create { seen, dir })], Change::Created);
+            let (seen, dir) = (log.topic_seen_at(), log.dir().to_string());
+            self.journal.stage(
+                id,
+                [log.frame(JournalRecord::Create { seen, dir })],
+                Change::Created,
+            );
         }
     }
 
@@ -282,7 +293,9 @@ impl Storage {
         let Some(replica) = self.replicas.get_mut(&id) else {
             return;
         };
-        if !first || offset > replica.log().seen() || planted!(turn, StartDeletesUnknownPartitions)
+        if !first
+            || offset > replica.log().topic_seen_at()
+            || planted!(turn, StartDeletesUnknownPartitions)
         {
             return self.drop_replica(turn, id);
         }

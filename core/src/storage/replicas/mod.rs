@@ -172,7 +172,7 @@ impl Place {
         let log = replica.log();
         Place {
             needed: log.oldest_seq(),
-            unlisted: log.unlisted_seq(),
+            unlisted: log.uncheckpointed_seq(),
             unwritten: log.tail_seq().filter(|_| log.is_idle()),
             is_uncommitted: (log.tail().front()).is_some_and(|it| it.row.next > log.committed()),
             is_suspected: log.suspected().is_some(),
@@ -183,7 +183,10 @@ impl Place {
             tail_bytes: log.tail_bytes() as usize,
             producers: log.producers().stored(),
             refusals: log.refusals(),
-            loaded: (log.loaded_rows().map(<[_]>::len).sum(), log.rows_read_at()),
+            loaded: (
+                log.cached_index_pages().map(<[_]>::len).sum(),
+                log.index_read_at(),
+            ),
         }
     }
 }
@@ -335,7 +338,7 @@ impl Hosted {
             unread
                 .and_then(|(_, id)| self.log_mut(&id))
                 .into_iter()
-                .for_each(Log::forget_rows);
+                .for_each(Log::clear_index_cache);
         }
         while let Some(id) = self.index().refusals.most_beyond(producers) {
             self.log_mut(&id).into_iter().for_each(Log::forget_refusals);

@@ -11,7 +11,7 @@ use crate::storage::Storage;
 use crate::turn::Turn;
 
 /// Why an answer is not taken to its end.
-pub enum Stop {
+pub enum Stall {
     /// It goes on when the journal has room.
     NoRoom,
     /// It is asked for again in a while.
@@ -22,15 +22,15 @@ pub enum Stop {
 
 /// What is left of an answer.
 #[derive(Clone, Debug)]
-pub struct Continuing {
+pub struct FetchedBatches {
     answer: Continuation,
     batches: VecDeque<(i64, Bytes)>,
 }
 
-impl Continuing {
+impl FetchedBatches {
     /// `is_alone`: no other partition's batches came with these. Else they are copied, as a tail that is written behind
     /// late would keep all of the datagram in memory.
-    pub fn new(mut answer: Continuation, is_alone: bool) -> Continuing {
+    pub fn new(mut answer: Continuation, is_alone: bool) -> FetchedBatches {
         let mut bytes = match &std::mem::take(&mut answer.batches)[..] {
             [one] if is_alone && one.len() >= 16 << 10 => one.clone(),
             pieces => pieces.concat().into(),
@@ -39,7 +39,7 @@ impl Continuing {
             let head = parse_header(&bytes).ok()?;
             Some((head.base_offset, bytes.split_to(head.size)))
         });
-        Continuing {
+        FetchedBatches {
             answer,
             batches: batches.collect(),
         }
@@ -51,7 +51,7 @@ impl Continuing {
     }
 
     /// Go on with it.
-    pub fn go_on(&mut self, turn: &mut Turn, storage: &mut Storage) -> Result<(), Stop> {
+    pub fn apply(&mut self, turn: &mut Turn, storage: &mut Storage) -> Result<(), Stall> {
         let Continuation {
             position,
             diverging_epoch,
@@ -78,11 +78,11 @@ impl Continuing {
             .replica(id)
             .map(|it| it.log())
             .filter(|it| it.end() == position.end)
-            .ok_or(Stop::Later)?;
+            .ok_or(Stall::Later)?;
         let kept = log.committed_end();
         if diverging_end >= 0 {
             if kept == log.end() {
-                return Err(Stop::Refused(format!(
+                return Err(Stall::Refused(format!(
                     "it has committed up to {kept}, and its leader's log ends at {diverging_end}"
                 )));
             }
@@ -100,7 +100,7 @@ impl Continuing {
                 if log.is_idle() {
                     storage.look_for_strays(turn, id, false);
                 }
-                return Err(Stop::Later);
+                return Err(Stall::Later);
             }
             // The leader's log may start within a batch.
             let start = self
@@ -110,32 +110,32 @@ impl Continuing {
             match start > kept {
                 true => storage
                     .restart_at(turn, id, start)
-                    .map_err(|code| refusal(code, Stop::NoRoom))?,
+                    .map_err(|code| refusal(code, Stall::NoRoom))?,
                 false => self.truncate(turn, storage, kept)?,
             }
             self.batches.retain(|(base, _)| *base >= kept);
             (self.answer.restart_at, self.answer.position.end) = (-1, start.max(kept));
         } else if self.batches.is_empty() && !planted!(turn, RefetchUnreadableAtOnce) {
-            return Err(Stop::Later);
+            return Err(Stall::Later);
         }
         self.append(turn, storage)
     }
 
-    fn append(&mut self, turn: &mut Turn, storage: &mut Storage) -> Result<(), Stop> {
+    fn append(&mut self, turn: &mut Turn, storage: &mut Storage) -> Result<(), Stall> {
         let id = self.answer.position.id;
         while let Some((base, batch)) = self.batches.front() {
-            if !storage.has_room_for(batch.len(), false) {
+            if !storage.has_space_for(batch.len(), false) {
                 let fits = batch.len() as u64 <= 2 * turn.config.batch_bytes_max();
                 return Err(if fits {
-                    Stop::NoRoom
+                    Stall::NoRoom
                 } else {
-                    Stop::Refused("a batch is larger than the journal can hold".into())
+                    Stall::Refused("a batch is larger than the journal can hold".into())
                 });
             }
             let end = &mut self.answer.position.end;
             storage
                 .append_replicated(turn, id, *end, batch)
-                .map_err(|code| refusal(code, Stop::Later))?;
+                .map_err(|code| refusal(code, Stall::Later))?;
             *end = storage.replica(id).map_or(0, |it| it.log().end());
             let ages = &self.answer.ages;
             if let Some(age) = ages.get(ages.partition_point(|it| it.end <= *base)) {
@@ -147,13 +147,13 @@ impl Continuing {
         Ok(())
     }
 
-    fn truncate(&self, turn: &Turn, storage: &mut Storage, offset: i64) -> Result<(), Stop> {
-        if !storage.has_room_to_truncate() {
-            return Err(Stop::NoRoom);
+    fn truncate(&self, turn: &Turn, storage: &mut Storage, offset: i64) -> Result<(), Stall> {
+        if !storage.has_space_to_truncate() {
+            return Err(Stall::NoRoom);
         }
         let cut = storage.truncate(turn, self.answer.position.id, offset);
         cut.map_err(|it| {
-            Stop::Refused(format!(
+            Stall::Refused(format!(
                 "it has committed up to {}, and is to be cut at {offset}",
                 it.0
             ))
@@ -162,10 +162,10 @@ impl Continuing {
 }
 
 /// Storage tells the operator of its own troubles.
-fn refusal(code: ErrorCode, of_storage: Stop) -> Stop {
+fn refusal(code: ErrorCode, of_storage: Stall) -> Stall {
     match code {
         ErrorCode::KafkaStorageError => of_storage,
-        _ => Stop::Refused(format!(
+        _ => Stall::Refused(format!(
             "what its leader sends is refused with {}",
             code.name()
         )),

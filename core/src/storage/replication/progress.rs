@@ -5,7 +5,7 @@ use crate::batch::{build_batch, place, BatchSpec};
 use crate::contract::peer::{AppendAge, Continuation};
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
-use crate::log::format::frame::Fact;
+use crate::log::format::frame::JournalRecord;
 use crate::metadata::METADATA;
 use crate::partition::Watermark;
 use crate::storage::journal::Change;
@@ -17,8 +17,8 @@ const AGES_SINCE: i16 = 4;
 
 /// What replication has learned about a replica.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Learned {
-    /// See [`Storage::heard`].
+pub(crate) enum ReplicaUpdate {
+    /// See [`Storage::receive_watermark`].
     Heard(NodeId, Watermark),
     /// Its leader's log starts there.
     LogStart(i64),
@@ -46,16 +46,16 @@ impl Storage {
     }
 
     /// Act on it.
-    pub(crate) fn learn(&mut self, id: PartitionId, learned: Learned) {
+    pub(crate) fn apply_update(&mut self, id: PartitionId, learned: ReplicaUpdate) {
         match learned {
-            Learned::Heard(from, told) => self.heard(id, from, told),
-            Learned::LogStart(offset) => self.stage_log_start(id, offset, None),
-            Learned::CleanedByAll(offset) => self
+            ReplicaUpdate::Heard(from, told) => self.receive_watermark(id, from, told),
+            ReplicaUpdate::LogStart(offset) => self.stage_log_start(id, offset, None),
+            ReplicaUpdate::CleanedByAll(offset) => self
                 .replicas
                 .log_mut(&id)
                 .into_iter()
-                .for_each(|it| it.note_cleaned_by_all(Some(offset))),
-            Learned::Proposed(node) => self.change_replica(id, |replica| {
+                .for_each(|it| it.set_cleaned_by_all(Some(offset))),
+            ReplicaUpdate::Proposed(node) => self.change_replica(id, |replica| {
                 replica.count_in(node);
                 false
             }),
@@ -109,7 +109,7 @@ impl Storage {
             .replicas
             .log(&id)
             .is_some_and(|it| it.committed_end() < it.end());
-        if !(cuts || self.has_room_for(BYTES, false)) || !self.journal.is_sure_to_write(BYTES) {
+        if !(cuts || self.has_space_for(BYTES, false)) || !self.journal.is_sure_to_write(BYTES) {
             return Err(ErrorCode::KafkaStorageError);
         }
         let replica = self.replicas.get_mut(&id).filter(|it| it.is_follower());
@@ -124,13 +124,13 @@ impl Storage {
         let mut frames = vec![log.frame(cut)];
         let batch = build_batch(BatchSpec::plain(now_ms), &[(Some(&[]), &[])]);
         let (_, head, records) = place(&batch, offset - 1, log.last_epoch().max(0), None);
-        log.note_committed(offset);
+        log.advance_committed(offset);
         frames.extend(
             log.append_replicated(kept, &[head, records].concat().into(), now_ms)
                 .map_err(|it| it.code)?,
         );
         log.start_staged(offset);
-        frames.push(log.frame(Fact::LogStart(offset)));
+        frames.push(log.frame(JournalRecord::LogStart(offset)));
         let change = Change::Restarted(log.position());
         self.stage(id, frames, change);
         Ok(())

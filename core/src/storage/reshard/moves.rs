@@ -34,7 +34,7 @@ pub fn shards_to_run<'a>(wanted: u16, journals: impl IntoIterator<Item = &'a str
 
 impl Storage {
     /// The quorum says: what is not at home moves.
-    pub fn begin_rehoming(&mut self, turn: &mut Turn) {
+    pub fn begin_reshard(&mut self, turn: &mut Turn) {
         let (shards, me) = (turn.config.shards, turn.config.shard.0);
         let strangers = self.replicas.keys();
         self.rehoming = Some(Rehoming {
@@ -96,7 +96,7 @@ impl Storage {
     }
 
     /// A partition comes home.
-    pub fn arrives(&mut self, from: ShardId, id: PartitionId, manifest: Manifest) {
+    pub fn partition_arrives(&mut self, from: ShardId, id: PartitionId, manifest: Manifest) {
         self.moving_in.push((from, id, manifest));
     }
 
@@ -109,7 +109,7 @@ impl Storage {
                 continue;
             }
             match self.replicas.log(&id) {
-                Some(here) if here.is_listed_by(&manifest) => {}
+                Some(here) if here.matches_manifest(&manifest) => {}
                 Some(_) => {
                     let path = self.journal.path().clone();
                     return self.fail(
@@ -159,7 +159,7 @@ impl Storage {
     }
 
     /// A partition is durable in its new home: this journal forgets it. Its files stay. Or a removal.
-    pub fn moved(&mut self, turn: &mut Turn, id: PartitionId) {
+    pub fn partition_moved(&mut self, turn: &mut Turn, id: PartitionId) {
         match self.replicas.remove(&id) {
             Some(replica) => {
                 self.jobs -= usize::from(replica.log().job().is_some());
@@ -172,7 +172,7 @@ impl Storage {
 
     /// All are rehomed: this shard ends, and takes its journal with it if that is not wanted any
     /// more. What is under way ends first.
-    pub fn leave(&mut self, turn: &mut Turn) {
+    pub fn advance_reboot(&mut self, turn: &mut Turn) {
         if self.journal.has_staged() {
             // What the ring has no room for, as nothing frees it any more, was promised to nobody: the
             // next boot finds the journal as after a crash. All that moved is durable where it went.

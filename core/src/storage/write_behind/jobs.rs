@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use crate::contract::Note;
 use crate::disk::{DiskError, DiskRequest, DiskResult, Path};
 use crate::ids::PartitionId;
-use crate::log::{Job, Log, Looked};
+use crate::log::{Job, Log, OrphanScanStep};
 use crate::storage::journal::RETRY_AFTER_MS;
 use crate::storage::{DiskTask, Storage};
 use crate::turn::Turn;
@@ -35,7 +35,7 @@ impl Storage {
                 self.failing.remove(&id);
                 continue;
             };
-            if log.tail().len() == log.passed() && log.listed() {
+            if log.tail().len() == log.batches_below_start() && log.orphans_scanned() {
                 self.set_failing(id, false);
             } else {
                 self.start_job(turn, id);
@@ -103,7 +103,7 @@ impl Storage {
         let Some(log) = self.replicas.log_mut(&id).filter(idle) else {
             return;
         };
-        if !log.listed() {
+        if !log.orphans_scanned() {
             return self.look_for_strays(turn, id, true);
         }
         let mut rolled = 0;
@@ -130,7 +130,7 @@ impl Storage {
     /// the ring must not wait for it, and what is found later is set aside, copy or not.
     pub(in crate::storage) fn must_look_first(&self, id: PartitionId) -> bool {
         let log = self.replicas.log(&id);
-        let open = log.is_some_and(|it| !it.listed() && !it.tail().is_empty());
+        let open = log.is_some_and(|it| !it.orphans_scanned() && !it.tail().is_empty());
         open && !self.failing.contains(&id)
     }
 
@@ -156,7 +156,7 @@ impl Storage {
         }
         if let Some(log) = self.replicas.log_mut(&id) {
             self.jobs += 1;
-            let request = log.begin_look(to_write);
+            let request = log.begin_orphan_scan(to_write);
             let task = DiskTask::Strays(id, log.job_number());
             self.disk(turn, request, task);
         }
@@ -172,9 +172,11 @@ impl Storage {
         let Some(log) = self.working(job) else {
             return;
         };
-        match log.look_on(result) {
-            Looked::Ask(request) => self.disk(turn, request, DiskTask::Strays(job.0, job.1)),
-            Looked::Over { aside, to_write } => {
+        match log.orphan_scan_step(result) {
+            OrphanScanStep::Ask(request) => {
+                self.disk(turn, request, DiskTask::Strays(job.0, job.1))
+            }
+            OrphanScanStep::Over { aside, to_write } => {
                 let dir = log.dir().to_string();
                 self.jobs -= 1;
                 if aside.files > 0 {
@@ -186,8 +188,8 @@ impl Storage {
                     self.write_behind(turn, job.0);
                 }
             }
-            Looked::Wrong(done) => self.wrong_kind(turn, &done),
-            Looked::Failed(error) => self.cannot_write(turn, job.0, error),
+            OrphanScanStep::Wrong(done) => self.wrong_kind(turn, &done),
+            OrphanScanStep::Failed(error) => self.cannot_write(turn, job.0, error),
         }
     }
 

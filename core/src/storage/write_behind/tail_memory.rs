@@ -44,7 +44,7 @@ impl Storage {
                 continue;
             };
             // That takes no time, so the younger half stays for consumers that are a little behind.
-            if log.has_to_list() {
+            if log.can_list_extents() {
                 self.list_through(turn, id, log.tail_middle());
                 self.left_out_bytes += self.replicas.log(&id).map_or(0, Log::tail_bytes);
                 self.tail_bytes = self.replicas.tails().1;

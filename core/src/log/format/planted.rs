@@ -1,0 +1,11 @@
+//! Code that exists only for planted bugs.
+
+use super::batch_index::{BatchEntry, ENTRY_LEN};
+
+/// For `IgnoreIndexChecksum`: decodes index entries without their checksums.
+pub(crate) fn decode_unchecked(bytes: &[u8]) -> Vec<Option<BatchEntry>> {
+    bytes
+        .chunks_exact(ENTRY_LEN)
+        .map(BatchEntry::decode)
+        .collect()
+}
