@@ -19,12 +19,9 @@ use seedlog_core::ids::{CallId, ConnId};
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
 
-#[allow(
-    dead_code,
-    reason = "the tests check every turn, which is not to be measured"
-)]
-#[path = "../tests/memory_broker/turns.rs"]
-mod turns;
+#[allow(dead_code, reason = "this example plants no bug")]
+#[path = "../tests/driver/config.rs"]
+mod driver;
 
 /// Produces of a run. One by one they take 20 virtual seconds, so retention is looked at four times.
 const PRODUCES: u64 = 20_000;
@@ -60,7 +57,7 @@ impl Broker {
                 is_broker: true,
                 journal_initial_bytes: journal_bytes,
                 journal_max_bytes: journal_bytes,
-                ..turns::config(shard, 1)
+                ..driver::config(shard, 1)
             };
             let mut out = Effects::default();
             (Shard::boot(config, [1; 32], now, &mut out), out)
@@ -182,8 +179,9 @@ impl Broker {
                 self.acks += u64::from(told.topics[0].partitions[0].error == ErrorCode::None);
             }
         }
-        for (to, input) in turns::told(at, std::mem::take(&mut out.neighbours)) {
-            inboxes[to].push(input);
+        let from = seedlog_core::ids::ShardId(at as u16);
+        for (to, message) in out.neighbours.drain(..) {
+            inboxes[usize::from(to.0)].push(Input::Neighbour { from, message });
         }
         out.clear();
     }

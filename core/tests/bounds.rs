@@ -1,4 +1,5 @@
-//! What clients may bring about in any number, and what stays in memory and in checkpoints for it: all is bounded.
+//! Tests that the producers and segments that clients can create without limit stay bounded in memory and in
+//! checkpoints.
 
 use crate::memory_broker::Broker;
 use seedlog_core::batch::{build_batch, BatchSpec};
@@ -61,7 +62,7 @@ fn more_producers_than_the_limit_are_not_remembered() {
             assert_eq!((told.error.code(), told.base_offset), (0, id), "{index}");
         }
     }
-    assert_eq!(broker.told_of_forgotten_producers, 1);
+    assert_eq!(broker.forgotten_producer_events(), 1);
     // The newest are, also after a start.
     for _ in 0..2 {
         let told = broker.send("small/1", of_producer(ids - 1, 0), true);

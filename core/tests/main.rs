@@ -2,6 +2,7 @@
 
 mod bounds;
 mod decoders;
+mod driver;
 mod flow;
 mod memory_broker;
 mod produce;

@@ -1,5 +1,4 @@
-//! What may enter the log, bytes in and answers out: cases of the field that Apache Kafka 4.3 was
-//! asked too (their numbers stand beside them).
+//! Tests which batches the broker accepts, in every compression. The expected responses are those of Apache Kafka 4.3.
 
 use std::io::Write;
 
@@ -89,7 +88,6 @@ fn offset(broker: &mut Broker, at: i64) -> String {
 
 #[test]
 fn the_records_of_a_compressed_batch_say_how_young_it_is() {
-    // Case 7.
     for (attributes, compress) in CODECS {
         let mut broker = with_topic("");
         let packed = compress(&records(&[60, 70, 80], 3));
@@ -118,7 +116,7 @@ fn what_says_the_truth_keeps_its_bytes() {
 
 #[test]
 fn a_batch_that_no_consumer_could_read_is_refused() {
-    // Case 8, with 87 where Kafka says -1.
+    // The error is 87 where Kafka says -1.
     let mut broker = with_topic("");
     let at = (NOW, NOW);
     let mut null_name = records(&[NOW], 1);
@@ -150,7 +148,6 @@ fn a_batch_that_no_consumer_could_read_is_refused() {
 
 #[test]
 fn who_stamps_the_time_is_the_topics_choice() {
-    // Case 9.
     let mut broker = with_topic("message.timestamp.type=LogAppendTime");
     let packed = gzip(&records(&[10, 20, 30, 40, 50], 1));
     let told = broker.send("a/0", batch(1, 5, (10, 50), &packed), true);
@@ -179,7 +176,6 @@ fn who_stamps_the_time_is_the_topics_choice() {
 
 #[test]
 fn records_of_an_impossible_time_are_named() {
-    // Case 10.
     const HOUR: i64 = 3_600_000;
     for (attributes, compress) in [(0, <[u8]>::to_vec as fn(&[u8]) -> Vec<u8>), (1, gzip)] {
         let mut broker = with_topic("");
@@ -324,7 +320,6 @@ fn sequences_are_judged_as_kafka_does() {
 
 #[test]
 fn a_lookup_by_time_finds_the_first_record_that_is_young_enough() {
-    // Case 30.
     let mut broker = with_topic("");
     for times in [&[100][..], &[50], &[75], &[400, 10, 600, 20]] {
         let bytes = records(times, 1);

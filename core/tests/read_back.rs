@@ -1,9 +1,7 @@
 //! Starts from a journal that a test writes block by block: what such a start keeps in memory, and what
 //! makes it refuse before it touches anything.
 
-use std::collections::VecDeque;
-
-use crate::memory_broker::{disk::Disk, turns};
+use crate::driver::{self, disk::Disk, Driver};
 use bytes::Bytes;
 use seedlog_core::batch::{build_batch, place, BatchSpec};
 use seedlog_core::contract::{Effects, Halt, Input};
@@ -18,7 +16,6 @@ use seedlog_core::metadata::{
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
-use turns::{Host, Inputs};
 
 const JOURNAL: &str = "journal/shard-0.ring";
 const QUORUM: &str = "journal/metadata.ring";
@@ -31,96 +28,42 @@ const PARTITION: PartitionId = PartitionId {
 /// A broker of one shard that starts from given journals. The first read of its own is of the very memory that the
 /// test has, so that the test sees who keeps it.
 struct Start {
-    shards: Vec<Shard>,
-    inputs: Inputs,
-    disk: Disk,
-    image: Option<Bytes>,
-    /// What would change the disk.
+    driver: Driver,
+    /// The requests that would change the disk.
     changes: Vec<DiskRequest>,
-    halt: Option<Halt>,
-}
-
-impl Host for Start {
-    fn shards(&mut self) -> &mut Vec<Shard> {
-        &mut self.shards
-    }
-
-    fn inputs(&mut self) -> &mut Inputs {
-        &mut self.inputs
-    }
-
-    fn now(&self) -> Now {
-        Now {
-            mono: Instant(1_000_000_000),
-            wall_ms: 1_700_000_000_000,
-        }
-    }
-
-    fn carry_out(&mut self, shard: usize, out: Effects) {
-        for op in out.disk {
-            let result = match (&op.request, self.image.take()) {
-                (
-                    DiskRequest::Read {
-                        file, offset, len, ..
-                    },
-                    Some(image),
-                ) if &**file == JOURNAL => {
-                    let end = image.len().min((offset + len) as usize);
-                    self.image = (end < image.len()).then(|| image.clone());
-                    Ok(DiskDone::Data(image.slice(*offset as usize..end)))
-                }
-                (request, image) => {
-                    self.image = image;
-                    let reads = matches!(
-                        request,
-                        DiskRequest::Read { .. }
-                            | DiskRequest::List { .. }
-                            | DiskRequest::SyncMany { .. }
-                    );
-                    self.changes.extend((!reads).then(|| request.clone()));
-                    self.disk.run(op.request)
-                }
-            };
-            let input = Input::Disk { op: op.op, result };
-            self.inputs.push_back((shard, input));
-        }
-        self.inputs.extend(turns::worked(shard, out.work));
-        self.inputs.extend(turns::told(shard, out.neighbours));
-        self.halt = self.halt.take().or(out.halt);
-    }
-
-    fn is_over(&self) -> bool {
-        self.halt.is_some()
-    }
 }
 
 impl Start {
-    fn on(disk: Disk, image: Option<Bytes>) -> Start {
-        let mut start = Start {
-            shards: Vec::new(),
-            inputs: VecDeque::new(),
-            disk,
-            image,
-            changes: Vec::new(),
-            halt: None,
-        };
-        for shard in 0..=1 {
-            let mut out = Effects::default();
-            start.shards.push(Shard::boot(
-                turns::config(shard, 1),
-                [3; 32],
-                start.now(),
-                &mut out,
-            ));
-            start.carry_out(shard.into(), out);
-        }
-        turns::run(&mut start);
-        start
+    fn on(disk: Disk, mut image: Option<Bytes>) -> Start {
+        let mut driver = Driver::new();
+        driver.disk = disk;
+        let (changed, changes) = std::sync::mpsc::channel();
+        driver.hook_disk(move |disk, request| {
+            match request {
+                DiskRequest::Read {
+                    file, offset, len, ..
+                } if &**file == JOURNAL => {
+                    if let Some(whole) = image.take() {
+                        let end = whole.len().min((offset + len) as usize);
+                        image = (end < whole.len()).then(|| whole.clone());
+                        return Some(Ok(DiskDone::Data(whole.slice(*offset as usize..end))));
+                    }
+                }
+                DiskRequest::Read { .. }
+                | DiskRequest::List { .. }
+                | DiskRequest::SyncMany { .. } => {}
+                change => changed.send(change.clone()).expect("the start is running"),
+            }
+            Some(disk.run(request.clone()))
+        });
+        driver.boot((0..=1).map(|shard| (driver::config(shard, 1), [3; 32])));
+        let changes = changes.try_iter().collect();
+        Start { driver, changes }
     }
 
     /// The second start in a folder, with these journals of the quorum and of the shard.
     fn from(metadata: Vec<u8>, image: Bytes) -> Start {
-        let mut disk = Start::on(Disk::default(), None).disk;
+        let mut disk = Start::on(Disk::default(), None).driver.disk;
         disk.files
             .extend([(QUORUM.into(), metadata), (JOURNAL.into(), image.to_vec())]);
         Start::on(disk, Some(image))
@@ -132,22 +75,22 @@ impl Start {
     }
 
     fn replica(&self) -> &Replica {
-        let mut replicas = self.shards[0].replicas();
+        let mut replicas = self.driver.shards[0].replicas();
         replicas.next().expect("a partition")
     }
 
     /// It serves, with the partition.
     fn serves(&self) -> &Replica {
-        assert_eq!(self.halt, None);
-        assert!(self.shards[0].is_ready());
+        assert_eq!(self.driver.halts, []);
+        assert!(self.driver.shards[0].is_ready());
         self.replica()
     }
 
     /// It did not begin: the reason. The disk is as it was.
     fn refused(&self) -> &str {
-        assert!(!self.shards[0].is_ready());
+        assert!(!self.driver.shards[0].is_ready());
         assert_eq!(self.changes, [], "nothing is written and nothing removed");
-        match &self.halt {
+        match self.driver.halts.first() {
             Some(Halt::Fatal(reason)) => reason,
             other => panic!("it goes on: {other:?}"),
         }
@@ -156,7 +99,7 @@ impl Start {
 
 /// A journal of these blocks, the last of which says that those before `tail` are not needed.
 fn journal(shard: u16, blocks: &[Vec<Frame>], tail: u64) -> Vec<u8> {
-    let config = turns::config(0, 1);
+    let config = driver::config(0, 1);
     let mut file = vec![0; (PAGES * PAGE) as usize];
     let owner = Owner {
         cluster: config.cluster_id,
@@ -209,7 +152,7 @@ fn create(partition: PartitionId, dir: &str) -> Frame {
 fn batch(partition: PartitionId, after: i64, value: &[u8]) -> Frame {
     let built = build_batch(BatchSpec::plain(1_700_000_000_000), &[(None, value)]);
     let (head, front, rest) = place(&built, after, 1, None);
-    let seal = seal(turns::config(0, 1).cluster_id, partition, 0, &head);
+    let seal = seal(driver::config(0, 1).cluster_id, partition, 0, &head);
     frame(
         partition,
         Fact::Batch {
@@ -317,7 +260,7 @@ fn a_config_or_record_that_this_build_does_not_know_is_refused_at_the_start() {
     let (mut gone, id) = (whole(&[("seedlog.from.tomorrow", "on")]), PARTITION.topic);
     gone.push(ledger(4, &[Record::RemoveTopic(RemoveTopicRecord { id })]));
     let start = Start::with_metadata(&gone, 1);
-    assert!(start.halt.is_none() && start.shards[0].is_ready());
+    assert!(start.driver.halts.is_empty() && start.driver.shards[0].is_ready());
 }
 
 /// The start is refused for this file, and this reason.
@@ -408,7 +351,7 @@ fn partitions_without_any_metadata_are_refused_at_the_start() {
 #[test]
 fn a_shard_that_is_not_wanted_makes_the_smallest_journal() {
     let allocated = |shards: u16| {
-        let mut config = turns::config(1, 3);
+        let mut config = driver::config(1, 3);
         (config.shards, config.journal_initial_bytes) = (shards, 256 * PAGE);
         let now = Now {
             mono: Instant(1),
@@ -432,7 +375,7 @@ fn a_shard_that_is_not_wanted_makes_the_smallest_journal() {
 #[test]
 fn a_damaged_copy_of_the_local_store_is_overwritten_first() {
     for damaged in [0, PAGE] {
-        let mut disk = Start::on(Disk::default(), None).disk;
+        let mut disk = Start::on(Disk::default(), None).driver.disk;
         disk.files.get_mut("local-store").expect("written")[damaged as usize + 40] ^= 1;
         let written = Start::on(disk, None)
             .changes

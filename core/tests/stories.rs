@@ -1,5 +1,6 @@
-//! Golden stories: a few verbs in a text file, the states they lead to printed below `----`.
-//! `REWRITE=1 cargo test -p seedlog-core` writes what happens now; read the diff before you keep it.
+//! Runs the stories in `golden/`. Each is a list of commands, followed below `----` by the output that they must give.
+//!
+//! `REWRITE=1 cargo test -p seedlog-core` rewrites the outputs. Read the diff before you keep it.
 
 use crate::memory_broker::Broker;
 

@@ -1,4 +1,5 @@
-//! Bytes as they arrive: many small requests in one read, requests in pieces, and what is none.
+//! Tests decoding as bytes arrive: many requests in one read, a request split over reads, and bytes that are no
+//! request.
 
 use seedlog_core::api::{ProduceResponse, Response};
 use seedlog_core::limits::Limits;

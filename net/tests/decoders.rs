@@ -1,5 +1,4 @@
-//! Every decoder of the wire's two sides over random bytes, over the fuzzers' kept inputs, and over
-//! these inputs damaged: none panics, takes memory out of proportion, or goes on for ever.
+//! Runs net's fuzz targets over random bytes, the kept corpus, and damaged copies of the corpus.
 
 #[path = "../../core/tests/decoders/damage.rs"]
 mod damage;

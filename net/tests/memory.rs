@@ -1,5 +1,5 @@
-//! How much memory a request takes beside its bytes, by the allocator's count: frames of the smallest
-//! elements, in every array of every API of the table.
+//! Measures the memory that decoding takes for the worst request of every API: one whose arrays are full of the
+//! smallest elements.
 
 use bytes::Bytes;
 use seedlog_core::api::table::{Api, APIS};

@@ -1,4 +1,4 @@
-//! Frames between brokers: there and back, and what is made of bytes that are none.
+//! Tests the frames between brokers: round trips, and malformed bytes.
 
 use bytes::Bytes;
 use proptest::prelude::*;

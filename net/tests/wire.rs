@@ -1,5 +1,5 @@
-//! Client and server sides of the codec against each other, for every API and version of the table,
-//! and against bytes that are cut, flipped or hostile.
+//! Tests the client and server sides of the codec against each other for every API and version, and against truncated,
+//! flipped and hostile bytes.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use proptest::prelude::*;

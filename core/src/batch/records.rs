@@ -432,7 +432,7 @@ mod tests {
 
     #[test]
     fn timestamps_may_lie_further_apart_than_32_bits() {
-        // Field case 22: base 0, then now, then 3.
+        // Base 0, then now, then 3.
         let now = 1_790_000_000_000;
         let mut records = BytesMut::new();
         for (index, time) in [0, now, 3].into_iter().enumerate() {

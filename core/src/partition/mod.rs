@@ -208,7 +208,7 @@ impl Replica {
         }
     }
 
-    /// Panics if an invariant is broken (P1, P2 of `failures.md`).
+    /// Panics if an invariant is broken.
     pub fn check(&self) {
         let (log, id, high_watermark) = (&self.log, self.log.id(), self.high_watermark());
         assert!(

@@ -304,7 +304,7 @@ mod tests {
     #[test]
     fn good_records_pass_in_every_compression_and_tell_the_youngest() {
         // Among them one that no buffer holds, and headers with and without values, a doubled and an
-        // empty name (field case 23).
+        // empty name.
         let headers = [
             10, 0, 1, 2, b'h', 0, 2, b'h', 2, b'2', 2, 0xff, 1, 2, b'x', 1,
         ];
@@ -349,7 +349,7 @@ mod tests {
                     "{attributes}: {told:?}"
                 );
             };
-            // Field case 8: three records announced and two there; one more than announced.
+            // Three records announced and two there; one more than announced.
             refused(3, &good);
             refused(1, &good);
             refused(2, &[record(0, 0, b"a", &[0]), record(2, 1, b"b", &[0])]);
@@ -382,7 +382,6 @@ mod tests {
         let plain = records(&[record(0, 0, &[9; 300], &[0]), record(1, 1, b"b", &[0])]);
         for (attributes, compress) in KINDS {
             if attributes > 0 {
-                // Field case 8.
                 let told = check(attributes, 1, b"garbage");
                 assert!(
                     matches!(told, WorkResult::Unreadable),

@@ -1,4 +1,4 @@
-//! Inputs for decoders, for the tests of core and net alike.
+//! Generates inputs for the fuzz targets of core and net: random bytes, and the kept corpus with random damage.
 
 #![allow(clippy::disallowed_methods, reason = "a test reads the kept corpus")]
 

@@ -1,5 +1,4 @@
-//! Compressed batches and lookups by time that wait for CPU jobs: seconds of work may come in a few bytes, and
-//! nobody else's requests wait for it.
+//! Tests that expensive compressed batches and timestamp lookups do not delay other clients' requests.
 
 use std::io::Write;
 
@@ -57,22 +56,22 @@ fn told(response: &Response) -> (ErrorCode, i64) {
 impl World {
     /// Nobody does jobs from now on.
     fn rest(&mut self) {
-        self.undone = Some(Vec::new());
+        self.held_jobs = Some(Vec::new());
     }
 
     /// Light jobs are done, and what comes of them, and heavy ones kept.
     fn work_lightly(&mut self) {
         loop {
-            let jobs = self.undone.replace(Vec::new()).unwrap_or_default();
+            let jobs = self.held_jobs.replace(Vec::new()).unwrap_or_default();
             let (light, heavy): (Vec<_>, Vec<_>) = jobs
                 .into_iter()
                 .partition(|(_, job)| job.weight == Weight::Light);
-            self.undone = Some(heavy);
+            self.held_jobs = Some(heavy);
             if light.is_empty() {
                 return;
             }
             for (shard, job) in light {
-                self.inputs.extend(turns::worked(shard, vec![job]));
+                self.run_job(shard, &job);
             }
             self.run();
         }
@@ -80,8 +79,8 @@ impl World {
 
     /// Those that were kept are done, and all that come.
     fn work(&mut self) {
-        for (shard, job) in self.undone.take().into_iter().flatten() {
-            self.inputs.extend(turns::worked(shard, vec![job]));
+        for (shard, job) in self.held_jobs.take().into_iter().flatten() {
+            self.run_job(shard, &job);
         }
         self.run();
     }
@@ -95,9 +94,9 @@ fn what_no_job_has_begun_with_is_left_when_its_client_is_gone() {
         world.rest();
         let (gone, stays) = (1, 2);
         for _ in 0..BEGUN + 4 {
-            world.send(gone, produce("a", 0, 1, packed()), 100);
+            world.queue(gone, produce("a", 0, 1, packed()), 100);
         }
-        let behind = world.send(stays, produce("a", 0, 1, batch(10)), 100);
+        let behind = world.queue(stays, produce("a", 0, 1, batch(10)), 100);
         world.run();
         let at = gone as usize % usize::from(shards);
         let hangup = Input::Hangup { conn: ConnId(gone) };
@@ -105,7 +104,7 @@ fn what_no_job_has_begun_with_is_left_when_its_client_is_gone() {
         world.run();
         world.work();
         assert_eq!(world.jobs, BEGUN, "and no heavy one");
-        let answer = world.answer(behind).expect("an answer");
+        let answer = world.take_response(behind).expect("an answer");
         assert_eq!(told(&answer), (ErrorCode::None, 0));
         assert_eq!(world.held(), 0);
     }
@@ -117,7 +116,7 @@ fn who_is_gone_before_its_batches_had_their_turn_gets_no_heavy_job() {
     world.topic("a", 1);
     world.rest();
     for _ in 0..3 {
-        world.send(1, produce("a", 0, 1, packed()), 100);
+        world.queue(1, produce("a", 0, 1, packed()), 100);
     }
     let hangup = Input::Hangup { conn: ConnId(1) };
     world.inputs.push_back((0, hangup));
@@ -140,7 +139,7 @@ fn what_was_sent_without_waiting_for_an_answer_is_looked_into_all_the_same() {
     world.topic("a", 1);
     world.rest();
     for _ in 0..BEGUN + 4 {
-        world.send(1, produce("a", 0, 0, packed()), 100);
+        world.queue(1, produce("a", 0, 0, packed()), 100);
     }
     world.run();
     let hangup = Input::Hangup { conn: ConnId(1) };
@@ -165,7 +164,7 @@ fn who_waits_long_for_heavy_jobs_makes_room_where_there_is_none_for_others() {
         let each = room / (BEGUN as u64 + 3) + 1;
         let calls: Vec<_> = conns
             .clone()
-            .map(|conn| world.send(conn, request(), each))
+            .map(|conn| world.queue(conn, request(), each))
             .collect();
         world.run();
         world.work_lightly();
@@ -175,15 +174,17 @@ fn who_waits_long_for_heavy_jobs_makes_room_where_there_is_none_for_others() {
         };
         assert!(rooms(&world).contains(&0), "one pool is used up");
         world.pass(LIMITS.pressed_stall_ms - 1);
-        assert!(world.answers.is_empty());
+        assert!(world.responses.is_empty());
         world.pass(1);
         for call in &calls[1..] {
-            let answer = world.answer(*call).expect("an answer");
+            let answer = world.take_response(*call).expect("an answer");
             assert_eq!(told(&answer), (ErrorCode::RequestTimedOut, -1));
         }
         assert!(!rooms(&world).contains(&0), "others go on");
         world.work();
-        let answer = world.answer(calls[0]).expect("the heavy job had begun");
+        let answer = world
+            .take_response(calls[0])
+            .expect("the heavy job had begun");
         assert_eq!(told(&answer).0, ErrorCode::None);
         assert_eq!(world.held(), 0);
     }
@@ -212,16 +213,16 @@ fn what_follows_a_batch_that_was_left_is_not_taken_before_it() {
     world.rest();
     let each = LIMITS.produce_bytes / 2;
     // A heavy job keeps the next one waiting.
-    world.send(1, produce("a", 0, 1, packed()), each);
-    let first = world.send(2, produce("a", 0, 1, sequenced(0, true)), each);
-    let second = world.send(2, produce("a", 0, 1, sequenced(1, false)), 100);
+    world.queue(1, produce("a", 0, 1, packed()), each);
+    let first = world.queue(2, produce("a", 0, 1, sequenced(0, true)), each);
+    let second = world.queue(2, produce("a", 0, 1, sequenced(1, false)), 100);
     world.run();
     world.work_lightly();
     world.pass(LIMITS.pressed_stall_ms);
-    let answer = world.answer(first).expect("an answer");
+    let answer = world.take_response(first).expect("an answer");
     assert_eq!(told(&answer).0, ErrorCode::RequestTimedOut);
     world.work();
-    let answer = world.answer(second).expect("an answer");
+    let answer = world.take_response(second).expect("an answer");
     assert_eq!(told(&answer).0, ErrorCode::OutOfOrderSequenceNumber);
     for sequence in [0, 1] {
         let again = world.ask(2, produce("a", 0, 1, sequenced(sequence, sequence == 0)));
@@ -236,22 +237,22 @@ fn heavy_batches_do_not_hold_up_those_of_others_for_long() {
     world.topic("a", 1);
     world.rest();
     let heavy: Vec<_> = (0..4)
-        .map(|_| world.send(1, produce("a", 0, 1, packed()), 100))
+        .map(|_| world.queue(1, produce("a", 0, 1, packed()), 100))
         .collect();
-    let behind = world.send(2, produce("a", 0, 1, batch(10)), 100);
-    let last = world.send(1, produce("a", 0, 1, packed()), 100);
+    let behind = world.queue(2, produce("a", 0, 1, batch(10)), 100);
+    let last = world.queue(1, produce("a", 0, 1, packed()), 100);
     world.run();
     world.work_lightly();
     world.pass(LIMITS.pressed_stall_ms);
-    assert!(world.answers.is_empty());
+    assert!(world.responses.is_empty());
     // The first heavy job ends.
-    let jobs = world.undone.replace(Vec::new()).unwrap_or_default();
+    let jobs = world.held_jobs.replace(Vec::new()).unwrap_or_default();
     assert_eq!(jobs.len(), 1);
     for (shard, job) in jobs {
-        world.inputs.extend(turns::worked(shard, vec![job]));
+        world.run_job(shard, &job);
     }
     world.run();
-    let mut told_of = |call| world.answer(call).map(|answer| told(&answer));
+    let mut told_of = |call| world.take_response(call).map(|answer| told(&answer));
     assert_eq!(told_of(heavy[0]), Some((ErrorCode::None, 0)));
     for call in &heavy[1..] {
         assert_eq!(told_of(*call), Some((ErrorCode::RequestTimedOut, -1)));
@@ -260,7 +261,7 @@ fn heavy_batches_do_not_hold_up_those_of_others_for_long() {
     assert_eq!(told_of(last), None, "nobody waits behind it");
     world.work();
     assert_eq!(
-        world.answer(last).map(|it| told(&it)),
+        world.take_response(last).map(|it| told(&it)),
         Some((ErrorCode::None, 2))
     );
     assert_eq!(world.held(), 0);
@@ -272,21 +273,23 @@ fn a_lookup_that_waits_for_a_heavy_job_does_not_keep_the_room_of_batches_behind_
     world.topic("a", 1);
     world.ask(0, produce("a", 0, 1, packed()));
     world.rest();
-    let first = world.send(1, lookup(), 100);
-    let late = world.send(2, lookup(), 100);
+    let first = world.queue(1, lookup(), 100);
+    let late = world.queue(2, lookup(), 100);
     let each = LIMITS.produce_bytes / 2;
-    let behind = [0, 1].map(|_| world.send(2, produce("a", 0, 1, batch(10)), each));
+    let behind = [0, 1].map(|_| world.queue(2, produce("a", 0, 1, batch(10)), each));
     world.run();
     world.work_lightly();
     assert_eq!(world.shards[0].appetite().large_bytes[0], 0);
     world.pass(LIMITS.pressed_stall_ms * 2);
-    let answer = world.answer(late).expect("it has waited long enough");
+    let answer = world
+        .take_response(late)
+        .expect("it has waited long enough");
     assert_eq!(told(&answer), (ErrorCode::RequestTimedOut, -1));
     for call in behind {
         assert_eq!(
-            world.answer(call).map(|it| told(&it).0),
+            world.take_response(call).map(|it| told(&it).0),
             Some(ErrorCode::None)
         );
     }
-    assert_eq!(world.answer(first), None);
+    assert_eq!(world.take_response(first), None);
 }

@@ -1,4 +1,4 @@
-//! What waits long, fetches for records and lookups for their turn, keeps nobody else waiting.
+//! Tests that parked fetches and queued lookups do not delay other requests.
 
 use super::*;
 
@@ -12,7 +12,7 @@ fn fetches_that_wait_keep_no_room_from_other_requests_and_answer_early_beyond_th
         let calls: Vec<CallId> = (0..100)
             .map(|conn| {
                 let asked = Request::Fetch(fetch("a", &[0, 1], 1_000, i32::MAX));
-                let call = world.send(2 * conn, asked, each);
+                let call = world.queue(2 * conn, asked, each);
                 world.run();
                 call
             })
@@ -22,13 +22,13 @@ fn fetches_that_wait_keep_no_room_from_other_requests_and_answer_early_beyond_th
         let room = world.shards[0].appetite().request_bytes;
         assert_eq!(room, LIMITS.request_bytes, "of other requests all");
         // Who came first has waited longest.
-        let answered: Vec<CallId> = world.answers.iter().map(|row| row.1).collect();
+        let answered: Vec<CallId> = world.responses.iter().map(|row| row.1).collect();
         let beyond = calls.len() - (parked / each) as usize;
         assert_eq!(answered, calls[..beyond]);
         // The others wait for records still, and have them at once.
         world.ask(2, produce("a", 1, -1, batch(10)));
         world.run();
-        assert_eq!(world.answers.len(), calls.len());
+        assert_eq!(world.responses.len(), calls.len());
         assert_eq!(world.held(), before);
     }
 }
@@ -38,13 +38,16 @@ fn one_fetch_that_waits_may_hold_more_than_all_may() {
     let mut world = World::start(1);
     world.topic("a", 1);
     let fetch = || Request::Fetch(fetch("a", &[0], 1_000, i32::MAX));
-    let first = world.send(0, fetch(), 2 * LIMITS.parked_bytes);
+    let first = world.queue(0, fetch(), 2 * LIMITS.parked_bytes);
     world.run();
-    assert_eq!(world.answer(first), None);
-    let second = world.send(1, fetch(), 10);
+    assert_eq!(world.take_response(first), None);
+    let second = world.queue(1, fetch(), 10);
     world.run();
-    assert!(world.answer(first).is_some(), "it gives way to the next");
-    assert_eq!(world.answer(second), None);
+    assert!(
+        world.take_response(first).is_some(),
+        "it gives way to the next"
+    );
+    assert_eq!(world.take_response(second), None);
 }
 
 #[test]
@@ -52,20 +55,20 @@ fn a_fetch_that_waits_gives_way_to_calls_behind_it_that_fill_a_pool() {
     let mut world = World::start(1);
     world.topic("a", 2);
     let before = world.held();
-    world.send(0, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
+    world.queue(0, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
     world.run();
     let count = 600_000;
     for _ in 0..count {
-        world.send(0, find_coordinator(), 1);
+        world.queue(0, find_coordinator(), 1);
     }
     world.run();
-    assert_eq!(world.answers.len(), count + 1);
+    assert_eq!(world.responses.len(), count + 1);
     assert_eq!(world.held(), before);
     // Produces, which were there before the fetch had looked for records.
-    world.send(2, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
-    let call = world.send(2, produce("a", 1, -1, batch(100)), LIMITS.produce_bytes);
+    world.queue(2, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
+    let call = world.queue(2, produce("a", 1, -1, batch(100)), LIMITS.produce_bytes);
     world.run();
-    assert!(world.answer(call).is_some());
+    assert!(world.take_response(call).is_some());
     assert_eq!(world.held(), before);
 }
 
@@ -92,12 +95,12 @@ fn lookups_of_who_is_gone_are_left() {
             timeout_ms: -1,
             isolation: 0,
         };
-        let asked = world.send(1, Request::ListOffsets(request.clone()), 1_000);
+        let asked = world.queue(1, Request::ListOffsets(request.clone()), 1_000);
         world.run();
-        assert!(world.answer(asked).is_some());
+        assert!(world.take_response(asked).is_some());
         assert_eq!(world.jobs - jobs, partitions as usize, "one for each");
         let jobs = world.jobs;
-        world.send(1, Request::ListOffsets(request), 1_000);
+        world.queue(1, Request::ListOffsets(request), 1_000);
         let (shard, conn) = (1 % usize::from(shards), ConnId(1));
         world.inputs.push_back((shard, Input::Hangup { conn }));
         world.run();
@@ -116,23 +119,23 @@ fn a_fetch_that_wants_much_is_looked_at_again_when_there_may_be_enough() {
     let min_bytes = 40 * size;
     let mut asked = fetch("a", &[0, 1], 50 * size as i32, i32::MAX);
     asked.min_bytes = min_bytes as i32;
-    let call = world.send(0, Request::Fetch(asked), 100);
+    let call = world.queue(0, Request::Fetch(asked), 100);
     world.run();
     let mut given = 0;
-    while world.answers.is_empty() {
+    while world.responses.is_empty() {
         assert!(given < 45, "{given} batches are there");
         // All into the partition of another shard.
         let index = world.partition_elsewhere("a", 0);
-        world.send(1, produce("a", index, 0, batch(1_000)), 100);
+        world.queue(1, produce("a", index, 0, batch(1_000)), 100);
         world.run();
-        world.answers.retain(|row| row.1 == call);
+        world.responses.retain(|row| row.1 == call);
         given += 1;
     }
     assert_eq!(given, 40);
-    let (_, bytes) = with_data(&fetched(world.answer(call).expect("an answer")));
+    let (_, bytes) = with_data(&fetched(world.take_response(call).expect("an answer")));
     assert_eq!(bytes, min_bytes);
     // Each shard is asked for half of what is missing, and what it has is known a round later.
-    assert!((2..=12).contains(&world.woken), "{} times", world.woken);
+    assert!((2..=12).contains(&world.wakes), "{} times", world.wakes);
 }
 
 /// `KafkaApis.handleFetchRequest`: a consumer that still asks for a partition which was deleted would ask again
@@ -143,11 +146,11 @@ fn a_fetch_waits_though_one_of_its_partitions_is_unknown() {
         let mut world = World::start(shards);
         world.topic("a", 2);
         let ask = |parts: &[i32]| Request::Fetch(fetch("a", parts, 1_000, i32::MAX));
-        let call = world.send(1, ask(&[9, 0, 1]), 100);
+        let call = world.queue(1, ask(&[9, 0, 1]), 100);
         world.run();
-        assert_eq!(world.answer(call), None);
+        assert_eq!(world.take_response(call), None);
         world.ask(0, produce("a", 1, 1, batch(10)));
-        let parts = fetched(world.answer(call).expect("an answer"));
+        let parts = fetched(world.take_response(call).expect("an answer"));
         let told: Vec<_> = parts.iter().map(|part| (part.index, part.error)).collect();
         let unknown = ErrorCode::UnknownTopicOrPartition;
         assert_eq!(
@@ -167,18 +170,18 @@ fn a_fetch_is_told_of_what_was_on_its_way_when_it_looked() {
     world.topic("a", 2);
     let index = world.partition_elsewhere("a", 0);
     let size = batch(1_000).len();
-    world.stalled = Some("journal");
+    world.stall_writes("journal");
     for _ in 0..3 {
-        world.send(1, produce("a", index, 1, batch(1_000)), 100);
+        world.queue(1, produce("a", index, 1, batch(1_000)), 100);
     }
     world.run();
     let mut asked = fetch("a", &[index], 50 * size as i32, i32::MAX);
     asked.min_bytes = 3 * size as i32;
-    let call = world.send(0, Request::Fetch(asked), 100);
+    let call = world.queue(0, Request::Fetch(asked), 100);
     world.run();
-    assert_eq!(world.answer(call), None);
-    world.unstall();
-    let (_, bytes) = with_data(&fetched(world.answer(call).expect("an answer")));
+    assert_eq!(world.take_response(call), None);
+    world.resume_disk();
+    let (_, bytes) = with_data(&fetched(world.take_response(call).expect("an answer")));
     assert_eq!(bytes, 3 * size);
 }
 
@@ -228,20 +231,20 @@ fn a_batch_that_a_partitions_own_limit_leaves_out_counts() {
         }
         asked.min_bytes = 1_500;
         world.ask(0, produce("a", 0, 1, batch(1_000)));
-        let call = world.send(1, Request::Fetch(asked.clone()), 100);
+        let call = world.queue(1, Request::Fetch(asked.clone()), 100);
         world.run();
-        assert_eq!(world.answer(call), None, "one is too little");
+        assert_eq!(world.take_response(call), None, "one is too little");
         world.ask(0, produce("a", 0, 1, batch(1_000)));
-        let parts = fetched(world.answer(call).expect("an answer"));
+        let parts = fetched(world.take_response(call).expect("an answer"));
         assert_eq!(with_data(&parts), (vec![0], size), "two are enough");
         // Of both partitions together no more than their limits.
         asked.min_bytes = 3_201;
         for index in [0, 1, 1] {
             world.ask(0, produce("a", index, 1, batch(1_000)));
         }
-        let call = world.send(3, Request::Fetch(asked.clone()), 100);
+        let call = world.queue(3, Request::Fetch(asked.clone()), 100);
         world.run();
-        assert_eq!(world.answer(call), None);
+        assert_eq!(world.take_response(call), None);
         asked.min_bytes = 3_200;
         let parts = fetched(world.ask(5, Request::Fetch(asked)));
         assert_eq!(with_data(&parts), (vec![0, 1], 2 * size));
@@ -292,21 +295,25 @@ fn lookups_without_recursion(shards: u16) {
     let mut calls = Vec::new();
     for conn in (0..500).map(|conn| conn * u64::from(shards)) {
         let fetch = fetch("a", &[0], 1_000, 300);
-        calls.push((conn, world.send(conn, Request::Fetch(fetch), 50)));
+        calls.push((conn, world.queue(conn, Request::Fetch(fetch), 50)));
         for (timestamp, _) in times {
             let index = conn as i32 % partitions;
-            let call = world.send(conn, asked(index..index + 1, timestamp), 1);
+            let call = world.queue(conn, asked(index..index + 1, timestamp), 1);
             calls.push((conn, call));
         }
     }
     world.run();
-    assert_eq!(world.answers.len(), 0);
+    assert_eq!(world.responses.len(), 0);
     world.pass(300);
     // Each connection's answers are in order.
-    world.answers.sort_by_key(|row| row.0);
-    let order: Vec<_> = world.answers.iter().map(|row| (row.0 .0, row.1)).collect();
+    world.responses.sort_by_key(|row| row.0);
+    let order: Vec<_> = world
+        .responses
+        .iter()
+        .map(|row| (row.0 .0, row.1))
+        .collect();
     assert_eq!(order, calls);
-    for (at, (conn, _, response)) in world.answers.drain(..).enumerate() {
+    for (at, (conn, _, response)) in world.responses.drain(..).enumerate() {
         if let Some((_, offset)) = (at % 5).checked_sub(1).map(|at| times[at]) {
             let index = conn.0 as i32 % partitions;
             assert_eq!(found(response), [(index, ErrorCode::None, offset)]);
@@ -329,8 +336,8 @@ fn thousands_of_lookups_are_answered_on_a_small_stack() {
 fn a_fetch_that_waits_before_a_large_request_gives_way_where_nothing_more_may_arrive() {
     let mut world = World::start(1);
     world.topic("a", 1);
-    let parked = world.send(1, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
-    let other = world.send(2, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
+    let parked = world.queue(1, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
+    let other = world.queue(2, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
     world.run();
     let (conn, whole) = (ConnId(1), true);
     let bytes = LIMITS.frame_bytes;
@@ -339,8 +346,8 @@ fn a_fetch_that_waits_before_a_large_request_gives_way_where_nothing_more_may_ar
         .push_back((0, Input::Receiving { conn, bytes, whole }));
     world.run();
     world.pass(1);
-    assert!(world.answer(parked).is_some());
-    assert_eq!(world.answer(other), None);
+    assert!(world.take_response(parked).is_some());
+    assert_eq!(world.take_response(other), None);
     assert_eq!(world.closes, []);
 }
 
@@ -356,11 +363,11 @@ fn fetches_that_are_woken_or_due_together_wait_for_room() {
                 min_bytes: 20_500,
                 ..fetch("a", &[0], 30_000, 100)
             };
-            world.send(2 * conn, Request::Fetch(asked), 100);
+            world.queue(2 * conn, Request::Fetch(asked), 100);
             world.run();
         }
-        assert!(world.answers.is_empty());
-        world.unread = true;
+        assert!(world.responses.is_empty());
+        world.nobody_reads = true;
         match by_a_record {
             true => drop(world.ask(1, produce("a", 0, -1, batch(1_000)))),
             false => world.pass(100),
@@ -371,9 +378,9 @@ fn fetches_that_are_woken_or_due_together_wait_for_room() {
         world
             .inputs
             .push_back((0, Input::Hangup { conn: ConnId(100) }));
-        world.unread = false;
+        world.nobody_reads = false;
         world.pass(LIMITS.stalled_reader_ms + 1_000);
-        assert_eq!(world.answers.len(), 99);
+        assert_eq!(world.responses.len(), 99);
         assert_eq!(world.held(), before);
     }
 }

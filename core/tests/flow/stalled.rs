@@ -1,4 +1,4 @@
-//! Who stands still is given up in time, and not before.
+//! Tests that idle and stalled connections are closed on time, and not earlier.
 
 use super::*;
 
@@ -7,10 +7,10 @@ use super::*;
 fn without_room_for_requests() -> World {
     let mut world = World::start(1);
     world.topic("a", 100);
-    world.unread = true;
+    world.nobody_reads = true;
     for (conn, calls) in [(0, 10), (1, 5)] {
         for _ in 0..calls {
-            world.send(conn, metadata(), LIMITS.request_bytes / 10);
+            world.queue(conn, metadata(), LIMITS.request_bytes / 10);
         }
         world.pass(10);
     }
@@ -45,7 +45,7 @@ fn a_shard_that_wakes_for_a_deadline_hears_its_clients_first() {
         world.stop_for(LIMITS.pressed_stall_ms + 1);
         assert_eq!(world.closes, [], "the sockets have not been looked at");
         if takes {
-            for (conn, _, answer) in std::mem::take(&mut world.answers) {
+            for (conn, _, answer) in std::mem::take(&mut world.responses) {
                 let bytes = answer.held_bytes();
                 world.inputs.push_back((0, Input::Sent { conn, bytes }));
             }
@@ -70,8 +70,8 @@ fn who_is_idle_or_stalled_is_given_up_in_time_and_not_before() {
         .inputs
         .push_back((0, Input::Hangup { conn: ConnId(0) }));
     world.run();
-    // A parked fetch is no sign of life (field case 39).
-    world.send(1, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
+    // A parked fetch is no sign of life.
+    world.queue(1, Request::Fetch(fetch("a", &[0], 1_000, i32::MAX)), 100);
     world.run();
     wait(&mut world, LIMITS.idle_ms, 1, CloseReason::Idle);
     let receiving = |conn, bytes| {
@@ -96,8 +96,8 @@ fn who_is_idle_or_stalled_is_given_up_in_time_and_not_before() {
     world.pass(1);
     let stalled = CloseReason::StalledRequest;
     assert_eq!(world.closes.pop(), Some((ConnId(2), stalled)));
-    world.unread = true;
-    world.send(3, metadata(), 100);
+    world.nobody_reads = true;
+    world.queue(3, metadata(), 100);
     world.run();
     let stalled = CloseReason::StalledReader;
     wait(&mut world, LIMITS.stalled_reader_ms, 3, stalled);
@@ -125,12 +125,12 @@ fn a_shard_that_was_stopped_hears_its_clients_before_it_gives_them_up() {
         world.inputs.push_back(connected(conn));
         world.inputs.push_back(receiving(conn, 5));
     }
-    world.unread = true;
+    world.nobody_reads = true;
     for conn in [3, 4] {
-        world.send(conn, metadata(), 100);
+        world.queue(conn, metadata(), 100);
     }
     world.run();
-    let bytes = world.answers.pop().expect("an answer").2.held_bytes();
+    let bytes = world.responses.pop().expect("an answer").2.held_bytes();
     world.stop_for(LIMITS.stalled_request_ms + 500);
     assert_eq!(world.closes, [], "the sockets have not been looked at");
     // Those that went on meanwhile are heard, and the others given up soon.
@@ -224,13 +224,13 @@ fn a_shard_with_more_work_than_a_turn_takes_gives_up_who_stalls_in_time() {
     world.pass(LIMITS.stalled_request_ms - 500);
     let fetch = || Request::Fetch(fetch("a", &[0], 1_000, 250));
     for other in 0..10_000 {
-        world.send(10 + other, fetch(), 1);
-        world.send(10 + other, find_coordinator(), 1);
+        world.queue(10 + other, fetch(), 1);
+        world.queue(10 + other, find_coordinator(), 1);
     }
     world.run();
-    let asked = world.answers.len();
+    let asked = world.responses.len();
     world.pass(250);
-    assert_eq!(world.answers.len() - asked, 20_000, "all at one time");
+    assert_eq!(world.responses.len() - asked, 20_000, "all at one time");
     world.pass(249);
     assert_eq!(world.closes, []);
     world.pass(1);
@@ -274,8 +274,8 @@ fn who_sent_a_whole_request_is_not_given_up_for_the_room_that_it_waits_for() {
     let given_up = (conn, CloseReason::StalledRequest);
     assert_eq!(world.closes.pop(), Some(given_up));
     // Behind answers that its client does not take it is given up as they are.
-    world.unread = true;
-    world.send(2, metadata(), 100);
+    world.nobody_reads = true;
+    world.queue(2, metadata(), 100);
     let conn = ConnId(2);
     let whole = Input::Receiving {
         conn,

@@ -1,13 +1,13 @@
-//! Those who do not read what was answered use up the room for answers; those who do hardly notice.
+//! Tests that clients that do not read their responses hardly affect those that do.
 
 use super::*;
 
 /// Of so many clients none reads, each has asked for all there is, and asks on.
 fn crowd(world: &mut World, conns: std::ops::Range<u64>, request: &dyn Fn() -> Request) {
-    world.unread = true;
+    world.nobody_reads = true;
     for conn in conns {
         for _ in 0..3 {
-            world.send(conn, request(), 100);
+            world.queue(conn, request(), 100);
         }
     }
     world.run();
@@ -36,9 +36,9 @@ fn small_answers_do_not_wait_for_a_crowd_that_reads_nothing() {
             (1_001, produce("b", 1, -1, batch(10))),
             (1_002, Request::Fetch(fetch("b", &[0], i32::MAX, 500))),
         ] {
-            let call = world.send(conn, request, 100);
+            let call = world.queue(conn, request, 100);
             world.run();
-            assert!(world.answer(call).is_some(), "{conn} waits");
+            assert!(world.take_response(call).is_some(), "{conn} waits");
         }
         assert_eq!(world.closes, []);
     }
@@ -60,16 +60,16 @@ fn fetches_do_not_wait_for_a_crowd_that_reads_nothing() {
         crowd(&mut world, 0..20, &all);
         assert_eq!(world.shards[0].pools().fetches.spare(), 0);
         // One of which it is not known whether it reads waits with the crowd, but not as long as all of it.
-        let new = world.send(known + 1_000, all(), 100);
-        let call = world.send(known, all(), 100);
+        let new = world.queue(known + 1_000, all(), 100);
+        let call = world.queue(known, all(), 100);
         world.run();
-        let answer = world.answer(call).expect("it does not wait");
+        let answer = world.take_response(call).expect("it does not wait");
         let (_, bytes) = with_data(&fetched(answer));
         let small = LIMITS.small_answer_bytes as usize;
         assert!((1..=small).contains(&bytes), "{bytes}");
-        assert_eq!((world.closes.len(), world.answer(new)), (0, None));
+        assert_eq!((world.closes.len(), world.take_response(new)), (0, None));
         world.pass(LIMITS.pressed_stall_ms);
-        assert!(world.answer(new).is_some());
+        assert!(world.take_response(new).is_some());
     }
 }
 
@@ -79,18 +79,18 @@ fn a_large_answer_waits_until_some_of_a_crowd_are_given_up_not_all() {
     let mut world = World::start(1);
     world.topic("a", 200);
     crowd(&mut world, 0..300, &metadata);
-    let begun = world.answers.len();
-    let call = world.send(1_000, metadata(), 100);
+    let begun = world.responses.len();
+    let call = world.queue(1_000, metadata(), 100);
     world.run();
-    assert_eq!(world.answer(call), None);
+    assert_eq!(world.take_response(call), None);
     world.pass(LIMITS.pressed_stall_ms);
-    assert!(world.answer(call).is_some());
+    assert!(world.take_response(call).is_some());
     assert!(world.closes.len() <= begun, "{} of 300", world.closes.len());
     // The oldest have their turns as well.
     let oldest = begun as u64;
     (0..2).for_each(|_| world.pass(LIMITS.pressed_stall_ms));
     let of_oldest = |row: &&(ConnId, CallId, Response)| row.0 == ConnId(oldest);
-    assert!(world.answers.iter().any(|row| of_oldest(&row)));
+    assert!(world.responses.iter().any(|row| of_oldest(&row)));
 }
 
 /// The ledger answers many at once; what it will answer is counted when they begin.
@@ -100,7 +100,7 @@ fn calls_that_the_ledger_works_on_do_not_answer_more_than_there_is_room_for() {
         let mut world = World::start(shards);
         world.topic("a", 1);
         let before = world.held();
-        world.stalled = Some("journal");
+        world.stall_writes("journal");
         let create = |name: String| {
             let topic = |number| NewTopic {
                 name: format!("{name}-{number}"),
@@ -116,22 +116,22 @@ fn calls_that_the_ledger_works_on_do_not_answer_more_than_there_is_room_for() {
         };
         let conns = 40;
         for conn in 0..conns {
-            world.send(conn, create(format!("t{conn}")), 100);
+            world.queue(conn, create(format!("t{conn}")), 100);
         }
         world.run();
-        world.unread = true;
-        world.unstall();
+        world.nobody_reads = true;
+        world.resume_disk();
         let most = LIMITS.reply_bytes + 25_000;
         for shard in &world.shards[..shards.into()] {
             let held = shard.pools().large_replies.held();
             assert!((1..=most).contains(&held), "{held}");
         }
         // Something else is answered all the same.
-        let call = world.send(1_000, of_topic("a"), 100);
+        let call = world.queue(1_000, of_topic("a"), 100);
         world.run();
-        assert!(world.answers.iter().any(|row| row.1 == call));
-        world.unread = false;
-        for (conn, _, response) in std::mem::take(&mut world.answers) {
+        assert!(world.responses.iter().any(|row| row.1 == call));
+        world.nobody_reads = false;
+        for (conn, _, response) in std::mem::take(&mut world.responses) {
             let shard = conn.0 as usize % (world.shards.len() - 1);
             let bytes = response.held_bytes();
             world.inputs.push_back((shard, Input::Sent { conn, bytes }));
@@ -147,17 +147,17 @@ fn calls_that_the_ledger_works_on_do_not_answer_more_than_there_is_room_for() {
 fn who_has_not_read_a_large_answer_gets_no_other() {
     let mut world = World::start(1);
     world.topic("a", 20);
-    world.unread = true;
-    let calls = [0, 1, 2].map(|_| world.send(0, metadata(), 100));
+    world.nobody_reads = true;
+    let calls = [0, 1, 2].map(|_| world.queue(0, metadata(), 100));
     world.run();
-    let answers: Vec<CallId> = world.answers.iter().map(|row| row.1).collect();
+    let answers: Vec<CallId> = world.responses.iter().map(|row| row.1).collect();
     assert_eq!(answers, calls[..1]);
-    let bytes = world.answers[0].2.held_bytes();
+    let bytes = world.responses[0].2.held_bytes();
     assert!((LIMITS.small_answer_bytes..LIMITS.unsent_per_connection).contains(&bytes));
     let conn = ConnId(0);
     world.inputs.push_back((0, Input::Sent { conn, bytes }));
     world.run();
-    assert_eq!(world.answers.len(), 2);
+    assert_eq!(world.responses.len(), 2);
 }
 
 /// A byte now and then keeps nobody's room: there are many who could do that.
@@ -169,7 +169,7 @@ fn who_takes_next_to_nothing_is_given_up_where_there_is_no_room() {
     assert!(!world.shards[0].pools().large_replies.has_room());
     // It alone takes enough, each time.
     let held: u64 = world
-        .answers
+        .responses
         .iter()
         .filter(|row| row.0 == ConnId(0))
         .map(|row| row.2.held_bytes())
@@ -195,15 +195,15 @@ fn a_reader_that_pauses_is_not_given_up_for_what_other_fetches_have_reserved() {
     let mut world = World::start(2);
     world.topic("a", 8);
     world.ask(0, produce("a", 0, -1, batch(500)));
-    world.unread = true;
-    let paused = world.send(1, Request::Fetch(fetch("a", &[0], 1_000, 0)), 100);
+    world.nobody_reads = true;
+    let paused = world.queue(1, Request::Fetch(fetch("a", &[0], 1_000, 0)), 100);
     world.run();
-    assert!(world.answer(paused).is_some());
+    assert!(world.take_response(paused).is_some());
     world.pass(LIMITS.pressed_stall_ms + 100);
     let all: Vec<i32> = (0..8).collect();
     for conn in [3, 5, 7] {
         // Each asks both shards, and holds the largest batch of either until they have answered.
-        world.send(conn, Request::Fetch(fetch("a", &all, 1_000, 0)), 100);
+        world.queue(conn, Request::Fetch(fetch("a", &all, 1_000, 0)), 100);
         world.run();
         world.pass(100);
     }

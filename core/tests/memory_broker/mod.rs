@@ -1,148 +1,64 @@
-//! A broker on a disk in memory, stepped until nothing is left to do: for stories.
+//! The test broker of the golden stories, and the commands that a story can give it.
 
-pub mod disk;
-pub mod turns;
-
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 
 use bytes::{Bytes, BytesMut};
 use seedlog_core::api::*;
 use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
 use seedlog_core::config::Config;
-use seedlog_core::contract::{Effects, Halt, Input, Note};
-use seedlog_core::ids::{CallId, ConnId, Uuid};
+use seedlog_core::contract::{Halt, Input, Note};
+use seedlog_core::ids::Uuid;
 use seedlog_core::limits::Limits;
 use seedlog_core::log::rows::{Owner, Row};
 use seedlog_core::log::SegmentName;
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::{shards_to_run, Shard};
-use seedlog_core::time::{Instant, Now};
 
-use disk::Disk;
-use turns::{Host, Inputs};
+use crate::driver::{self, Driver};
 
-/// The broker, its disk, and the client's counters.
 pub struct Broker {
-    disk: Disk,
-    shards: Vec<Shard>,
-    inputs: Inputs,
-    replies: BTreeMap<u64, Response>,
-    now: Now,
-    calls: u64,
+    driver: Driver,
     starts: u8,
-    failed: Option<String>,
-    /// What an operator would be told of a start, once per shard.
-    told: Vec<String>,
-    /// How often that note came.
-    pub told_of_forgotten_producers: usize,
-    /// Files as they were when they were put aside.
-    kept: BTreeMap<String, BTreeMap<String, Vec<u8>>>,
-    /// Shards wanted, and how many want to be booted again.
+    /// The number of shards that it was last started with.
     wanted: u16,
-    again: usize,
-    /// Outcomes of CPU jobs that are kept back, if they are.
-    kept_back: Option<Vec<(usize, Input)>>,
+    /// Copies of files that a story has saved, by label.
+    kept: BTreeMap<String, BTreeMap<String, Vec<u8>>>,
 }
 
-impl Host for Broker {
-    fn shards(&mut self) -> &mut Vec<Shard> {
-        &mut self.shards
-    }
+impl Deref for Broker {
+    type Target = Driver;
 
-    fn inputs(&mut self) -> &mut Inputs {
-        &mut self.inputs
+    fn deref(&self) -> &Driver {
+        &self.driver
     }
+}
 
-    fn now(&self) -> Now {
-        self.now
-    }
-
-    fn carry_out(&mut self, shard: usize, out: Effects) {
-        for op in out.disk {
-            let result = self.disk.run(op.request);
-            self.inputs
-                .push_back((shard, Input::Disk { op: op.op, result }));
-        }
-        let worked = turns::worked(shard, out.work);
-        match &mut self.kept_back {
-            Some(kept) => kept.extend(worked),
-            None => self.inputs.extend(worked),
-        }
-        self.inputs.extend(turns::told(shard, out.neighbours));
-        for (conn, call, response) in out.replies {
-            let bytes = response.held_bytes();
-            self.inputs.push_back((shard, Input::Sent { conn, bytes }));
-            self.replies.insert(call.0, response);
-        }
-        let moving = out.notes.contains(&Note::Resharding);
-        self.told
-            .extend(moving.then(|| format!("partitions move to {} shards", self.wanted)));
-        for note in &out.notes {
-            self.told_of_forgotten_producers += usize::from(*note == Note::ProducersForgotten);
-            let (dir, what) = match note {
-                Note::SetAside { dir, aside } => {
-                    let dir = dir.split('.').next().unwrap_or(dir);
-                    let (now, files, bytes) = (aside.now.join(" "), aside.files, aside.bytes);
-                    let what = format!("{dir}: {files} files aside, {bytes} bytes, now {now}");
-                    self.told.push(what);
-                    continue;
-                }
-                Note::CannotRemove { dir } => (dir, "cannot be removed"),
-                Note::Quarantined { dir } => (dir, "is quarantined"),
-                _ => continue,
-            };
-            let dir = dir.split('.').next().unwrap_or(dir);
-            self.told.push(format!("{dir}: {what}"));
-        }
-        let lossy = out.notes.contains(&Note::LossyRestart);
-        self.told
-            .extend(lossy.then(|| format!("shard {shard}: lossy restart")));
-        match out.halt {
-            Some(Halt::Fatal(reason)) => self.failed = Some(reason),
-            Some(Halt::Again) => self.again += 1,
-            Some(Halt::Clean) | None => {}
-        }
+impl DerefMut for Broker {
+    fn deref_mut(&mut self) -> &mut Driver {
+        &mut self.driver
     }
 }
 
 impl Broker {
     pub fn start(shards: u16) -> Broker {
-        let now = Now {
-            mono: Instant(1_000_000_000),
-            wall_ms: 1_700_000_000_000,
-        };
         let mut broker = Broker {
-            disk: Disk::default(),
-            shards: Vec::new(),
-            inputs: VecDeque::new(),
-            replies: BTreeMap::new(),
-            now,
-            calls: 0,
+            driver: Driver::new(),
             starts: 0,
-            failed: None,
-            told: Vec::new(),
-            told_of_forgotten_producers: 0,
-            kept: BTreeMap::new(),
             wanted: shards,
-            again: 0,
-            kept_back: None,
+            kept: BTreeMap::new(),
         };
         broker.boot(shards);
         broker
     }
 
     fn boot(&mut self, shards: u16) {
-        self.shards.clear();
-        self.inputs.clear();
         self.starts += 1;
-        self.failed = None;
         self.wanted = shards;
-        self.again = 0;
-        let mut lanes = Vec::new();
         let files = self.disk.files.keys();
         let journals = files.filter_map(|path| path.strip_prefix("journal/"));
         let running = shards_to_run(shards, journals);
-        for shard in 0..=running {
+        self.driver.boot((0..=running).map(|shard| {
             let config = Config {
                 shards,
                 limits: Limits {
@@ -150,70 +66,41 @@ impl Broker {
                     producers: 235,
                     ..Limits::DEFAULT
                 },
-                voters: Vec::new(),
-                peer_address: String::new(),
-                rack: None,
-                is_broker: true,
                 journal_initial_bytes: 128 << 10,
                 journal_max_bytes: 256 << 10,
-                ..turns::config(shard, running)
+                ..driver::config(shard, running)
             };
-            let mut out = Effects::default();
-            self.shards.push(Shard::boot(
+            (
                 config,
                 std::array::from_fn(|at| [self.starts, shard as u8][at % 2]),
-                self.now,
-                &mut out,
-            ));
-            lanes.push(out);
-        }
-        for (shard, out) in lanes.into_iter().enumerate() {
-            self.carry_out(shard, out);
-        }
-        self.inputs
-            .push_back((0, Input::Connect { conn: ConnId(1) }));
-        turns::run(self);
-        if self.again == self.shards.len() {
+            )
+        }));
+        if self.halts == vec![Halt::Again; self.shards.len()] {
             return self.boot(shards);
         }
-        if self.failed.is_none() {
-            assert!(
-                self.shards.iter().all(Shard::is_ready),
-                "every shard serves"
-            );
-        }
+        assert!(
+            self.failure().is_some() || self.is_ready(),
+            "every shard serves"
+        );
     }
 
     fn pass(&mut self, millis: u64) {
-        self.now.mono = self.now.mono.plus_millis(millis);
-        self.now.wall_ms += millis as i64;
-        turns::run(self);
+        self.advance(millis);
+        self.run_until_halt();
     }
 
     fn call(&mut self, request: Request) -> Response {
-        self.calls += 1;
-        let (conn, call) = (ConnId(1), CallId(self.calls));
-        self.inputs.push_back((
-            0,
-            Input::Client {
-                conn,
-                call,
-                request,
-                held: 1_000,
-            },
-        ));
-        turns::run(self);
-        for _ in 0..100 {
-            if let Some(response) = self.replies.remove(&self.calls) {
-                return response;
-            }
-            self.pass(10);
-        }
-        panic!("call {call:?} was never answered");
+        let id = self.queue(0, request, 1_000);
+        self.wait(id)
+    }
+
+    /// How often a shard has reported that it forgot producers.
+    pub fn forgotten_producer_events(&self) -> usize {
+        let events = self.events.iter();
+        events.filter(|it| it.1 == Note::ProducersForgotten).count()
     }
 
     /// Produce these bytes as they are.
-    #[allow(dead_code, reason = "stories speak in verbs")]
     pub fn send(&mut self, at: &str, records: Bytes, zstd_allowed: bool) -> PartitionProduced {
         let request = produce_of(at, records, zstd_allowed);
         match self.call(request) {
@@ -223,7 +110,6 @@ impl Broker {
     }
 
     /// Produce these bytes to so many partitions of a topic at once.
-    #[allow(dead_code, reason = "stories speak in verbs")]
     pub fn send_to_all(&mut self, topic: &str, partitions: i32, records: &Bytes) -> Response {
         let mut request = produce_of(&format!("{topic}/0"), records.clone(), true);
         if let Request::Produce(produce) = &mut request {
@@ -238,30 +124,18 @@ impl Broker {
 
     /// Produce all of these on one connection while no CPU job comes to its end; then those end, the
     /// last one first. Offsets or errors in the order of the batches.
-    #[allow(dead_code, reason = "stories speak in verbs")]
     pub fn send_with_late_jobs(&mut self, at: &str, batches: &[Bytes]) -> Vec<(i64, i16)> {
-        self.kept_back = Some(Vec::new());
-        let first = self.calls + 1;
-        for records in batches {
-            self.calls += 1;
-            let (conn, call) = (ConnId(1), CallId(self.calls));
-            let request = produce_of(at, records.clone(), true);
-            let input = Input::Client {
-                conn,
-                call,
-                request,
-                held: 1_000,
-            };
-            self.inputs.push_back((0, input));
+        self.held_jobs = Some(Vec::new());
+        let queue = |it: &Bytes| self.queue(0, produce_of(at, it.clone(), true), 1_000);
+        let ids = Vec::from_iter(batches.iter().map(queue));
+        self.run();
+        while let Some((shard, job)) = self.held_jobs.as_mut().and_then(Vec::pop) {
+            self.run_job(shard, &job);
+            self.run();
         }
-        turns::run(self);
-        while let Some(done) = self.kept_back.as_mut().and_then(Vec::pop) {
-            self.inputs.push_back(done);
-            turns::run(self);
-        }
-        self.kept_back = None;
+        self.held_jobs = None;
         self.pass(100);
-        let replies = (first..=self.calls).map(|call| self.replies.remove(&call));
+        let replies = ids.into_iter().map(|id| self.take_response(id));
         let told = replies.map(|reply| match reply {
             Some(Response::Produce(response)) => {
                 let part = &response.topics[0].partitions[0];
@@ -273,13 +147,11 @@ impl Broker {
     }
 
     /// The partitions of all shards.
-    #[allow(dead_code, reason = "stories speak in verbs")]
     pub fn replicas(&self) -> impl Iterator<Item = &Replica> {
         self.shards.iter().flat_map(Shard::replicas)
     }
 
     /// The batches in the tail of the partition of this index, whole.
-    #[allow(dead_code, reason = "stories speak in verbs")]
     pub fn batches(&mut self, at: &str) -> Vec<Bytes> {
         let (_, index) = place(at);
         let mut out = Vec::new();
@@ -339,7 +211,7 @@ impl Broker {
             "stop" => {
                 let inputs = (0..self.shards.len()).map(|shard| (shard, Input::Shutdown));
                 self.inputs.extend(inputs);
-                turns::run(self);
+                self.run_until_halt();
                 self.pass(100);
                 self.boot(self.wanted);
                 self.what_was_told()
@@ -400,8 +272,8 @@ impl Broker {
                 Vec::new()
             }
             "put-back" => {
-                self.disk.files.extend(self.kept[rest[0]].clone());
-                self.disk.durable.extend(self.kept[rest[0]].clone());
+                self.driver.disk.files.extend(self.kept[rest[0]].clone());
+                self.driver.disk.durable.extend(self.kept[rest[0]].clone());
                 Vec::new()
             }
             "stray" => {
@@ -489,8 +361,23 @@ impl Broker {
     }
 
     fn what_was_told(&mut self) -> Vec<String> {
-        let told = std::mem::take(&mut self.told);
-        self.failed.iter().cloned().chain(told).collect()
+        let events = std::mem::take(&mut self.events);
+        let name = |dir: &str| dir.split('.').next().unwrap_or(dir).to_string();
+        let lines = events.iter().filter_map(|(shard, event)| match event {
+            Note::Resharding => Some(format!("partitions move to {} shards", self.wanted)),
+            Note::SetAside { dir, aside } => {
+                let (now, files, bytes) = (aside.now.join(" "), aside.files, aside.bytes);
+                Some(format!(
+                    "{}: {files} files aside, {bytes} bytes, now {now}",
+                    name(dir)
+                ))
+            }
+            Note::CannotRemove { dir } => Some(format!("{}: cannot be removed", name(dir))),
+            Note::Quarantined { dir } => Some(format!("{}: is quarantined", name(dir))),
+            Note::LossyRestart => Some(format!("shard {shard}: lossy restart")),
+            _ => None,
+        });
+        self.failure().cloned().into_iter().chain(lines).collect()
     }
 
     fn files(&self) -> Vec<String> {

@@ -1,21 +1,18 @@
-//! A broker of two shards with many connections, whose calls may wait. Time and disk are the test's.
+//! A test broker of two shards that can restart with other settings, and helpers to create topics and produce.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::{build_batch, BatchSpec};
 use seedlog_core::config::{Config, Settings};
-use seedlog_core::contract::{Answer, Effects, Input, NeighbourMessage, Note};
-use seedlog_core::disk::{DiskOp, DiskRequest};
+use seedlog_core::contract::{Input, Note};
+use seedlog_core::disk::DiskRequest;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, Uuid};
 use seedlog_core::limits::Limits;
-use seedlog_core::shard::Shard;
-use seedlog_core::time::{Instant, Now};
 
-use crate::memory_broker::disk::Disk;
-use crate::memory_broker::turns::{self, Host, Inputs};
+use crate::driver::{self, Driver};
 
 const SHARDS: u16 = 2;
 
@@ -34,68 +31,24 @@ macro_rules! ask {
 }
 pub(crate) use ask;
 
-/// The broker. Its connection `n` belongs to shard `n` modulo the shards, and is made when it is first used.
 pub struct Broker {
-    shards: Vec<Shard>,
-    inputs: Inputs,
-    disk: Disk,
-    /// While the disk stalls: which requests it does not answer, and those that wait.
-    stalled: Option<(fn(&DiskRequest) -> bool, Vec<(usize, DiskOp)>)>,
-    connected: BTreeSet<u64>,
-    /// Connections whose sockets take nothing.
-    pub unread: BTreeSet<u64>,
-    /// Replaces the next answer of the controller.
-    pub replaces_admin_answer: Option<Response>,
-    replies: BTreeMap<CallId, Response>,
-    now: Now,
-    calls: u64,
+    driver: Driver,
     starts: u8,
-    started_with: (Settings, Limits),
-    overridden: Vec<&'static str>,
+    settings: Settings,
+    limits: Limits,
 }
 
-impl Host for Broker {
-    fn shards(&mut self) -> &mut Vec<Shard> {
-        &mut self.shards
-    }
+impl Deref for Broker {
+    type Target = Driver;
 
-    fn inputs(&mut self) -> &mut Inputs {
-        &mut self.inputs
+    fn deref(&self) -> &Driver {
+        &self.driver
     }
+}
 
-    fn now(&self) -> Now {
-        self.now
-    }
-
-    fn carry_out(&mut self, shard: usize, mut out: Effects) {
-        for (_, message) in &mut out.neighbours {
-            if let NeighbourMessage::Answer {
-                answer: Answer::Admin(response),
-                ..
-            } = message
-            {
-                *response = self
-                    .replaces_admin_answer
-                    .take()
-                    .unwrap_or(response.clone());
-            }
-        }
-        assert!(out.halt.is_none(), "{:?}", out.halt);
-        for note in out.notes {
-            if let Note::SettingOverridden { name, .. } = note {
-                self.overridden.push(name);
-            }
-        }
-        out.disk.into_iter().for_each(|op| self.disk_op(shard, op));
-        self.inputs.extend(turns::worked(shard, out.work));
-        self.inputs.extend(turns::told(shard, out.neighbours));
-        for (conn, call, response) in out.replies {
-            let bytes = response.held_bytes();
-            if !self.unread.contains(&conn.0) {
-                self.inputs.push_back((shard, Input::Sent { conn, bytes }));
-            }
-            self.replies.insert(call, response);
-        }
+impl DerefMut for Broker {
+    fn deref_mut(&mut self) -> &mut Driver {
+        &mut self.driver
     }
 }
 
@@ -114,22 +67,10 @@ impl Broker {
 
     pub fn with(settings: &[(&str, &str)], limits: Limits) -> Broker {
         let mut broker = Broker {
-            shards: Vec::new(),
-            inputs: Inputs::new(),
-            disk: Disk::default(),
-            stalled: None,
-            connected: BTreeSet::new(),
-            unread: BTreeSet::new(),
-            replaces_admin_answer: None,
-            replies: BTreeMap::new(),
-            now: Now {
-                mono: Instant(1_000_000_000),
-                wall_ms: 1_700_000_000_000,
-            },
-            calls: 0,
+            driver: Driver::new(),
             starts: 0,
-            overridden: Vec::new(),
-            started_with: (settings_of(settings), limits),
+            settings: settings_of(settings),
+            limits,
         };
         broker.restart();
         broker
@@ -137,43 +78,29 @@ impl Broker {
 
     /// [`Broker::restart`] with other settings. Returns the names of those that it warns of.
     pub fn restart_with(&mut self, settings: &[(&str, &str)]) -> Vec<&'static str> {
-        self.started_with.0 = settings_of(settings);
-        self.overridden.clear();
+        self.settings = settings_of(settings);
+        self.events.clear();
         self.restart();
-        self.overridden.clone()
+        let names = self.events.iter().filter_map(|(_, event)| match event {
+            Note::SettingOverridden { name, .. } => Some(*name),
+            _ => None,
+        });
+        names.collect()
     }
 
-    /// The power is cut, and the broker starts over what was durable.
+    /// Cuts the power, and starts the broker again.
     pub fn restart(&mut self) {
         self.disk.cut_power();
-        self.shards.clear();
-        self.connected.clear();
         self.starts += 1;
-        for shard in 0..=SHARDS {
-            let (settings, limits) = self.started_with;
+        self.driver.boot((0..=SHARDS).map(|shard| {
             let config = Config {
-                settings,
-                limits,
-                ..turns::config(shard, SHARDS)
+                settings: self.settings,
+                limits: self.limits,
+                ..driver::config(shard, SHARDS)
             };
-            let (seed, mut out) = ([self.starts * 16 + shard as u8; 32], Effects::default());
-            self.shards
-                .push(Shard::boot(config, seed, self.now, &mut out));
-            self.carry_out(shard.into(), out);
-        }
-        turns::run(self);
-        assert!(self.shards.iter().all(Shard::is_ready));
-    }
-
-    fn disk_op(&mut self, shard: usize, op: DiskOp) {
-        match &mut self.stalled {
-            Some((stalls, waiting)) if stalls(&op.request) => waiting.push((shard, op)),
-            _ => {
-                let result = self.disk.run(op.request);
-                self.inputs
-                    .push_back((shard, Input::Disk { op: op.op, result }));
-            }
-        }
+            (config, [self.starts * 16 + shard as u8; 32])
+        }));
+        assert!(self.is_ready());
     }
 
     /// The disk answers nothing meanwhile.
@@ -187,20 +114,10 @@ impl Broker {
         stalls: fn(&DiskRequest) -> bool,
         meanwhile: impl FnOnce(&mut Broker) -> T,
     ) -> T {
-        self.stalled = Some((stalls, Vec::new()));
+        self.stall_disk(stalls);
         let outcome = meanwhile(self);
-        for (shard, op) in self.stalled.take().into_iter().flat_map(|it| it.1) {
-            self.disk_op(shard, op);
-        }
-        turns::run(self);
+        self.resume_disk();
         outcome
-    }
-
-    /// So long the process takes no turn.
-    pub fn stand_still(&mut self, millis: u64) {
-        self.now.mono = self.now.mono.plus_millis(millis);
-        self.now.wall_ms += millis as i64;
-        turns::run(self);
     }
 
     /// The wall clock is set so much ahead, or back.
@@ -210,53 +127,24 @@ impl Broker {
 
     /// So long it runs.
     pub fn pass(&mut self, millis: u64) {
-        (0..millis.div_ceil(250)).for_each(|_| self.stand_still(250));
+        (0..millis.div_ceil(250)).for_each(|_| self.stop_for(250));
     }
 
     pub fn send(&mut self, conn: u64, request: Request) -> CallId {
-        let shard = conn as usize % usize::from(SHARDS);
-        let (is_new, conn) = (self.connected.insert(conn), ConnId(conn));
-        self.inputs
-            .extend(is_new.then_some((shard, Input::Connect { conn })));
-        self.calls += 1;
-        let call = CallId(self.calls);
-        let input = Input::Client {
-            conn,
-            call,
-            request,
-            held: 1_000,
-        };
-        self.inputs.push_back((shard, input));
-        turns::run(self);
-        call
+        let id = self.queue(conn, request, 1_000);
+        self.run();
+        id
     }
 
     /// The client sends no more, and still reads.
     pub fn half_close(&mut self, conn: u64) {
-        let (shard, conn) = (conn as usize % usize::from(SHARDS), ConnId(conn));
+        let (shard, conn) = (self.shard_of(conn), ConnId(conn));
         self.inputs.push_back((shard, Input::Leaving { conn }));
-        turns::run(self);
+        self.run();
     }
 
-    pub fn hang_up(&mut self, conn: u64) {
-        self.connected.remove(&conn);
-        let (shard, conn) = (conn as usize % usize::from(SHARDS), ConnId(conn));
-        self.inputs.push_back((shard, Input::Hangup { conn }));
-        turns::run(self);
-    }
-
-    pub fn is_answered(&self, call: CallId) -> bool {
-        self.replies.contains_key(&call)
-    }
-
-    pub fn wait(&mut self, call: CallId) -> Response {
-        for _ in 0..500 {
-            match self.replies.remove(&call) {
-                Some(response) => return response,
-                None => self.stand_still(10),
-            }
-        }
-        panic!("{call:?} was never answered");
+    pub fn is_answered(&self, id: CallId) -> bool {
+        self.responses.iter().any(|it| it.1 == id)
     }
 
     pub fn create(&mut self, name: &str, partitions: i32, configs: &[(&str, &str)]) -> Uuid {

@@ -1,4 +1,4 @@
-//! What a consumer reads of a compacted topic.
+//! Tests what a consumer reads from a compacted topic.
 
 use bytes::Bytes;
 use seedlog_core::api::*;

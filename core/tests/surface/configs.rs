@@ -1,4 +1,4 @@
-//! Configs that change while the broker runs, and those that decide what enters a log.
+//! Tests configs that change while the broker runs, and configs that decide which batches a log accepts.
 
 use bytes::Bytes;
 use seedlog_core::api::*;

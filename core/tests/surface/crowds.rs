@@ -1,4 +1,4 @@
-//! Groups beside clients that ask for much and read nothing, and groups that hold as much as they may.
+//! Tests groups under memory pressure, from clients that do not read and from the groups' own size.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -34,7 +34,7 @@ fn commit(broker: &mut Broker, topic: &str, partitions: i32, bytes: usize) -> us
 /// So many connections from this one on, all of one shard, send this and read nothing.
 fn crowd(broker: &mut Broker, first: u64, count: usize, request: &Request) -> Vec<u64> {
     let conns = Vec::from_iter((first..).step_by(2).take(count));
-    broker.unread.extend(&conns);
+    broker.not_reading.extend(&conns);
     for conn in &conns {
         broker.send(*conn, request.clone());
     }
@@ -75,7 +75,7 @@ fn offsets_with_long_metadata_wait_for_the_room_that_they_take() {
         }]),
         ..Default::default()
     });
-    broker.unread.extend(100..130);
+    broker.not_reading.extend(100..130);
     let request = Request::OffsetFetch(request);
     let calls = Vec::from_iter((100..130).map(|conn| broker.send(conn, request.clone())));
     // The pool of each shard is full with two.

@@ -1,4 +1,4 @@
-//! DescribeTopicPartitions, a page at a time.
+//! Tests the pagination of DescribeTopicPartitions.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;

@@ -1,4 +1,4 @@
-//! What a consumer group hands on to the classic group that it becomes.
+//! Tests the state that a consumer group keeps when it converts to a classic group.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;

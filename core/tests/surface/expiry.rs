@@ -1,4 +1,4 @@
-//! When sessions, offsets and groups end, and when they do not.
+//! Tests when sessions, offsets and groups expire, and when they must not.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -134,13 +134,13 @@ fn no_session_ends_because_the_process_stood_still() {
     let mut broker = coordinator(&[]);
     let mut member = Classic::default();
     member.join(&mut broker);
-    broker.stand_still(120_000);
+    broker.stop_for(120_000);
     assert_eq!(member.beat(&mut broker), ErrorCode::None);
     broker.pass(31_000);
     assert_eq!(member.beat(&mut broker), ErrorCode::UnknownMemberId);
     let mut member = Consumer::new("m", None);
     member.settle(&mut broker);
-    broker.stand_still(120_000);
+    broker.stop_for(120_000);
     assert_eq!(member.beat(&mut broker), ErrorCode::None);
 }
 

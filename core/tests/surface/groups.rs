@@ -1,4 +1,4 @@
-//! Small answers about groups and offsets that must be Kafka's.
+//! Tests details of the group and offset APIs in which the response must match Kafka's.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;

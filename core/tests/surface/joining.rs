@@ -1,4 +1,4 @@
-//! JoinGroup: what is too much, and members that do not go through with it.
+//! Tests JoinGroup with oversized requests, and with members that abandon the join.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;

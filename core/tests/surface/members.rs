@@ -1,4 +1,4 @@
-//! Members of the group `g` in both protocols: what they are given, and how a group goes from one to the other.
+//! Tests the assignments that members receive in both group protocols, and the conversion between the protocols.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;

@@ -1,4 +1,4 @@
-//! What clients and tools ask of one broker beside plain reads and writes: configs, fetch sessions and groups.
+//! Tests the APIs other than plain produce and fetch on one broker: configs, fetch sessions and groups.
 
 mod broker;
 mod compacted;

@@ -1,4 +1,4 @@
-//! What a broker that is alone tells the tools of a cluster's operator.
+//! Tests how a standalone broker answers the admin APIs of a cluster.
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -135,7 +135,7 @@ fn a_replica_can_be_moved_only_to_the_folder_that_it_is_in() {
 #[test]
 fn a_refused_block_of_producer_ids_is_not_handed_out() {
     let mut broker = Broker::start();
-    broker.replaces_admin_answer = Some(Response::InitProducerId(InitProducerIdResponse {
+    broker.next_admin_response = Some(Response::InitProducerId(InitProducerIdResponse {
         error: ErrorCode::CoordinatorLoadInProgress,
         producer_id: -1,
         producer_epoch: -1,
@@ -147,7 +147,7 @@ fn a_refused_block_of_producer_ids_is_not_handed_out() {
 #[test]
 fn a_change_whose_outcome_is_unknown_is_answered_with_a_timeout() {
     let mut broker = Broker::start();
-    broker.replaces_admin_answer = Some(Response::Nothing);
+    broker.next_admin_response = Some(Response::Nothing);
     let told = ask!(broker, UnregisterBroker, Default::default());
     assert_eq!(told.error, ErrorCode::RequestTimedOut);
 }

@@ -1,4 +1,4 @@
-//! Fetch sessions (KIP-227).
+//! Tests fetch sessions (KIP-227).
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
@@ -235,10 +235,10 @@ fn where_there_is_no_room_only_a_session_that_is_not_used_gives_way() {
         [used.id, unused.id, third.id].map(|id| id != 0),
         [true, true, false]
     );
-    broker.stand_still(119_000);
+    broker.stop_for(119_000);
     used.next(&mut broker, &[]);
     assert_eq!(Session::begin(&mut broker, 6).id, 0);
-    broker.stand_still(1_000);
+    broker.stop_for(1_000);
     assert_ne!(Session::begin(&mut broker, 6).id, 0);
     assert_eq!(unused.error(&mut broker), ErrorCode::FetchSessionIdNotFound);
     assert_eq!(used.error(&mut broker), ErrorCode::None);

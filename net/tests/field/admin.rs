@@ -1,4 +1,4 @@
-//! Cases 18, 19 (partitions), 28, 32, 38, and topics that a request names twice.
+//! Tests creating, growing and deleting topics, including topics that a request names twice.
 
 use super::batches::{at, of, NOW};
 use super::broker::Broker;
@@ -7,7 +7,6 @@ use super::topics::{told, New};
 
 #[test]
 fn odd_configs_are_judged_as_kafka_does() {
-    // Case 18.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     let rows: [(&[(&str, Option<&str>)], i16); 30] = [
@@ -75,7 +74,6 @@ fn odd_configs_are_judged_as_kafka_does() {
 
 #[test]
 fn a_bad_topic_fails_alone_and_a_doubled_one_once() {
-    // Case 18.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     let (a, b, c) = (New::of("a", 1), New::of("b", 0), New::of("c", 2));
@@ -125,7 +123,6 @@ fn an_error_text_quotes_no_more_of_a_request_than_an_answer_can_bear() {
 
 #[test]
 fn counts_are_judged_as_kafka_does() {
-    // Case 18.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     let with = |partitions, replicas| New {
@@ -217,7 +214,7 @@ fn doubled_topics_are_not_counted_among_the_partitions_of_a_request() {
 
 #[test]
 fn partitions_are_only_added() {
-    // Case 19, its last line, and the other counts that Kafka 4.3 was asked for.
+    // The expected errors are those of Kafka 4.3.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     broker.topic(conn, New::of("a", 3));
@@ -315,7 +312,7 @@ fn a_topic_that_a_deletion_names_twice_stays() {
 
 #[test]
 fn topics_are_there_at_once_and_gone_at_once() {
-    // Case 28: stricter than Kafka, which sometimes answers 3 or 6 at first.
+    // Stricter than Kafka, which sometimes answers 3 or 6 at first.
     let mut broker = Broker::start(3);
     let conn = broker.connect();
     for _ in 0..30 {
@@ -342,7 +339,6 @@ fn topics_are_there_at_once_and_gone_at_once() {
 
 #[test]
 fn records_are_deleted_up_to_where_there_are_any() {
-    // Case 32.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     broker.topic(conn, New::of("a", 2));
@@ -376,7 +372,6 @@ fn records_are_deleted_up_to_where_there_are_any() {
 
 #[test]
 fn metadata_names_each_topic_once_and_judges_its_name() {
-    // Case 38.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     broker.topic(conn, New::of("a", 1));

@@ -1,4 +1,4 @@
-//! Record batches as this test writes and reads them (magic 2).
+//! Writes and parses record batches (magic 2) for these tests, independently of the core.
 
 use std::io::{Read, Write};
 

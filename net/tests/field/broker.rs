@@ -1,21 +1,18 @@
-//! A broker behind its sockets: bytes in, bytes out. Time and disk are the test's.
+//! A test broker behind the wire codec: a test sends it bytes and reads bytes back.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use seedlog_core::config::Config;
-use seedlog_core::contract::{Effects, Halt, Input};
-use seedlog_core::disk::{DiskError, DiskOp, DiskRequest};
+use seedlog_core::contract::Input;
+use seedlog_core::disk::{DiskError, DiskRequest};
 use seedlog_core::ids::ConnId;
 use seedlog_core::limits::Limits;
-use seedlog_core::shard::Shard;
-use seedlog_core::time::{Instant, Now};
 use seedlog_net::server::Connection;
 
 use super::batches::NOW;
-use super::disk::Disk;
+use super::driver::{self, Driver};
 use super::frames::{In, Out, CORRELATION};
-use super::turns::{self, Host, Inputs};
 
 /// What goes wrong with a journal's writes from now on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,177 +37,91 @@ struct Socket {
 
 /// The broker. Its connection `n` belongs to shard `n` modulo the shards.
 pub struct Broker {
-    shards: Vec<Shard>,
-    wanted: u16,
-    disk: Disk,
-    inputs: Inputs,
+    driver: Driver,
+    shards: u16,
     sockets: BTreeMap<u64, Socket>,
     next_conn: u64,
-    now: Now,
     starts: u8,
-    fault: Fault,
-    stalled: Vec<(usize, DiskOp)>,
-    /// It has given up.
-    pub halted: bool,
 }
 
-impl Host for Broker {
-    fn shards(&mut self) -> &mut Vec<Shard> {
-        &mut self.shards
-    }
-
-    fn inputs(&mut self) -> &mut Inputs {
-        &mut self.inputs
-    }
-
-    fn now(&self) -> Now {
-        self.now
-    }
-
-    fn is_over(&self) -> bool {
-        self.halted
-    }
-
-    fn carry_out(&mut self, shard: usize, out: Effects) {
-        for op in out.disk {
-            self.disk_op(shard, op);
-        }
-        self.inputs.extend(turns::worked(shard, out.work));
-        self.inputs.extend(turns::told(shard, out.neighbours));
-        for (conn, call, response) in out.replies {
-            let bytes = response.held_bytes();
-            self.inputs.push_back((shard, Input::Sent { conn, bytes }));
-            let Some(socket) = self.sockets.get_mut(&conn.0) else {
-                continue;
-            };
-            socket.server.reply(call, response);
-            socket.out.extend(socket.server.take_output().concat());
-        }
-        for (conn, _) in out.closes {
-            if let Some(socket) = self.sockets.get_mut(&conn.0) {
-                socket.closed = true;
-            }
-        }
-        match out.halt {
-            Some(Halt::Fatal(_)) => self.halt(),
-            Some(halt) => panic!("{halt:?}"),
-            None => {}
-        }
-    }
+fn is_journal_write(request: &DiskRequest) -> bool {
+    matches!(request, DiskRequest::Write { file, .. } | DiskRequest::Sync { file } if file.starts_with("journal/"))
 }
 
 impl Broker {
     pub fn start(shards: u16) -> Broker {
-        let now = Now {
-            mono: Instant(1_000_000_000),
-            wall_ms: NOW,
-        };
         let mut broker = Broker {
-            shards: Vec::new(),
-            wanted: shards,
-            disk: Disk::default(),
-            inputs: VecDeque::new(),
+            driver: Driver::new(),
+            shards,
             sockets: BTreeMap::new(),
             next_conn: 0,
-            now,
             starts: 0,
-            fault: Fault::None,
-            stalled: Vec::new(),
-            halted: false,
         };
-        broker.boot();
+        broker.driver.now.wall_ms = NOW;
+        broker.kill();
         broker
     }
 
-    /// The process is killed, and started again over the files as they are. The disk is whole again.
+    /// Kills the process, and starts it again on the files as they are. The disk works again.
     pub fn kill(&mut self) {
-        self.sockets
-            .values_mut()
-            .for_each(|socket| socket.closed = true);
-        self.boot();
-    }
-
-    fn boot(&mut self) {
-        self.shards.clear();
-        self.inputs.clear();
-        self.stalled.clear();
-        (self.fault, self.halted) = (Fault::None, false);
+        self.sockets.values_mut().for_each(|it| it.closed = true);
+        self.driver.stall_disk(|_| false);
         self.starts += 1;
-        let mut lanes = Vec::new();
-        for shard in 0..=self.wanted {
+        self.driver.boot((0..=self.shards).map(|shard| {
             let config = Config {
-                limits: Limits::DEFAULT.for_shards(self.wanted),
+                limits: Limits::DEFAULT.for_shards(self.shards),
                 journal_max_bytes: 16 << 20,
-                ..turns::config(shard, self.wanted)
+                ..driver::config(shard, self.shards)
             };
-            let seed = [self.starts * 16 + shard as u8; 32];
-            let mut out = Effects::default();
-            self.shards
-                .push(Shard::boot(config, seed, self.now, &mut out));
-            lanes.push(out);
-        }
-        for (shard, out) in lanes.into_iter().enumerate() {
-            self.carry_out(shard, out);
-        }
-        self.run();
-        assert!(
-            self.shards.iter().all(Shard::is_ready),
-            "every shard serves"
-        );
+            (config, [self.starts * 16 + shard as u8; 32])
+        }));
+        assert!(self.driver.is_ready(), "every shard serves");
     }
 
-    fn halt(&mut self) {
-        self.halted = true;
-        for socket in self.sockets.values_mut() {
-            socket.closed = true;
-        }
+    /// Whether a shard has failed.
+    pub fn has_halted(&self) -> bool {
+        self.driver.failure().is_some()
     }
 
-    fn disk_op(&mut self, shard: usize, op: DiskOp) {
-        let journal = match &op.request {
-            DiskRequest::Write { file, .. } | DiskRequest::Sync { file } => {
-                file.starts_with("journal/")
-            }
-            _ => false,
-        };
-        let fault = if journal { self.fault } else { Fault::None };
-        let result = match fault {
-            Fault::None => self.disk.run(op.request),
-            Fault::Lost => Err(DiskError::Io),
-            Fault::DoneAllTheSame => {
-                let done = self.disk.run(op.request);
-                done.and(Err(DiskError::Io))
-            }
-            Fault::Stalled => return self.stalled.push((shard, op)),
-        };
-        self.inputs
-            .push_back((shard, Input::Disk { op: op.op, result }));
-    }
-
-    /// What goes wrong from now on.
+    /// Applies a fault to the journals' writes from now on.
     pub fn set_fault(&mut self, fault: Fault) {
-        self.fault = fault;
-        if fault == Fault::None {
-            for (shard, op) in std::mem::take(&mut self.stalled) {
-                self.disk_op(shard, op);
+        self.driver.hook_disk(move |disk, request| match fault {
+            Fault::Lost if is_journal_write(request) => Some(Err(DiskError::Io)),
+            Fault::DoneAllTheSame if is_journal_write(request) => {
+                Some(disk.run(request.clone()).and(Err(DiskError::Io)))
             }
+            Fault::Stalled if is_journal_write(request) => None,
+            _ => Some(disk.run(request.clone())),
+        });
+        if fault == Fault::None {
+            self.driver.resume_disk();
             self.run();
         }
     }
 
+    /// Runs the shards, and passes their responses and closes to the sockets.
     fn run(&mut self) {
-        turns::run(self);
+        self.driver.run_until_halt();
+        for (conn, id, response) in self.driver.responses.drain(..) {
+            let socket = self.sockets.get_mut(&conn.0).expect("a connection");
+            socket.server.reply(id, response);
+            socket.out.extend(socket.server.take_output().concat());
+        }
+        let closes = std::mem::take(&mut self.driver.closes);
+        let has_halted = self.has_halted();
+        for (conn, socket) in &mut self.sockets {
+            socket.closed |= has_halted || closes.iter().any(|it| it.0 .0 == *conn);
+        }
     }
 
     pub fn pass(&mut self, millis: u64) {
-        self.now.mono = self.now.mono.plus_millis(millis);
-        self.now.wall_ms += millis as i64;
+        self.driver.advance(millis);
         self.run();
     }
 
     /// The broker's wall clock, ms.
     pub fn wall_ms(&self) -> i64 {
-        self.now.wall_ms
+        self.driver.now.wall_ms
     }
 
     /// A new connection.
@@ -225,19 +136,16 @@ impl Broker {
         };
         self.sockets.insert(id, socket);
         let conn = ConnId(id);
-        self.inputs
-            .push_back((self.shard_of(id), Input::Connect { conn }));
+        self.driver
+            .inputs
+            .push_back((self.driver.shard_of(id), Input::Connect { conn }));
         self.run();
         id
     }
 
-    fn shard_of(&self, conn: u64) -> usize {
-        conn as usize % usize::from(self.wanted)
-    }
-
     /// Bytes of the client arrive, and all is done that can be done at this time.
     pub fn send(&mut self, conn: u64, bytes: &[u8]) {
-        let shard = self.shard_of(conn);
+        let shard = self.driver.shard_of(conn);
         let Some(socket) = self.sockets.get_mut(&conn).filter(|socket| !socket.closed) else {
             return;
         };
@@ -251,11 +159,13 @@ impl Broker {
                 request: call.request,
                 held: call.held,
             };
-            self.inputs.push_back((shard, input));
+            self.driver.inputs.push_back((shard, input));
         }
         if received.is_err() {
             socket.closed = true;
-            self.inputs.push_back((shard, Input::Hangup { conn: id }));
+            self.driver
+                .inputs
+                .push_back((shard, Input::Hangup { conn: id }));
         }
         self.run();
     }

@@ -1,4 +1,4 @@
-//! The requests of the cases, and their answers read to the last byte.
+//! Builds the requests of these tests, and parses their responses to the last byte.
 
 use super::broker::Broker;
 use super::frames::{In, Out};

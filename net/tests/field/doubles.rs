@@ -1,5 +1,4 @@
-//! A partition that a request names twice, and a topic that stands in two entries: as Apache Kafka 4.3
-//! answered.
+//! Tests requests that name a partition or a topic twice, against the responses of Apache Kafka 4.3.
 
 use super::batches::{at, of, sequenced, stored, NOW};
 use super::calls::{fetch, fetched_topics, Patience, Topic, Wanted, PATIENT};

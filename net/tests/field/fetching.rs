@@ -1,4 +1,4 @@
-//! Cases 5, 14 and 21: how much a Fetch brings, when it is answered, and what stands where nothing is.
+//! Tests how much a Fetch returns, when it responds, and what it returns without records.
 
 use bytes::Bytes;
 use seedlog_core::api::{
@@ -24,7 +24,7 @@ fn with_topic(shards: u16, partitions: i32) -> (Broker, u64) {
 
 #[test]
 fn max_bytes_holds_for_the_whole_request_in_its_order() {
-    // Case 5: batches of 10,072 bytes.
+    // Batches of 10,072 bytes.
     let one = sized(10_000);
     assert_eq!(one.len(), 10_072);
     for shards in [1, 2, 3] {
@@ -75,7 +75,6 @@ fn at_once(
 
 #[test]
 fn a_fetch_that_cannot_get_better_is_answered_at_once() {
-    // Case 14.
     for shards in [1, 2] {
         let (mut broker, conn) = with_topic(shards, 8);
         broker.append(conn, ("a", 0), &sized(10));
@@ -137,7 +136,6 @@ fn a_fetch_that_cannot_get_better_is_answered_at_once() {
 
 #[test]
 fn a_fetch_waits_until_there_is_enough_and_no_longer() {
-    // Case 14.
     for shards in [1, 2] {
         let (mut broker, conn) = with_topic(shards, 8);
         let other = broker.connect();
@@ -183,7 +181,6 @@ fn a_fetch_waits_until_there_is_enough_and_no_longer() {
 
 #[test]
 fn a_deleted_topic_ends_the_wait_for_its_records() {
-    // Case 14.
     for shards in [1, 2] {
         let (mut broker, conn) = with_topic(shards, 2);
         let other = broker.connect();
@@ -216,7 +213,7 @@ fn with_a_record() -> (Broker, u64, [Topic<'static>; 2]) {
 
 #[test]
 fn where_no_records_are_their_length_is_0_and_never_null() {
-    // Case 21: librdkafka refuses the whole answer otherwise.
+    // librdkafka refuses the whole answer otherwise.
     let (mut broker, conn, [known, unknown]) = with_a_record();
     let patience = Patience {
         wait_ms: 0,

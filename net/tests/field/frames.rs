@@ -1,5 +1,5 @@
-//! Kafka's frames as this test writes and reads them, byte by byte: the project's own encoder has no
-//! part in it, so that codec and core are both held to the wire.
+//! Writes and parses Kafka's frames byte by byte for these tests. It does not use Seedlog's codec, so that the codec is
+//! tested too.
 
 /// A request that is being written.
 #[derive(Clone, Default)]

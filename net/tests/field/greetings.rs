@@ -1,4 +1,4 @@
-//! Cases 12, 13 and 38: what a connection begins with, good and bad.
+//! Tests the first requests of a connection, valid and malformed.
 
 use seedlog_core::api::{MetadataResponse, Response};
 use seedlog_core::ids::NodeId;
@@ -35,7 +35,6 @@ fn goes_on(broker: &mut Broker, conn: u64) {
 
 #[test]
 fn sasl_is_refused_with_a_word_and_the_connection_goes_on() {
-    // Case 12.
     let mut broker = Broker::start(1);
     for version in [0, 1] {
         let conn = broker.connect();
@@ -78,7 +77,7 @@ fn greeting(name: &str, version: &str) -> Out {
 
 #[test]
 fn an_api_versions_of_the_future_is_told_what_there_is() {
-    // Case 13: an answer in version 0 with exactly one key.
+    // An answer in version 0 with exactly one key.
     let mut broker = Broker::start(1);
     let conn = broker.connect();
     for version in [5, 99, i16::MAX, -1] {
@@ -92,7 +91,6 @@ fn an_api_versions_of_the_future_is_told_what_there_is() {
 
 #[test]
 fn a_client_says_what_it_is_in_letters_digits_dots_and_hyphens() {
-    // Case 13.
     let mut broker = Broker::start(1);
     let conn = broker.connect();
     for version in [3, 4] {
@@ -131,7 +129,7 @@ fn a_client_says_what_it_is_in_letters_digits_dots_and_hyphens() {
 
 #[test]
 fn what_follows_and_what_is_not_known_is_passed_over() {
-    // Case 13: client ids, tagged fields, and bytes behind the body.
+    // Client ids, tagged fields, and bytes behind the body.
     let mut broker = Broker::start(1);
     let conn = broker.connect();
     let body = greeting("a", "1").0;
@@ -158,7 +156,6 @@ fn what_follows_and_what_is_not_known_is_passed_over() {
 
 #[test]
 fn what_is_no_request_closes_the_connection_without_a_byte() {
-    // Case 38.
     let mut broker = Broker::start(2);
     let tls = [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3];
     let http = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
@@ -203,7 +200,7 @@ fn what_is_no_request_closes_the_connection_without_a_byte() {
 
 #[test]
 fn an_ipv6_address_is_told_as_it_is() {
-    // Case 38: clients put the brackets themselves.
+    // Clients put the brackets themselves.
     let local = ("::1".to_string(), 9092);
     let advertised = ("2001:db8::5".to_string(), 19092);
     for (version, named) in [(4, None), (7, None), (7, Some(&advertised))] {

@@ -1,4 +1,4 @@
-//! Topics that only the broker writes to (Kafka's `Topic.INTERNAL_TOPICS`), as its source has it.
+//! Tests that clients cannot write to internal topics (Kafka's `Topic.INTERNAL_TOPICS`).
 
 use super::batches::{at, of, NOW};
 use super::broker::Broker;

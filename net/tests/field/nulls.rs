@@ -1,4 +1,4 @@
-//! Null where the schema has none, and what is read as null or mended: as Kafka 4.3 did.
+//! Tests nulls in fields that are not nullable, against the behaviour of Kafka 4.3.
 
 use super::broker::Broker;
 use super::frames::{In, Out};

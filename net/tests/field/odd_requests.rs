@@ -1,5 +1,4 @@
-//! Requests that ask for what no partition, topic or producer can give: as Apache Kafka 4.3 answered,
-//! or as it is said where the answer is another.
+//! Tests requests for partitions, topics and producers that cannot exist, against the responses of Apache Kafka 4.3.
 
 use super::batches::{at, batch, of, plain, Head, NOW};
 use super::broker::Broker;

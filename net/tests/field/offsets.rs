@@ -1,4 +1,4 @@
-//! Cases 4, 11 and 30: offsets by epoch and by time.
+//! Tests offset lookups by leader epoch and by timestamp.
 
 use super::batches::{at, batch, gzip, of, plain, Head, Record, NOW};
 use super::broker::Broker;
@@ -24,7 +24,6 @@ fn epoch_end(broker: &mut Broker, conn: u64, current: i32, asked: i32) -> (i16, 
 
 #[test]
 fn an_epoch_below_the_oldest_ends_where_that_begins() {
-    // Case 4.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     broker.topic(conn, New::of("a", 1));
@@ -67,7 +66,6 @@ fn an_epoch_below_the_oldest_ends_where_that_begins() {
 
 #[test]
 fn a_special_time_means_something_from_its_version_on() {
-    // Case 11.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     broker.topic(conn, New::of("a", 3));
@@ -105,7 +103,6 @@ fn a_special_time_means_something_from_its_version_on() {
 
 #[test]
 fn an_empty_partition_has_no_time() {
-    // Case 11.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     broker.topic(conn, New::of("a", 1));
@@ -116,7 +113,6 @@ fn an_empty_partition_has_no_time() {
 
 #[test]
 fn a_partition_that_is_asked_twice_is_refused_once() {
-    // Case 11.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     broker.topic(conn, New::of("a", 2));
@@ -135,7 +131,6 @@ fn a_partition_that_is_asked_twice_is_refused_once() {
 
 #[test]
 fn a_lookup_by_time_finds_the_first_record_that_is_young_enough() {
-    // Case 30.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     broker.topic(conn, New::of("a", 1));
@@ -172,7 +167,6 @@ fn a_lookup_by_time_finds_the_first_record_that_is_young_enough() {
 
 #[test]
 fn a_lookup_by_time_looks_into_gzip() {
-    // Case 30.
     let mut broker = Broker::start(2);
     let conn = broker.connect();
     broker.topic(conn, New::of("a", 1));

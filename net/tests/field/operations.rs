@@ -1,4 +1,4 @@
-//! What a client may do, where it asks (KIP-430): all, as nobody is kept from anything here.
+//! Tests the authorized operations in responses (KIP-430). Without an authorizer, all are allowed.
 
 use super::broker::Broker;
 use super::frames::Out;

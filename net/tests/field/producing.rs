@@ -1,4 +1,4 @@
-//! Cases 1, 2, 3, 26 and 27: producers and their sequences, and what a Produce that fails tells.
+//! Tests idempotent producers and their sequences, and the errors of a failed Produce.
 
 use super::batches::{at, of, sequenced, sized, Record, NOW};
 use super::broker::{Broker, Fault};
@@ -28,7 +28,6 @@ fn producer_id(broker: &mut Broker, conn: u64) -> i64 {
 
 #[test]
 fn a_producer_that_is_not_known_may_begin_anywhere() {
-    // Case 1.
     let (mut broker, conn) = with_topic(&[]);
     let id = producer_id(&mut broker, conn);
     for (sequence, wanted) in [(55, (0, 0)), (56, (0, 1)), (60, (45, -1)), (57, (0, 2))] {
@@ -47,7 +46,6 @@ fn a_producer_that_is_not_known_may_begin_anywhere() {
 
 #[test]
 fn a_batch_that_is_too_large_takes_no_sequence() {
-    // Case 1, the variant.
     let (mut broker, conn) = with_topic(&[("max.message.bytes", Some("100"))]);
     let large = |sequence| sequenced(7, sequence, 20);
     assert_eq!(broker.append(conn, A, &large(0)), (10, -1));
@@ -112,7 +110,6 @@ fn a_repeat_is_told_when_its_first_sending_was_appended() {
 
 #[test]
 fn what_is_in_part_old_is_out_of_order_and_what_is_old_is_acknowledged() {
-    // Case 3.
     let (mut broker, conn) = with_topic(&[]);
     for sequence in 0..7 {
         let told = broker.append(conn, A, &sequenced(7, sequence, 1));
@@ -132,7 +129,6 @@ fn what_is_in_part_old_is_out_of_order_and_what_is_old_is_acknowledged() {
 
 #[test]
 fn a_produce_that_nobody_waits_for_closes_its_connection_if_it_fails() {
-    // Case 2.
     let (mut broker, conn) = with_topic(&[]);
     let versions = Out::request(18, 0).frame();
     let good = of(&[at(NOW)]);
@@ -165,7 +161,7 @@ fn a_produce_that_nobody_waits_for_closes_its_connection_if_it_fails() {
 
 #[test]
 fn a_write_that_may_be_durable_is_never_refused_for_good() {
-    // Case 26: -1, 87 and the like would make a producer send the batch again under a new sequence.
+    // -1, 87 and the like would make a producer send the batch again under a new sequence.
     for (fault, acks) in [
         (Fault::Lost, -1),
         (Fault::Lost, 1),
@@ -201,7 +197,7 @@ fn a_write_that_may_be_durable_is_never_refused_for_good() {
 
 #[test]
 fn a_write_that_takes_too_long_timed_out_and_may_come_about() {
-    // Case 26, the disk that answers late.
+    // The disk that answers late.
     let (mut broker, conn) = with_topic(&[]);
     broker.set_fault(Fault::Stalled);
     broker.send(conn, &produce(8, -1, A, &sequenced(7, 0, 1)).frame());
@@ -218,7 +214,6 @@ fn a_write_that_takes_too_long_timed_out_and_may_come_about() {
 
 #[test]
 fn a_new_topic_of_an_old_name_knows_no_producer() {
-    // Case 27.
     let (mut broker, mut conn) = with_topic(&[]);
     let id = producer_id(&mut broker, conn);
     for round in 0..3 {

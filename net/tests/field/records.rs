@@ -1,4 +1,4 @@
-//! Cases 7, 8, 9, 10, 22, 23 and 25: what a batch says of its records, and what comes back.
+//! Tests that a batch's header must agree with its records, and that records come back unchanged.
 
 use super::batches::{
     at, batch, gunzip, gzip, of, plain, sequenced, stored, zstd, Head, Record, HEAD, NOW,
@@ -42,7 +42,7 @@ fn says(base_time: i64, max_time: i64) -> Head {
 
 #[test]
 fn the_records_say_how_young_a_batch_is() {
-    // Case 7. Every codec: core/tests/produce.rs.
+    // Every codec: core/tests/produce.rs.
     let records = times(&[60, 70, 80]);
     let open = Head {
         count: 3,
@@ -95,7 +95,7 @@ fn message(magic: u8, attributes: u8) -> Vec<u8> {
 
 #[test]
 fn what_no_consumer_could_read_is_refused() {
-    // Case 8. Kafka says -1 for the first four: 87 is better (case 26).
+    // Kafka says -1 for the first four: 87 is better.
     let (mut broker, conn) = with_topic(&[]);
     let one = plain(NOW, &[at(NOW)]);
     let with = |attributes, count| Head {
@@ -247,7 +247,6 @@ fn a_batch_of_a_producer_says_all_of_it() {
 
 #[test]
 fn the_brokers_time_is_told_in_the_answer_and_in_the_log() {
-    // Case 9.
     let (mut broker, conn) = with_topic(&[("message.timestamp.type", Some("LogAppendTime"))]);
     let now = broker.wall_ms();
     let sent = packed(says(10, 50), &times(&[10, 20, 30, 40, 50]));
@@ -332,7 +331,7 @@ fn a_producer_does_not_say_that_times_are_the_brokers() {
 
 #[test]
 fn records_of_an_impossible_time_are_named() {
-    // Case 10. In gzip: core/tests/produce.rs.
+    // In gzip: core/tests/produce.rs.
     const HOUR: i64 = 3_600_000;
     let (mut broker, conn) = with_topic(&[]);
     let now = broker.wall_ms();
@@ -363,7 +362,7 @@ fn records_of_an_impossible_time_are_named() {
 
 #[test]
 fn times_that_lie_far_apart_come_back_exactly() {
-    // Case 22: more than 2^31 ms lie between them.
+    // More than 2^31 ms lie between them.
     let (mut broker, conn) = with_topic(&[]);
     let now = broker.wall_ms();
     let open = Head {
@@ -387,7 +386,7 @@ fn times_that_lie_far_apart_come_back_exactly() {
 
 #[test]
 fn null_empty_and_absent_come_back_as_they_were() {
-    // Case 23: order and doubles of headers too.
+    // Order and doubles of headers too.
     let (mut broker, conn) = with_topic(&[]);
     let some = |text: &str| Some(text.as_bytes().to_vec());
     let headers = vec![
@@ -427,7 +426,6 @@ fn null_empty_and_absent_come_back_as_they_were() {
 
 #[test]
 fn zstd_is_for_producers_that_may_and_for_every_consumer() {
-    // Case 25.
     let (mut broker, conn) = with_topic(&[]);
     let head = Head {
         attributes: 4,

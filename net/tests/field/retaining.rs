@@ -1,4 +1,4 @@
-//! Case 6: a quiet topic expires, the segment that is being filled too.
+//! Tests that retention expires an idle topic, including its active segment.
 
 use super::batches::{at, batch, gzip, of, plain, Head, NOW};
 use super::broker::Broker;
@@ -43,7 +43,7 @@ fn a_quiet_topic_expires_and_its_offsets_go_on() {
 
 #[test]
 fn a_head_that_lies_about_its_youngest_record_keeps_and_removes_nothing() {
-    // Case 7: whatever the head says, the records count, and they no longer than since they came. (Kafka
+    // Whatever the head says, the records count, and they no longer than since they came. (Kafka
     // removes records that were old when they came at its next check; here they are kept `retention.ms`.)
     const HOUR: i64 = 3_600_000;
     let configs = [

@@ -1,4 +1,4 @@
-//! Requests about topics: CreateTopics, DeleteTopics, CreatePartitions, Metadata.
+//! Builds and parses CreateTopics, DeleteTopics, CreatePartitions and Metadata for these tests.
 
 use super::broker::Broker;
 use super::frames::Out;

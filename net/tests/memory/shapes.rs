@@ -1,4 +1,4 @@
-//! Where every request has arrays, and the smallest elements that may stand in them.
+//! Lists the arrays of every request, and the smallest element of each.
 
 use seedlog_core::api::table::Api;
 use seedlog_core::codec::{Field, Type};

@@ -1,5 +1,5 @@
-//! Our message and the other codec's, field by field under Kafka's names. Both are taken as `{:#?}` prints them,
-//! so no API needs code of its own here.
+//! Compares a message from Seedlog's codec with one from the other codec, field by field. It parses their `{:#?}`
+//! output, so no API needs its own code.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! The bytes of any message, made from its description alone and without the codec's writer.
+//! Generates the bytes of any message from its description, without the codec's writer.
 
 use bytes::{BufMut, Bytes};
 use seedlog_core::api::table::Api;

@@ -1,4 +1,4 @@
-//! What a connection answers by itself, asked and read by the other codec.
+//! Tests ApiVersions and the SASL responses with the other codec as the client.
 
 use bytes::BytesMut;
 use kafka_protocol::messages::*;

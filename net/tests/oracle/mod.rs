@@ -1,8 +1,9 @@
-//! Every API of the table against another codec: the crate `kafka-protocol`, generated from Kafka's own schemas.
+//! Compares Seedlog's codec with the crate `kafka-protocol`, which is generated from Kafka's schemas, for every API and
+//! version.
 //!
-//! Messages are generated from their statements, at every version. Both codecs must read all their bytes and find
-//! the same value under each name, and the other one must find it again in what ours writes. The crate allocates
-//! whatever a length says, so a statement with a wrong layout may abort this test rather than fail it.
+//! Both codecs must read all bytes of a generated message and find the same value in each field. The other codec must
+//! also read what ours writes. It allocates whatever a length says, so a wrong schema may abort this test rather than
+//! fail it.
 
 mod compare;
 pub mod generated;

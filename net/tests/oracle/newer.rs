@@ -1,4 +1,4 @@
-//! What the other codec cannot read, written out by hand from the schemas of Kafka 4.3.
+//! Tests the versions that the other codec lacks, with bytes written by hand from Kafka 4.3's schemas.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,4 @@
-//! A disk in memory, and what is left of it after a power cut.
+//! An in-memory disk that knows which bytes are synced, so that a test can cut its power.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,7 +58,6 @@ impl Disk {
     }
 
     /// Power is cut and comes back.
-    #[allow(dead_code, reason = "not every test that has a disk cuts its power")]
     pub fn cut_power(&mut self) {
         self.files = self.durable.clone();
         self.removed.clear();

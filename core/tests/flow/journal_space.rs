@@ -1,4 +1,4 @@
-//! Who waits for room in the journal, and who does not wait behind him.
+//! Tests which writes wait for journal space, and which may pass them.
 
 use super::*;
 
@@ -7,7 +7,8 @@ fn without_room() -> World {
     let mut world = World::start(1);
     world.topic("a", 1);
     world.topic("b", 1);
-    (world.stalled, world.disk.full) = (Some("topics/"), true);
+    world.stall_writes("topics/");
+    world.disk.full = true;
     for _ in 0..1_000 {
         let Response::Produce(told) = world.ask(0, produce("a", 0, -1, batch(5_000))) else {
             panic!("an answer to something else");
@@ -48,7 +49,7 @@ fn created(response: Option<Response>) -> Option<ErrorCode> {
 fn topics_can_be_deleted_where_there_is_no_room_for_new_ones() {
     let mut world = without_room();
     // Nor can the metadata's ring be freed.
-    world.stalled = Some("journal/metadata/");
+    world.stall_writes("journal/metadata/");
     // As much as a topic's configs can be in this journal: it keeps nobody waiting.
     let zeros = format!("{}1", "0".repeat(200_000));
     let mut large = create("large", &[("retention.ms", &zeros)]);
@@ -62,10 +63,10 @@ fn topics_can_be_deleted_where_there_is_no_room_for_new_ones() {
     assert!(throttled > Some(0));
     let mut made = 0;
     let waits = loop {
-        let call = world.send(1, create(&format!("new-{made}"), &[]), 100);
+        let call = world.queue(1, create(&format!("new-{made}"), &[]), 100);
         world.run();
         world.pass(100);
-        match created(world.answer(call)) {
+        match created(world.take_response(call)) {
             Some(error) => assert_eq!(error, ErrorCode::None),
             None => break call,
         }
@@ -83,7 +84,7 @@ fn topics_can_be_deleted_where_there_is_no_room_for_new_ones() {
     };
     assert_eq!(told.topics[0].error, ErrorCode::None);
     // Nobody waits for it any more.
-    assert_eq!((world.answer(waits), world.held()), (None, 100));
+    assert_eq!((world.take_response(waits), world.held()), (None, 100));
     let conn = ConnId(1);
     world.inputs.push_back((0, Input::Hangup { conn }));
     world.run();
@@ -215,20 +216,20 @@ fn a_topic_that_opts_out_of_syncing_is_synced_for_its_memory() {
 #[test]
 fn large_requests_wait_for_a_slow_write_behind_before_small_ones_do() {
     let mut world = with_little_memory(2);
-    world.stalled = Some("topics/");
+    world.stall_writes("topics/");
     let waiting =
         [(0, 70_000, TAIL_BYTES), (1, 7_000, 2 * TAIL_BYTES)].map(|(conn, size, bound)| loop {
             let is_over = tail_bytes(&world) >= bound;
-            let call = world.send(conn, produce("a", conn as i32, -1, batch(size)), 100);
+            let call = world.queue(conn, produce("a", conn as i32, -1, batch(size)), 100);
             world.run();
-            assert_eq!(world.answer(call).is_none(), is_over, "{size}");
+            assert_eq!(world.take_response(call).is_none(), is_over, "{size}");
             if is_over {
                 break call;
             }
         });
-    world.unstall();
+    world.resume_disk();
     for call in waiting {
-        let Some(Response::Produce(told)) = world.answer(call) else {
+        let Some(Response::Produce(told)) = world.take_response(call) else {
             panic!("{call:?} still waits");
         };
         assert_eq!(told.topics[0].partitions[0].error, ErrorCode::None);
