@@ -575,7 +575,7 @@ def descriptors(broker, full):
     last.settimeout(10)
     assert answer(last)[0] == 1, "the one that waited is served"
     with open(broker.path("err")) as file:
-        lines = [line for line in file if "others wait" in line or "cannot be accepted" in line]
+        lines = [line for line in file if "new connections wait" in line or "cannot accept" in line]
     assert len(lines) == 1, lines
     return f"{len(made)} clients, {spent:.2f} CPU s waiting, one line told"
 

@@ -18,10 +18,10 @@ use crate::server::peers::{Identity, Key};
 pub const BROKERS_MAX: u16 = 15;
 
 fn voter(text: &str) -> Result<(NodeId, HostPort), &'static str> {
-    let (id, address) = text.split_once('@').ok_or("it must be ID@HOST:PORT")?;
+    let (id, address) = text.split_once('@').ok_or("expected ID@HOST:PORT")?;
     let id = id.parse().ok().filter(|id| *id >= 0);
     Ok((
-        NodeId(id.ok_or("an id is a number from 0 on")?),
+        NodeId(id.ok_or("the node id must be a number, 0 or greater")?),
         HostPort::parse(address)?,
     ))
 }
@@ -29,19 +29,19 @@ fn voter(text: &str) -> Result<(NodeId, HostPort), &'static str> {
 fn bind(address: SocketAddr) -> Result<(Arc<TcpListener>, SocketAddr), String> {
     let bound =
         TcpListener::bind(address).and_then(|it| it.local_addr().map(|at| (Arc::new(it), at)));
-    bound.map_err(|e| format!("{address}, for peers: {e}"))
+    bound.map_err(|e| format!("cannot listen for peers on {address}: {e}"))
 }
 
 // A doc comment here would be taken for that of the command.
 #[derive(Args, Debug)]
 pub struct Format {
-    /// Data folder: empty, or not there.
+    /// Data directory. It must be empty or not exist.
     #[arg(long, default_value = "./seedlog-data")]
     data: PathBuf,
     /// This node's id.
     #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
     node_id: i32,
-    /// The same on all nodes: an id in Kafka's form, or a name from which the id is derived.
+    /// Cluster id, the same on all nodes: an id in Kafka's format, or a name from which the id is derived.
     #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]
     cluster_id: Uuid,
 }
@@ -67,38 +67,41 @@ impl Format {
 
 #[derive(Args, Debug)]
 pub struct Seat {
-    /// This node's id. Without --voters it is that of the data folder, and 0 in a new one.
+    /// This node's id. Without --voters it defaults to the id in the data directory, or to 0 in a new one.
     #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
     node_id: Option<i32>,
-    /// Where to listen for clients. Without it and --listener, 127.0.0.1:9092.
+    /// Address to listen on for clients. The default is 127.0.0.1:9092, unless --listener is given.
     #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
     listen: Option<HostPort>,
-    /// Where clients are told to find this broker, if not at --listen.
+    /// Address to advertise to clients. The default is --listen.
     #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
     advertise: Option<HostPort>,
-    /// Where to listen for the other brokers. A cluster of one node needs no such port.
+    /// Address to listen on for other nodes. A single-node cluster does not need it.
     #[arg(long, value_name = "HOST:PORT", value_parser = HostPort::parse)]
     peer_listen: Option<HostPort>,
-    /// Where other nodes find this one, if neither --voters nor --peer-listen says so.
+    /// Address to advertise to other nodes. The default is this node's entry in --voters, or else --peer-listen.
     #[arg(long, value_name = "HOST:PORT", requires = "peer_listen", value_parser = HostPort::parse)]
     peer_advertise: Option<HostPort>,
-    /// The nodes that found the cluster, and where they listen for peers; later, whom to ask first. A node that is no
-    /// voter joins as an observer. Without --voters this node is the only voter.
+    /// The initial voters of the cluster and their peer addresses. Once the cluster exists, these are the nodes to
+    /// contact first. A node that is not a voter joins as an observer. Without --voters this node is the only voter.
     #[arg(long, requires_all = ["node_id", "peer_listen"], value_name = "ID@HOST:PORT,...", value_delimiter = ',', value_parser = voter)]
     voters: Vec<(NodeId, HostPort)>,
-    /// The same on all nodes: an id in Kafka's form, or a name from which the id is derived. A formatted folder knows it.
+    /// Cluster id, the same on all nodes: an id in Kafka's format, or a name from which the id is derived. Optional
+    /// once the data directory is formatted.
     #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]
     cluster_id: Option<Uuid>,
-    /// Replicas are spread over racks, and consumers may read from their own.
+    /// This broker's rack. Replicas are spread across racks, and consumers may fetch from a replica in their own rack.
     #[arg(long)]
     rack: Option<String>,
-    /// Hold no replicas of topics. A node that was registered as a broker stays one.
+    /// Host no topic replicas. A node that has registered as a broker stays a broker.
     #[arg(long)]
     controller_only: bool,
-    /// A file with a secret by which brokers know each other; needed off loopback. It encrypts nothing.
+    /// File with the shared secret that authenticates nodes to each other. Required unless all peer addresses are
+    /// loopback. Traffic is not encrypted.
     #[arg(long)]
     cluster_key_file: Option<PathBuf>,
-    /// Begin as a new replica if the data folder is empty or not there. Without --data and --voters this is the default.
+    /// Format the data directory if it is empty or missing, and start as a new replica. This is the default if neither
+    /// --data nor --voters is given.
     #[arg(long)]
     format_if_empty: bool,
 }
@@ -117,7 +120,8 @@ impl Seat {
         match (&self.cluster_key_file, addresses.find(|at| !at.is_loopback())) {
             (Some(path), _) => read_key(path),
             (None, None) => Ok(Key::default()),
-            (None, Some(at)) => Err(format!("{at} is not on loopback: without --cluster-key-file anybody could speak as a broker")),
+            (None, Some(at)) => Err(format!("peer address {at} is not on loopback, so --cluster-key-file is required; without a key anyone \
+                 could connect as a broker")),
         }
     }
 
@@ -128,7 +132,7 @@ impl Seat {
         if voters.windows(2).any(|pair| pair[0].0 == pair[1].0) || voters.len() > BROKERS_MAX.into()
         {
             return Err(format!(
-                "--voters names each broker once, and {BROKERS_MAX} at most"
+                "--voters must list each node once, and at most {BROKERS_MAX} nodes"
             ));
         }
         let key = self.key()?;
@@ -140,7 +144,7 @@ impl Seat {
             .or(self.peer_listen.as_ref());
         let address = own.map(HostPort::to_string).unwrap_or_default();
         if own.is_some_and(|it| it.is_unspecified() || it.port == 0) {
-            return Err(format!("peers cannot be sent to {address}: --peer-advertise HOST:PORT says where they find this node"));
+            return Err(format!("cannot advertise {address} to peers; give a reachable address with --peer-advertise HOST:PORT"));
         }
         if voters.is_empty() {
             voters.push((node, address.clone()));
@@ -159,13 +163,13 @@ impl Seat {
         let (data, has_peers) = (data.display(), !self.voters.is_empty());
         match (self.format_if_empty, has_peers) {
             (true, true) if self.cluster_id.is_none() => Some(format!(
-                "--format-if-empty needs --cluster-id, the same on all nodes, to begin a replica in {data}"
+                "--format-if-empty needs --cluster-id, the same on all nodes, to format {data}"
             )),
             (true, _) => None,
             (false, false) if is_default_folder => None,
             (false, _) => Some(format!(
-                "{data}: no broker's data is in it; is its disk mounted? After `seedlog format`, or with --format-if-empty{}, \
-                 a new replica begins here",
+                "{data}: the directory holds no broker data; is its disk mounted? To start a new replica here, run \
+                 `seedlog format` or add --format-if-empty{}",
                 if has_peers { " and --cluster-id" } else { "" }
             )),
         }
@@ -174,11 +178,12 @@ impl Seat {
     /// The options of `start`, from those that any broker has. `is_default_folder`: no --data was given.
     pub fn take(self, mut options: Options, is_default_folder: bool) -> Result<Options, String> {
         if self.rack.as_ref().is_some_and(|it| it.len() > 255) {
-            return Err("--rack has 255 bytes at most".into());
+            return Err("--rack must be at most 255 bytes long".into());
         }
         if self.controller_only && self.peer_listen.is_none() {
             return Err(
-                "--controller-only needs --peer-listen, where its brokers can join it".into(),
+                "--controller-only needs --peer-listen, so that brokers can connect to this node"
+                    .into(),
             );
         }
         let stamp = stamp_of(&options.data)?;
@@ -222,9 +227,9 @@ impl Seat {
 fn above(port: u16, by: u16) -> Result<u16, String> {
     match port {
         0 => Ok(0),
-        _ => port
-            .checked_add(by)
-            .ok_or(format!("there are too few ports above {port}")),
+        _ => port.checked_add(by).ok_or(format!(
+            "there are too few ports above {port} for all brokers; choose a lower port"
+        )),
     }
 }
 
@@ -245,7 +250,8 @@ pub fn folder_of(data: &Path, id: u16) -> PathBuf {
 pub fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, String> {
     let name = options.data.display();
     if stamp_of(&options.data)?.is_some() {
-        return Err(format!("{name}: it is one broker's folder, which `dev` makes no cluster of; --data names another"));
+        return Err(format!("{name}: the directory holds a single broker's data, which `dev` cannot turn into a cluster; choose \
+             another directory with --data"));
     }
     let folder = |id: u16| folder_of(&options.data, id);
     let (mut cluster, mut voters, mut listeners) = (None, Vec::new(), Vec::new());

@@ -44,18 +44,18 @@ use output::Printing;
 use produce::Produce;
 use topic::Topic;
 
-const EXIT_CODES: &str = "Exit codes: 0 done, 1 failed or refused, 2 wrong usage, 3 no broker reachable, 130 interrupted.";
+const EXIT_CODES: &str = "Exit codes: 0 success, 1 failed or refused, 2 usage error, 3 no broker reachable, 130 interrupted.";
 
 /// The end of the long help of `dev` and `start`.
 fn broker_help() -> String {
     format!(
-        "Each flag and setting has a variable: SEEDLOG_DATA for --data, SEEDLOG_NUM_PARTITIONS for num.partitions.\n\
-         A flag overrides a variable, and a variable overrides the file.\n\n{}",
+        "Each flag and setting has an environment variable: SEEDLOG_DATA for --data, SEEDLOG_NUM_PARTITIONS for \
+         num.partitions.\nA flag overrides a variable, and a variable overrides the file.\n\n{}",
         Chosen::help()
     )
 }
 
-/// A durable log that speaks Kafka's protocol.
+/// A durable log that speaks the Kafka protocol.
 #[derive(Debug, Parser)]
 #[command(name = "seedlog", version, after_long_help = EXIT_CODES)]
 struct Cli {
@@ -65,10 +65,10 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start one broker on this machine, or a cluster of them, the data kept in a folder.
+    /// Run a broker, or a small cluster, on this machine for development.
     #[command(after_long_help = broker_help())]
     Dev(Dev),
-    /// Start a broker: alone, or as one node of a cluster.
+    /// Run a node of a cluster. Without --voters, the cluster has this one node.
     #[command(after_long_help = broker_help())]
     Start {
         #[command(flatten)]
@@ -76,17 +76,17 @@ enum Command {
         #[command(flatten)]
         serving: Serving,
     },
-    /// Prepare the data folder of a cluster's node; `--config FILE` takes the file of `start`.
+    /// Format the data directory of a cluster node. `--config FILE` accepts the same file as `start`.
     Format(Format),
     /// Print a template for --config FILE.
     Config {
         #[command(subcommand)]
         command: ConfigFile,
     },
-    /// Look through a data folder that no broker uses, and change nothing in it: every record is read, and what a
-    /// start would cut, set aside or refuse is told.
+    /// Verify the data directory of a stopped broker, without changing it. Reads every record, and reports what a start
+    /// would truncate, set aside or refuse.
     Check {
-        /// Data folder.
+        /// Data directory.
         #[arg(default_value = "./seedlog-data")]
         data: PathBuf,
     },
@@ -106,30 +106,30 @@ enum Command {
         #[command(flatten)]
         printing: Printing,
     },
-    /// Show the content of a file in a data folder.
+    /// Dump a segment or journal file.
     Inspect {
         #[command(subcommand)]
         command: Inspect,
     },
-    /// Send lines from standard input as records, without their LF or CR LF.
+    /// Produce each line of standard input as a record, without its line ending.
     Produce(Produce),
     /// Print a topic's records.
     Consume(Consume),
-    /// Measure a broker or a cluster: this one, or any that speaks Kafka's protocol.
+    /// Benchmark any Kafka-compatible broker or cluster.
     Bench {
         #[command(subcommand)]
         command: Bench,
     },
-    /// Print what a shell needs to complete commands: source <(seedlog completions bash)
+    /// Print a shell completion script: source <(seedlog completions bash)
     Completions {
-        /// The shell.
+        /// Shell to generate the script for.
         shell: clap_complete::Shell,
     },
 }
 
 #[derive(Debug, Subcommand)]
 enum ConfigFile {
-    /// Print a TOML file with every key, its meaning and its default.
+    /// Print a TOML file with every key, its description and its default.
     Default,
 }
 
@@ -138,10 +138,10 @@ struct Dev {
     /// Port to listen on.
     #[arg(long, default_value_t = 9092)]
     port: u16,
-    /// So many brokers as a cluster in this process, each with the next port and a folder inside --data.
+    /// Number of brokers to run as a cluster in this process. They use consecutive ports and subdirectories of --data.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=i64::from(cluster_flags::BROKERS_MAX)))]
     brokers: u16,
-    /// The data folder must be there, with a broker's data in it: a disk that is not mounted is no new broker.
+    /// Refuse to start unless the data directory already holds a broker's data. This guards against an unmounted disk.
     #[arg(long)]
     must_exist: bool,
     #[command(flatten)]
@@ -153,36 +153,36 @@ struct Serving {
     /// Serve /metrics, /livez and /readyz over HTTP on this port.
     #[arg(long)]
     metrics_port: Option<u16>,
-    /// The address of the metrics port.
+    /// Address that the metrics port binds to.
     #[arg(long, default_value = "127.0.0.1")]
     metrics_host: IpAddr,
-    /// A named listener for clients, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092'; may be repeated.
+    /// Add a named client listener, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092'; may be repeated.
     #[arg(long = "listener", value_name = "NAME://HOST:PORT", value_parser = Listener::parse)]
     listeners: Vec<Listener>,
-    /// Data folder. Without it, ./seedlog-data.
+    /// Data directory. The default is ./seedlog-data.
     #[arg(long)]
     data: Option<PathBuf>,
-    /// Shards (0: one per core, and per 64 MiB of memory). Another number than at the last start moves partitions first; a cluster's
-    /// folder keeps its own.
+    /// Number of shards. 0 means one per core, limited to one per 64 MiB of memory. If the number changes, a standalone
+    /// broker moves its partitions before it serves; a cluster node keeps its original number.
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=i64::from(data_dir::SHARDS_MAX)))]
     shards: u16,
-    /// First size of each shard's journal, such as 32MiB.
+    /// Initial size of each shard's journal, such as 32MiB.
     #[arg(long, default_value = "32MiB", value_parser = journal_bytes)]
     journal_initial_bytes: u64,
-    /// Largest size of each shard's journal; a batch takes an eighth of it at most.
+    /// Maximum size of each shard's journal. A batch may be at most an eighth of this size.
     #[arg(long, default_value = "128MiB", value_parser = journal_bytes)]
     journal_max_bytes: u64,
-    /// Seconds that a clean stop may take, on a full disk for example, before the process ends without.
+    /// Seconds to wait for a clean shutdown, for example on a full disk, before the process exits anyway.
     #[arg(long, default_value_t = 25, value_parser = seconds)]
     stop_max_seconds: u32,
-    /// A setting under Kafka's name, as name=value; may be repeated. Or a file: Kafka's server.properties, or TOML as
-    /// `seedlog config default` prints it.
+    /// A setting under its Kafka name, as name=value; may be repeated. Or a config file: Kafka's server.properties, or
+    /// TOML as `seedlog config default` prints it.
     #[arg(long = "config")]
     configs: Vec<String>,
-    /// How the log on standard error is written: text, or json for one object a line.
+    /// Format of the log on standard error. json writes one object per line.
     #[arg(long, default_value = "text")]
     log_format: Style,
-    /// For tests: a disk that takes no more than this.
+    /// For tests: limit disk writes to this rate.
     #[arg(long, hide = true)]
     disk_bytes_per_second: Option<u64>,
 }
@@ -277,7 +277,7 @@ fn journal_bytes(text: &str) -> Result<u64, String> {
     let ByteSize(bytes) = text.parse()?;
     match bytes {
         0x0002_0000..=0x10_0000_0000 => Ok(bytes - bytes % 4096),
-        _ => Err("from 128KiB to 64GiB".into()),
+        _ => Err("expected a size from 128KiB to 64GiB".into()),
     }
 }
 
@@ -286,14 +286,14 @@ fn seconds(text: &str) -> Result<u32, &'static str> {
     let time = humantime::parse_duration(text).ok();
     let whole = time.filter(|it| it.subsec_nanos() == 0);
     let seconds = whole.map_or(text.parse().ok(), |it| it.as_secs().try_into().ok());
-    seconds.ok_or("it is a number of seconds, or a time such as 2m")
+    seconds.ok_or("expected a number of seconds, or a duration such as 2m")
 }
 
 fn dev(given: Dev, arguments: &Arguments) -> Result<u8, String> {
     let mut options = given.serving.options(arguments, given.must_exist);
     if let Some(it) = options.listeners.iter().find(|it| !it.listen.is_loopback()) {
         return Err(format!(
-            "{}: `dev` listens on loopback only; `seedlog start` takes any address",
+            "{}: `dev` listens on loopback only; use `seedlog start` for other addresses",
             it.listen
         ));
     }
@@ -307,7 +307,7 @@ fn dev(given: Dev, arguments: &Arguments) -> Result<u8, String> {
             .count();
         if inside > 1 {
             return Err(format!(
-                "{}: it has the folders of {inside} brokers; start them with --brokers {inside}",
+                "{}: the directory holds the data of {inside} brokers; start them with --brokers {inside}",
                 options.data.display()
             ));
         }

@@ -90,7 +90,8 @@ impl FromStr for Place {
             .or(written(text))
             .or(written(&format!("{text} 00:00:00")));
         time.map(since_1970).ok_or(
-            "it is start, end, an offset, -N for the last N, how long ago (10m, 2h, 3days) or a time in UTC (2026-12-19T18:00:00Z)",
+            "expected start, end, an offset, -N for the last N, an age (10m, 2h, 3days) or a time in UTC \
+             (2026-12-19T18:00:00Z)",
         )
     }
 }

@@ -129,9 +129,9 @@ pub fn parse(line: &[u8]) -> Result<Parsed, String> {
     match line.trim_start().chars().next() {
         Some('{') => {}
         Some('[') => {
-            return Err("it is no JSON object; `jq -c '.[]'` turns an array into lines".into())
+            return Err("expected a JSON object; `jq -c '.[]'` turns an array into lines".into())
         }
-        _ => return Err("it is no JSON object".into()),
+        _ => return Err("expected a JSON object".into()),
     }
     let object: Object = serde_json::from_str(line).map_err(|error| match cause(&error) {
         _ if error.is_eof() => "the JSON object does not end in this line; `jq -c .` puts each object on one line".into(),

@@ -11,18 +11,18 @@ use crate::logging::escape;
 /// The form of records in text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// One value a line.
+    /// One value per line.
     #[default]
     Lines,
-    /// One object a line, with key, value, headers, timestamp and partition. Bytes that are not UTF-8 are written as
-    /// {"base64": "..."}. `produce` also takes the output of `kcat -J`.
+    /// One object per line, with key, value, headers, timestamp and partition. Bytes that are not UTF-8 are written as
+    /// {"base64": "..."}. `produce` also accepts the output of `kcat -J`.
     Json,
 }
 
 /// What follows `--key-separator`. A tab is hard to type in a shell, so `\t` stands for one, as with kcat.
 pub fn separator(text: &str) -> Result<String, &'static str> {
     match text {
-        "" => Err("it is one character or more"),
+        "" => Err("the separator must not be empty"),
         _ => Ok(text.replace("\\t", "\t")),
     }
 }

@@ -40,7 +40,7 @@ impl FromStr for Named {
             Some((topic, index)) => {
                 let index = index
                     .parse()
-                    .or(Err("a partition is a number, as in clicks/0"))?;
+                    .or(Err("the partition must be a number, as in clicks/0"))?;
                 Named(topic.into(), Some(index))
             }
             None => Named(text.into(), None),
@@ -110,7 +110,7 @@ pub fn chosen(mut all: Partitions, named: &[Named]) -> Result<Partitions, Failur
         .find(|it| !all.keys().any(|key| means(it, key)))
     {
         return Err(Failure::failed(format!(
-            "{topic}: no such topic or partition; `seedlog topic ls` lists those there are"
+            "{topic}: no such topic or partition; list the topics with `seedlog topic ls`"
         )));
     }
     all.retain(|key, _| named.is_empty() || named.iter().any(|it| means(it, key)));
@@ -131,7 +131,8 @@ pub fn cluster(client: &mut Client) -> Result<DescribeClusterResponse, Failure> 
     Ok(told)
 }
 
-const NO_CONTROLLER: &str = "no controller answers: most voters must reach each other";
+const NO_CONTROLLER: &str =
+    "no controller is available; a majority of the voters must be able to reach each other";
 
 fn only_quorum(response: Response, what: &str) -> Result<DescribedQuorum, Failure> {
     let Response::DescribeQuorum(told) = response else {

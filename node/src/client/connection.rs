@@ -27,7 +27,7 @@ pub const PULSE: Duration = Duration::from_secs(2);
 // A doc comment here would become the help text of each command.
 #[derive(Args, Clone, Debug)]
 pub struct Target {
-    /// A broker's address, or several with commas between them. SEEDLOG_BOOTSTRAP sets it too.
+    /// Broker address, or a comma-separated list of them. SEEDLOG_BOOTSTRAP also sets it.
     #[arg(long, short = 'b', visible_alias = "bootstrap-server", global = true, default_value = "127.0.0.1:9092", value_parser = addresses)]
     pub bootstrap: String,
 }
@@ -40,11 +40,11 @@ fn addresses(text: &str) -> Result<String, &'static str> {
     };
     match !text.contains('/') && text.split(',').all(has_port) {
         true => Ok(text.into()),
-        false => Err("it must be HOST or HOST:PORT"),
+        false => Err("expected HOST or HOST:PORT"),
     }
 }
 
-const NO_KAFKA: &str = "it does not answer as a Kafka broker does";
+const NO_KAFKA: &str = "the server does not speak the Kafka protocol";
 /// An answer to ApiVersions is some hundred bytes.
 const VERSIONS_BYTES_MAX: u32 = 64 << 10;
 
@@ -64,15 +64,17 @@ pub struct Failure {
 /// A sentence for the errors that brokers answer without a message.
 fn meaning(code: ErrorCode) -> Option<&'static str> {
     Some(match code {
-        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => "it does not exist",
-        ErrorCode::InvalidTopic => "the name is not valid",
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
+            "the topic or partition does not exist"
+        }
+        ErrorCode::InvalidTopic => "the topic name is invalid",
         ErrorCode::LeaderNotAvailable => "a partition has no leader",
         ErrorCode::NotLeaderOrFollower => "the broker does not lead the partition",
         ErrorCode::NotEnoughReplicas => "too few replicas are in sync",
         ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => {
             "no coordinator is available"
         }
-        ErrorCode::CoordinatorLoadInProgress => "the broker is not ready for this yet",
+        ErrorCode::CoordinatorLoadInProgress => "the coordinator is still loading",
         ErrorCode::RequestTimedOut => "the request timed out",
         ErrorCode::KafkaStorageError => "the broker cannot read or write its disk",
         _ => return None,
@@ -117,18 +119,18 @@ impl Failure {
             _ => Duration::ZERO,
         };
         let advice = match code {
-            ErrorCode::UnknownTopicOrPartition => "; `seedlog topic ls` lists those there are",
+            ErrorCode::UnknownTopicOrPartition => "; list the topics with `seedlog topic ls`",
             ErrorCode::InvalidTopic if message.is_none() => {
                 "; a name has 1 to 249 ASCII letters, digits, '.', '_' or '-'"
             }
             ErrorCode::MessageTooLarge => {
-                "; `seedlog topic alter TOPIC --config max.message.bytes=N` allows more"
+                "; raise the limit with `seedlog topic alter TOPIC --config max.message.bytes=N`"
             }
             ErrorCode::NotEnoughReplicas
             | ErrorCode::LeaderNotAvailable
-            | ErrorCode::NotLeaderOrFollower => "; `seedlog cluster status` tells why",
+            | ErrorCode::NotLeaderOrFollower => "; `seedlog cluster status` shows the cause",
             ErrorCode::PreferredLeaderNotAvailable => {
-                "; its first replica is down or not in sync: `seedlog cluster status` tells which"
+                "; the preferred replica is down or out of sync: see `seedlog cluster status`"
             }
             ErrorCode::RequestTimedOut if !why.contains("take effect") => {
                 "; it may still take effect"
@@ -187,7 +189,9 @@ pub fn ok(code: ErrorCode, what: &str, message: Option<&str>) -> Result<(), Fail
 
 /// The broker answered something else than what was asked.
 pub fn unexpected<T>(response: &Response) -> Result<T, Failure> {
-    Err(Failure::failed(format!("the broker answered {response:?}")))
+    Err(Failure::failed(format!(
+        "unexpected response from the broker: {response:?}"
+    )))
 }
 
 /// A connection to a broker.
@@ -217,7 +221,7 @@ fn unanswered(error: &io::Error, waited: Duration) -> String {
     match error.kind() {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => {
             format!(
-                "no answer within {} s; it may still be starting, or be no broker",
+                "no response within {} s; the server may still be starting, or may not be a Kafka broker",
                 waited.as_secs()
             )
         }
@@ -229,7 +233,7 @@ fn unanswered(error: &io::Error, waited: Duration) -> String {
 fn advice(error: &io::Error) -> &'static str {
     match error.kind() {
         ErrorKind::ConnectionRefused => {
-            "; no broker listens there: `seedlog dev` starts one, -b HOST:PORT names another"
+            "; start a broker with `seedlog dev`, or give another address with -b HOST:PORT"
         }
         _ => "",
     }
@@ -242,8 +246,8 @@ impl Line {
         let unreachable = |why: String| Failure::unreachable(format!("{address}: {why}"));
         let resolved = address
             .to_socket_addrs()
-            .map_err(|e| unreachable(format!("{e}; -b HOST:PORT names another broker")))?;
-        let mut last = unreachable("no address".into());
+            .map_err(|e| unreachable(format!("{e}; give another address with -b HOST:PORT")))?;
+        let mut last = unreachable("the host name has no address".into());
         for target in resolved {
             match TcpStream::connect_timeout(&target, patience.min(Duration::from_secs(5))) {
                 Ok(stream) => {
@@ -403,7 +407,8 @@ impl Line {
     pub fn send(&mut self, request: &Request) -> Result<i32, Failure> {
         if let Some(api) = self.codec.unserved(request) {
             return Err(Failure::failed(format!(
-                "{}: it serves no version of {api} that this build knows; it may be too old, or a controller's port",
+                "{}: the server supports no version of {api} that this build knows; it may be too old, or this may \
+                 be a controller port",
                 self.address
             )));
         }

@@ -28,7 +28,7 @@ pub(crate) fn not_written(error: io::Error) -> Failure {
             code: 0,
             ..Failure::failed("")
         },
-        _ => Failure::failed(format!("what was asked for cannot be written: {error}")),
+        _ => Failure::failed(format!("cannot write the output: {error}")),
     }
 }
 
@@ -71,7 +71,9 @@ pub(crate) fn metadata(
 pub(crate) fn one_topic(client: &mut Client, name: &str) -> Result<TopicMetadata, Failure> {
     patiently(|| {
         let topic = metadata(client, Some(name))?.into_iter().next();
-        let topic = topic.ok_or_else(|| Failure::failed(format!("topic {name}: no answer")))?;
+        let topic = topic.ok_or_else(|| {
+            Failure::failed(format!("topic {name}: the broker returned no metadata"))
+        })?;
         ok(topic.error, &format!("topic {name}"), None)?;
         Ok(topic)
     })
@@ -84,7 +86,7 @@ pub(crate) fn check_identity(client: &mut Client, topic: &TopicRef) -> Result<()
     match one_topic(client, name)?.id == topic.id {
         true => Ok(()),
         false => Err(Failure::failed(format!(
-            "topic {name} was deleted and created anew; `seedlog consume {name}` reads the new one"
+            "topic {name} was deleted and recreated; run `seedlog consume {name}` to read the new topic"
         ))),
     }
 }
@@ -99,7 +101,7 @@ pub(crate) fn only(
     if let Some(only) = partition {
         topic.partitions.retain(|partition| partition.index == only);
         if topic.partitions.is_empty() {
-            return Err(Failure::failed(format!("{name}/{only}: no such partition; `seedlog topic describe {name}` lists those there are")));
+            return Err(Failure::failed(format!("{name}/{only}: no such partition; list the partitions with `seedlog topic describe {name}`")));
         }
     }
     Ok(topic)

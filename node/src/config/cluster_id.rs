@@ -11,7 +11,7 @@ pub fn cluster_id(text: &str) -> Result<Uuid, &'static str> {
     let id = decoded.and_then(|bytes| bytes.try_into().ok());
     let id = Uuid(id.unwrap_or(std::array::from_fn(|at| hash[at])));
     match text.is_empty() || id.is_zero() {
-        true => Err("that stands for no id"),
+        true => Err("the cluster id must not be empty or all zeroes"),
         false => Ok(id),
     }
 }
@@ -20,6 +20,7 @@ pub fn cluster_id(text: &str) -> Result<Uuid, &'static str> {
 pub fn explain(text: &str) -> Option<String> {
     let id = cluster_id(text).ok()?.to_base64();
     (id != text).then(|| {
-        format!("the cluster name '{text}' stands for the id {id}, which clients and commands show; --cluster-id takes either")
+        format!("the cluster name '{text}' maps to the id {id}, which clients and commands show; --cluster-id accepts \
+             either")
     })
 }

@@ -32,7 +32,8 @@ pub fn read_key(path: &Path) -> Result<Key, String> {
     match bytes.trim_ascii() {
         key if key.len() >= KEY_MIN && bytes.len() <= KEY_MAX => Ok(Key(key.into())),
         _ => Err(format!(
-            "{name}: a cluster key has {KEY_MIN} to {KEY_MAX} bytes; `head -c 32 /dev/urandom | base64` makes one"
+            "{name}: a cluster key must have {KEY_MIN} to {KEY_MAX} bytes; generate one with `head -c 32 \
+             /dev/urandom | base64`"
         )),
     }
 }

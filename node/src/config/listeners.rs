@@ -38,15 +38,17 @@ impl HostPort {
     /// From `HOST:PORT`.
     pub fn parse(text: &str) -> Result<HostPort, &'static str> {
         let halves = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
-        let (host, port) = halves.ok_or("it must be HOST:PORT")?;
+        let (host, port) = halves.ok_or("expected HOST:PORT")?;
         if host.len() > HOST_BYTES_MAX
             || host.contains(|it: char| it.is_whitespace() || it.is_control() || it == '/')
         {
-            return Err("it must be HOST:PORT, with a host name or an IP address");
+            return Err("expected HOST:PORT, with a host name or an IP address");
         }
         Ok(HostPort {
             host: host.trim_matches(['[', ']']).into(),
-            port: port.parse().or(Err("a port is a number up to 65535"))?,
+            port: port
+                .parse()
+                .or(Err("the port must be a number from 0 to 65535"))?,
         })
     }
 
@@ -57,7 +59,7 @@ impl HostPort {
         found.sort();
         found.dedup();
         match found.is_empty() {
-            true => Err(format!("{self}: no address")),
+            true => Err(format!("{self}: the host name has no address")),
             false => Ok(found),
         }
     }
@@ -103,16 +105,16 @@ impl Listener {
     pub fn parse(text: &str) -> Result<Listener, String> {
         let (name, rest) = text
             .split_once("://")
-            .ok_or("it must be NAME://HOST:PORT, optionally with ?advertise=HOST:PORT")?;
+            .ok_or("expected NAME://HOST:PORT, optionally with ?advertise=HOST:PORT")?;
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_".contains(it);
         if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.chars().all(is_plain) {
             return Err(format!(
-                "a listener's name has 1 to {NAME_BYTES_MAX} ASCII letters, digits, '-' or '_'"
+                "a listener name must have 1 to {NAME_BYTES_MAX} ASCII letters, digits, '-' or '_'"
             ));
         }
         let name = name.to_ascii_lowercase();
         if ["ssl", "sasl_ssl", "sasl_plaintext"].contains(&&name[..]) {
-            return Err("that name promises TLS or SASL, which Seedlog does not have yet".into());
+            return Err("this name implies TLS or SASL, which Seedlog does not support yet".into());
         }
         let (address, options) = rest.split_once('?').unwrap_or((rest, ""));
         let listen = match address.strip_prefix(':') {
@@ -137,15 +139,17 @@ impl Listener {
                         .parse()
                         .ok()
                         .filter(|it| *it > 0)
-                        .ok_or("max is a number of connections from 1 on")?
+                        .ok_or("max must be a number of connections, 1 or greater")?
                 }
                 ("tls" | "mtls" | "sasl" | "insecure", _) => {
                     return Err("Seedlog has no TLS or SASL yet".into())
                 }
-                _ => return Err(
-                    "a listener's options are advertise=HOST:PORT and max=N, with & between them"
-                        .into(),
-                ),
+                _ => {
+                    return Err(
+                        "the listener options are advertise=HOST:PORT and max=N, separated by &"
+                            .into(),
+                    )
+                }
             }
         }
         Ok(listener)
@@ -160,7 +164,9 @@ impl Listener {
 /// Checks a broker's listeners together, and puts the default listener first.
 pub fn checked(mut listeners: Vec<Listener>) -> Result<Vec<Listener>, String> {
     if listeners.len() > LISTENERS_MAX {
-        return Err(format!("a broker has {LISTENERS_MAX} listeners at most"));
+        return Err(format!(
+            "a broker can have at most {LISTENERS_MAX} listeners"
+        ));
     }
     for (at, it) in listeners.iter().enumerate() {
         let (name, host) = (&it.name, &it.advertised().host);
@@ -182,7 +188,7 @@ pub fn checked(mut listeners: Vec<Listener>) -> Result<Vec<Listener>, String> {
                 false => format!("?advertise=HOST:PORT on the listener {name}"),
             };
             return Err(format!(
-                "clients cannot be sent to {host}: {option} says where they find this broker"
+                "cannot advertise {host} to clients; give a reachable address with {option}"
             ));
         }
     }
@@ -206,13 +212,13 @@ mod tests {
         assert_eq!(addresses, ["0.0.0.0:9092", "[::1]:1"]);
         for (text, cause) in [
             ("localhost:9092", "NAME://HOST:PORT"),
-            ("a b://h:1", "name has 1 to 64"),
+            ("a b://h:1", "name must have 1 to 64"),
             ("a://h", "HOST:PORT"),
             ("a://h:1,b://h:2", "host name"),
             ("a://h:1?tls", "no TLS"),
-            ("SASL_SSL://h:1", "promises TLS"),
+            ("SASL_SSL://h:1", "implies TLS"),
             ("a://h:1?advertize=x:1", "options are"),
-            ("a://h:1?max=0", "from 1 on"),
+            ("a://h:1?max=0", "1 or greater"),
         ] {
             let refusal = Listener::parse(text).expect_err(text);
             assert!(refusal.contains(cause), "{text}: {refusal}");

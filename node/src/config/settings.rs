@@ -51,8 +51,8 @@ pub fn overridden(name: &str, wanted: &str, in_force: &str) -> String {
         false => alter_command(name, wanted),
     };
     format!(
-        "this broker's settings ask for {name}={wanted}, but the cluster's value {in_force} stays in force; \
-         change it for all brokers with {command}"
+        "this broker is configured with {name}={wanted}, but the cluster's value {in_force} applies; change it for \
+         all brokers with {command}"
     )
 }
 
@@ -66,16 +66,21 @@ fn unknown(name: &str) -> String {
             "; set it for all topics with {}",
             alter_command(it, "VALUE")
         ),
-        (None, Some(it)) => format!("; the nearest is {it}"),
+        (None, Some(it)) => format!("; the closest match is {it}"),
         (None, None) => String::new(),
     };
-    format!("{name} is no setting of this broker{hint}; `seedlog dev --help` lists all")
+    format!("{name} is not a broker setting{hint}; `seedlog dev --help` lists all settings")
 }
 
 /// Kafka reads booleans in any case.
 fn boolean(name: &str, value: &str) -> Result<bool, String> {
     let parsed = value.trim().to_ascii_lowercase().parse();
-    parsed.map_err(|_| format!("{name} is true or false, not '{}'", escape::line(value)))
+    parsed.map_err(|_| {
+        format!(
+            "{name} must be true or false, not '{}'",
+            escape::line(value)
+        )
+    })
 }
 
 impl Chosen {
@@ -151,27 +156,28 @@ impl Chosen {
             (
                 AUTO_CREATE,
                 "true".into(),
-                "Topics are made when they are first named.",
+                "Create a topic automatically when a client first requests its metadata.",
             ),
             (
                 PARTITIONS,
                 "1".into(),
-                "Partitions of a topic that names no number.",
+                "Number of partitions of a topic that is created without one.",
             ),
             (
                 FETCH_MAX,
                 FETCH_MAX_DEFAULT.to_string(),
-                "The largest answer to a Fetch, its first batch excepted. Unless it is set, up to twice that with more than 4 shards.",
+                "Maximum size of a Fetch response, except for its first batch. With more than 4 shards the default \
+                 grows, up to twice this value.",
             ),
             (
                 REQUEST_MAX,
                 Limits::DEFAULT.request_max_bytes.to_string(),
-                "The largest request. The broker closes the connection of a larger one.",
+                "Maximum size of a request. The broker closes a connection that sends a larger one.",
             ),
             (
                 IDLE,
                 Limits::DEFAULT.idle_ms.to_string(),
-                "The broker closes a connection that has been idle for so long; -1 for never.",
+                "The broker closes a connection that has been idle for this long; -1 means never.",
             ),
             (
                 JOURNAL_MEMORY,
@@ -181,7 +187,8 @@ impl Chosen {
             (
                 JOURNAL_BYPASS,
                 Limits::DEFAULT.through_bytes.to_string(),
-                "Once so much of one partition waits for the disk it is synced in its segment, and not written to the journal too. 0 for never.",
+                "When this many bytes of one partition wait for the disk, they are synced directly in the segment \
+                 and bypass the journal; 0 disables this.",
             ),
         ];
         let settings = Settings::DEFAULT
@@ -237,15 +244,15 @@ mod tests {
         for (name, hint) in [
             (
                 "log.retention.hour",
-                "broker; the nearest is log.retention.hours;",
+                "setting; the closest match is log.retention.hours;",
             ),
             (
                 "LOG_RETENTION_MS",
-                "broker; the nearest is log.retention.ms;",
+                "setting; the closest match is log.retention.ms;",
             ),
             (
                 "retention.ms",
-                "broker; the default for all topics is log.retention.ms;",
+                "setting; the default for all topics is log.retention.ms;",
             ),
             (
                 "log.roll.ms",
@@ -253,9 +260,9 @@ mod tests {
             ),
             (
                 "log.retention.check.interval.ms",
-                "broker; `seedlog dev --help`",
+                "setting; `seedlog dev --help`",
             ),
-            ("metrics-port", "broker; `seedlog dev --help`"),
+            ("metrics-port", "setting; `seedlog dev --help`"),
         ] {
             let why = parse(&format!("{name}=1")).expect_err(name);
             assert!(why.contains(hint), "{why}");

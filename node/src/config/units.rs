@@ -6,7 +6,7 @@ use bytesize::ByteSize;
 pub fn name_and_value(config: &str) -> Result<(&str, String), String> {
     let (name, value) = config
         .split_once('=')
-        .ok_or_else(|| format!("--config {config}: it must be name=value"))?;
+        .ok_or_else(|| format!("--config {config}: expected name=value"))?;
     Ok((name, plain(name, value)))
 }
 

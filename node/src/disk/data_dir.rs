@@ -69,14 +69,14 @@ impl Stamp {
 fn named(owner: Option<(Uuid, NodeId)>) -> String {
     match owner {
         Some((cluster, node)) => format!("broker {} of cluster {}", node.0, cluster.to_base64()),
-        None => "a lone broker".into(),
+        None => "a standalone broker".into(),
     }
 }
 
 /// A random id.
 pub fn draw_id() -> Result<Uuid, String> {
     let mut id = [0; 16];
-    getrandom::fill(&mut id).map_err(|e| format!("no randomness: {e}"))?;
+    getrandom::fill(&mut id).map_err(|e| format!("cannot get random bytes: {e}"))?;
     Ok(Uuid(id))
 }
 
@@ -137,8 +137,8 @@ impl Folder {
             match seen.0.get(&name) {
                 Some(held) if !leads_to(&path, held) => {
                     return Err(format!(
-                        "{}: it was removed, moved or unmounted while the broker ran; what is acknowledged from here on \
-                         would be lost",
+                        "{}: this path was removed, moved or unmounted while the broker ran; stopping, because \
+                         further acknowledged records would be lost",
                         path.display()
                     ));
                 }
@@ -155,8 +155,8 @@ impl Folder {
         match leads_to(&self.path.join(LOCK), &self.lock) {
             true => Ok(()),
             false => Err(format!(
-                "{}: the data folder or its lock was removed while the broker ran; what is \
-                 acknowledged from here on would be lost",
+                "{}: the data directory or its lock file was removed while the broker ran; stopping, because \
+                 further acknowledged records would be lost",
                 self.path.display()
             )),
         }
@@ -172,8 +172,8 @@ impl Folder {
                 Err(e) => return Err(format!("{}: {e}", path.display())),
                 Ok(_) => {
                     return Err(format!(
-                        "{}: no journal is in it, and {name} says that there was one: it is lost, or its \
-                         disk is not mounted; nothing is made in its place",
+                        "{}: no journal found, although {name} shows that one existed; it is lost, or its disk is \
+                         not mounted. The broker does not create a new one",
                         self.path.join("journal").display()
                     ))
                 }
@@ -200,7 +200,7 @@ impl Folder {
         match running {
             0..=SHARDS_MAX => Ok(running),
             _ => Err(format!(
-                "{}: shard-{}.ring: there are {SHARDS_MAX} shards at most",
+                "{}: shard-{}.ring exceeds the limit of {SHARDS_MAX} shards",
                 path.display(),
                 running - 1
             )),
@@ -214,7 +214,7 @@ impl Folder {
     pub fn look(path: &Path) -> Result<(Folder, Option<&'static str>), String> {
         let name = path.display();
         let Stamped { stamp, format, bad } =
-            read_stamp(path)?.ok_or_else(|| format!("{name}: no data folder"))?;
+            read_stamp(path)?.ok_or_else(|| format!("{name}: not a Seedlog data directory"))?;
         let lock = match File::open(path.join(LOCK)) {
             // A copy may have been made without it.
             Err(e) if e.kind() == ErrorKind::NotFound => File::open(path),
@@ -245,11 +245,11 @@ impl Folder {
         let name = path.display();
         if must_exist && read_stamp(path)?.is_none() {
             return Err(format!(
-                "{name}: no broker's data is in it; is its disk mounted? Without --must-exist a new broker \
-                 would begin here"
+                "{name}: the directory holds no broker data; is its disk mounted? To start a new broker here, omit \
+                 --must-exist"
             ));
         }
-        make(path).map_err(|e| format!("{name}: cannot be made: {e}"))?;
+        make(path).map_err(|e| format!("{name}: cannot create the data directory: {e}"))?;
         let lock = lock(path)?;
         let (stamp, format) = match read_stamp(path)? {
             Some(Stamped { stamp, format, bad }) => {
@@ -257,13 +257,15 @@ impl Folder {
                 if stamp.owner() != owner && owner != Some((stamp.cluster, stamp.node)) {
                     let (found, wanted) = (named(stamp.owner()), named(owner));
                     return Err(format!(
-                        "{name}: it belongs to {found}, not to {wanted}; it is left untouched"
+                        "{name}: the data directory belongs to {found}, not to {wanted}; nothing was changed"
                     ));
                 }
                 if let Some(bad) = bad {
                     log(
                         Level::WARN,
-                        &format!("{name}: one copy of the stamp was bad and is written anew"),
+                        &format!(
+                            "{name}: one copy of the stamp is bad; rewriting it from the other"
+                        ),
                     );
                     write_stamp(path, &encode(&stamp, format), &[bad])?;
                 }
@@ -330,10 +332,11 @@ fn take(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(), S
             let owner = owner.trim();
             // Who only looks does not write its own down.
             Err(format!(
-                "{name}: in use by another process (the last broker in it had pid {owner}); stop that, or name another folder"
+                "{name}: the data directory is in use by another process (its last broker had pid {owner}); stop \
+                 that process, or choose another directory"
             ))
         }
-        Err(error) => Err(format!("{name}: it cannot be locked: {error}")),
+        Err(error) => Err(format!("{name}: cannot lock the data directory: {error}")),
     }
 }
 
@@ -343,7 +346,7 @@ fn read_stamp(path: &Path) -> Result<Option<Stamped>, String> {
     let found = |(stamp, format), bad| Ok(Some(Stamped { stamp, format, bad }));
     match COPIES.map(|copy| read_copy(&path.join(copy))) {
         [Ok(Some(a)), Ok(Some(b))] if a.0 != b.0 => Err(format!(
-            "{name}: stamp.a and stamp.b disagree; neither is trusted"
+            "{name}: stamp.a and stamp.b disagree, so neither can be trusted"
         )),
         [Ok(Some(a)), Ok(Some(b))] if a == b => found(a, None),
         // A migration replaces no file before both copies say `Migrating`, and every file before one says `Current`.
@@ -354,7 +357,7 @@ fn read_stamp(path: &Path) -> Result<Option<Stamped>, String> {
         [_, Ok(Some(b))] => found(b, Some(COPIES[0])),
         [Ok(None), Ok(None)] => Ok(None),
         [Err(reason), _] | [_, Err(reason)] => {
-            Err(format!("{name}: {reason}; it is left untouched"))
+            Err(format!("{name}: {reason}; nothing was changed"))
         }
     }
 }
@@ -364,7 +367,7 @@ fn read_copy(path: &Path) -> Result<Option<(Stamp, Format)>, String> {
     let kind = match fs::metadata(path) {
         Ok(metadata) => metadata.file_type(),
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(e) => return Err(format!("the stamp cannot be read: {e}")),
+        Err(e) => return Err(format!("cannot read the stamp: {e}")),
     };
     if !kind.is_file() {
         return Err("the stamp is not a file".into());
@@ -372,9 +375,9 @@ fn read_copy(path: &Path) -> Result<Option<(Stamp, Format)>, String> {
     let mut bytes = Vec::with_capacity(LEN + 1);
     File::open(path)
         .and_then(|file| file.take(LEN as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|e| format!("the stamp cannot be read: {e}"))?;
+        .map_err(|e| format!("cannot read the stamp: {e}"))?;
     if bytes.len() < 12 || &bytes[..8] != MAGIC {
-        return Err("the stamp is damaged or of another program".into());
+        return Err("the stamp is damaged or was not written by Seedlog".into());
     }
     let word =
         |at: usize| u32::from_be_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
@@ -435,7 +438,8 @@ fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
     if let Some(stranger) = strangers.into_iter().next() {
         let file = stranger.file_name();
         return Err(format!(
-            "{name}: it has no stamp but is not empty ({}); it is left untouched: name a broker's folder, or an empty one",
+            "{name}: the directory is not empty (it contains {}) and is not a Seedlog data directory; nothing was \
+             changed. Choose an empty directory, or one with a broker's data",
             file.to_string_lossy()
         ));
     }
@@ -564,7 +568,7 @@ mod tests {
         let ring = journal.join("shard-0.ring");
         fs::write(&ring, b"").expect("written");
         let refusal = Folder::open(&path, false, None).expect_err("a journal without a stamp");
-        assert!(refusal.contains("(journal)"), "{refusal}");
+        assert!(refusal.contains("(it contains journal)"), "{refusal}");
         fs::remove_file(&ring).expect("removed");
         let opened = Folder::open(&path, false, None).expect("formatted");
         assert_eq!(opened.shards_to_run(2), Ok(2));
@@ -593,10 +597,7 @@ mod tests {
         for witness in [LOCAL_STORE, "topics"] {
             fs::write(path.join(witness), b"").expect("written");
             let refusal = opened.shards_to_run(2).expect_err("lost");
-            assert!(
-                refusal.contains("journal: no journal is in it"),
-                "{refusal}"
-            );
+            assert!(refusal.contains("journal: no journal found"), "{refusal}");
             fs::create_dir_all(path.join("journal")).expect("made");
             assert!(opened.shards_to_run(2).is_err(), "nor an empty folder");
             fs::write(path.join("journal/shard-2.ring"), b"").expect("written");

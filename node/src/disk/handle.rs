@@ -75,7 +75,7 @@ impl WriteBuffer {
 
 /// A folder, a pipe or a device has a file's name.
 pub fn no_file(name: &str) -> io::Error {
-    io::Error::other(format!("{name} is no file"))
+    io::Error::other(format!("{name} is not a regular file"))
 }
 
 /// A file, and no pipe or device of its name; and its size.

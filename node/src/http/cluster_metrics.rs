@@ -22,7 +22,7 @@ type Sum = (
 const OVER_PARTITIONS: [Sum; 9] = [
     (
         "cluster_partitions",
-        "Partitions of all topics",
+        "Partitions in the cluster",
         |_, _, _| true,
     ),
     (
@@ -32,7 +32,7 @@ const OVER_PARTITIONS: [Sum; 9] = [
     ),
     (
         "cluster_under_min_isr_partitions",
-        "Partitions below min ISR, which take no writes",
+        "Partitions whose ISR is below min.insync.replicas, so that they reject writes",
         |topic, it, _| it.isr.len() < topic.min_isr(it),
     ),
     (
@@ -79,22 +79,22 @@ type Change = (&'static str, &'static str, fn(Marks, Marks) -> i32);
 const CHANGES: [Change; 4] = [
     (
         "cluster_isr_shrinks",
-        "Replicas that have left an ISR",
+        "Replicas that were removed from an ISR",
         |was, is| was.in_sync - is.in_sync,
     ),
     (
         "cluster_isr_expands",
-        "Replicas that have joined an ISR",
+        "Replicas that were added to an ISR",
         |was, is| is.in_sync - was.in_sync,
     ),
     (
         "cluster_leader_epochs",
-        "Increases of partitions' leader epochs",
+        "Leader epoch increments, summed over all partitions",
         |was, is| is.leader_epoch - was.leader_epoch,
     ),
     (
         "cluster_unclean_elections",
-        "Elections that may have lost records",
+        "Unclean leader elections, which may have lost records",
         |was, is| i32::from(is.loss_epoch != was.loss_epoch),
     ),
 ];
@@ -109,10 +109,7 @@ const OF_DAMAGE: [(&str, &str); 3] = [
         "broker_repaired_segments",
         "Segments that were repaired from other replicas",
     ),
-    (
-        "broker_failed_repairs",
-        "Repairs of segments that have failed",
-    ),
+    ("broker_failed_repairs", "Segment repairs that failed"),
 ];
 
 #[derive(Debug, Default)]
@@ -175,7 +172,7 @@ impl State {
         self.gauges.extend([
             (
                 "cluster_nodes",
-                ("Nodes that are registered", image.members().len() as i64),
+                ("Registered nodes", image.members().len() as i64),
             ),
             (
                 "cluster_fenced_nodes",
@@ -217,7 +214,7 @@ impl Seen {
                     (
                         "quorum_leader",
                         (
-                            "The controller that this node hears; -1 for none",
+                            "Node id of the controller that this node is in contact with, or -1",
                             leader.map_or(-1, |it| it.0.into()),
                         ),
                     ),
@@ -259,12 +256,12 @@ impl Seen {
         }
         gauge(
             "group_scraped",
-            "0 if some metrics of groups are missing from this scrape",
+            "1 if this scrape has all consumer group metrics, 0 if some are missing",
             has_groups.into(),
         );
         gauge(
             "broker_faulty_replicas",
-            "Replicas on this broker with a range that cannot be read",
+            "Replicas on this broker with an unreadable offset range",
             state.faulty.values().sum(),
         );
         let changes = CHANGES.iter().map(|it| (it.0, it.1)).zip(state.counters);

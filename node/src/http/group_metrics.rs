@@ -49,7 +49,7 @@ fn set(gauges: &Gauges, labels: &[(&'static str, &str)], value: i64) {
 fn check(error: ErrorCode) -> Result<(), String> {
     match error {
         ErrorCode::None => Ok(()),
-        error => Err(format!("the groups cannot be read: {}", error.name())),
+        error => Err(format!("cannot read the consumer groups: {}", error.name())),
     }
 }
 
@@ -70,7 +70,7 @@ impl Broker<'_> {
     fn call(&self, request: Request) -> Result<Response, String> {
         let answers = self.inquire(|answer| Inquiry::Call(Box::new(request), answer));
         let answer = answers.recv_timeout(ANSWERED_WITHIN);
-        answer.map_err(|_| "the broker does not answer about its groups".into())
+        answer.map_err(|_| "the broker did not respond to a group request in time".into())
     }
 
     fn groups(&self) -> Result<Vec<ListedGroup>, String> {
@@ -165,15 +165,18 @@ impl Broker<'_> {
 pub fn scrape(shard: &UnboundedSender<Event>) -> Result<Scraped, String> {
     let mut registry = Registry::with_prefix("seedlog_group");
     let [members, states, offsets, lags] = [
-        ("members", "Members of a group"),
-        ("state", "1 for the state that a group is in"),
+        ("members", "Number of members in the group"),
+        (
+            "state",
+            "Always 1; the state label has the group's current state",
+        ),
         (
             "committed_offset",
             "The offset that a group has committed in a partition",
         ),
         (
             "lag",
-            "Offsets between a group's commit and the partition's high watermark",
+            "The partition's high watermark minus the group's committed offset",
         ),
     ]
     .map(|(name, help)| {

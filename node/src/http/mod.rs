@@ -164,7 +164,7 @@ impl Port {
         if ![Method::GET, Method::HEAD].contains(request.method()) {
             return text(
                 StatusCode::METHOD_NOT_ALLOWED,
-                "only GET and HEAD are answered\n",
+                "only GET and HEAD are supported\n",
             );
         }
         let mut words = request.uri().query().unwrap_or_default().split(['&', '=']);
@@ -179,7 +179,7 @@ impl Port {
             "/metrics" => self.scrape().await,
             _ => text(
                 StatusCode::NOT_FOUND,
-                "there are /metrics, /livez, /readyz/in-sync and /readyz?verbose\n",
+                "not found; the routes are /metrics, /livez, /readyz/in-sync and /readyz?verbose\n",
             ),
         }
     }
@@ -189,12 +189,12 @@ impl Port {
             (
                 "shards",
                 self.health.serves.load(Relaxed),
-                "they recover, partitions move, or the cluster forms",
+                "the broker is recovering, resharding or waiting for its cluster",
             ),
             (
                 "shutdown",
                 !self.health.stops.load(Relaxed),
-                "the broker stops",
+                "the broker is shutting down",
             ),
         ]
     }
@@ -209,13 +209,18 @@ impl Port {
         (
             "in-sync",
             passes,
-            "a replica of this broker is not in its ISR, or no controller is heard",
+            "a replica of this broker is not in its ISR, or the broker has no contact with a controller",
         )
     }
 
     async fn groups(&self) -> Result<group_metrics::Scraped, String> {
         let turn = self.scraping.clone().lock_owned().await;
-        let shard = self.health.shard.borrow().clone().ok_or("no shard runs")?;
+        let shard = self
+            .health
+            .shard
+            .borrow()
+            .clone()
+            .ok_or("no shard is running")?;
         let scraped = tokio::task::spawn_blocking(move || {
             // It is held until the work is over, also where who asked has gone.
             let _turn = turn;

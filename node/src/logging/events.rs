@@ -86,7 +86,7 @@ pub fn level(note: &Note) -> Level {
 /// Why a node without a peer port stops when it has to reach another.
 pub fn needs_peer_port(other: NodeId) -> String {
     format!(
-        "this folder's cluster has a node {} too: start with --peer-listen and --voters",
+        "the cluster of this data directory also has node {}; start with --peer-listen and --voters",
         other.0
     )
 }
@@ -95,42 +95,67 @@ pub fn needs_peer_port(other: NodeId) -> String {
 pub fn refusal(config: &Config, reason: String, may_be_replaced: bool) -> String {
     if reason.ends_with(&format!("{:?}", DiskError::NoSpace)) {
         let (count, each) = (config.shards + 1, ByteSize(config.journal_initial_bytes));
-        return format!("{reason}. Make room on its disk: a new broker's {count} journals take {each} each (--journal-initial-bytes)");
+        return format!(
+            "{reason}. Free space on the disk: a new broker needs {count} journals of {each} each \
+             (--journal-initial-bytes)"
+        );
     }
     match may_be_replaced {
         false => reason,
         true => format!(
-            "{reason}. Other brokers cannot repair this file. If the disk works and the next start fails too: see that \
-             every partition has a leader and that no other broker is damaged, move this folder aside, and start with an \
-             empty one and --format-if-empty. Keep the old folder until the broker is in sync again"
+            "{reason}. Other brokers cannot repair this file. If the disk works and the next start also fails: \
+             check that every partition has a leader and that no other broker is damaged, move this data directory \
+             aside, and start with an empty one and --format-if-empty. Keep the old directory until the broker is \
+             in sync again"
         ),
     }
 }
 
 fn set_aside(dir: &str, aside: &Aside) -> String {
     format!(
-        "{dir}: {} files ({} bytes) of segments that the journal neither lists nor holds, as \
-         if it were older than they are: kept as NAME.unlisted{}",
+        "{dir}: the journal does not know {} segment files ({} bytes), as if it were older than they are; they are \
+         kept as NAME.unlisted{}",
         aside.files,
         aside.bytes,
         match aside.now.is_empty() {
             true => String::new(),
-            false => format!(", of this start {}", aside.now.join(" ")),
+            false => format!("; set aside by this start: {}", aside.now.join(" ")),
         }
     )
 }
 
+fn segments_grow(me: &str) -> String {
+    format!(
+            "{me}: the number of segments exceeds max.segments, so segments now grow beyond segment.bytes and \
+             segment.ms"
+        )
+}
+
+fn producers_evicted(me: &str) -> String {
+    format!(
+            "{me}: the number of idempotent producers, counted per partition, exceeds max.producers; the oldest are \
+             evicted, and a batch that one of them retries is written twice"
+        )
+}
+
+fn lossy_restart(me: &str) -> String {
+    format!(
+            "{me}: the last shutdown was not clean and a topic has opted out of syncing (flush.messages), so its \
+             last acknowledged records may be lost"
+        )
+}
+
 fn torn_tail(shard: &str, blocks: u64) -> String {
     format!(
-        "{shard}: the journal's last {blocks} blocks were being written when the process or the \
-         machine stopped; nothing in them was acknowledged, and they are cut"
+        "{shard}: truncated the last {blocks} blocks of the journal, which were being written when the process or \
+         the machine stopped; nothing in them was acknowledged"
     )
 }
 
 fn cannot_repair(dir: &str, why: &str) -> String {
     format!(
-        "{dir}: it is damaged, and is not repaired yet: {why}. It is tried again. Start its other brokers, and \
-         wipe none of them: see \"Damage\" in docs/cluster.md"
+        "{dir}: cannot repair this damaged replica yet: {why}. Retrying. Start the other brokers of the partition, \
+         and do not wipe any of them: see docs/operating.md"
     )
 }
 
@@ -150,55 +175,51 @@ pub fn text(config: &Config, note: &Note) -> Option<String> {
         | Note::FaultyLogs(_)
         | Note::Unrepairable
         | Note::Retained { .. } => return None,
-        Note::ListenersUnregistered => "the cluster's feature level has no named listeners, so clients of all but the first find only this broker: run `seedlog cluster upgrade`".into(),
+        Note::ListenersUnregistered => "the cluster's feature level has no named listeners, so clients of all listeners but the first see only \
+             this broker; run `seedlog cluster upgrade`".into(),
         Note::Voters(nodes) => format!("the voters are {:?}", Vec::from_iter(nodes.iter().map(|it| it.0))),
-        Note::Foreign(node) => format!("node {} is of another cluster with this id, and is ignored: were all founders started on empty folders?", node.0),
+        Note::Foreign(node) => format!("ignoring node {}, which belongs to another cluster with the same id; were all initial voters restarted \
+             with empty data directories?", node.0),
         Note::SettingOverridden { name, wanted, in_force } => crate::config::settings::overridden(name, wanted, in_force),
-        Note::Restored => "this folder is an older copy: the broker is a new replica, and votes again once the others have admitted it".into(),
-        Note::Stalled(Some(shard)) => format!("shard {}, or its disk, stands still: other brokers are to lead", shard.0),
-        Note::Stalled(None) => "all shards go on again".into(),
-        Note::LossyRestart => format!(
-            "{me}: not stopped cleanly, and a topic had opted out of syncing \
-             (flush.messages): its last acknowledged records may be lost"
-        ),
+        Note::Restored => "the data directory was restored from an older copy; the broker rejoins as a new replica, and votes \
+             again once the other voters have admitted it".into(),
+        Note::Stalled(Some(shard)) => format!("shard {} or its disk is stalled; this broker asks to be fenced, so that other brokers take over its \
+             partitions", shard.0),
+        Note::Stalled(None) => "no shard is stalled any more".into(),
         Note::CannotWrite { dir } => format!(
-            "{dir}: its files cannot be written; the partition goes on in the journal while it can"
+            "{dir}: cannot write the segment files; the partition continues in the journal while that has space"
         ),
         Note::CannotRemove { dir } => {
-            format!("{dir}: what is not needed any more cannot be removed; it is tried again")
+            format!("{dir}: cannot remove obsolete files; retrying")
         }
-        Note::CannotCompact { dir, why } => format!("{dir}: it is not compacted, and is tried again: {why}"),
+        Note::CannotCompact { dir, why } => format!("{dir}: compaction failed and will be retried: {why}"),
         Note::Controller { leader: Some(node), epoch } => format!("broker {} is the controller, in epoch {epoch}", node.0),
-        Note::Controller { leader: None, .. } => "no controller is heard: one is elected once most brokers reach each other".into(),
-        Note::CannotReplicate { why } => format!("a partition is not replicated: {why}"),
-        Note::CannotLoad { why } => format!("the groups of a partition are not served until it can be read: {why}"),
+        Note::Controller { leader: None, .. } => "no contact with a controller; one is elected once a majority of the voters can reach each other".into(),
+        Note::CannotReplicate { why } => format!("cannot replicate a partition: {why}"),
+        Note::CannotLoad { why } => format!("cannot load a partition of __consumer_offsets, so its groups are unavailable: {why}"),
         Note::Quarantined { dir } => format!(
-            "{dir}: no committed metadata knows this partition, and none says that its topic \
-             was deleted: it is kept as it is, and not served"
+            "{dir}: the committed metadata has neither this partition nor a deletion of its topic; its files are \
+             kept but not served"
         ),
         Note::SetAside { dir, aside } => set_aside(dir, aside),
         Note::DataLoss { dir, end } => format!(
-            "{dir}: there was an unclean election: this log, which ends at {end}, is deleted and fetched anew"
-        ),
-        Note::SegmentsGrow => format!(
-            "{me}: there are more segments than max.segments: they grow beyond \
-             segment.bytes and segment.ms"
-        ),
-        Note::ProducersForgotten => format!(
-            "{me}: there are more idempotent producers than max.producers, counted for each partition: \
-             the oldest are forgotten, and a batch that one of those sends again is written twice"
+            "{dir}: after an unclean election, this log (end offset {end}) is deleted and fetched again from the \
+             leader"
         ),
         Note::Resharding => {
-            "another number of shards is wanted than before: partitions move first".into()
+            "the number of shards has changed; moving partitions before serving".into()
         }
+        Note::SegmentsGrow => segments_grow(&me),
+        Note::ProducersForgotten => producers_evicted(&me),
+        Note::LossyRestart => lossy_restart(&me),
         Note::TornTail { blocks } => torn_tail(&me, *blocks),
         Note::FaultyRange { file } => {
-            format!("{file}: a part cannot be read or is damaged; reads of it are answered KAFKA_STORAGE_ERROR")
+            format!("{file}: a range is unreadable or damaged; reads of it fail with KAFKA_STORAGE_ERROR")
         }
-        Note::Repaired { file } => format!("{file}: it is repaired from other brokers, into a new file"),
+        Note::Repaired { file } => format!("{file}: repaired from other brokers, into a new file"),
         Note::CannotRepair { dir, why } => cannot_repair(dir, why),
-        Note::DiskFull => format!("{me}: the disk is full: writes are refused"),
-        Note::DiskFullOver => format!("{me}: there is space again: writes are accepted"),
+        Note::DiskFull => format!("{me}: the disk is full; writes are refused"),
+        Note::DiskFullOver => format!("{me}: the disk has free space again; writes are accepted"),
     };
     Some(text)
 }

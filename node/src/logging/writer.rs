@@ -177,7 +177,7 @@ impl Rarely {
             0 => log(level, text),
             more => log(
                 level,
-                &format!("{text} (and {more} lines were left out before it)"),
+                &format!("{text} ({more} earlier lines were suppressed)"),
             ),
         }
     }

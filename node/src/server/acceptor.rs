@@ -85,9 +85,9 @@ pub struct Acceptor {
 fn not_bound(address: SocketAddr, error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::AddrInUse => {
-            format!("{address}: {error}; stop what listens there, or choose another port")
+            format!("cannot listen on {address}: {error}; stop the process that uses the port, or choose another port")
         }
-        _ => format!("{address}: {error}"),
+        _ => format!("cannot listen on {address}: {error}"),
     }
 }
 
@@ -237,7 +237,7 @@ impl Acceptor {
             let freed = count.freed.notified();
             if count.total() >= most {
                 self.tell_once(&format!(
-                    "{most} connections are open (max.connections): others wait"
+                    "the broker has reached max.connections ({most}); new connections wait until one closes"
                 ));
                 freed.await;
                 continue;
@@ -245,7 +245,7 @@ impl Acceptor {
             let full = (0..self.listeners.len()).find(|it| self.is_full(*it));
             if let Some(name) = full.map(|it| self.listeners[it].name.clone()) {
                 self.tell_once(&format!(
-                    "the listener {name} has its max of connections: others wait"
+                    "listener {name} has reached its connection limit; new connections wait until one closes"
                 ));
             }
             let accepted = tokio::select! {
@@ -266,9 +266,7 @@ impl Acceptor {
                     );
                 }
                 Err(error) => {
-                    self.tell_once(&format!(
-                        "a connection cannot be accepted: {error}; it is tried again"
-                    ));
+                    self.tell_once(&format!("cannot accept a connection: {error}; retrying"));
                     tokio::time::sleep(PAUSE).await;
                 }
             }

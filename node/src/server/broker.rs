@@ -121,7 +121,8 @@ impl Options {
         let files = Descriptors::divide(share.saturating_sub(apart), running + 1);
         match files.sockets {
             0 => Err(format!(
-                "{limit} open files (ulimit -n) are too few for {running} shards and a client"
+                "the open file limit of {limit} is too low for {running} shards and one client; raise it with \
+                 ulimit -n"
             )),
             _ => Ok(files),
         }
@@ -132,7 +133,7 @@ fn runtime() -> Result<Runtime, String> {
     let built = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
-    built.map_err(|e| format!("no runtime: {e}"))
+    built.map_err(|e| format!("cannot start the async runtime: {e}"))
 }
 
 /// Run brokers until they are told to stop, or one fails. `greet` gets their addresses once all are ready.
@@ -218,7 +219,9 @@ async fn serve(
     });
     if let Some(at) = options.metrics {
         let started = http::start(at, health.clone());
-        started.map_err(|e| format!("metrics at {at}: {e}; --metrics-port names another port"))?;
+        started.map_err(|e| {
+            format!("cannot serve metrics on {at}: {e}; choose another port with --metrics-port")
+        })?;
     }
     let peers = options.cluster.as_ref().and_then(|it| {
         let config = config(folder, 0, (wanted, wanted), options.journal_bytes);
@@ -228,7 +231,9 @@ async fn serve(
             frame_bytes_max(&config),
         ))
     });
-    let peers = peers.transpose().map_err(|e| format!("peers: {e}"))?;
+    let peers = peers
+        .transpose()
+        .map_err(|e| format!("cannot start the peer connections: {e}"))?;
     loop {
         let shards = Shards::start(
             options,
@@ -291,7 +296,8 @@ impl Shards {
         };
         let rings = Rings::within(memory::limit());
         health.shard.send_replace(Some(sends[0].clone()));
-        let work = crate::server::cpu_pool::start(&sends).map_err(|e| format!("no thread: {e}"))?;
+        let work = crate::server::cpu_pool::start(&sends)
+            .map_err(|e| format!("cannot start a thread: {e}"))?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
             let config = config(folder, shard, (wanted, running), options.journal_bytes);
@@ -303,7 +309,7 @@ impl Shards {
                 &sends[usize::from(shard)],
                 &device,
             )
-            .map_err(|e| format!("no thread: {e}"))?;
+            .map_err(|e| format!("cannot start a thread: {e}"))?;
             let lanes = Lanes {
                 events,
                 shards: sends.clone(),
@@ -344,7 +350,10 @@ impl Shards {
         if again {
             std::process::exit(130);
         }
-        log(Level::INFO, "stopping; another signal ends it at once");
+        log(
+            Level::INFO,
+            "stopping; send the signal again to exit immediately",
+        );
         match self.lanes.last().filter(|_| self.peers.is_some()) {
             Some(quorum) => drop(quorum.send(Event::Input(Input::HandOver))),
             None => shut_down(&self.lanes),
@@ -371,7 +380,7 @@ impl Shards {
                 halt = self.halts.recv() => match halt {
                     Some((shard, Halt::Fatal(reason))) => return Err(format!("{} stopped: {reason}", self.name_of(shard))),
                     Some((_, halt)) => (over, last) = (over + 1, halt),
-                    None => return Err("the shards are gone".into()),
+                    None => return Err("the shard threads ended unexpectedly".into()),
                 },
                 Some(stage) = self.stages.recv() => if stage == Note::HandedOver {
                     shutdown_at = Some(Instant::now() + LINGER);
@@ -406,7 +415,8 @@ impl Shards {
                     }
                 }
                 () = over_at(stopping) => return Err(format!(
-                    "the disk, or what clients had asked for, did not let a clean stop end within {} s; what was acknowledged is kept",
+                    "the clean shutdown did not finish within {} s, because the disk or pending client requests \
+                     blocked it; acknowledged records are kept",
                     stop_max.as_secs()
                 )),
                 (stream, place) = acceptor.accept() => {
@@ -427,8 +437,10 @@ impl Shards {
 fn awaited(peers: &Peers) -> String {
     let me = peers.me.node.0;
     match peers.unreached().join(", ").as_str() {
-        "" => format!("broker {me} reaches the nodes that it knows; it recovers, or waits to be registered. That takes most voters, empty folders not counted, and they must reach it: see their logs"),
-        others => format!("broker {me} waits for {others}: a new cluster needs all voters, a founded one most of them"),
+        "" => format!("broker {me} can reach all known nodes, and is recovering or waiting to be registered. Registration \
+             needs a majority of the voters, not counting those with empty data directories, and they must be able \
+             to reach this broker: see their logs"),
+        others => format!("broker {me} waits for {others}: a new cluster needs all voters, and an existing one needs a majority"),
     }
 }
 
@@ -457,7 +469,7 @@ fn shut_down(shards: &[UnboundedSender<Event>]) {
 fn start_shard(config: Config, listeners: Vec<ClientListener>, lanes: Lanes) -> Result<(), String> {
     let name = config.shard_name();
     let mut seed = [0; 32];
-    getrandom::fill(&mut seed).map_err(|e| format!("no randomness: {e}"))?;
+    getrandom::fill(&mut seed).map_err(|e| format!("cannot get random bytes: {e}"))?;
     let run = move || {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -467,13 +479,13 @@ fn start_shard(config: Config, listeners: Vec<ClientListener>, lanes: Lanes) -> 
                 let local = LocalSet::new();
                 runtime.block_on(local.run_until(shard_loop::run(config, listeners, seed, lanes)));
             }
-            Err(error) => panic!("no runtime: {error}"),
+            Err(error) => panic!("cannot start the async runtime: {error}"),
         }
     };
     thread::Builder::new()
         .name(name)
         .spawn(run)
-        .map_err(|e| format!("no thread: {e}"))?;
+        .map_err(|e| format!("cannot start a thread: {e}"))?;
     Ok(())
 }
 

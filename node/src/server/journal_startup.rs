@@ -74,7 +74,8 @@ fn reserve(path: &Path) -> u64 {
         .filter(|it| it.kind() == io::ErrorKind::StorageFull)
     {
         let name = path.display();
-        log(Level::WARN, &format!("{name}: its disk space cannot be reserved: {error}. A full disk can stop the broker until it restarts with more room"));
+        log(Level::WARN, &format!("{name}: cannot reserve disk space: {error}. If the disk fills up, the broker may stop until it is \
+             restarted with more free space"));
     }
     size
 }

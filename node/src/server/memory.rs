@@ -92,7 +92,7 @@ pub fn limit() -> u64 {
 pub fn check_fits(bytes: usize) -> io::Result<()> {
     match bytes >= 1 << 30 && bytes as u64 > limit() {
         true => Err(io::Error::other(format!(
-            "{bytes} bytes are more than the machine's memory"
+            "{bytes} bytes do not fit in the available memory"
         ))),
         false => Ok(()),
     }

@@ -135,11 +135,11 @@ fn now(started: StdInstant) -> Now {
 fn reason(why: CloseReason) -> &'static str {
     match why {
         CloseReason::UnansweredFailure => {
-            "records that asked for no acknowledgement were refused, which only this can tell"
+            "a produce request with acks=0 failed, and closing is the only way to report that"
         }
-        CloseReason::Idle => "it was idle for connections.max.idle.ms",
-        CloseReason::StalledRequest => "a request that had begun did not go on",
-        CloseReason::StalledReader => "it does not read what it is answered",
+        CloseReason::Idle => "the client was idle for connections.max.idle.ms",
+        CloseReason::StalledRequest => "the client stalled in the middle of a request",
+        CloseReason::StalledReader => "the client does not read its responses",
     }
 }
 
@@ -464,7 +464,7 @@ impl Loop {
     }
 
     fn tell_closed(&mut self, peer: SocketAddr, why: &str) {
-        let text = format!("{peer}: its connection is closed: {why}");
+        let text = format!("closed the connection from {peer}: {why}");
         self.closing.log(Level::INFO, &text);
     }
 

@@ -75,7 +75,7 @@ pub fn asked_to_stop() -> io::Result<UnixStream> {
             if io::stderr().is_terminal() {
                 thread::spawn(|| {
                     thread::sleep(Duration::from_secs(1));
-                    tell("still finishing; Ctrl-C again ends it at once");
+                    tell("still finishing; press Ctrl-C again to exit immediately");
                 });
             }
             signals.recv().await;

@@ -100,7 +100,7 @@ fn what_no_broker_would_start_on_is_refused_with_its_reason() {
 fn a_folder_in_use_or_none_at_all_is_not_looked_at() {
     let data = folder("used");
     let told = refused(&check(&data));
-    assert!(told.contains("no data folder"), "{told}");
+    assert!(told.contains("not a Seedlog data directory"), "{told}");
     assert!(!data.exists());
     let broker = start(&data);
     let told = refused(&check(&data));

@@ -140,7 +140,7 @@ fn a_broker_says_what_it_waits_for_and_its_folder_is_nobody_elses() {
         2,
         "--cluster-id b --format-if-empty",
     ));
-    logged(&mut one.process, "is refused: its cluster id");
+    logged(&mut one.process, ": its cluster id");
     assert_eq!(stop(&mut one, "-TERM"), Some(0));
     drop(stranger);
     for told in [
@@ -186,11 +186,11 @@ fn a_file_formats_and_starts_a_node_and_a_flag_goes_before_it() {
     for (text, why) in [
         (
             text.replace("peer-listen", "pear_listen"),
-            "the nearest is 'peer-listen'",
+            "did you mean 'peer-listen'?",
         ),
         (
             text.replace("\nnum.partitions", "\nnum.partition"),
-            "the nearest is num.partitions",
+            "the closest match is num.partitions",
         ),
         (text.clone(), "seedlog format"),
     ] {
@@ -232,7 +232,10 @@ fn founders_that_come_back_empty_are_not_followed() {
     produce(&second[0], 50..60);
     assert_eq!(stop(&mut second[2], "-TERM"), Some(0));
     let observer = start("first", 4);
-    logged(&mut second[0].process, "node 4 is of another cluster");
+    logged(
+        &mut second[0].process,
+        "ignoring node 4, which belongs to another cluster",
+    );
     drop(second);
     let _first = [1, 2, 3].map(|id| start("first", id)).map(ready);
     assert_eq!(consumed(&ready(observer), ""), Vec::from_iter(0..10));

@@ -145,7 +145,7 @@ fn a_bad_checksum_is_shown_in_a_journal_and_in_a_segment() {
     let segment = &files(&data, "t-0", "log")[0];
     assert!(shown("inspect segment", segment).contains("crc=ok"));
     assert!(refused(&spoiled("inspect segment", segment)).contains("seedlog check"));
-    assert!(refused(&offline("inspect journal", segment)).contains("no journal"));
+    assert!(refused(&offline("inspect journal", segment)).contains("not a journal"));
     refused(&offline("inspect segment", &ring));
     fs::remove_file(&copy).expect("removed");
     fs::remove_dir_all(&data).expect("removed");

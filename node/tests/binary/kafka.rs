@@ -106,7 +106,7 @@ fn a_cluster_keeps_the_settings_that_founded_it_and_a_broker_with_others_warns()
     assert_eq!(stop(&mut three, "-TERM"), Some(0));
     let later = " --config min.insync.replicas=1 --config max.connections=77";
     let mut three = ready(start_member(&data, 8600, 3, later));
-    let warning = logged(&mut three.process, "ask for min.insync.replicas=1");
+    let warning = logged(&mut three.process, "configured with min.insync.replicas=1");
     assert!(warning.contains("--entity-default --alter"), "{warning}");
     for (key, value) in [
         ("min.insync.replicas", "3"),

@@ -258,7 +258,7 @@ fn a_journal_that_is_cut_short_or_gone_stops_the_start() {
         }
         let told = refused(&output_of(&mut dev(&data)));
         match gone {
-            true => assert!(told.contains("journal: no journal is in it"), "{told}"),
+            true => assert!(told.contains("journal: no journal found"), "{told}"),
             false => {
                 assert!(told.contains("shard-0.ring"), "{told}");
                 assert!(told.contains("its end is missing"), "{told}");
@@ -299,7 +299,7 @@ fn what_is_no_file_is_refused_where_a_file_belongs_and_not_waited_for() {
         let out = output_of(&mut dev(&data));
         let told = String::from_utf8_lossy(&out.stderr).into_owned();
         assert_eq!(out.status.code(), Some(1), "{told}");
-        assert!(told.contains("is no file"), "{told}");
+        assert!(told.contains("is not a regular file"), "{told}");
         fs::rename(data.join("aside"), data.join(name)).expect("moved");
     }
     for copy in ["stamp.a", "stamp.b"] {
@@ -598,7 +598,7 @@ fn a_stop_that_the_disk_holds_up_ends_all_the_same() {
     drop(watched);
     let told = failed(&ended(process));
     assert!(
-        told.contains("did not let a clean stop end within 1 s"),
+        told.contains("clean shutdown did not finish within 1 s"),
         "{told}"
     );
     fs::remove_dir_all(&data).expect("removed");

@@ -24,7 +24,7 @@ fn a_move_is_cancelled_under_who_waits_for_it(any: &Broker) {
     assert_data_eq!(
         refused(&ended(waiting)),
         str![[r#"
-seedlog: t/0: somebody has changed it meanwhile
+seedlog: t/0: another command changed or cancelled the reassignment
 
 "#]]
     );
@@ -57,7 +57,7 @@ fn each_refusal_is_told_as_it_was_reviewed() {
     assert_data_eq!(
         refusal(&any, elect),
         str![[r#"
-seedlog: t/0: none of its replicas is up; start one, or name the other partitions
+seedlog: t/0: no replica is up; start one, or name only the other partitions
 
 "#]]
     );
@@ -67,14 +67,14 @@ seedlog: t/0: none of its replicas is up; start one, or name the other partition
     assert_data_eq!(
         refusal(&any, "cluster elect t"),
         str![[r#"
-seedlog: t/0 [PREFERRED_LEADER_NOT_AVAILABLE]; its first replica is down or not in sync: `seedlog cluster status` tells which
+seedlog: t/0 [PREFERRED_LEADER_NOT_AVAILABLE]; the preferred replica is down or out of sync: see `seedlog cluster status`
 
 "#]]
     );
     assert_data_eq!(
         refusal(&any, elect),
         str![[r#"
-seedlog: t/0 is being reassigned, so broker 4 would lead, and broker 5 has more: stop broker 4 first
+seedlog: t/0 is being reassigned, so broker 4 would be elected although broker 5 has a longer log; stop broker 4 first
 
 "#]]
     );
@@ -83,7 +83,7 @@ seedlog: t/0 is being reassigned, so broker 4 would lead, and broker 5 has more:
     assert_data_eq!(
         refusal(&any, elect),
         str![[r#"
-seedlog: t/0: broker 5 has most, but cannot read offsets 0 to 0, and the others would delete their copies: wait for its repair, or stop it
+seedlog: t/0: broker 5 has the longest log but cannot read offsets 0 to 0, and the other replicas would delete their copies; wait for its repair, or stop it
 
 "#]]
     );
@@ -93,7 +93,7 @@ seedlog: t/0: broker 5 has most, but cannot read offsets 0 to 0, and the others 
     assert_data_eq!(
         until(members, |it| !it.is_empty()),
         str![[r#"
-seedlog: no controller answers: most voters must reach each other
+seedlog: no controller is available; a majority of the voters must be able to reach each other
 
 "#]]
     );

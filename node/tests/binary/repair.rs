@@ -54,7 +54,7 @@ fn damage_beyond_repair_is_told(broker: &Broker, folders: &[PathBuf; 3]) {
     snapbox::assert_data_eq!(
         refusal,
         snapbox::str![[r#"
-seedlog: t/0 would be left without a sound replica: broker 2 cannot read offsets 3 to 3; nothing is changed
+seedlog: t/0 would be left without an undamaged replica: broker 2 cannot read offsets 3 to 3; nothing was changed
 
 "#]]
     );
@@ -93,7 +93,7 @@ fn damaged_segments_are_repaired_from_peers_and_a_lost_journal_is_refused() {
             metrics.contains("repaired_segments_total 1\n") && metrics.contains("faulty_replicas"),
             "{metrics}"
         );
-        logged(&mut broker.process, "it is repaired from other brokers");
+        logged(&mut broker.process, "repaired from other brokers");
     }
     assert!(client(&brokers[1], &words("consume t --until-end")) == lines.concat());
     damage_beyond_repair_is_told(&brokers[0], &folders);
@@ -110,6 +110,6 @@ fn damaged_segments_are_repaired_from_peers_and_a_lost_journal_is_refused() {
     );
     fs::remove_file(folders[0].join("journal/shard-0.ring")).expect("removed");
     assert!(failed(&check(&folders[0])).contains("shard-0.ring"));
-    assert!(failed(&output_of(&mut command(1))).contains("move this folder aside"));
+    assert!(failed(&output_of(&mut command(1))).contains("move this data directory aside"));
     fs::remove_dir_all(&data).expect("removed");
 }

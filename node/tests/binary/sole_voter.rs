@@ -46,7 +46,7 @@ fn a_start_without_voters_serves_survives_a_kill_and_grows() {
         [Some(0); 2]
     );
     assert!(failed(&output_of(&mut start_in(&cwd, "")))
-        .contains("has a node 1 too: start with --peer-listen"));
+        .contains("also has node 1; start with --peer-listen"));
     fs::remove_dir_all(&cwd).expect("removed");
 }
 
@@ -108,7 +108,7 @@ fn only_a_damaged_journal_gets_the_advice_to_move_the_folder_aside() {
         fs::write(&ring, &bytes).expect("written");
         let told = failed(&output_of(&mut command()));
         assert!(
-            told.contains(cause) && told.contains("move this folder aside") != has_checksum,
+            told.contains(cause) && told.contains("move this data directory aside") != has_checksum,
             "{told}"
         );
     }

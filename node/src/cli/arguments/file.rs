@@ -18,7 +18,7 @@ pub fn read(path: &str, commands: [&Command; 2]) -> Result<Source, String> {
         .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
         .map_err(|e| format!("{path}: {e}"))?;
     if bytes.len() > BYTES_MAX {
-        return Err(format!("{path}: a config file has 1 MiB at most"));
+        return Err(format!("{path}: the config file is larger than 1 MiB"));
     }
     let bytes = decode(&bytes).map_err(|why| format!("{path}, {why}"))?;
     let utf8 = std::str::from_utf8(&bytes);
@@ -38,7 +38,10 @@ pub fn read(path: &str, commands: [&Command; 2]) -> Result<Source, String> {
         ));
     }
     toml_file::read(path, &text, commands).map_err(|why| match is_kafkas {
-        true => format!("{}\nThe file has keys of Kafka's. To have it read as Kafka's file, name it *.properties.", why.trim_end()),
+        true => format!(
+            "{}\nThe file contains Kafka keys. To read it as a Kafka config, name it *.properties.",
+            why.trim_end()
+        ),
         false => why,
     })
 }

@@ -39,7 +39,7 @@ pub fn is_kafkas(text: &str) -> bool {
 
 /// Why ignoring this property would expose or delete data.
 fn danger(Property { key, value, .. }: &Property) -> Option<&'static str> {
-    const SECURITY: &str = "Seedlog has no TLS, authentication or authorization yet, and would serve anybody in plain text";
+    const SECURITY: &str = "Seedlog has no TLS, authentication or authorization yet, and would serve any client in plaintext";
     let is_above = |default| value.parse().is_ok_and(|it: i64| it > default);
     let compaction = "compaction would remove records earlier; set the config on the topics";
     match &key[..] {
@@ -63,7 +63,7 @@ fn danger(Property { key, value, .. }: &Property) -> Option<&'static str> {
             .then_some("Seedlog always lets clients delete topics"),
         "log.cleaner.enable" => value
             .eq_ignore_ascii_case("false")
-            .then_some("Seedlog always compacts topics that ask for it"),
+            .then_some("Seedlog always compacts topics whose cleanup.policy says so"),
         "log.cleaner.min.compaction.lag.ms" => is_above(0).then_some(compaction),
         "log.cleaner.delete.retention.ms" => is_above(86_400_000).then_some(compaction),
         _ => None,
@@ -87,8 +87,8 @@ pub fn read(path: &str, text: &str) -> Result<Source, String> {
     file.take_network(node.as_deref())?;
     if is_clients && file.rest.len() == count {
         return Err(format!(
-            "{path}: this is a client's file (bootstrap.servers); --config takes a broker's server.properties, \
-             or the TOML file that `seedlog config default` prints"
+            "{path}: this is a client config (it has bootstrap.servers); --config takes a broker's \
+             server.properties, or the TOML file that `seedlog config default` prints"
         ));
     }
     for name in settings() {
@@ -138,7 +138,7 @@ impl File<'_> {
             .zip(broker.as_ref())
             .filter(|it| it.0.value != it.1.value)
         {
-            return Err(self.fault(broker, "it differs from node.id"));
+            return Err(self.fault(broker, "the value differs from node.id"));
         }
         let node = node.or(broker);
         if let Some(it) = &node {
@@ -146,7 +146,7 @@ impl File<'_> {
         }
         if let Some(it) = self.take("log.dirs").or_else(|| self.take("log.dir")) {
             let [folder] = Vec::from_iter(items(&it.value))[..] else {
-                return Err(self.fault(&it, "a Seedlog broker has exactly one data folder"));
+                return Err(self.fault(&it, "a Seedlog broker has exactly one data directory"));
             };
             self.flag("data", folder, &it);
         }
@@ -155,7 +155,7 @@ impl File<'_> {
         }
         if let Some(it) = self.take_set("process.roles") {
             if !items(&it.value).all(|role| ["broker", "controller"].contains(&role)) {
-                return Err(self.fault(&it, "the roles are broker and controller"));
+                return Err(self.fault(&it, "the valid roles are broker and controller"));
             }
             let is_broker = items(&it.value).any(|role| role == "broker");
             self.flag("controller-only", &(!is_broker).to_string(), &it);
@@ -238,9 +238,7 @@ impl File<'_> {
                     _ if !is_bound => format!("the listener {name} is not in listeners"),
                     "PLAINTEXT" => continue,
                     _ if is_controller && mapped.is_none() => continue,
-                    _ => format!(
-                        "listener.security.protocol.map does not say that {name} is PLAINTEXT"
-                    ),
+                    _ => format!("listener.security.protocol.map does not map {name} to PLAINTEXT"),
                 };
                 return Err(self.fault(property, &why));
             }
@@ -255,7 +253,7 @@ impl File<'_> {
         if !refused.is_empty() {
             let lines = refused.join("\n  ");
             return Err(format!(
-                "these lines are unsafe to ignore; remove them to start without them:\n  {lines}"
+                "Seedlog does not support these keys and cannot safely ignore them; remove them to start:\n  {lines}"
             ));
         }
         let known = settings();
@@ -264,7 +262,7 @@ impl File<'_> {
                 .iter()
                 .map(|it| match closest(&it.key, known.iter().chain(&TELLING)) {
                     Some(close) if *close != it.key => {
-                        format!("{} (the nearest is {close})", it.key)
+                        format!("{} (did you mean {close}?)", it.key)
                     }
                     _ => it.key.clone(),
                 });

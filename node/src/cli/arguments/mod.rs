@@ -282,7 +282,7 @@ impl Arguments {
         // Earlier builds expanded nothing, so a broker's data may be in a folder that is called `~`.
         if expanded.as_deref() != Ok(path) && Path::new(path).exists() {
             self.warnings.push(format!(
-                "{path} exists under this very name, so it is used and not expanded"
+                "{path} exists under this literal name, so it is used and not expanded"
             ));
             return Ok(path.into());
         }
@@ -299,7 +299,7 @@ fn words_for(flag: &Arg, value: &str) -> Result<Vec<String>, String> {
         ArgAction::SetTrue => match &value.to_lowercase()[..] {
             "true" | "yes" | "on" | "1" => Ok(vec![format!("--{long}")]),
             "false" | "no" | "off" | "0" => Ok(Vec::new()),
-            _ => Err(format!("{long} is true or false, not '{value}'")),
+            _ => Err(format!("{long} must be true or false, not '{value}'")),
         },
         _ => Ok(vec![with(value)]),
     }

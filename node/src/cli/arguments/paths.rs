@@ -18,14 +18,15 @@ pub fn expanded(path: &str, environment: &Environment) -> Result<String, String>
         if index == 0 && part == "~" {
             (done, part) = (value("HOME")?.into(), "");
         } else if index == 0 && part.starts_with('~') {
-            return Err(format!("{part} is not expanded; write the whole path"));
+            return Err(format!("cannot expand {part}; write the full path"));
         } else if let Some(name) = part.strip_prefix('$').filter(|it| is_name(it)) {
             (done, part) = (value(name)?.into(), "");
         }
         while let Some((before, after)) = part.split_once("${") {
             let named = after.split_once('}').filter(|it| is_name(it.0));
-            let (name, after) = named
-                .ok_or_else(|| format!("the path {path} has a variable that is not ${{NAME}}"))?;
+            let (name, after) = named.ok_or_else(|| {
+                format!("the path {path} has a malformed variable; write it as ${{NAME}}")
+            })?;
             done += before;
             done += value(name)?;
             part = after;

@@ -44,17 +44,17 @@ pub fn read(path: &str, text: &str, commands: [&Command; 2]) -> Result<Source, S
 }
 
 fn unknown(key: &str, close: Option<&str>) -> String {
-    let all = "`seedlog config default` lists all";
+    let all = "`seedlog config default` lists all keys";
     let section = key.split_once('.').map(|it| it.0);
     match (
         close,
         section.filter(|it| closest(it, [SETTINGS]).is_some()),
     ) {
-        (Some(close), _) => format!("there is no key '{key}'; the nearest is '{close}', and {all}"),
+        (Some(close), _) => format!("unknown key '{key}' (did you mean '{close}'?); {all}"),
         (None, Some(section)) => {
-            format!("there is no section [{section}]; the only one is [{SETTINGS}]")
+            format!("unknown section [{section}]; the only section is [{SETTINGS}]")
         }
-        (None, None) => format!("there is no key '{key}'; {all}"),
+        (None, None) => format!("unknown key '{key}'; {all}"),
     }
 }
 

@@ -72,12 +72,12 @@ pub fn for_broker(environment: &Environment, commands: [&Command; 2]) -> Result<
         match (known.get(name), closest(name, known.keys())) {
             _ if is_link => unknown.push(format!("{name} (a link to a Kubernetes service)")),
             (Some(key), _) => source.push(key.clone(), text(name, value)?, name),
-            (None, Some(close)) => unknown.push(format!("{name} (the nearest is {close})")),
+            (None, Some(close)) => unknown.push(format!("{name} (did you mean {close}?)")),
             (None, None) => unknown.push(name.clone()),
         }
     }
     for (names, what) in [
-        (unknown, "these variables name no flag or setting"),
+        (unknown, "these variables match no flag or setting"),
         (of_kafka, "Seedlog reads no KAFKA_* variables"),
     ] {
         let warning = format!("{what}; ignored: {}", names.join(", "));

@@ -22,10 +22,10 @@ const BATCH_BYTES: usize = 512 << 10;
 pub struct Latency {
     #[command(flatten)]
     writing: Writing,
-    /// Records a second.
+    /// Records per second.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
-    /// For so long, such as 30s.
+    /// Length of the run, such as 30s.
     #[arg(long, default_value = "10s", value_parser = humantime::parse_duration)]
     duration: Duration,
 }
@@ -60,7 +60,7 @@ pub fn measure(options: &Latency) -> Result<(), Failure> {
         .pop()
         .and_then(|(line, share)| Some((line, share.get(&0)?.end)));
     let (producer, first) =
-        found.ok_or_else(|| Failure::failed("the broker tells no offset of partition 0"))?;
+        found.ok_or_else(|| Failure::failed("the broker returned no offset for partition 0"))?;
     let consumer = Line::connect(producer.address(), PATIENCE)?;
     let schedule = Schedule {
         // Until then the consumer's first fetch waits at the broker.
@@ -103,7 +103,7 @@ fn write(writing: &Writing, mut line: Line, schedule: &Schedule) -> Result<Repor
         line.send(&produce_request(topic, 0, batch))?;
         if writing.subject.acknowledged(&mut line)? != next {
             return Err(Failure::failed(format!(
-                "somebody else writes to {topic}/0; name another topic"
+                "another producer is writing to {topic}/0; choose another topic"
             )));
         }
         let now = Instant::now();

@@ -21,7 +21,7 @@ use crate::logging::writer::Style;
 // The flags of every run.
 #[derive(Args, Debug)]
 pub struct Subject {
-    /// Topic. What is written stays there until `seedlog topic rm`.
+    /// Topic name. The records stay until you delete the topic with `seedlog topic rm`.
     #[arg(default_value = "seedlog-bench")]
     pub topic: String,
     /// Output format.
@@ -39,10 +39,10 @@ pub struct Writing {
     /// Size of a record's value, such as 100B.
     #[arg(long, default_value = "1KiB", value_parser = size)]
     pub record_size: usize,
-    /// Partitions of the topic. Without it a new one has 6.
+    /// Number of partitions. A new topic gets 6 by default.
     #[arg(long, short = 'p')]
     pub partitions: Option<i32>,
-    /// Its replication factor. Without it the cluster chooses.
+    /// Replication factor. By default the cluster chooses.
     #[arg(long, short = 'r', value_parser = clap::value_parser!(i16).range(1..))]
     pub replication_factor: Option<i16>,
 }
@@ -51,7 +51,7 @@ pub struct Writing {
 pub fn size(text: &str) -> Result<usize, String> {
     match text.parse()? {
         ByteSize(bytes @ 1..=0x100_0000) => Ok(bytes as usize),
-        _ => Err("from 1B to 16MiB".into()),
+        _ => Err("expected a size from 1B to 16MiB".into()),
     }
 }
 
@@ -146,7 +146,8 @@ impl Writing {
         if self.partitions.is_some_and(|it| it != count)
             || self.replication_factor.is_some_and(|it| it != factor)
         {
-            return Err(Failure::failed(format!("topic {topic} is there, with {count} partitions and replication factor {factor}; name another topic")));
+            return Err(Failure::failed(format!("topic {topic} already exists with {count} partitions and replication factor {factor}; choose \
+                 another topic")));
         }
         Ok(())
     }
@@ -162,7 +163,7 @@ impl Writing {
     pub fn noise(&self, records: u64) -> Result<Bytes, Failure> {
         let mut noise = vec![0; records as usize * self.record_size];
         getrandom::fill(&mut noise)
-            .map_err(|e| Failure::failed(format!("no random bytes: {e}")))?;
+            .map_err(|e| Failure::failed(format!("cannot get random bytes: {e}")))?;
         Ok(noise.into())
     }
 

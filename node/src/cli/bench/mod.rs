@@ -13,12 +13,13 @@ use crate::client::connection::Failure;
 
 #[derive(Debug, Subcommand)]
 pub enum Bench {
-    /// Write one batch of random records again and again, as fast as it is acknowledged: acks=all, no idempotence.
+    /// Measure produce throughput. Sends one batch of random records repeatedly, with acks=all and without idempotence.
     Produce(throughput::Produce),
-    /// Read a topic from its start to its present end, and verify each batch's checksum: one fetch at a time for each leader.
+    /// Measure consume throughput. Reads a topic up to its current end, with one fetch in flight per leader, and
+    /// verifies every batch's checksum.
     Consume(load::Subject),
-    /// Write records at a steady rate to one partition, and time their acknowledgement and their way to a consumer: one
-    /// request at a time.
+    /// Measure acknowledgement and end-to-end latency. Produces to one partition at a fixed rate, with one request in
+    /// flight.
     Latency(latency::Latency),
 }
 

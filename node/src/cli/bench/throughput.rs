@@ -22,13 +22,13 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct Produce {
     #[command(flatten)]
     writing: Writing,
-    /// Size of all values together.
+    /// Total size of all record values.
     #[arg(long, default_value = "1GB")]
     total: ByteSize,
-    /// Size of a batch; a request has one.
+    /// Batch size. Each request carries one batch.
     #[arg(long, default_value = "512KiB", value_parser = size)]
     batch_size: usize,
-    /// Requests that are under way to one broker.
+    /// Requests in flight per broker.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=256))]
     in_flight: u16,
 }
@@ -77,7 +77,7 @@ fn with_each(
         }
         if has_progressed {
             tell(&format!(
-                "{}; trying again, and the pause counts in the figures",
+                "{}; trying again, and the pause counts toward the results",
                 failure.text
             ));
         }
@@ -171,7 +171,7 @@ pub fn consume(subject: &Subject) -> Result<(), Failure> {
     if total == 0 {
         let topic = &subject.topic;
         return Err(Failure::failed(format!(
-            "topic {topic} is empty; `seedlog bench produce {topic}` fills it"
+            "topic {topic} is empty; fill it with `seedlog bench produce {topic}`"
         )));
     }
     let bar = progress(Some(total as u64));

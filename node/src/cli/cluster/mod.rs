@@ -29,50 +29,50 @@ pub struct Operate {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// The controller, the brokers, and every partition that is not as it should be.
+    /// Show the controller, the brokers, and every partition that is unhealthy or being reassigned.
     Status {
-        /// Say what holds back the high watermark of this partition, or of each of this topic's.
+        /// Explain what holds back the high watermark of a partition, or of every partition of a topic.
         #[arg(long, value_name = "TOPIC[/PARTITION]")]
         why: Option<Named>,
     },
-    /// Voters and observers, and how far each follows the metadata.
+    /// List voters and observers, with their metadata lag.
     Members,
-    /// Give a vote to a node that runs as an observer.
+    /// Promote an observer to a voter.
     AddVoter {
-        /// Its id.
+        /// Node id.
         node: i32,
     },
-    /// Take a node's vote. It goes on as an observer.
+    /// Demote a voter to an observer.
     RemoveVoter {
-        /// Its id.
+        /// Node id.
         node: i32,
     },
-    /// Forget a node that has stopped, and has neither a vote nor replicas.
+    /// Remove a stopped node from the cluster. It must not be a voter or hold replicas.
     Unregister {
-        /// Its id.
+        /// Node id.
         node: i32,
     },
-    /// Move partitions to other brokers, or give them more or fewer replicas.
+    /// Move partitions to other brokers, or change their replication factor.
     Reassign(reassign::Reassign),
-    /// Have the first replica of each partition lead, where it is in sync.
+    /// Elect the preferred leader of each partition, if that replica is in sync.
     Elect {
-        /// All, if none is named.
+        /// Topics or partitions. The default is all.
         #[arg(value_name = "TOPIC[/PARTITION]")]
         partitions: Vec<Named>,
-        /// Where there is no leader, elect the longest log that is up. Acknowledged records that it lacks are lost for
-        /// good: all other replicas delete their logs.
+        /// For partitions without a leader, elect the live replica with the longest log. Acknowledged records that it
+        /// lacks are lost permanently, because all other replicas delete their logs.
         #[arg(long, requires = "partitions")]
         unclean: bool,
     },
-    /// Raise the feature level, once all nodes run a build that has it.
+    /// Raise the feature level. All nodes must run a build that supports it.
     Upgrade {
-        /// The level.
+        /// Target feature level.
         #[arg(long, default_value_t = LEVEL)]
         to: i16,
     },
     /// Lower the feature level, so that an older build can run again.
     Downgrade {
-        /// The level.
+        /// Target feature level.
         #[arg(long)]
         to: i16,
     },
@@ -169,5 +169,9 @@ fn member(client: &mut Client, id: i32) -> Result<QuorumReplica, Failure> {
         .into_iter()
         .chain(quorum.observers)
         .find(|it| it.node.0 == id);
-    found.ok_or_else(|| Failure::failed(format!("node {id}: the controller does not know it; `seedlog cluster members` lists those that have joined")))
+    found.ok_or_else(|| {
+        Failure::failed(format!(
+            "node {id} is unknown to the controller; list the nodes with `seedlog cluster members`"
+        ))
+    })
 }

@@ -30,26 +30,26 @@ pub struct Reassign {
     /// The topics or partitions to move.
     #[arg(value_name = "TOPIC[/PARTITION]")]
     partitions: Vec<Named>,
-    /// Those of all topics, __consumer_offsets too.
+    /// Move the partitions of all topics, including __consumer_offsets.
     #[arg(long)]
     all: bool,
-    /// To these brokers, the preferred leader first: 3,1,2.
+    /// Target brokers, preferred leader first, such as 3,1,2.
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["replication_factor", "without"])]
     replicas: Vec<i32>,
-    /// To so many brokers, chosen by racks and load.
+    /// Target number of replicas. Brokers are chosen by rack and load.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     replication_factor: Option<u16>,
-    /// Away from these brokers.
+    /// Move replicas off these brokers.
     #[arg(long, value_delimiter = ',', value_name = "BROKERS")]
     without: Vec<i32>,
-    /// Back to where they were, if they are still on their way. The throttle is taken away, unless others move.
+    /// Cancel reassignments that are in progress. Also removes the throttle, unless other partitions are still moving.
     #[arg(long, conflicts_with_all = ["replicas", "replication_factor", "without", "throttle"])]
     cancel: bool,
-    /// Bytes a second that a broker sends or fetches for this, such as 50MiB. It waits, and then takes the throttle
-    /// away; if it is interrupted, run it again.
+    /// Limit the reassignment traffic of each broker, in bytes per second, such as 50MiB. The command waits for
+    /// completion and then removes the throttle; run it again if it is interrupted.
     #[arg(long, value_name = "BYTES")]
     throttle: Option<ByteSize>,
-    /// End only once they have arrived.
+    /// Wait until the reassignment is complete.
     #[arg(long)]
     wait: bool,
 }
@@ -102,7 +102,7 @@ pub fn reassign(client: &mut Client, options: &Reassign, output: Output) -> Resu
         target.is_some() && now.get(key).map(|it| &it.replicas) != target.as_ref()
     }) {
         Some((key, _)) => Err(Failure::failed(format!(
-            "{key}: somebody has changed it meanwhile"
+            "{key}: another command changed or cancelled the reassignment"
         ))),
         None if moves.is_empty() => say("no partition had to be changed; all have arrived"),
         None => say("all have arrived"),
@@ -138,7 +138,7 @@ fn keeps_fit_copies(
             .iter()
             .find(|it| is_at_stake && target.contains(&it.0) && is_damaged(&it.0))
         {
-            return Err(Failure::failed(format!("{key} would be left without a sound replica: broker {node} {why}; nothing is changed")));
+            return Err(Failure::failed(format!("{key} would be left without an undamaged replica: broker {node} {why}; nothing was changed")));
         }
     }
     Ok(())
@@ -331,16 +331,18 @@ fn prefer_longest(
         else {
             // Else one that comes up meanwhile would lead, whatever it holds.
             return Err(Failure::failed(format!(
-                "{key}: none of its replicas is up; start one, or name the other partitions"
+                "{key}: no replica is up; start one, or name only the other partitions"
             )));
         };
         if let Some(why) = damage.as_ref().filter(|_| ends.len() > 1) {
-            return Err(Failure::failed(format!("{key}: broker {} has most, but {why}, and the others would delete their copies: wait for its repair, or stop it", longest.0)));
+            return Err(Failure::failed(format!("{key}: broker {} has the longest log but {why}, and the other replicas would delete their copies; \
+                 wait for its repair, or stop it", longest.0)));
         }
         if targets.contains_key(key) {
             let (first, longest) = (ends[0].0 .0, longest.0);
             if first != longest {
-                return Err(Failure::failed(format!("{key} is being reassigned, so broker {first} would lead, and broker {longest} has more: stop broker {first} first")));
+                return Err(Failure::failed(format!("{key} is being reassigned, so broker {first} would be elected although broker {longest} has a \
+                     longer log; stop broker {first} first")));
             }
         } else if it.replicas[0] != *longest {
             // Also before those that are down: one of them may be about to come up empty.

@@ -52,7 +52,8 @@ impl Member {
     /// One that joins with its first [`Member::keep_up`].
     pub fn new(group: &str, topic: TopicRef, place: Place) -> Result<Member, Failure> {
         let mut id = [0; 16];
-        getrandom::fill(&mut id).map_err(|e| Failure::failed(format!("no randomness: {e}")))?;
+        getrandom::fill(&mut id)
+            .map_err(|e| Failure::failed(format!("cannot get random bytes: {e}")))?;
         Ok(Member {
             next: BTreeMap::new(),
             group: group.to_string(),
@@ -71,7 +72,7 @@ impl Member {
             Err(failure) if self.epoch > 0 && is_fenced(&failure) => {
                 let text = failure.text;
                 tell(&format!(
-                    "{text}; joining again: what was not committed is read once more"
+                    "{text}; rejoining the group, so uncommitted records will be read again"
                 ));
                 self.next.clear();
                 self.committed.clear();

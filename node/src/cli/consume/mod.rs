@@ -34,9 +34,9 @@ pub(crate) const PLAIN_BYTES_MAX: u64 = 256 << 20;
 
 #[derive(Args, Debug)]
 pub struct Consume {
-    /// The topic.
+    /// Topic name.
     pub topic: String,
-    /// Where to begin in each partition: start, end, an offset, -10 for the last ten, how long ago (10m, 2h), or a time
+    /// Where to start in each partition: start, end, an offset, -10 for the last ten, an age (10m, 2h), or a time
     /// (2026-12-19T18:00:00Z).
     #[arg(long, default_value = "start", allow_negative_numbers = true)]
     pub from: Place,
@@ -46,11 +46,11 @@ pub struct Consume {
     /// Stop after this many records.
     #[arg(long, short = 'n', visible_alias = "max-messages", value_parser = count)]
     pub count: Option<u64>,
-    /// Share the partitions with the other members of this group, go on where it has committed, and commit what is
-    /// printed. --from is then for partitions in which it has committed nothing.
+    /// Join this consumer group, resume from its committed offsets, and commit what was printed. --from then applies
+    /// only to partitions without a committed offset.
     #[arg(long, short = 'g', conflicts_with = "partition")]
     pub group: Option<String>,
-    /// Only this partition.
+    /// Read only this partition.
     #[arg(long, short = 'p')]
     pub partition: Option<i32>,
     /// Stop at the end instead of waiting for more.
@@ -59,7 +59,7 @@ pub struct Consume {
     /// Print partition, offset, timestamp and key before the value, tab-separated.
     #[arg(long)]
     pub meta: bool,
-    /// Print the key before the value, with this between them.
+    /// Print the key and this separator before the value.
     #[arg(long, short = 'K', conflicts_with_all = ["meta", "format"], value_parser = crate::cli::record_text::separator)]
     pub key_separator: Option<String>,
     /// Output format. On a terminal, control characters are escaped.
@@ -71,7 +71,7 @@ pub struct Consume {
 
 fn count(text: &str) -> Result<u64, &'static str> {
     let count = text.parse().ok().filter(|it| *it > 0);
-    count.ok_or("it is a number from 1 on")
+    count.ok_or("expected a number, 1 or greater")
 }
 
 /// A topic may get more partitions: they are looked for after so long.
@@ -173,7 +173,7 @@ fn take_part(
     member: &mut Member,
     ends: &BTreeMap<i32, i64>,
 ) -> Result<(), Failure> {
-    let deaf = |e: io::Error| Failure::failed(format!("signals cannot be heard: {e}"));
+    let deaf = |e: io::Error| Failure::failed(format!("cannot install signal handlers: {e}"));
     let (stop, options) = (asked_to_stop().map_err(deaf)?, reader.options);
     while reader.left > 0 && !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
         is_still_read()?;
@@ -273,12 +273,12 @@ fn skip_to(
     let wanted = next.get(&index).copied().unwrap_or(0);
     let Some(start) = start.filter(|start| *start > wanted) else {
         let text =
-            format!("{topic}/{index}: it ends before offset {wanted}, where reading was to go on");
+            format!("{topic}/{index}: cannot continue at offset {wanted}, which is beyond the end of the log");
         return Err(Failure::failed(text));
     };
     let last = start - 1;
     tell(&format!(
-        "{topic}/{index}: records {wanted} to {last} are deleted, and were not read"
+        "{topic}/{index}: offsets {wanted} to {last} were deleted before they could be read"
     ));
     next.insert(index, start);
     Ok(())
@@ -365,7 +365,7 @@ fn is_in_doubt(response: &FetchResponse) -> bool {
 
 /// What was read from this offset on.
 fn decoded((topic, from): (&str, i64), part: &PartitionFetched) -> Result<Fetched, Failure> {
-    let what = format!("fetch of {topic}/{} from offset {from} on", part.index);
+    let what = format!("fetch of {topic}/{} from offset {from}", part.index);
     ok(part.error, &what, None)?;
     let (mut after, mut found) = (0, Vec::new());
     let batches = records::batches(Bytes::from(part.records.concat()));
@@ -378,7 +378,9 @@ fn decoded((topic, from): (&str, i64), part: &PartitionFetched) -> Result<Fetche
         let inside = batch.slice(HEAD_LEN..);
         let plain = plain(head.attributes, &inside, PLAIN_BYTES_MAX).map_err(|_| {
             let at = head.base_offset;
-            Failure::failed(format!("{what} at {at}: it cannot be decompressed"))
+            Failure::failed(format!(
+                "{what}: cannot decompress the batch at offset {at}"
+            ))
         })?;
         found.extend(records::read(&head, plain).map_err(|e| Failure::failed(e.0))?);
     }

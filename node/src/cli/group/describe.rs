@@ -40,7 +40,7 @@ impl Progress<'_> {
 /// The error for a group that does not exist.
 pub fn not_found(name: &str) -> Failure {
     Failure::failed(format!(
-        "group {name}: there is no such group; `seedlog group ls` lists those there are"
+        "group {name} does not exist; list the groups with `seedlog group ls`"
     ))
 }
 

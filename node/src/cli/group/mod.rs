@@ -23,22 +23,22 @@ pub enum Group {
         #[command(flatten)]
         target: Target,
     },
-    /// Show a group's members, and how far it has read.
+    /// Show a group's members, committed offsets and lag.
     Describe {
-        /// The group.
+        /// Group id.
         name: String,
-        /// Tell who has not joined, synced or revoked, and for how long.
+        /// Show which members have not joined, synced or revoked, and for how long.
         #[arg(long)]
         why: bool,
         #[command(flatten)]
         target: Target,
     },
-    /// Set where a group without members goes on. Nothing is changed without --execute.
+    /// Reset the offsets of a group that has no members. This is a dry run unless --execute is given.
     Reset(reset::Reset),
-    /// Delete a group without members, and its offsets.
+    /// Delete a group that has no members, and its offsets.
     #[command(visible_alias = "delete")]
     Rm {
-        /// The group.
+        /// Group id.
         name: String,
         #[command(flatten)]
         target: Target,

@@ -17,21 +17,22 @@ use crate::logging::escape;
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("where").required(true).args(["to", "shift"])))]
 pub struct Reset {
-    /// The group.
+    /// Group id.
     name: String,
-    /// earliest, latest, an offset, -10 for ten before the end, how long ago (10m, 2h), or a time (2026-12-19T18:00:00Z).
+    /// New position: earliest, latest, an offset, -10 for ten before the end, an age (10m, 2h), or a time
+    /// (2026-12-19T18:00:00Z).
     #[arg(long, allow_negative_numbers = true)]
     to: Option<Place>,
-    /// So many offsets on from what is committed; back if negative.
+    /// Move the committed offsets by this amount; a negative number moves them back.
     #[arg(long, allow_negative_numbers = true)]
     shift: Option<i64>,
-    /// This topic; may be repeated. Without it, all in which the group has committed.
+    /// Reset this topic; may be repeated. The default is every topic with a committed offset.
     #[arg(long = "topic")]
     topics: Vec<String>,
-    /// Only this partition.
+    /// Reset only this partition.
     #[arg(long, short = 'p', requires = "topics")]
     partition: Option<i32>,
-    /// Do it, instead of telling what would be done.
+    /// Apply the reset instead of only printing it.
     #[arg(long)]
     execute: bool,
     #[command(flatten)]
@@ -42,7 +43,7 @@ pub struct Reset {
 pub fn has_members(name: &str) -> Failure {
     let name = escape::name(name);
     Failure::failed(format!(
-        "group {name} has members: stop them first; `seedlog group describe {name}` shows them"
+        "group {name} has members; stop them first. `seedlog group describe {name}` lists them"
     ))
 }
 
@@ -65,7 +66,7 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
     }
     if planned.is_empty() {
         return Err(Failure::failed(format!(
-            "group {name} has no committed offset to begin with; --topic NAME --to PLACE gives it some"
+            "group {name} has no committed offsets; set some with --topic NAME --to earliest|latest|OFFSET"
         )));
     }
     if options.execute {

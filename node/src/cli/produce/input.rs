@@ -84,7 +84,8 @@ impl Input {
         let mut input = Input {
             start: is_file.then(|| stdin.stream_position().ok()).flatten(),
             stdin,
-            stop: asked_to_stop().map_err(|e| Failure::failed(format!("signals: {e}")))?,
+            stop: asked_to_stop()
+                .map_err(|e| Failure::failed(format!("cannot install signal handlers: {e}")))?,
             held: Vec::new(),
             is_all_held: false,
             content,
@@ -185,7 +186,7 @@ impl Lines<'_> {
             length += found.unwrap_or(unseen.len());
             if length > LINE_BYTES_MAX {
                 return Err(Halt::BadLine(format!(
-                    "it is longer than {} MiB",
+                    "the line is longer than {} MiB",
                     LINE_BYTES_MAX >> 20
                 )));
             }

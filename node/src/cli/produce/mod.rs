@@ -27,9 +27,9 @@ use sender::Sender;
 
 #[derive(Args, Debug)]
 pub struct Produce {
-    /// The topic.
+    /// Topic name.
     topic: String,
-    /// What separates key and value in a line, such as : or '\t'; without it a line is a value.
+    /// Separator between key and value, such as : or '\t'. Without it the whole line is the value.
     #[arg(long, short = 'K', conflicts_with = "format", value_parser = record_text::separator)]
     key_separator: Option<String>,
     /// Send a line without the separator as a record without a key, instead of refusing it.
@@ -38,11 +38,11 @@ pub struct Produce {
     /// Send all records to this partition.
     #[arg(long, short = 'p')]
     partition: Option<i32>,
-    /// A header of every record, as name=value; may be repeated.
+    /// Add a header to every record, as name=value; may be repeated.
     #[arg(long = "header", short = 'H', value_parser = header)]
     headers: Vec<(String, String)>,
-    /// Send only full batches, and the rest at the end: for a file that comes through a slow pipe. Else what has been read is
-    /// sent whenever the input pauses.
+    /// Send only full batches, and the rest at the end. Use it for a file that arrives through a slow pipe. By default,
+    /// buffered records are sent whenever the input pauses.
     #[arg(long)]
     batch: bool,
     /// Input format.
@@ -54,7 +54,7 @@ pub struct Produce {
         default_value = "lines"
     )]
     format: Format,
-    /// Keep a byte order mark, and do not decode UTF-16: for lines of binary data.
+    /// Keep a byte order mark, and do not decode UTF-16. Use it for binary data.
     #[arg(long)]
     raw: bool,
     #[command(flatten)]
@@ -62,7 +62,7 @@ pub struct Produce {
 }
 
 fn header(text: &str) -> Result<(String, String), &'static str> {
-    let (name, value) = text.split_once('=').ok_or("it must be name=value")?;
+    let (name, value) = text.split_once('=').ok_or("expected name=value")?;
     Ok((name.into(), value.into()))
 }
 
@@ -205,7 +205,7 @@ fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, String> {
             None if options.allow_keyless => of(None, line),
             None => {
                 return Err(format!(
-                    "it has no key separator '{separator}'; --allow-keyless sends such a line without a key"
+                    "the key separator '{separator}' is missing; --allow-keyless sends such a line without a key"
                 ))
             }
         },

@@ -61,7 +61,8 @@ impl Rules {
             .filter(|it| u32::try_from(*it).map_or(true, |it| it >= count))
         {
             return Err(format!(
-                "{topic} has no partition {index}, only {count} from 0 on; `seedlog topic alter {topic} --partitions N` adds some"
+                "{topic} has no partition {index} (it has {count}, numbered from 0); add partitions with `seedlog \
+                 topic alter {topic} --partitions N`"
             ));
         }
         if self.is_compacted && record.key.is_none() {

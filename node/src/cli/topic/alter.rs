@@ -14,15 +14,15 @@ use crate::client::topics::name_and_value;
     ArgGroup::new("change").required(true).multiple(true).args(["configs", "deleted", "partitions"])
 ))]
 pub struct Alter {
-    /// The topic.
+    /// Topic name.
     name: String,
-    /// A config to set, such as retention.ms=7d; may be repeated.
+    /// Set a topic config, such as retention.ms=7d; may be repeated.
     #[arg(long = "config", short = 'c')]
     configs: Vec<String>,
-    /// A config that is to have its default again; may be repeated.
+    /// Reset a topic config to its default; may be repeated.
     #[arg(long = "delete-config", value_name = "NAME")]
     deleted: Vec<String>,
-    /// Partitions that it is to have in all. Keys then go to other partitions than before.
+    /// Increase the number of partitions to this total. This changes which partition a key maps to.
     #[arg(long, short = 'p')]
     partitions: Option<i32>,
     #[command(flatten)]

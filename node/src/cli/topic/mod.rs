@@ -28,25 +28,25 @@ pub enum Topic {
     },
     /// Create a topic.
     Create {
-        /// The topic.
+        /// Topic name.
         name: String,
         /// Number of partitions.
         #[arg(long, short = 'p', default_value_t = 1)]
         partitions: i32,
-        /// Brokers that hold each partition. Without it the cluster chooses: 3, or as many as it has.
+        /// Number of replicas of each partition. The default is 3, or the number of brokers if that is smaller.
         #[arg(long, short = 'r', value_parser = clap::value_parser!(i16).range(1..))]
         replication_factor: Option<i16>,
-        /// A config, such as retention.ms=7d or segment.bytes=100MiB; may be repeated.
+        /// Set a topic config, such as retention.ms=7d or segment.bytes=100MiB; may be repeated.
         #[arg(long = "config", short = 'c')]
         configs: Vec<String>,
         #[command(flatten)]
         target: Target,
     },
-    /// Change a topic's configs, or give it more partitions.
+    /// Change a topic's configs, or add partitions.
     Alter(Alter),
     /// Show a topic's partitions, and the configs that are set for it.
     Describe {
-        /// The topic.
+        /// Topic name.
         name: String,
         /// Also show the configs that the topic inherits, and where each comes from.
         #[arg(long)]
@@ -57,7 +57,7 @@ pub enum Topic {
     /// Delete a topic.
     #[command(visible_alias = "delete")]
     Rm {
-        /// The topic.
+        /// Topic name.
         name: String,
         #[command(flatten)]
         target: Target,

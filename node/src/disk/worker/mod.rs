@@ -112,7 +112,7 @@ pub fn check_memory(name: &str, size: u64, wanted: usize) -> io::Result<()> {
 /// A new journal would take the link's place, and the old one would be lost.
 fn leads_nowhere(name: &str) -> io::Error {
     io::Error::other(format!(
-        "{name} is a link to a file that is not there: is its disk mounted?"
+        "{name} is a link to a missing file; is its disk mounted?"
     ))
 }
 
@@ -160,7 +160,7 @@ impl Failure {
         match self {
             Failure::Short(written) => (
                 DiskError::Short(written),
-                Some(format!("it ended after {written} bytes")),
+                Some(format!("short write of {written} bytes")),
             ),
             Failure::System(error) => match error.kind() {
                 io::ErrorKind::NotFound => (DiskError::NotFound, None),
@@ -361,7 +361,7 @@ impl Worker {
         let size: usize = pieces.iter().map(Bytes::len).sum();
         self.device.throttle.wait(size as u64);
         if sync && self.lost {
-            let text = "what was written before is lost";
+            let text = "an earlier write was lost";
             return Err(io::Error::other(text).into());
         }
         // Acknowledgements wait for batches that are written through as they do for blocks.
@@ -438,7 +438,7 @@ fn check_continues(file: &File, offset: u64) -> io::Result<()> {
     let meta = file.metadata()?;
     match meta.nlink() > 0 && meta.len() >= offset {
         true => Ok(()),
-        false => Err(io::Error::other("it was removed or cut short")),
+        false => Err(io::Error::other("the file was removed or truncated")),
     }
 }
 

@@ -49,7 +49,7 @@ impl Totals {
 }
 
 fn refused(reason: String) -> Failure {
-    Failure::failed(format!("a start is refused: {reason}"))
+    Failure::failed(format!("a broker would refuse to start: {reason}"))
 }
 
 /// `check`
@@ -61,12 +61,14 @@ pub fn check(data: &Path) -> Result<(), Failure> {
         Format::Two => read_format_2(&folder, &mut totals)?,
         Format::Migrating => {
             return Err(Failure::failed(format!(
-                "{name}: its migration from format 2 was interrupted; a start finishes it"
+                "{name}: the migration from format 2 was interrupted; start the broker to finish it"
             )))
         }
     };
     if let Some(copy) = bad_stamp {
-        say(&format!("{copy}: a start writes it anew"))?;
+        say(&format!(
+            "{copy}: this copy of the stamp is bad; the next start rewrites it"
+        ))?;
     }
     remarks.iter().try_for_each(|line| say(line))?;
     let Totals {
@@ -123,7 +125,7 @@ fn read_format_2(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, Fa
         totals.tell(&name, &found)?;
     }
     let mut remarks = old.warnings;
-    remarks.push("the folder has format 2: the next start migrates it".into());
+    remarks.push("the data directory has format 2; the next start migrates it".into());
     Ok(remarks)
 }
 

@@ -179,7 +179,7 @@ impl Offline {
             if self.now.mono > patience {
                 let stages = self.shards.iter().map(Shard::stage_name);
                 let stages = stages.collect::<Vec<_>>().join("; ");
-                return Err(format!("the broker does not get on: {stages}"));
+                return Err(format!("recovery makes no progress: {stages}"));
             }
             self.turn();
         }

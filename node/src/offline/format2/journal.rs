@@ -96,7 +96,10 @@ impl Journal {
         let [first, second] = copies;
         let header = first.or_else(|why| second.map_err(|_| why))?;
         if !file.len().is_multiple_of(PAGE) || Some((file.len() / PAGE) as u64) < pages {
-            return Err(format!("it has {} bytes: its end is missing", file.len()));
+            return Err(format!(
+                "the file has only {} bytes: its end is missing",
+                file.len()
+            ));
         }
         let blocks = scan(&file, &header)?;
         let live = live_blocks(&blocks)?;
@@ -115,7 +118,7 @@ impl Journal {
 
     /// What a crash may have cost.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let torn = "its last write is incomplete or damaged, and is left out";
+        let torn = "the last write is incomplete or damaged, and is ignored";
         let unsynced = "the broker did not stop cleanly; after a loss of power, a topic with \
                         flush.messages above 1 may lack its last records";
         let all = [(self.is_torn, torn), (self.unsynced_acks, unsynced)];
@@ -127,7 +130,7 @@ fn file_header(page: &[u8], stamp: &Stamp, shard: u16) -> Result<FileHeader, Str
     let damaged = "both header pages are damaged";
     let mut fields = checked(page, PRELUDE_LEN).ok_or(damaged)?;
     if fields.get_u64() != FILE_MAGIC {
-        return Err("it is not a journal".into());
+        return Err("the file is not a journal".into());
     }
     let (version, pages) = match fields.get_u32() {
         4 => (Version::Four, PAGES_MIN),
@@ -137,14 +140,14 @@ fn file_header(page: &[u8], stamp: &Stamp, shard: u16) -> Result<FileHeader, Str
         }
         other => {
             return Err(format!(
-            "it has version {other}, and a folder of format 2 is read with versions 4 and 8 only"
-        ))
+                "the journal has version {other}, but format 2 has only versions 4 and 8"
+            ))
         }
     };
     let ring = fields.get_u64();
     let ids = [fields.get_u128(), fields.get_u128()].map(u128::to_be_bytes);
     if ids != [stamp.cluster.0, stamp.directory.0] {
-        return Err("it belongs to another data folder".into());
+        return Err("the journal belongs to another data directory".into());
     }
     match fields.get_u16() {
         own if own == shard => Ok(FileHeader {
@@ -152,7 +155,7 @@ fn file_header(page: &[u8], stamp: &Stamp, shard: u16) -> Result<FileHeader, Str
             ring,
             pages,
         }),
-        other => Err(format!("it belongs to shard {other}")),
+        other => Err(format!("the journal belongs to shard {other}")),
     }
 }
 
@@ -182,7 +185,9 @@ fn scan(file: &Bytes, header: &FileHeader) -> Result<Blocks, String> {
         let from = position + header_len;
         // A ring durably grew before its new pages were used.
         if from + len as usize > file.len() {
-            return Err(format!("it ends inside block {seq}: its end is missing"));
+            return Err(format!(
+                "the file stops inside block {seq}: its end is missing"
+            ));
         }
         let payload = file.slice(from..from + len as usize);
         let (previous, _incarnation) = (fields.get_u32(), fields.get_u64());

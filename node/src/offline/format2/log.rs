@@ -108,10 +108,10 @@ impl Log {
     }
 
     fn append(&mut self, seal: u32, batch: Bytes, now_ms: i64) -> Result<(), String> {
-        let head = verify(&batch).map_err(|error| format!("a batch is bad: {error:?}"))?;
+        let head = verify(&batch).map_err(|error| format!("a batch is invalid: {error:?}"))?;
         let base = head.base_offset;
         if self.seal(&head) != seal || head.size != batch.len() {
-            return Err("a batch has the seal of another place".into());
+            return Err("a batch fails its identity checksum".into());
         }
         if base < self.end {
             return Err(format!("offset {base} follows {}", self.end));
@@ -145,7 +145,7 @@ impl Log {
     /// Checks after the last frame that every offset from the start to the end has its place.
     pub(super) fn finish(&mut self) -> Result<(), String> {
         if self.dir.is_empty() || self.awaits_manifest.is_some() {
-            return Err("no manifest covers what comes before its records".into());
+            return Err("no manifest covers the offsets before the records in the journal".into());
         }
         let stored = self.segments().iter().map(|it| it.base..it.end);
         let tail = self.tail().iter();

@@ -57,7 +57,9 @@ pub fn read(root: &Path, stamp: &Stamp, now_ms: i64) -> Result<Contents, String>
     let files = list(root, "journal")?;
     let shards = shards_to_run(1, files.iter().map(|(name, _)| name.as_str()));
     if shards > SHARDS_MAX {
-        return Err(format!("journal: there are {SHARDS_MAX} shards at most"));
+        return Err(format!(
+            "journal: the directory has journals of more than {SHARDS_MAX} shards"
+        ));
     }
     let mut contents = Contents {
         shards,
@@ -70,7 +72,9 @@ pub fn read(root: &Path, stamp: &Stamp, now_ms: i64) -> Result<Contents, String>
         // Without the first ring, a folder that was never used looks like one whose journal disk is not mounted.
         let journal = match files.iter().any(|(file, _)| *file == name) {
             true => Some(Journal::read(root, stamp, shard).map_err(named)?),
-            false if shard == 0 => return Err(named("it is missing; is its disk mounted?".into())),
+            false if shard == 0 => {
+                return Err(named("the journal is missing; is its disk mounted?".into()))
+            }
             false => None,
         };
         match journal.filter(|it| !it.blocks.is_empty()) {
@@ -131,7 +135,7 @@ impl Contents {
         let needed = self.metadata.journals.max(u16::from(is_used));
         if let Some(shard) = (0..needed).find(|it| *it >= self.shards || blank.contains(it)) {
             return Err(format!(
-                "journal/shard-{shard}.ring: it is missing or blank"
+                "journal/shard-{shard}.ring: the journal is missing or blank"
             ));
         }
         if !self.metadata.is_whole() || (self.metadata.journals == 0 && !self.logs.is_empty()) {
@@ -178,11 +182,11 @@ impl Contents {
                 self.deleted.insert(*id, dir);
             } else if self.metadata.has_partition_named(&name) {
                 return Err(format!(
-                    "{dir}: it has segments, but no journal lists its partition"
+                    "{dir}: the directory has segments, but no journal lists its partition"
                 ));
             } else {
                 self.warnings.push(format!(
-                    "{dir}: it belongs to no topic, and is left as it is"
+                    "{dir}: the directory belongs to no topic, and is left unchanged"
                 ));
             }
         }

@@ -70,7 +70,9 @@ impl Input {
         let opened = open_to_read(&root.join(&name), OFlags::NONBLOCK);
         let (file, size) = opened.map_err(|e| format!("{name}: {e}"))?;
         if size < needed {
-            return Err(format!("{name}: it has {size} of its {needed} bytes"));
+            return Err(format!(
+                "{name}: the file has only {size} of its {needed} bytes"
+            ));
         }
         let reader = BufReader::with_capacity(READ_BYTES.min(needed as usize), file);
         Ok(Input { name, reader })
@@ -160,7 +162,7 @@ impl<'a> SegmentReader<'a> {
 
     fn bad_row(&self) -> String {
         format!(
-            "{}: the row for offset {} is damaged",
+            "{}: the index entry for offset {} is damaged",
             self.rows.name, self.next
         )
     }

@@ -85,7 +85,7 @@ fn ring_of(file: &File) -> io::Result<u64> {
         }
     }
     Err(io::Error::other(
-        "it is no journal, or both its header pages are damaged; journals are called journal/*.ring",
+        "the file is not a journal, or both header pages are damaged; journals are named journal/*.ring",
     ))
 }
 

@@ -14,11 +14,11 @@ use crate::client::topics::not_written;
 
 #[derive(Debug, Subcommand)]
 pub enum Inspect {
-    /// Show the batches of a segment, and whether their checksums hold. The youngest may be in the journal only.
+    /// Show a segment's batches and verify their checksums. The newest batches may still be only in the journal.
     Segment {
         /// A file such as seedlog-data/topics/clicks-0.ID/00000000000000000000.log
         file: PathBuf,
-        /// Show the records too; those of __consumer_offsets decoded.
+        /// Also show the records. Those of __consumer_offsets are decoded.
         #[arg(long)]
         records: bool,
     },
@@ -26,7 +26,7 @@ pub enum Inspect {
     Journal {
         /// A file such as seedlog-data/journal/shard-0.ring
         file: PathBuf,
-        /// Show also blocks that are no longer needed, and not overwritten yet.
+        /// Also show blocks that are no longer needed but not yet overwritten.
         #[arg(long)]
         all: bool,
     },
@@ -43,7 +43,8 @@ pub fn run(command: &Inspect) -> Result<(), Failure> {
     match damaged {
         Ok(0) => Ok(()),
         Ok(count) => Err(Failure::failed(format!(
-            "{}: damaged or half written in {count} places; `seedlog check` tells what a start makes of its folder",
+            "{}: damaged or partly written in {count} places; run `seedlog check` on the data directory to see what \
+             a start would do",
             path.display()
         ))),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {

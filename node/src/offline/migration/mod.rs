@@ -69,7 +69,9 @@ pub fn run(folder: &Folder, journal_bytes: u64) -> Result<(), String> {
     }
     log(
         Level::INFO,
-        &format!("{name}: migrating it from format 2, which reads every segment once"),
+        &format!(
+            "{name}: migrating the data directory from format 2; this reads every segment once"
+        ),
     );
     let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let migration = Migration {
@@ -83,13 +85,13 @@ pub fn run(folder: &Folder, journal_bytes: u64) -> Result<(), String> {
     let mut disk = |request: DiskRequest| match worker.answer(&request) {
         Ok(_) => Ok(()),
         Err(error) => Err(format!(
-            "{}: cannot be changed: {error:?}",
+            "{}: the disk operation failed: {error:?}",
             path_of(&request)
         )),
     };
     let resumed = migration.resume(folder.format, &mut disk);
-    resumed.map_err(|why| format!("{name}: the migration from format 2 has failed: {why}"))?;
-    log(Level::INFO, &format!("{name}: it is migrated"));
+    resumed.map_err(|why| format!("{name}: the migration from format 2 failed: {why}"))?;
+    log(Level::INFO, &format!("{name}: the migration is complete"));
     Ok(())
 }
 
@@ -101,7 +103,7 @@ impl Migration<'_> {
     fn resume(&self, format: Format, disk: &mut Disk) -> Result<(), String> {
         if format == Format::Two {
             self.prepare(disk).map_err(|why| {
-                format!("{why}; the folder stays at format 2, for the build that wrote it")
+                format!("{why}; the data directory stays at format 2, so the build that wrote it can still open it")
             })?;
             self.write_stamp(Format::Migrating, disk)?;
         } else {

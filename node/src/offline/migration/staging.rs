@@ -267,7 +267,7 @@ impl<'a, 'b> Stage<'a, 'b> {
     /// Sets the unlisted files aside and makes everything durable. Returns the names that the staged files will get.
     pub fn finish(&mut self) -> Result<Vec<String>, String> {
         for (file, aside) in &self.set_aside {
-            let text = format!("{file}: no journal lists it, so it is kept as {aside}");
+            let text = format!("{file}: no journal lists this file, so it is kept as {aside}");
             log(Level::WARN, &text);
             (self.disk)(DiskRequest::Rename {
                 from: file.as_str().into(),

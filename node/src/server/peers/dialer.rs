@@ -50,10 +50,13 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceive
         if !is_bulk && was_up && error.kind() == ErrorKind::ConnectionRefused {
             was_up = false;
             peers.lost(node);
-            log(Level::INFO, &format!("{whom} is gone"));
+            log(Level::INFO, &format!("{whom} is down"));
         }
         if !is_bulk && is_refusal(&error) {
-            refusals.log(Level::ERROR, format!("{whom} is refused: {error}"));
+            refusals.log(
+                Level::ERROR,
+                format!("the handshake with {whom} failed: {error}"),
+            );
         }
         link.trouble.send_replace(Some(error.to_string()));
         // A datagram waits for one try: so the answer to a peer that has only just come up is not lost.
@@ -85,7 +88,7 @@ async fn dial(
 
 /// The name is looked up each time: a broker may come back at another address.
 async fn dial_at(peers: &Peers, id: LinkId, name: &mut Name, text: &str) -> io::Result<TcpStream> {
-    let mut connected = Err(io::Error::other("its name has no address"));
+    let mut connected = Err(io::Error::other("the host name has no address"));
     for address in name.resolve(text).await? {
         connected = match (connected, connect(address).await) {
             // That says more than an address of a family that this host does not have.
@@ -120,7 +123,7 @@ async fn write(
     loop {
         tokio::select! {
             // The other end says nothing after the meeting: this is how its end is heard at once.
-            read = stream.read_u8() => return read.and(Err(io::Error::other("it speaks out of turn"))),
+            read = stream.read_u8() => return read.and(Err(io::Error::other("the peer sent unexpected data"))),
             _ = queue.recv_many(&mut frames, FRAMES_AT_ONCE) => {}
         }
         let pieces = frames.iter().flat_map(|(pieces, _)| pieces);

@@ -23,7 +23,7 @@ const PROBED_EVERY: Duration = Duration::from_secs(1);
 const PROOF_LEN: usize = 32;
 const DIALER: &[u8] = b"seedlog dialer";
 const LISTENER: &[u8] = b"seedlog listener";
-const OTHER_KEY: &str = "its cluster key is not this broker's";
+const OTHER_KEY: &str = "its cluster key differs from this broker's";
 
 /// The secret that a cluster's brokers share; empty if they have none.
 #[derive(Clone, Default)]

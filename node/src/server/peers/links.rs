@@ -89,7 +89,7 @@ impl Peers {
                 let link = Arc::new(Link {
                     id,
                     address: watch::Sender::new(address.into()),
-                    trouble: watch::Sender::new(Some("no answer yet".into())),
+                    trouble: watch::Sender::new(Some("not connected yet".into())),
                     called: Notify::new(),
                     queue,
                     outgoing: Arc::new(Semaphore::new(2 * self.frame_max)),

@@ -39,7 +39,8 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
                     let id = (from, is_bulk);
                     // The connection of a process that is gone ends within seconds.
                     if let Some((_, first)) = current.get(&id).filter(|(old, at)| !old.is_finished() && *at != address) {
-                        refusals.log(Level::ERROR, format!("a peer from {host} is refused: broker {} is at {first}, and a second one at {address}", from.0));
+                        refusals.log(Level::ERROR, format!("refused a peer from {host}: broker {} is already connected from {first}, and a second \
+                             one claims {address}", from.0));
                         continue;
                     }
                     let link = peers.locate(from, &address)[usize::from(is_bulk)].clone();
@@ -53,13 +54,13 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
                     link.called.notify_one();
                 }
                 Ok((host, Err(error))) if is_refusal(&error) => {
-                    refusals.log(Level::WARN, format!("a peer from {host} is refused: {error}"));
+                    refusals.log(Level::WARN, format!("refused a peer from {host}: {error}"));
                 }
                 _ => {}
             },
             Some(ended) = readers.join_next() => match ended {
                 Ok((node, Err(error))) if is_refusal(&error) => {
-                    faults.log(Level::ERROR, &format!("broker {}: its connection is closed: {error}", node.0));
+                    faults.log(Level::ERROR, &format!("closed the connection from broker {}: {error}", node.0));
                 }
                 _ => {}
             },
@@ -102,7 +103,7 @@ async fn read(
         if (datagram.from.node, datagram.is_bulk()) != link.id || datagram.to.node != peers.me.node
         {
             return Err(refusal(
-                "a datagram names another sender or receiver than its connection",
+                "a datagram's sender or receiver does not match its connection",
             ));
         }
         peers.deliver(&link, datagram, bytes).await;

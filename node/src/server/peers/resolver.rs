@@ -51,7 +51,7 @@ impl Name {
                 self.running = None;
                 ended?
             }
-            Err(_) => Err(io::Error::other("DNS does not answer")),
+            Err(_) => Err(io::Error::other("the DNS lookup timed out")),
         };
         match found {
             Ok(found) => self.remembered = found,
