@@ -1,9 +1,9 @@
-//! How fast a topic is compacted, and in how much memory, while it is read.
+//! Measures the speed and memory use of compaction while a consumer reads the topic.
 //!
-//! `cargo run --profile dist --example compaction -- target/dist/seedlog`. The topic is filled first and then altered
-//! to be compacted, so that the cleaner is timed alone. Each record that is ever read is held against its offset.
-//! The time includes the wait until the broker next looks for logs that are due: some seconds, which small runs feel.
-//! With `--kills` the keys are then written again and again, and the broker is killed while it compacts them.
+//! Run it with `cargo run --profile dist --example compaction -- target/dist/seedlog`. The topic is filled first and
+//! then switched to compaction, so that only the cleaner is timed. The time includes a few seconds until the broker's
+//! next scan for dirty logs, which matters in small runs. Every record that is read is verified against its offset.
+//! With `--kills`, the keys are then rewritten repeatedly and the broker is killed during compaction.
 
 mod rig;
 
@@ -29,7 +29,7 @@ const FETCH_BYTES: i32 = 1 << 20;
 
 #[derive(Parser)]
 struct Options {
-    /// The broker.
+    /// Path of the seedlog binary.
     binary: PathBuf,
     /// Keys in all partitions together.
     #[arg(long, default_value_t = 10_000_000)]
@@ -37,13 +37,13 @@ struct Options {
     /// Partitions.
     #[arg(long, default_value_t = 1)]
     partitions: i32,
-    /// Between two fetches of the reader, which would else take a core from the broker.
+    /// Pause between the consumer's fetches. Without it the consumer would take a core from the broker.
     #[arg(long, default_value_t = 10)]
     reader_pause_ms: u64,
-    /// Afterwards, kill the broker (SIGKILL) so many times before it has compacted all.
+    /// Afterwards, kill the broker (SIGKILL) this many times during compaction.
     #[arg(long, default_value_t = 0)]
     kills: u32,
-    /// Below which the data is kept: some 500 bytes for each key.
+    /// Directory for the data, which takes about 500 bytes per key.
     #[arg(long, default_value_os_t = std::env::temp_dir())]
     scratch: PathBuf,
 }
@@ -67,12 +67,12 @@ impl Partition {
         (key, value)
     }
 
-    /// Where the last values stand.
+    /// The offsets of each key's latest value.
     fn last_round(self) -> std::ops::Range<i64> {
         (self.rounds - 1) * self.keys..self.rounds * self.keys
     }
 
-    /// Write each key so many times more. Returns the bytes written.
+    /// Writes each key `rounds` more times. Returns the bytes written.
     fn fill(&mut self, wire: &mut Wire, rounds: i64) -> usize {
         let first = self.last_round().end;
         self.rounds += rounds;
@@ -145,7 +145,8 @@ impl Partition {
         offsets
     }
 
-    /// Read all of it, or until told to stop. No last value may be missing. Returns how many records there were.
+    /// Reads the whole partition, or until `stop` is set, and asserts that no latest value is missing. Returns the
+    /// number of records.
     fn read_all(self, wire: &mut Wire, pause: Duration, stop: &AtomicBool) -> i64 {
         let (mut next, mut count, mut last_values) = (0, 0, self.last_round());
         while next < last_values.end && !stop.load(Relaxed) {
@@ -164,7 +165,7 @@ impl Partition {
         count
     }
 
-    /// Its first record is a last value.
+    /// Whether the first record is a key's latest value.
     fn is_compacted(self, wire: &mut Wire) -> bool {
         let mut next = 0;
         loop {
@@ -183,7 +184,7 @@ impl Partition {
         }
     }
 
-    /// Every key comes to have its last value, and no other.
+    /// Waits for compaction, and asserts that exactly the latest values remain.
     fn check_compacted(self, wire: &mut Wire) {
         self.await_compaction(wire);
         let count = self.read_all(wire, Duration::ZERO, &AtomicBool::new(false));
@@ -215,7 +216,7 @@ fn compact(wire: &mut Wire) {
     );
 }
 
-/// Sets its flag when it goes, also in a panic: the reader would else never end.
+/// Sets its flag when it is dropped, even in a panic. Otherwise the consumer would never end.
 struct Stop<'a>(&'a AtomicBool);
 
 impl Drop for Stop<'_> {
@@ -224,7 +225,7 @@ impl Drop for Stop<'_> {
     }
 }
 
-/// Do something beside a reader. Returns how long it took, and how many records were read.
+/// Runs `act` while a consumer reads. Returns how long it took, and how many records were read.
 fn while_reading(
     options: &Options,
     broker: &Broker,
@@ -252,8 +253,7 @@ fn while_reading(
     })
 }
 
-/// A thread for jobs has had 10 ms of a core (sched-stats.rst of Linux). Nothing here is compressed, so only the cleaner
-/// has jobs.
+/// Whether a thread of the CPU pool has run for 10 ms. Nothing here is compressed, so only the cleaner has jobs.
 fn has_begun_cleaning(broker: &Broker) -> bool {
     let threads = fs::read_dir(format!("/proc/{}/task", broker.process.id())).expect("/proc");
     threads.flatten().any(|thread| {
@@ -266,8 +266,8 @@ fn has_begun_cleaning(broker: &Broker) -> bool {
     })
 }
 
-/// Start brokers, and kill each up to `longest` after its cleaner has begun. All keys are looked for before they are
-/// written again, as that would hide a loss.
+/// Starts brokers, and kills each up to `longest` after its cleaner has begun. All keys are verified before they are
+/// rewritten, because that would hide a loss.
 fn kill_often(options: &Options, data: &Scratch, partitions: &mut [Partition], longest: Duration) {
     let (mut kills, mut share) = (0, 0.0);
     while kills < options.kills {
@@ -327,7 +327,7 @@ fn main() {
     println!(
         "filled {written:.0} MB in {took:.2?}: peak {peak:.0} MB, now {resident:.0} MB resident"
     );
-    // The peak begins anew: proc(5).
+    // Reset the peak: see proc(5).
     if fs::write(format!("/proc/{}/clear_refs", broker.process.id()), "5").is_err() {
         println!("the next peak includes that one");
     }

@@ -1,6 +1,8 @@
-//! What groups cost a broker: the heartbeats of many, the rebalance of a large one, and loading their offsets.
+//! Measures the cost of consumer groups: the heartbeats of many groups, the rebalance of a large one, and loading
+//! offsets.
 //!
-//! `cargo run --profile dist --example groups -- target/dist/seedlog`. Each figure is taken on a broker of its own.
+//! Run it with `cargo run --profile dist --example groups -- target/dist/seedlog`. Each measurement uses a fresh
+//! broker.
 
 mod rig;
 
@@ -32,12 +34,12 @@ const CONFIGS: [&str; 3] = [
 
 #[derive(Parser)]
 struct Options {
-    /// The broker.
+    /// Path of the seedlog binary.
     binary: PathBuf,
     /// Groups of four members that send heartbeats.
     #[arg(long, default_value_t = 5000)]
     groups: usize,
-    /// Between the heartbeats of each of them; Kafka's clients have 3000 (classic) and 5000.
+    /// Heartbeat interval of each member. Kafka's clients use 3000 (classic) and 5000 (consumer).
     #[arg(long, default_value_t = 3000)]
     heartbeat_ms: u64,
     /// How long their cost is measured.
@@ -49,7 +51,7 @@ struct Options {
     /// Committed offsets that are loaded.
     #[arg(long, default_value_t = 100_000)]
     offsets: usize,
-    /// Below which the data is kept.
+    /// Directory for the data.
     #[arg(long, default_value_os_t = std::env::temp_dir())]
     scratch: PathBuf,
 }
@@ -57,7 +59,7 @@ struct Options {
 /// A member that only sends heartbeats, and so can share its connection.
 trait Beating {
     fn heartbeat(&self) -> Request;
-    /// Take the answer. Returns whether the next one is due at once.
+    /// Handles the response. Returns whether the next heartbeat is due at once.
     fn take(&mut self, response: Response) -> bool;
 }
 
@@ -83,7 +85,7 @@ struct Consumer {
     id: String,
     epoch: i32,
     owned: Vec<PartitionsById>,
-    /// It is yet to say what it owns.
+    /// Whether the member has yet to report its new assignment.
     has_news: bool,
 }
 
@@ -151,7 +153,7 @@ fn beat<M: Beating>(
             "the groups do not become stable"
         );
         let by_now = (began.elapsed().div_duration_f64(interval) * members.len() as f64) as usize;
-        // No member has two under way, and no socket fills up while nobody reads it.
+        // Bound the round, so that no member has two heartbeats in flight and no unread socket fills up.
         let until = by_now.min(turns + members.len().min(16 * CONNECTIONS));
         due.extend((turns..until).map(|turn| turn % members.len()));
         turns = until;
@@ -167,7 +169,7 @@ fn beat<M: Beating>(
     sent
 }
 
-/// Join and sync, again and again, until a generation has `size` members. The leader tells all how many it has.
+/// Joins and syncs until a generation has `size` members. The leader sends the member count as the assignment.
 fn join(wire: &mut Wire, me: &mut HeartbeatRequest, size: usize, pause: Duration) {
     loop {
         let request = JoinGroupRequest {
@@ -238,7 +240,7 @@ fn loaded(wire: &mut Wire) -> usize {
     }
 }
 
-/// A broker with the topic, whose coordinators answer.
+/// Starts a broker with the topic, and waits until its coordinators have loaded.
 fn fresh(options: &Options, partitions: usize) -> (Broker, Scratch) {
     let data = Scratch::below(&options.scratch);
     let broker = Broker::start(&options.binary, &data, &CONFIGS);
@@ -264,7 +266,7 @@ fn cpu_seconds(broker: &Broker) -> f64 {
         .skip(11)
         .take(2)
         .map(|it| it.parse::<f64>().expect("ticks"));
-    // Linux tells them in hundredths, whatever its own clock is.
+    // Linux reports CPU time in hundredths of a second, whatever its tick rate is.
     ticks.sum::<f64>() / 100.0
 }
 
@@ -343,7 +345,7 @@ fn large_classic(options: &Options) {
     thread::scope(|scope| {
         (0..size).for_each(|_| drop(scope.spawn(member)));
         wait_for(size);
-        // All have only just begun their pause: the rebalance waits as long as it can for their heartbeats.
+        // All members have just begun their pause, so this rebalance has the longest wait for their heartbeats.
         let (formed, again) = (began.elapsed(), Instant::now());
         join(
             &mut Wire::to(&broker.address),
@@ -429,7 +431,7 @@ fn main() {
     let options = Options::parse();
     let mut files = rustix::process::getrlimit(rustix::process::Resource::Nofile);
     files.current = files.maximum;
-    // Where that is refused, the connection that finds no descriptor says so.
+    // If this fails, a later connection attempt reports the lack of descriptors.
     let _ = rustix::process::setrlimit(rustix::process::Resource::Nofile, files);
     for measure in [
         many_classic,

@@ -1,4 +1,7 @@
-//! `seedlog`: the broker and its command line.
+//! The `seedlog` binary: the broker and its command line.
+//!
+//! `server`, `disk` and `http` drive the sans-IO core with real sockets, files and threads. `cli` parses the arguments,
+//! and uses `client` to talk to a broker and `offline` to read a data directory.
 
 #[cfg(not(target_os = "linux"))]
 compile_error!(

@@ -1,13 +1,16 @@
-//! The least that a durable log has to do, as a bound for the broker: receive, check the CRC, append, sync, answer.
+//! A minimal durable log, which gives an upper bound for the broker's benchmarks. It only receives, checks the CRC,
+//! appends, syncs and responds.
 //!
-//! It knows just enough of Kafka's protocol for a producer and for a consumer that begins at the start, and of the broker's command
-//! line to stand in its place in a benchmark: `bound dev --port P --data FOLDER` says that it is ready and serves; any other command
-//! does nothing. Every topic exists, with six partitions. It looks at no record, and its index is in memory alone.
+//! It speaks just enough of the Kafka protocol for a producer, and for a consumer that starts at the beginning. `bound
+//! dev --port P --data DIR` prints a banner and serves, and any other command does nothing, so it can replace the
+//! broker in a benchmark. Every topic exists and has six partitions. It parses no records, and its index is only in
+//! memory.
 //!
-//! Requests are received straight into the huge pages from which they are written, while those before them are synced. A small one
-//! that finds the disk idle is written over old bytes by the thread that received it: no length changes, and nobody is woken.
+//! Requests are received straight into the huge pages from which they are written, while earlier ones are being synced.
+//! If the disk is idle, the receiving thread writes a small request itself over old bytes, so no file grows and no
+//! thread is woken.
 //!
-//! With `DISCARD` set it neither checks nor writes. What is measured then is the client and the socket.
+//! With `DISCARD` set it neither checks nor writes, which measures only the client and the socket.
 
 mod reading;
 mod wire;
@@ -27,13 +30,13 @@ use reading::{Batch, Logs};
 use wire::{Partition, FETCH, PRODUCE};
 
 const BUFFER_BYTES: usize = 16 << 20;
-/// A connection's small requests can be read back until so many bytes of them have followed.
+/// The size of the ring for a connection's small requests. They can be fetched until they are overwritten.
 const RING_BYTES: usize = 4 << 20;
 const BLOCK: usize = 4096;
 /// Four are a tenth faster than one with batches of 1 MB.
 const APPENDERS: usize = 4;
 
-/// What all connections share.
+/// The state that all connections share.
 #[derive(Default)]
 struct Shared {
     logs: Logs,
@@ -45,7 +48,7 @@ fn huge_pages() -> io::Result<MmapMut> {
     memory.advise(Advice::HugePage).map(|()| memory)
 }
 
-/// Requests that are written together, their batches, and what they are answered then.
+/// Requests that are written together, with their batches and their responses.
 struct Gathered {
     memory: MmapMut,
     bytes: usize,
@@ -63,7 +66,7 @@ impl Gathered {
         })
     }
 
-    /// Take the Produce that stands in these bytes of the memory.
+    /// Adds the produce request in this range of the memory.
     fn take(&mut self, body: std::ops::Range<usize>, mut answer: Vec<u8>, shared: &Shared) {
         self.bytes = body.end;
         wire::produce(&self.memory[body], &mut answer, |partition, batch| {
@@ -90,7 +93,7 @@ impl Gathered {
         file.sync_data().map(|()| bytes)
     }
 
-    /// It is durable in this file, and may be fetched.
+    /// Makes the batches, which are durable in this file, available to fetches.
     fn publish(&mut self, file: &Arc<File>, logs: &Logs) {
         let mut logs = logs.lock().expect("unharmed");
         for (partition, batch) in self.batches.drain(..) {
@@ -101,7 +104,7 @@ impl Gathered {
         }
     }
 
-    /// It is empty afterwards.
+    /// Sends the responses, and empties the buffer.
     fn answer(&mut self, mut client: &TcpStream) -> io::Result<()> {
         self.bytes = 0;
         self.batches.clear();
@@ -115,7 +118,7 @@ fn create(path: &Path) -> io::Result<File> {
     options.custom_flags(libc::O_DIRECT).open(path)
 }
 
-/// Make the name of this file or folder durable.
+/// Syncs the directory entry of this file or directory.
 fn sync_name(path: &Path) -> io::Result<()> {
     File::open(std::path::absolute(path)?.parent().unwrap_or(path))?.sync_all()
 }
@@ -132,7 +135,8 @@ impl Ring {
         sync_name(name).map(|()| Ring { file, written: 0 })
     }
 
-    /// The rest of it is filled once the first request is answered, which is not to wait for that.
+    /// Writes and acknowledges a request. The rest of the ring is filled after the first response, which should not
+    /// wait for that.
     fn append(&mut self, open: &mut Gathered, client: &TcpStream, logs: &Logs) -> io::Result<()> {
         self.written += open.write(&self.file, self.written % RING_BYTES)?;
         open.publish(&self.file, logs);
@@ -146,7 +150,7 @@ impl Ring {
     }
 }
 
-/// Threads that append to a file each, and one that answers in the order of the requests.
+/// Threads that each append to their own file, and one that responds in request order.
 struct Appenders {
     lanes: Vec<Sender<Gathered>>,
     next: usize,
@@ -192,7 +196,7 @@ impl Appenders {
         self.free.len() == APPENDERS
     }
 
-    /// Until one of them is free, whatever else has come joins what is `open`. True once one is.
+    /// Waits for a free appender. Returns false if another request has arrived first, which then joins `open`.
     fn wait(&mut self, open: &Gathered, client: &TcpStream) -> io::Result<bool> {
         self.free.extend(self.emptied.try_iter());
         while self.free.is_empty()
@@ -259,7 +263,7 @@ fn run(listener: &TcpListener, folder: &Path, shared: Shared) -> io::Result<()> 
     println!("bound is ready on {}, with nothing", listener.local_addr()?);
     for (nth, client) in listener.incoming().enumerate() {
         let (client, name, shared) = (client?, folder.join(nth.to_string()), shared.clone());
-        // The client of a connection that fails says so.
+        // If a connection fails, its client reports that.
         std::thread::spawn(move || serve(client, &name, &shared));
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Where batches stand, and their way back: from the device into a huge page, past their CRC, and to the socket.
+//! The in-memory index of batches, and the fetch path: a direct read into a huge page, a CRC check, and a socket write.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -11,7 +11,8 @@ use std::time::Duration;
 use crate::wire::{self, Partition};
 use crate::BLOCK;
 
-/// A partition's part of an answer, but for its first batch: six make about what the broker answers at once.
+/// A partition's share of a response, apart from its first batch. Six shares are about the size of the broker's
+/// responses.
 const SHARE_BYTES: usize = 1 << 20;
 
 /// A batch that is acknowledged, or about to be.
@@ -27,7 +28,7 @@ pub struct Batch {
 pub struct Log {
     /// The offset of the next batch.
     pub end: i64,
-    /// Those that are durable, in order, and their files.
+    /// The durable batches in order, each with its file.
     pub batches: Vec<(Arc<File>, Batch)>,
 }
 
@@ -47,7 +48,7 @@ impl Log {
     }
 }
 
-/// Answer a Fetch. Each batch is read into this aligned `memory`, and sent while the processor's cache has it.
+/// Handles a fetch. Each batch is read into the aligned `memory`, and sent while it is still in the CPU cache.
 pub fn fetch(
     request: &[u8],
     mut answer: Vec<u8>,

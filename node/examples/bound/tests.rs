@@ -1,4 +1,4 @@
-//! A bound that skipped part of the work would be none.
+//! Tests that the bound really stores and verifies batches. A bound that skipped part of the work would be meaningless.
 
 use bytes::Bytes;
 use seedlog_core::api::*;
@@ -7,7 +7,7 @@ use seedlog_net::client::Connection;
 
 use super::*;
 
-/// The answer, if one comes before the connection's end.
+/// Sends a request. Returns `None` if the connection closes before the response.
 fn ask(mut server: &TcpStream, request: &Request) -> Option<Response> {
     let (mut codec, mut chunk) = (Connection::new("test"), vec![0; 1 << 16]);
     for (key, version) in wire::OFFERED {

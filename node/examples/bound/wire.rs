@@ -1,4 +1,4 @@
-//! One version of each request that librdkafka needs to produce and to consume from the beginning.
+//! Decodes and encodes one version of each API that librdkafka needs to produce, and to consume from the beginning.
 
 use bytes::{Buf, BufMut};
 
@@ -16,34 +16,34 @@ pub const OFFERED: [(i16, i16); 5] = [
     (METADATA, 1),
     (API_VERSIONS, 3),
 ];
-/// The time by which ListOffsets knows a log's start.
+/// The ListOffsets timestamp for the log start offset.
 const EARLIEST: i64 = -2;
-/// What is told as the end of every log. So a consumer at the tail is sent nothing.
+/// The end offset that is reported for every log. A consumer that starts at the end therefore receives nothing.
 const END: i64 = 1 << 60;
 
 /// A topic's name with its length, and an index.
 pub type Partition = (Vec<u8>, i32);
 
-/// A string with its length, as it stands in the request.
+/// Takes a string, including its length prefix.
 fn text<'a>(request: &mut &'a [u8]) -> &'a [u8] {
     let length = (&request[..]).get_i16().max(0) as usize;
     request.split_off(..2 + length).expect("whole")
 }
 
-/// Take a request's header. Returns its key, and the beginning of its answer.
+/// Takes a request's header. Returns its API key, and the beginning of its response.
 pub fn header(request: &mut &[u8]) -> (i16, Vec<u8>) {
     let (key, _version, correlation) = (request.get_i16(), request.get_i16(), request.get_i32());
     text(request);
     (key, [[0; 4], correlation.to_be_bytes()].concat())
 }
 
-/// Give the answer its length, with so many bytes of records that are not in it.
+/// Sets the response's length, which includes `records` bytes that are sent separately.
 pub fn finish(answer: &mut [u8], records: usize) {
     let length = (answer.len() + records) as u32 - 4;
     answer[..4].copy_from_slice(&length.to_be_bytes());
 }
 
-/// The answer gets the request's topics and partitions, each with error 0 and what `each` makes of the rest.
+/// Copies the request's topics and partitions to the response, each with error 0 and the fields that `each` adds.
 fn partitions<'a>(
     mut request: &'a [u8],
     answer: &mut Vec<u8>,
@@ -92,7 +92,7 @@ fn metadata(mut request: &[u8], port: u16, answer: &mut Vec<u8>) {
     }
 }
 
-/// Answer a request that has nothing to do with records. False if it is not offered.
+/// Handles a request that carries no records. Returns false if the API is not supported.
 pub fn other(key: i16, request: &[u8], port: u16, answer: &mut Vec<u8>) -> bool {
     match key {
         API_VERSIONS => api_versions(answer),
@@ -130,8 +130,8 @@ pub fn produce(
     finish(answer, 0);
 }
 
-/// `choose` is given a partition, an offset and the place in the answer at which its records will stand. It returns their bytes.
-/// Returns how long the client would wait for records, ms.
+/// Builds a fetch response without its records. `choose` gets a partition, an offset and the position of its records in
+/// the response, and returns their size. Returns the request's maximum wait in ms.
 pub fn fetch(
     request: &[u8],
     answer: &mut Vec<u8>,
@@ -151,7 +151,7 @@ pub fn fetch(
     (&request[4..]).get_u32()
 }
 
-/// A batch has the CRC that it says.
+/// Whether the batch's CRC is correct.
 pub fn is_sound(batch: &[u8]) -> bool {
     (&batch[17..]).get_u32() == crc32c::crc32c(&batch[21..])
 }

@@ -1,4 +1,4 @@
-//! A broker that is measured, and connections to it. Whatever goes wrong ends the benchmark with a panic.
+//! Starts a broker for the example benchmarks, and connects to it. Any error ends the benchmark with a panic.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -16,10 +16,10 @@ use seedlog_net::client::Connection;
 
 /// The one topic.
 pub const TOPIC: &str = "bench";
-/// What takes longer is taken for stuck.
+/// An operation that takes longer counts as stuck.
 pub const PATIENCE: Duration = Duration::from_secs(600);
 
-/// Send a request of the API `$api`, and take the answer out of its variant.
+/// Sends a request of the API `$api`, and unwraps the response of the same API.
 macro_rules! call {
     ($wire:expr, $api:ident, $request:expr) => {{
         let request = Request::$api($request);
@@ -33,11 +33,11 @@ macro_rules! call {
 
 pub(crate) use call;
 
-/// A data folder that is removed at the end.
+/// A data directory that is removed when this is dropped.
 pub struct Scratch(PathBuf);
 
 impl Scratch {
-    /// A new one below this folder.
+    /// Creates a directory inside `parent`.
     pub fn below(parent: &Path) -> Scratch {
         let path = parent.join(format!("seedlog-bench-{}", std::process::id()));
         fs::create_dir(&path).expect("a new folder");
@@ -95,7 +95,7 @@ impl Drop for Broker {
     }
 }
 
-/// A connection on which many requests may be under way. Answers come in their order.
+/// A connection with pipelined requests. Responses arrive in request order.
 pub struct Wire {
     stream: TcpStream,
     codec: Connection,
@@ -117,14 +117,14 @@ impl Wire {
         }
     }
 
-    /// Ask.
+    /// Sends a request without waiting.
     pub fn send(&mut self, request: &Request) {
         self.stream
             .write_all(&self.codec.request(request).1)
             .expect("sent");
     }
 
-    /// Wait for the next answer.
+    /// Waits for the next response.
     pub fn receive(&mut self) -> Response {
         loop {
             if let Some(response) = self.answers.pop_front() {

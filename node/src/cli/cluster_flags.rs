@@ -1,4 +1,4 @@
-//! From the command line to the brokers of a cluster: `format`, `start`, and `dev --brokers`.
+//! `seedlog start`: turns the cluster flags into the options of a cluster node.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use crate::disk::data_dir::{self, draw_id, stamp_of, Folder};
 use crate::server::broker::{Membership, Options};
 use crate::server::peers::{Identity, Key};
 
-/// Voters at most: each speaks to every other one.
+/// The maximum number of voters. Each connects to every other one.
 pub const BROKERS_MAX: u16 = 15;
 
 fn voter(text: &str) -> Result<(NodeId, HostPort), &'static str> {
@@ -47,7 +47,7 @@ pub struct Format {
 }
 
 impl Format {
-    /// A folder that is this node's already stays as it is. Returns what the operator is told.
+    /// Formats the directory, unless it is already formatted for this node. Returns the message for the user.
     pub fn run(&self) -> Result<String, String> {
         let was = stamp_of(&self.data)?.map_or("is now", |_| "was already");
         let owner = Some((self.cluster_id, NodeId(self.node_id)));
@@ -106,11 +106,11 @@ pub struct Seat {
     format_if_empty: bool,
 }
 
-/// The port of a broker that is told no other.
+/// The default client port.
 const KAFKA_PORT: u16 = 9092;
 
 impl Seat {
-    /// The secret that its peers must know. Only a cluster on loopback needs none.
+    /// Reads the cluster key. Only a cluster on loopback may run without one.
     fn key(&self) -> Result<Key, String> {
         let mut addresses = self
             .voters
@@ -125,7 +125,7 @@ impl Seat {
         }
     }
 
-    /// Who it is among its peers.
+    /// Builds the identity that this node presents to its peers.
     fn identity(&self, cluster: Uuid, node: NodeId) -> Result<Identity, String> {
         let mut voters = Vec::from_iter(self.voters.iter().map(|(id, at)| (*id, at.to_string())));
         voters.sort();
@@ -158,7 +158,7 @@ impl Seat {
         })
     }
 
-    /// Why no new replica may begin in this empty folder, if none may.
+    /// Returns the error for an unformatted data directory, or `None` if the start may format it.
     fn refusal_to_format(&self, data: &Path, is_default_folder: bool) -> Option<String> {
         let (data, has_peers) = (data.display(), !self.voters.is_empty());
         match (self.format_if_empty, has_peers) {
@@ -175,7 +175,7 @@ impl Seat {
         }
     }
 
-    /// The options of `start`, from those that any broker has. `is_default_folder`: no --data was given.
+    /// Adds the cluster flags to the options that every broker has. `is_default_dir` means that --data was not given.
     pub fn take(self, mut options: Options, is_default_folder: bool) -> Result<Options, String> {
         if self.rack.as_ref().is_some_and(|it| it.len() > 255) {
             return Err("--rack must be at most 255 bytes long".into());
@@ -223,7 +223,7 @@ impl Seat {
     }
 }
 
-/// The port so many above, unless the system is to choose.
+/// Adds an offset to a port. Port 0 stays 0, so that the system chooses.
 fn above(port: u16, by: u16) -> Result<u16, String> {
     match port {
         0 => Ok(0),
@@ -233,7 +233,7 @@ fn above(port: u16, by: u16) -> Result<u16, String> {
     }
 }
 
-/// The same for both addresses of a listener.
+/// Adds an offset to the bound and the advertised port of a listener.
 fn listener_above(mut listener: Listener, by: u16) -> Result<Listener, String> {
     for address in std::iter::once(&mut listener.listen).chain(&mut listener.advertise) {
         address.port = above(address.port, by)?;
@@ -241,12 +241,12 @@ fn listener_above(mut listener: Listener, by: u16) -> Result<Listener, String> {
     Ok(listener)
 }
 
-/// Where `dev --brokers` keeps this broker.
+/// The data directory of one broker of `dev --brokers`.
 pub fn folder_of(data: &Path, id: u16) -> PathBuf {
     data.join(format!("broker-{id}"))
 }
 
-/// The options of `dev --brokers`: folders inside that of `options`, and ports from its own on.
+/// Builds the options of each broker of `dev --brokers`, with subdirectories and consecutive ports.
 pub fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, String> {
     let name = options.data.display();
     if stamp_of(&options.data)?.is_some() {

@@ -1,4 +1,6 @@
-//! The command line.
+//! The command line: defines the commands, parses the arguments and runs the chosen command.
+//!
+//! Exit codes, advice to the user and output formats belong here. No other module imports this one.
 
 mod arguments;
 mod bench;
@@ -246,7 +248,7 @@ pub fn run() -> ExitCode {
 }
 
 impl Serving {
-    /// Those of a lone broker with the named listeners alone.
+    /// Builds the options of a standalone broker that has only the named listeners.
     fn options(self, arguments: &Arguments, must_exist: bool) -> broker::Options {
         let fits = |it: Chosen| it.check_journal(self.journal_max_bytes).map(|()| it);
         let chosen = Chosen::parse(&self.configs)
@@ -272,7 +274,7 @@ impl Serving {
     }
 }
 
-/// A journal is whole pages, and not so small that nothing fits in.
+/// Parses a journal size, and rounds it down to whole pages.
 fn journal_bytes(text: &str) -> Result<u64, String> {
     let ByteSize(bytes) = text.parse()?;
     match bytes {
@@ -281,7 +283,7 @@ fn journal_bytes(text: &str) -> Result<u64, String> {
     }
 }
 
-/// A number of them, or a time of whole ones with its unit.
+/// Parses a number of seconds, or a duration with a unit that amounts to whole seconds.
 fn seconds(text: &str) -> Result<u32, &'static str> {
     let time = humantime::parse_duration(text).ok();
     let whole = time.filter(|it| it.subsec_nanos() == 0);
@@ -353,7 +355,7 @@ fn greet(address: SocketAddr, data: &std::path::Path, table: &str) {
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+".contains(c);
     let me = match me.chars().all(plain) {
         true => me,
-        // It must work as pasted, whatever the folder is called.
+        // Quote the path, so that the commands work when they are pasted.
         false => format!("'{}'", me.replace('\'', r"'\''")),
     };
     let to = match address.port() {

@@ -1,4 +1,4 @@
-//! How `topic`, `group` and `cluster` print: tables on a terminal, stable lines in a pipe, or JSON.
+//! Prints the output of commands: tables on a terminal, stable lines in a pipe, or JSON.
 
 use std::io::{self, IsTerminal};
 
@@ -18,7 +18,7 @@ pub struct Printing {
     format: Style,
 }
 
-/// Who reads the output.
+/// The form of a command's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Output {
     Terminal,

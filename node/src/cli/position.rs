@@ -1,4 +1,4 @@
-//! Where in a topic reading begins, as it is said on the command line.
+//! A position in a topic, as `consume --from` and `group reset --to` accept it, and its resolution to offsets.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -10,7 +10,7 @@ use crate::client::connection::Failure;
 use crate::client::routing::Client;
 use crate::client::topics::{offsets, EARLIEST};
 
-/// A place in each partition.
+/// A position in each partition of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     /// The first record.
@@ -26,7 +26,7 @@ pub enum Place {
 }
 
 impl Place {
-    /// The offset in each partition that is this place, never one outside its log.
+    /// Resolves the position to an offset in each partition, clamped to its log.
     pub fn offsets(
         self,
         client: &mut Client,
@@ -37,7 +37,7 @@ impl Place {
             Place::Start => offsets(client, topic, EARLIEST),
             Place::End => Ok(ends.clone()),
             Place::Offset(number) | Place::BeforeEnd(number) => {
-                // Not every partition has it: one that begins later is read from there, one that ends before waits.
+                // Clamp the offset: a partition may start after it, or end before it.
                 let mut starts = offsets(client, topic, EARLIEST)?;
                 for (index, start) in &mut starts {
                     let end = ends.get(index).copied().unwrap_or(0);
@@ -53,7 +53,7 @@ impl Place {
             Place::Time(time) => {
                 let mut found = offsets(client, topic, time)?;
                 for (index, offset) in &mut found {
-                    // No record is that young.
+                    // No record has such a late timestamp.
                     if *offset < 0 {
                         *offset = ends.get(index).copied().unwrap_or(0);
                     }

@@ -1,4 +1,6 @@
-//! A record as one line of JSON. Reads what `consume -o json` and `kcat -J` print, and the forms that people write by hand.
+//! Converts between a record and one line of JSON.
+//!
+//! The parser accepts the output of `seedlog consume -o json` and `kcat -J`, and the forms that people write by hand.
 
 use std::fmt;
 
@@ -50,7 +52,7 @@ struct Printed<'a> {
     headers: Vec<(&'a str, Option<Text<'a>>)>,
 }
 
-/// The line for a record, without its end.
+/// Formats a record as a line, without the line ending.
 pub fn line(partition: i32, record: &Record) -> String {
     let headers = record.headers.iter();
     let printed = Printed {
@@ -117,7 +119,7 @@ impl Parsed {
     }
 }
 
-/// Reads a line. The error says what is wrong with it.
+/// Parses one line.
 pub fn parse(line: &[u8]) -> Result<Parsed, String> {
     let line = std::str::from_utf8(line).map_err(|e| {
         format!(

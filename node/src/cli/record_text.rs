@@ -1,4 +1,4 @@
-//! Records as text, written and read in the same form, so that what `consume` prints `produce` takes.
+//! The text formats of records, and the printer of `seedlog consume`. `seedlog produce` accepts the same formats.
 
 use std::io::{self, Write};
 
@@ -19,7 +19,7 @@ pub enum Format {
     Json,
 }
 
-/// What follows `--key-separator`. A tab is hard to type in a shell, so `\t` stands for one, as with kcat.
+/// Parses `--key-separator`. A tab is hard to type in a shell, so `\t` stands for one, as in kcat.
 pub fn separator(text: &str) -> Result<String, &'static str> {
     match text {
         "" => Err("the separator must not be empty"),
@@ -30,21 +30,18 @@ pub fn separator(text: &str) -> Result<String, &'static str> {
 /// Prints records.
 #[derive(Clone, Copy, Debug)]
 pub struct Printer<'a> {
-    /// How.
+    /// Lines or JSON.
     pub format: Format,
     /// Lines begin with partition, offset, timestamp and key.
     pub meta: bool,
-    /// What stands between key and value in a line; without it the key is left out.
+    /// The separator between key and value. Without one, the key is omitted.
     pub separator: Option<&'a str>,
     /// A terminal gets keys and values escaped. A pipe gets their bytes.
     pub is_terminal: bool,
 }
 
 impl Printer<'_> {
-    /// Print one.
-    ///
-    /// # Errors
-    /// Those of `out`.
+    /// Prints one record.
     pub fn print(&self, out: &mut impl Write, partition: i32, record: &Record) -> io::Result<()> {
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         if self.format == Format::Json {

@@ -1,4 +1,4 @@
-//! What the commands for a cluster ask of it.
+//! Requests about the cluster as a whole: brokers, the metadata quorum, replica status and reassignments.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,12 +12,12 @@ use crate::client::connection::{ok, Failure};
 use crate::client::routing::Client;
 use crate::client::topics::topic_ref;
 
-/// How long the controller may take.
+/// The timeout of requests that the controller handles.
 pub const TIMEOUT_MS: i32 = 15_000;
-/// Topics or partitions in one request.
+/// The maximum number of topics or partitions in one request.
 pub const AT_ONCE: usize = 200;
 
-/// The answer to a request of this API.
+/// Sends a request of the API `$api`, and unwraps the response of the same API.
 macro_rules! call {
     ($client:expr, $api:ident, $request:expr) => {
         match $client.call(&Request::$api($request))? {
@@ -28,7 +28,7 @@ macro_rules! call {
 }
 pub(crate) use call;
 
-/// A topic or one of its partitions, as the user names it.
+/// `TOPIC` or `TOPIC/PARTITION`, as given on the command line.
 #[derive(Clone, Debug)]
 pub struct Named(String, Option<i32>);
 
@@ -48,7 +48,7 @@ impl FromStr for Named {
     }
 }
 
-/// A partition.
+/// A topic name and a partition index.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {
     pub topic: String,
@@ -72,7 +72,7 @@ impl fmt::Display for Key {
 
 pub type Partitions = BTreeMap<Key, DescribedPartition>;
 
-/// All of them.
+/// Describes all partitions of all topics.
 pub fn partitions(client: &mut Client) -> Result<Partitions, Failure> {
     let (mut all, mut cursor) = (Partitions::new(), None);
     loop {
@@ -100,7 +100,7 @@ pub fn partitions(client: &mut Client) -> Result<Partitions, Failure> {
     }
 }
 
-/// Those that are named; all, if none is.
+/// Keeps the selected partitions, or all of them if there is no selector.
 pub fn chosen(mut all: Partitions, named: &[Named]) -> Result<Partitions, Failure> {
     let means = |Named(topic, index): &Named, key: &Key| {
         *topic == key.topic && index.is_none_or(|it| it == key.index)
@@ -117,7 +117,7 @@ pub fn chosen(mut all: Partitions, named: &[Named]) -> Result<Partitions, Failur
     Ok(all)
 }
 
-/// The cluster's id and brokers, fenced ones too.
+/// Requests the cluster's id and brokers, including fenced ones.
 pub fn cluster(client: &mut Client) -> Result<DescribeClusterResponse, Failure> {
     let told = call!(
         client,
@@ -157,20 +157,20 @@ pub fn quorum(client: &mut Client) -> Result<DescribedQuorum, Failure> {
     )
 }
 
-/// How far a replica is.
+/// A replica's offsets and health, as its own broker reports them.
 pub struct Standing {
     pub high_watermark: i64,
     pub synced: i64,
     pub end: i64,
-    /// While nobody leads: that of its last batch.
+    /// While the partition has no leader, the epoch of the replica's last batch.
     pub epoch: i32,
-    /// Of a leader: a line for each thing that its high watermark waits for.
+    /// Set by a leader: one line for each thing that its high watermark waits for.
     pub held_back_by: Option<String>,
-    /// What is wrong with its disk: the rest of a sentence about its broker.
+    /// The replica's disk fault, phrased to follow "broker N".
     pub unfit: Option<String>,
 }
 
-/// The line of a replica's message about its disk, and the others.
+/// Splits a replica's status message into the line about its disk fault and the remaining lines.
 fn split_unfit(message: Option<String>) -> (Option<String>, Option<String>) {
     let Some(text) = message.as_ref().and_then(|it| it.strip_prefix(UNFIT)) else {
         return (None, message);
@@ -179,7 +179,8 @@ fn split_unfit(message: Option<String>) -> (Option<String>, Option<String>) {
     (parts.next(), parts.next())
 }
 
-/// Such a line tells of records that are damaged, and not of a disk that takes no more.
+/// Whether a disk fault means damaged records, as opposed to a full disk. The response carries only this text, and no
+/// code.
 pub fn is_unreadable(why: &str) -> bool {
     why.starts_with("cannot read")
 }
@@ -196,7 +197,7 @@ fn about<'a>(keys: impl Iterator<Item = &'a Key>) -> Request {
     })
 }
 
-/// Why replicas of these partitions are unfit, of the brokers that are up and answer.
+/// Collects the disk faults of these partitions' replicas, from the brokers that are up and respond.
 pub fn unfit(client: &mut Client, partitions: &Partitions) -> BTreeMap<Key, Vec<(NodeId, String)>> {
     let (mut hosted, mut found) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
     for (key, it) in partitions {
@@ -228,7 +229,7 @@ pub fn unfit(client: &mut Client, partitions: &Partitions) -> BTreeMap<Key, Vec<
     found
 }
 
-/// That of this broker's replica, in its own words.
+/// Requests the status of one replica from its broker.
 pub fn standing(client: &mut Client, node: NodeId, key: &Key) -> Result<Standing, Failure> {
     let told = only_quorum(
         client.call_at(node, &about([key].into_iter()))?,
@@ -250,14 +251,14 @@ pub fn standing(client: &mut Client, node: NodeId, key: &Key) -> Result<Standing
     })
 }
 
-/// Where a partition is going.
+/// The target of a reassignment.
 pub struct Target {
     pub replicas: Vec<NodeId>,
-    /// So many of them are new.
+    /// The number of replicas that are being added.
     pub adding: usize,
 }
 
-/// That of each partition which is being reassigned.
+/// Lists the reassignments that are in progress.
 pub fn targets(client: &mut Client) -> Result<BTreeMap<Key, Target>, Failure> {
     let request = ListPartitionReassignmentsRequest {
         timeout_ms: TIMEOUT_MS,
@@ -290,7 +291,7 @@ pub fn targets(client: &mut Client) -> Result<BTreeMap<Key, Target>, Failure> {
         .collect())
 }
 
-/// The value of this config for each of these partitions' topics that has it.
+/// Returns the value of one config for each of these partitions' topics that has it.
 pub fn config(
     client: &mut Client,
     partitions: &Partitions,

@@ -1,4 +1,4 @@
-//! A blocking client for the command line: one connection, one request at a time.
+//! A blocking connection to one broker. It negotiates API versions, sends requests and waits for their responses.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
@@ -19,9 +19,9 @@ const PORT: u16 = 9092;
 pub const PASSING_MAX: Duration = Duration::from_secs(15);
 const KNOWN_WITHIN: Duration = Duration::from_secs(2);
 const ASK_AGAIN: Duration = Duration::from_millis(100);
-/// How long an answer may take.
+/// The maximum wait for a response.
 pub const PATIENCE: Duration = Duration::from_secs(40);
-/// Where another broker may take its place, one that does not even tell its versions for so long is given up.
+/// In a cluster, the client gives up on a broker that does not respond to ApiVersions within this time.
 pub const PULSE: Duration = Duration::from_secs(2);
 
 // A doc comment here would become the help text of each command.
@@ -45,7 +45,7 @@ fn addresses(text: &str) -> Result<String, &'static str> {
 }
 
 const NO_KAFKA: &str = "the server does not speak the Kafka protocol";
-/// An answer to ApiVersions is some hundred bytes.
+/// An ApiVersions response has a few hundred bytes. A larger size means that the server speaks another protocol.
 const VERSIONS_BYTES_MAX: u32 = 64 << 10;
 
 /// Why a command failed, and the process' exit code.
@@ -200,14 +200,14 @@ pub struct Line {
     address: String,
     stream: TcpStream,
     codec: Connection,
-    /// Answers that have come, and were not asked for yet.
+    /// Responses that have arrived but were not returned yet, with their correlation ids.
     answers: VecDeque<(i32, Response)>,
-    /// To read into.
+    /// The read buffer.
     buffer: Vec<u8>,
     patience: Duration,
 }
 
-/// An address with its port, whether or not one was named.
+/// Adds the default port to an address that has none.
 fn with_port(address: &str) -> String {
     match address.parse::<IpAddr>() {
         Ok(ip) => SocketAddr::new(ip, PORT).to_string(),
@@ -240,7 +240,7 @@ fn advice(error: &io::Error) -> &'static str {
 }
 
 impl Line {
-    /// Connect, and agree on versions, which may take so long.
+    /// Connects and negotiates API versions, each within `timeout`.
     pub fn connect(address: &str, patience: Duration) -> Result<Line, Failure> {
         let address = &with_port(address);
         let unreachable = |why: String| Failure::unreachable(format!("{address}: {why}"));
@@ -274,7 +274,8 @@ impl Line {
         Err(last)
     }
 
-    /// After each silence of this length the broker must show on a new connection that it does not stand still.
+    /// Sets the socket timeout. After each silence of this length, the broker must prove on a new connection that it is
+    /// alive.
     pub fn set_patience(&mut self, patience: Duration) -> Result<(), Failure> {
         self.patience = patience;
         let set = self
@@ -288,7 +289,7 @@ impl Line {
         Failure::unreachable(format!("{}: {why}", self.address))
     }
 
-    /// Read or write something, for as long as the broker lives, up to [`PATIENCE`].
+    /// Performs one read or write. Waits up to [`REQUEST_TIMEOUT`], as long as the broker is alive.
     fn transfer(
         &mut self,
         mut act: impl FnMut(&mut Line) -> io::Result<usize>,
@@ -298,7 +299,7 @@ impl Line {
             let error = match act(self) {
                 Ok(0) => return Err(self.lost("the broker closed the connection")),
                 Ok(size) => return Ok(size),
-                // A process that was stopped and goes on (Ctrl-Z, `fg`) hears of it here: signal(7).
+                // A process that was stopped and resumed (Ctrl-Z, `fg`) gets EINTR here: see signal(7).
                 Err(e) if e.kind() == ErrorKind::Interrupted => continue,
                 Err(e) => e,
             };
@@ -312,7 +313,7 @@ impl Line {
         }
     }
 
-    /// Ask which versions the broker serves.
+    /// Negotiates the API versions.
     fn agree(&mut self) -> Result<(), String> {
         let asked = self.codec.ask_versions();
         let told = self.greet(&asked)?;
@@ -321,7 +322,7 @@ impl Line {
             .map_err(|close| format!("{NO_KAFKA}: {}", close.reason))
     }
 
-    /// The cluster's level of this feature, if the broker tells one.
+    /// The cluster's finalized level of this feature, if the broker reports one.
     pub fn level_of(&mut self, feature: &str) -> Option<i16> {
         let asked = self.codec.ask_levels();
         let levels = Connection::levels_in(self.greet(&asked).ok()?)?;
@@ -333,7 +334,7 @@ impl Line {
         )
     }
 
-    /// The answer to an ApiVersions. Who does not answer that speaks no Kafka.
+    /// Sends an encoded ApiVersions request and reads the response frame.
     fn greet(&mut self, asked: &[u8]) -> Result<Bytes, String> {
         let none = |e: io::Error| match e.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => unanswered(&e, self.patience),
@@ -351,12 +352,12 @@ impl Line {
         Ok(frame.into())
     }
 
-    /// Where it leads.
+    /// The broker's address.
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// The version at which the API `key` is asked.
+    /// The negotiated version of the API `key`.
     pub fn version_of(&self, key: i16) -> i16 {
         self.codec.version_of(key)
     }
@@ -366,13 +367,13 @@ impl Line {
         self.codec.version_with_ids(request).is_some()
     }
 
-    /// The broker serves a version of this request that this build knows.
+    /// Whether the broker supports a version of this request that this build knows.
     pub fn is_served(&self, request: &Request) -> bool {
         self.codec.unserved(request).is_none()
     }
 
-    /// Ask, over a new connection if this one is gone: a broker closes one that was idle for long, and may be
-    /// started again. For what may be asked twice.
+    /// Like [`BrokerConnection::call`], but reconnects and resends once if the connection is gone. A broker closes idle
+    /// connections, and may have restarted. Use it only for idempotent requests.
     pub fn call_anew(&mut self, request: &Request) -> Result<Response, Failure> {
         let asked = match self.call(request) {
             Err(failure) if failure.is_unreachable() => Line::connect(&self.address, self.patience)
@@ -391,19 +392,19 @@ impl Line {
         })
     }
 
-    /// Ask, and wait for the answer.
+    /// Sends a request and waits for its response.
     pub fn call(&mut self, request: &Request) -> Result<Response, Failure> {
         let asked = self.send(request)?;
         loop {
             match self.receive()? {
                 (answered, response) if answered == asked => return Ok(response),
-                // To a call that was given up.
+                // A response to an earlier request that was abandoned.
                 _ => {}
             }
         }
     }
 
-    /// Ask, and do not wait. Returns the request's correlation id.
+    /// Sends a request without waiting. Returns its correlation id.
     pub fn send(&mut self, request: &Request) -> Result<i32, Failure> {
         if let Some(api) = self.codec.unserved(request) {
             return Err(Failure::failed(format!(
@@ -420,7 +421,7 @@ impl Line {
         Ok(correlation)
     }
 
-    /// The next answer, with its request's correlation id.
+    /// Waits for the next response. Returns it with its correlation id.
     pub fn receive(&mut self) -> Result<(i32, Response), Failure> {
         loop {
             if let Some(answer) = self.answers.pop_front() {

@@ -1,4 +1,6 @@
-//! What is asked of a group's coordinator, with the two protocols made to look alike.
+//! Requests about consumer groups: list, describe, fetch offsets and commit.
+//!
+//! Groups of the classic and the consumer protocol are returned in one common form.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +19,7 @@ pub type Offsets = BTreeMap<(String, i32), i64>;
 /// A group of either protocol.
 #[derive(Debug)]
 pub struct Described {
-    /// Its id.
+    /// The group id.
     pub id: String,
     /// `classic` or `consumer`.
     pub protocol: &'static str,
@@ -27,20 +29,20 @@ pub struct Described {
     pub members: Vec<Participant>,
 }
 
-/// A member of it.
+/// A member of a group.
 #[derive(Debug)]
 pub struct Participant {
-    /// Its id.
+    /// The member id.
     pub id: String,
-    /// What its client calls itself.
+    /// The client id.
     pub client: String,
-    /// Where it is connected from.
+    /// The client's host.
     pub host: String,
     /// Its partitions, by topic and index.
     pub owned: Vec<(String, i32)>,
-    /// It has not got yet what it is to have.
+    /// Whether the member has yet to receive its target assignment.
     pub is_behind: bool,
-    /// What it keeps the group waiting for, if that was asked.
+    /// Why the member holds up a rebalance, if that was requested.
     pub why: String,
 }
 
@@ -73,7 +75,7 @@ impl From<DescribedConsumerGroup> for Described {
 impl From<DescribedGroup> for Described {
     fn from(group: DescribedGroup) -> Described {
         let members = group.members.into_iter().map(|member| {
-            // What workers of Connect and others are given is no list of partitions.
+            // The assignments of Kafka Connect and other protocol types are not lists of partitions.
             let given = embedded::read::<embedded::Assignment>(&member.assignment)
                 .filter(|_| group.protocol_type == embedded::CONSUMER);
             Participant {
@@ -107,7 +109,7 @@ pub fn list(client: &mut Client) -> Result<Vec<ListedGroup>, Failure> {
     Ok(groups)
 }
 
-/// Those of these groups that there are.
+/// Describes those of the groups that exist.
 pub fn describe(client: &mut Client, ids: &[String], why: bool) -> Result<Vec<Described>, Failure> {
     patiently(|| {
         let mut found = consumer_groups(client, ids, why)?;
@@ -188,7 +190,7 @@ pub fn describe_one(
     Ok(describe(client, &[id.to_string()], why)?.pop())
 }
 
-/// All that these groups have committed, by group.
+/// Fetches all committed offsets of these groups, by group id.
 pub fn committed(
     client: &mut Client,
     ids: &[String],
@@ -208,7 +210,7 @@ pub fn committed(
             other => return unexpected(&other),
         };
         let mut found = BTreeMap::new();
-        // Older versions know one group, and do not name it.
+        // Older versions support only one group, and do not name it.
         for (asked, group) in ids.iter().zip(groups) {
             let id = Some(group.group_id).filter(|id| !id.is_empty());
             let id = id.unwrap_or_else(|| asked.clone());
@@ -228,14 +230,14 @@ pub fn committed(
     })
 }
 
-/// All that one group has committed.
+/// Fetches all committed offsets of one group.
 pub fn committed_by(client: &mut Client, id: &str) -> Result<Offsets, Failure> {
     let mut found = committed(client, &[id.to_string()])?;
     Ok(found.remove(id).unwrap_or_default())
 }
 
-/// Commit, as the member with this id and epoch; `("", -1)` is nobody. If all offsets are `of` one topic, no other of its name
-/// gets them.
+/// Commits offsets as the given member, or from outside the group with `None`. If `of` is given, all offsets belong to
+/// that topic, and a recreated topic of the same name does not receive them.
 pub fn commit(
     client: &mut Client,
     group: &str,
@@ -284,7 +286,7 @@ pub fn commit(
     })
 }
 
-/// Where the partitions of these topics end. A topic that was deleted meanwhile is left out.
+/// Looks up the end offsets of all partitions of these topics. A topic that was deleted meanwhile is skipped.
 pub fn ends<'a>(
     client: &mut Client,
     topics: impl IntoIterator<Item = &'a str>,
@@ -305,7 +307,7 @@ pub fn ends<'a>(
     Ok(found)
 }
 
-/// Offsets between a commit and the end. Anybody may commit an offset that is not there yet: that is no lag.
+/// The consumer lag. A client may commit an offset beyond the end, which counts as no lag.
 pub fn lag(committed: i64, end: i64) -> i64 {
     end.saturating_sub(committed).max(0)
 }

@@ -1,7 +1,7 @@
-//! The command line's client: it takes each request to the broker that can answer it.
+//! Routes each request to the broker that can serve it: a partition's leader, a group's coordinator, or any broker.
 //!
-//! Leaders and the coordinator are learnt from the answers that pass through, and forgotten at an error; the caller
-//! asks again. A lone broker is only ever asked at the address that was given, which may be a tunnel's.
+//! Leaders and the coordinator are learned from responses, and forgotten after an error; the caller then retries. A
+//! single broker is always reached at the bootstrap address, which may be a tunnel.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 
@@ -13,22 +13,23 @@ use crate::client::connection::{
     ok, patiently, unexpected, Failure, Line, PASSING_MAX, PATIENCE, PULSE,
 };
 
-/// Leaders are fetched from in turn, so all of them together park a Fetch no longer than this.
+/// Leaders are fetched from in turn, and all their fetch waits together take at most this long.
 const ROUND_MS: i32 = 100;
 
 /// A client of a broker, or of its whole cluster.
 #[derive(Debug)]
 pub struct Client {
-    /// For what any broker answers.
+    /// The connection for requests that any broker can serve.
     home: Line,
     lines: BTreeMap<NodeId, Line>,
-    /// As last told; empty as long as no more than one was.
+    /// The brokers in the latest metadata. It stays empty until a response lists more than one.
     brokers: BTreeMap<NodeId, String>,
     leaders: BTreeMap<String, BTreeMap<i32, NodeId>>,
-    /// The group that the command is about. Without one, `home` is asked about those that it coordinates.
+    /// The group that the command is about. Without one, group requests go to the `bootstrap` connection.
     group: Option<String>,
     coordinator: Option<NodeId>,
-    /// The last Fetch brought records: an idle leader must not hold up a busy one.
+    /// Whether the last fetch returned records. If so, the next one does not wait, so that an idle leader cannot delay
+    /// a busy one.
     is_busy: bool,
 }
 
@@ -51,7 +52,7 @@ fn first_that_answers<'a>(addresses: impl Iterator<Item = &'a str>) -> Result<Li
     line
 }
 
-/// It may have been asked of the wrong broker.
+/// Whether the response suggests that the request went to the wrong broker.
 fn has_error(response: &Response) -> bool {
     macro_rules! of_partitions {
         ($it:ident) => {
@@ -64,13 +65,13 @@ fn has_error(response: &Response) -> bool {
         Response::ListOffsets(it) => of_partitions!(it),
         Response::OffsetCommit(it) => of_partitions!(it),
         Response::ConsumerGroupHeartbeat(it) => it.error != ErrorCode::None,
-        // The others are asked so seldom that the coordinator may as well be looked up each time.
+        // Other requests are so rare that the coordinator may as well be looked up each time.
         _ => true,
     }
 }
 
 impl Client {
-    /// Connect to the first that answers of these addresses, which have commas between them.
+    /// Connects to the first reachable broker in a comma-separated list.
     pub fn connect(addresses: &str) -> Result<Client, Failure> {
         Ok(Client {
             home: match addresses.contains(',') {
@@ -101,30 +102,30 @@ impl Client {
         self.home.is_served(request)
     }
 
-    /// See [`Line::sends_ids`]: it holds of all brokers that it is connected to, which may be of different builds.
+    /// Whether [`BrokerConnection::sends_ids`] holds for all connected brokers, which may run different builds.
     pub fn sends_ids(&self, request: &Request) -> bool {
         self.home.sends_ids(request) && self.lines.values().all(|it| it.sends_ids(request))
     }
 
-    /// The address of each broker of the cluster; none if the broker is alone.
+    /// The addresses of the cluster's brokers. Empty if there is only one.
     pub fn brokers(&mut self) -> Result<Vec<String>, Failure> {
         self.look_up(None)?;
         Ok(self.brokers.values().cloned().collect())
     }
 
-    /// Wait until the group has a coordinator, which gets all about groups from now on. The first such question makes
-    /// `__consumer_offsets`.
+    /// Waits until the group has a coordinator, and routes all later group requests to it. The first lookup in a
+    /// cluster creates `__consumer_offsets`.
     pub fn find_coordinator(&mut self, group: &str) -> Result<(), Failure> {
         (self.group, self.coordinator) = (Some(group.into()), None);
         patiently(|| self.coordinator().map(drop))
     }
 
-    /// Ask, and wait for the answer. One about partitions is about one topic.
+    /// Routes a request and waits for its response. A request about partitions must name only one topic.
     pub fn call(&mut self, request: &Request) -> Result<Response, Failure> {
         self.route(request, Line::call)
     }
 
-    /// The same of this broker, which is not fenced.
+    /// Sends a request to this broker, which must not be fenced.
     pub fn call_at(&mut self, node: NodeId, request: &Request) -> Result<Response, Failure> {
         match self.brokers.is_empty() {
             true => self.home.call(request),
@@ -132,7 +133,7 @@ impl Client {
         }
     }
 
-    /// Where this partition's leader listens.
+    /// The address of this partition's leader.
     pub fn leader_address(&mut self, topic: &str, index: i32) -> Result<String, Failure> {
         let leader = self.leader(topic, index)?;
         Ok(self
@@ -142,12 +143,12 @@ impl Client {
             .into())
     }
 
-    /// It knows of other brokers than the one that it was given.
+    /// Whether the metadata has listed more than one broker.
     pub fn is_of_cluster(&self) -> bool {
         !self.brokers.is_empty()
     }
 
-    /// [`Client::call`] for what may be asked twice: see [`Line::call_anew`].
+    /// Like [`Client::call`], for idempotent requests: see [`BrokerConnection::call_with_reconnect`].
     pub fn call_anew(&mut self, request: &Request) -> Result<Response, Failure> {
         self.route(request, Line::call_anew)
     }
@@ -267,7 +268,8 @@ impl Client {
         }
     }
 
-    /// The present one is tried last: a broker that stands still takes long to fail.
+    /// Moves the bootstrap connection to any reachable broker. The current one is tried last, because a stalled broker
+    /// takes long to fail.
     fn move_home(&mut self) -> Result<(), Failure> {
         let home = self.home.address();
         let others = self

@@ -1,4 +1,4 @@
-//! What the commands that speak to a broker share.
+//! Requests about topics: metadata, creation, offsets and configs.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -11,13 +11,13 @@ use crate::client::routing::Client;
 use crate::config::units;
 use crate::logging::escape;
 
-/// CreateTopics' key, and its first version in which a broker chooses the replication factor (KIP-464).
+/// The API key of CreateTopics, and its first version that lets the broker choose the replication factor (KIP-464).
 const CREATE_TOPICS: i16 = 19;
 const CHOOSES_REPLICAS: i16 = 4;
 
-/// The time by which ListOffsets knows a log's start.
+/// The ListOffsets timestamp for the log start offset.
 pub(crate) const EARLIEST: i64 = -2;
-/// The time by which ListOffsets knows a log's end.
+/// The ListOffsets timestamp for the high watermark.
 pub(crate) const LATEST: i64 = -1;
 
 /// Standard output or standard error is gone.
@@ -37,12 +37,12 @@ pub(crate) fn say(text: &str) -> Result<(), Failure> {
     writeln!(io::stdout(), "{}", escape::lines(text)).map_err(not_written)
 }
 
-/// Brokers, with commas between them.
+/// Formats node ids as a comma-separated list.
 pub(crate) fn ids(nodes: &[NodeId]) -> String {
     Vec::from_iter(nodes.iter().map(|it| it.0.to_string())).join(",")
 }
 
-/// A topic by its name.
+/// Refers to a topic by name.
 pub(crate) fn topic_ref(name: &str) -> TopicRef {
     TopicRef {
         name: name.to_string(),
@@ -50,7 +50,7 @@ pub(crate) fn topic_ref(name: &str) -> TopicRef {
     }
 }
 
-/// One topic or all of them. No topic is created.
+/// Requests the metadata of one topic, or of all. It never creates a topic.
 pub(crate) fn metadata(
     client: &mut Client,
     topic: Option<&str>,
@@ -67,7 +67,7 @@ pub(crate) fn metadata(
     }
 }
 
-/// A topic that must exist.
+/// Requests the metadata of a topic that must exist.
 pub(crate) fn one_topic(client: &mut Client, name: &str) -> Result<TopicMetadata, Failure> {
     patiently(|| {
         let topic = metadata(client, Some(name))?.into_iter().next();
@@ -79,8 +79,8 @@ pub(crate) fn one_topic(client: &mut Client, name: &str) -> Result<TopicMetadata
     })
 }
 
-/// The topic of this name still has this id: offsets of one topic mean nothing in another. It is for brokers that take fetches and
-/// commits only by name, and to tell the user why an id is unknown.
+/// Checks that the topic has not been recreated under the same name, because its offsets would then be meaningless.
+/// This protects fetches and commits on brokers without topic ids, and explains an unknown id to the user.
 pub(crate) fn check_identity(client: &mut Client, topic: &TopicRef) -> Result<(), Failure> {
     let name = &topic.name;
     match one_topic(client, name)?.id == topic.id {
@@ -91,7 +91,7 @@ pub(crate) fn check_identity(client: &mut Client, topic: &TopicRef) -> Result<()
     }
 }
 
-/// A topic that must exist, with this partition alone if one is named.
+/// Requests the metadata of a topic that must exist, limited to one partition if that is given.
 pub(crate) fn only(
     client: &mut Client,
     name: &str,
@@ -112,7 +112,7 @@ pub(crate) fn name_and_value(config: &str) -> Result<(&str, String), Failure> {
     units::name_and_value(config).map_err(Failure::usage)
 }
 
-/// Make a topic. Returns how many partitions it has.
+/// Creates a topic. Returns its number of partitions.
 pub fn create_topic(
     target: &Target,
     name: &str,
@@ -145,7 +145,7 @@ pub fn create_topic(
                 topic.error_message.as_deref(),
             )?;
             Ok(match topic.partitions {
-                // Older brokers do not say.
+                // Older brokers do not return the number.
                 ..=0 => partitions,
                 made => made,
             })
@@ -154,7 +154,7 @@ pub fn create_topic(
     }
 }
 
-/// The offset of each partition at a time, which may be one of [`PartitionOffsetQuery::timestamp`].
+/// Looks up the offset of each partition at a timestamp, or at [`EARLIEST`] or [`LATEST`].
 pub(crate) fn offsets(
     client: &mut Client,
     topic: &TopicMetadata,

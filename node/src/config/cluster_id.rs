@@ -1,4 +1,4 @@
-//! `--cluster-id`: an id in Kafka's form, or a name from which the id is derived.
+//! Parses `--cluster-id`, which is either an id in Kafka's base64 format or a name from which an id is derived.
 
 use base64::prelude::{Engine, BASE64_URL_SAFE_NO_PAD};
 use seedlog_core::ids::Uuid;

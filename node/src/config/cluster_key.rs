@@ -1,4 +1,4 @@
-//! Reads `--cluster-key-file`, the secret by which brokers know each other.
+//! Reads `--cluster-key-file`, the shared secret that authenticates nodes to each other.
 
 use std::fs::File;
 use std::io::Read;
@@ -10,7 +10,7 @@ use crate::config::encoding::Encoding;
 use crate::logging::writer::log;
 use crate::server::peers::Key;
 
-/// Bytes of a cluster key.
+/// The size limits of a cluster key, in bytes.
 const KEY_MIN: usize = 16;
 const KEY_MAX: usize = 4096;
 

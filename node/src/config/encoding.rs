@@ -1,7 +1,7 @@
 //! Decodes text as editors and shells save it: with a byte order mark, or in UTF-16.
 //!
-//! Records and config files both pass through [`Decoder`]. Input that is not UTF-16 keeps its bytes, so a record need not
-//! be text.
+//! The input of `seedlog produce` and config files both pass through [`Decoder`]. Input that is not UTF-16 keeps its
+//! bytes, so a record need not be text.
 
 use std::fmt;
 
@@ -82,10 +82,8 @@ impl Decoder {
         }
     }
 
-    /// Appends the text of `piece` to `out`. An empty piece ends the input.
-    ///
-    /// # Errors
-    /// Names the cause. `out` then holds all text before the fault.
+    /// Appends the text of `piece` to `out`. An empty piece ends the input. After an error, `out` holds all text before
+    /// it.
     pub fn push(&mut self, piece: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
         self.held.extend_from_slice(piece);
         let is_end = piece.is_empty();

@@ -1,10 +1,10 @@
-//! Addresses and listeners as the command line gives them.
+//! Parses and validates network addresses and client listeners.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 
 use seedlog_core::config::DEFAULT_LISTENER;
 
-/// Listeners of one broker at most. Every heartbeat carries them.
+/// The maximum number of listeners of one broker. Every heartbeat carries them all.
 const LISTENERS_MAX: usize = 8;
 const NAME_BYTES_MAX: usize = 64;
 /// The longest name in DNS.
@@ -35,7 +35,7 @@ impl HostPort {
         HostPort { host, port }
     }
 
-    /// From `HOST:PORT`.
+    /// Parses `HOST:PORT`.
     pub fn parse(text: &str) -> Result<HostPort, &'static str> {
         let halves = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
         let (host, port) = halves.ok_or("expected HOST:PORT")?;
@@ -52,7 +52,8 @@ impl HostPort {
         })
     }
 
-    /// All its addresses, and at least one. IPv4 comes first, as Java clients try no other where a name has both.
+    /// Resolves the host to one or more addresses. IPv4 comes first, because Java clients try only that if a name has
+    /// both.
     pub fn resolve(&self) -> Result<Vec<SocketAddr>, String> {
         let found = (&self.host[..], self.port).to_socket_addrs();
         let mut found = Vec::from_iter(found.map_err(|e| format!("{self}: {e}"))?);
@@ -64,14 +65,14 @@ impl HostPort {
         }
     }
 
-    /// It is 0.0.0.0 or `::`.
+    /// Whether the host is 0.0.0.0 or `::`.
     pub fn is_unspecified(&self) -> bool {
         self.host
             .parse()
             .is_ok_and(|ip: IpAddr| ip.is_unspecified())
     }
 
-    /// No name but `localhost` counts: any other may lead elsewhere tomorrow.
+    /// Whether the host is a loopback address or `localhost`. Other names do not count, because DNS may change.
     pub fn is_loopback(&self) -> bool {
         self.host == "localhost" || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
     }
@@ -84,9 +85,9 @@ pub struct Listener {
     pub name: String,
     /// Where it binds.
     pub listen: HostPort,
-    /// What clients are told, if not `listen`.
+    /// The advertised address, if it differs from `listen`.
     pub advertise: Option<HostPort>,
-    /// Its own bound on open connections, below `max.connections`.
+    /// This listener's connection limit. `max.connections` applies as well.
     pub connections_max: usize,
 }
 
@@ -101,7 +102,7 @@ impl Listener {
         }
     }
 
-    /// From `NAME://HOST:PORT?advertise=HOST:PORT&max=N`. As in Kafka, an empty host is every interface.
+    /// Parses `NAME://HOST:PORT?advertise=HOST:PORT&max=N`. As in Kafka, an empty host means all interfaces.
     pub fn parse(text: &str) -> Result<Listener, String> {
         let (name, rest) = text
             .split_once("://")
@@ -155,7 +156,7 @@ impl Listener {
         Ok(listener)
     }
 
-    /// What clients are told. Port 0 stands for the port that it is bound to.
+    /// The advertised address. Port 0 stands for the bound port.
     pub fn advertised(&self) -> &HostPort {
         self.advertise.as_ref().unwrap_or(&self.listen)
     }

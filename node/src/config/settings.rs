@@ -1,4 +1,6 @@
-//! What an operator has set with `--config`, under Kafka's names.
+//! The broker settings that `--config` accepts under Kafka's names: their parsing, defaults and help.
+//!
+//! Settings that concern only the node are defined here. The others come from the core's `Settings`.
 
 use std::ops::RangeInclusive;
 
@@ -18,15 +20,16 @@ const IDLE: &str = "connections.max.idle.ms";
 const JOURNAL_MEMORY: &str = "journal.memory.bytes";
 const JOURNAL_BYPASS: &str = "journal.bypass.bytes";
 
-/// Bytes of an answer to a Fetch unless the operator says otherwise. Kafka allows 55 MiB, but librdkafka takes one
-/// buffer for an answer, and pauses for a second once it holds 100,000 records: it reads smaller answers faster (BENCHMARKS.md).
+/// The default of `fetch.max.bytes`. Kafka's is 55 MiB, but librdkafka reads smaller responses faster: it takes one
+/// buffer per response, and pauses for a second once it holds 100,000 records.
 const FETCH_MAX_DEFAULT: usize = 8 << 20;
-/// Or so many for each shard, up to twice that: one whose share is less than a batch reads that in vain.
+/// The default grows to this much per shard, up to twice [`FETCH_MAX_DEFAULT`]. A shard whose share is smaller than a
+/// batch would read that batch in vain.
 const FETCH_MAX_PER_SHARD: usize = 2 << 20;
-/// From Kafka's least value (`ServerConfigs.java`) to its default, which core's pools are sized for.
+/// From Kafka's minimum (`ServerConfigs.java`) to its default, for which the core's pools are sized.
 const FETCH_MAX_RANGE: RangeInclusive<u64> = 1024..=Limits::DEFAULT.fetch_max_bytes as u64;
 
-/// All of it, checked.
+/// A validated set of broker settings.
 #[derive(Clone, Debug)]
 pub struct Chosen {
     auto_create_topics: bool,
@@ -56,7 +59,7 @@ pub fn overridden(name: &str, wanted: &str, in_force: &str) -> String {
     )
 }
 
-/// The error for a name that is no setting, with the way that works if there is one.
+/// Suggests what to do about an unknown setting name. Returns an empty string if there is no suggestion.
 fn unknown(name: &str) -> String {
     let names = Vec::from_iter(Chosen::list().into_iter().map(|it| it.0));
     let nearest = closest(name.trim(), &names);
@@ -84,7 +87,7 @@ fn boolean(name: &str, value: &str) -> Result<bool, String> {
 }
 
 impl Chosen {
-    /// From texts of the form `name=value`. The error says which is wrong and why.
+    /// Parses and validates a list of `name=value` strings.
     pub fn parse(texts: &[String]) -> Result<Chosen, String> {
         let mut chosen = Chosen {
             auto_create_topics: true,
@@ -133,7 +136,7 @@ impl Chosen {
         })
     }
 
-    /// A shard's config with these.
+    /// Applies the settings to a shard's config.
     pub fn applied_to(&self, config: Config) -> Config {
         let by_shards = (FETCH_MAX_PER_SHARD * usize::from(config.shards))
             .clamp(FETCH_MAX_DEFAULT, 2 * FETCH_MAX_DEFAULT);
@@ -150,7 +153,7 @@ impl Chosen {
         }
     }
 
-    /// Every name, its default and its meaning.
+    /// The name, default and description of every setting.
     pub fn list() -> Vec<(&'static str, String, &'static str)> {
         let own = [
             (
@@ -200,7 +203,7 @@ impl Chosen {
         of_topics.into_iter().chain(own).chain(settings).collect()
     }
 
-    /// The same for `--help`.
+    /// Formats [`BrokerSettings::list`] for `--help`.
     pub fn help() -> String {
         let lines = Self::list()
             .into_iter()

@@ -1,6 +1,8 @@
-//! Suggests a name for a mistyped one. A far name is never suggested: following such advice changes the wrong thing.
+//! Suggests the closest known name for a mistyped one.
+//!
+//! A distant name is never suggested, because following that advice would change the wrong setting.
 
-/// Case and the choice between `-`, `_` and `.` are no difference.
+/// Ignores case, and treats `-`, `_` and `.` alike.
 fn normalised(name: &str) -> String {
     name.to_lowercase().replace(['_', '.'], "-")
 }

@@ -1,8 +1,9 @@
-//! Sizes and times with units in `--config`. Brokers take Kafka's plain numbers, and a config's name says of what.
+//! Converts config values with units, such as `7d` or `100MiB`, to Kafka's plain numbers. The config's name determines
+//! the unit.
 
 use bytesize::ByteSize;
 
-/// The halves of `name=value`, the value without units.
+/// Splits `name=value`, and converts a value with a unit to a plain number.
 pub fn name_and_value(config: &str) -> Result<(&str, String), String> {
     let (name, value) = config
         .split_once('=')
@@ -10,13 +11,13 @@ pub fn name_and_value(config: &str) -> Result<(&str, String), String> {
     Ok((name, plain(name, value)))
 }
 
-/// The value in bytes or milliseconds, if it has a unit that fits the name. Else it stays as it is, for whoever knows that
-/// config to take or refuse.
+/// Converts the value to bytes or milliseconds, if its unit fits the name. Any other value is returned unchanged, for
+/// the config's own parser to judge.
 fn plain(name: &str, value: &str) -> String {
     let number = if !value.ends_with(|it: char| it.is_ascii_alphabetic()) {
         None
     } else if name.ends_with(".ms") {
-        // It would take 30M for months, where minutes are likelier.
+        // humantime reads 30M as months, although minutes are more likely meant.
         let time = humantime::parse_duration(value)
             .ok()
             .filter(|_| !value.contains('M'));

@@ -1,7 +1,7 @@
-//! The data folder: locked by one process, and stamped with who it belongs to.
+//! Opens, locks and formats the data directory.
 //!
-//! The stamp stands in two checksummed copies. An unknown or unreadable stamp is refused, never
-//! formatted over; a folder is formatted only when it is empty.
+//! The stamp identifies the directory's cluster, node and format version, and is stored in two checksummed copies. An
+//! unknown or unreadable stamp fails the start and is never overwritten. Only an empty directory is formatted.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -23,44 +23,44 @@ const LEN: usize = 8 + 4 + 16 + 16 + 4 + 4;
 /// The files that hold the stamp.
 pub const COPIES: [&str; 2] = ["stamp.a", "stamp.b"];
 const LOCK: &str = "lock";
-/// A new file system has this folder in it.
+/// A new file system already contains this directory.
 const LOST_FOUND: &str = "lost+found";
-/// The id of a broker that is alone. Those of a cluster begin with 1.
+/// The node id of a standalone broker.
 const LONE: NodeId = NodeId(0);
-/// Shards of a broker at most: each is five threads.
+/// The maximum number of shards. Each takes at least five threads.
 pub const SHARDS_MAX: u16 = 256;
 
-/// The version of the folder as a whole: `docs/formats.md`.
+/// The format version of the data directory as a whole: see `docs/formats.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// A start migrates it.
+    /// The next start migrates the directory.
     Two = 2,
     Current = 3,
-    /// The files of format 2 are being replaced. No older build knows this number, so none opens the folder.
+    /// The files of format 2 are being replaced. No older build knows this number, so none opens the directory.
     Migrating = 2003,
 }
 
-/// What the two copies of the stamp say.
+/// The result of reading both copies of the stamp.
 struct Stamped {
     stamp: Stamp,
     format: Format,
-    /// The copy that says something else.
+    /// The copy that is damaged, missing or outdated.
     bad: Option<&'static str>,
 }
 
-/// Who a data folder belongs to.
+/// The identity of a data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// Cluster.
+    /// The cluster id.
     pub cluster: Uuid,
-    /// This folder.
+    /// The directory id, drawn when the directory was formatted.
     pub directory: Uuid,
-    /// The broker.
+    /// The node id.
     pub node: NodeId,
 }
 
 impl Stamp {
-    /// Its cluster and broker, unless that is alone.
+    /// The cluster id and node id, or `None` for a standalone broker.
     pub fn owner(&self) -> Option<(Uuid, NodeId)> {
         (self.node != LONE).then_some((self.cluster, self.node))
     }
@@ -73,36 +73,36 @@ fn named(owner: Option<(Uuid, NodeId)>) -> String {
     }
 }
 
-/// A random id.
+/// Draws a random id.
 pub fn draw_id() -> Result<Uuid, String> {
     let mut id = [0; 16];
     getrandom::fill(&mut id).map_err(|e| format!("cannot get random bytes: {e}"))?;
     Ok(Uuid(id))
 }
 
-/// The stamp of a folder, if it has one. Nothing is locked.
+/// Reads the stamp of a directory, if it has one, without taking the lock.
 pub fn stamp_of(path: &Path) -> Result<Option<Stamp>, String> {
     Ok(read_stamp(path)?.map(|it| it.stamp))
 }
 
-/// An open data folder; the lock is held as long as it lives.
+/// An open data directory. The lock is held until this is dropped.
 #[derive(Debug)]
 pub struct Folder {
-    /// Where it is.
+    /// The path, as the user gave it.
     pub path: PathBuf,
-    /// Who it belongs to.
+    /// The directory's identity.
     pub stamp: Stamp,
     /// The format in which it was found.
     pub format: Format,
     lock: File,
 }
 
-/// What names in a data folder led to when they were first looked at. It is held open: where a file system makes inode
-/// numbers up, those of open files stay.
+/// The files and directories that [`DataDir::check_present`] has seen, by name. They are held open, because some file
+/// systems keep inode numbers stable only for open files.
 #[derive(Debug, Default)]
 pub struct Seen(BTreeMap<String, File>);
 
-/// This name still leads to the open file. What cannot be looked at is not gone.
+/// Whether the path still leads to the open file. An error other than "not found" counts as yes.
 fn leads_to(path: &Path, held: &File) -> bool {
     let found = match fs::metadata(path) {
         Ok(found) => found,
@@ -113,12 +113,10 @@ fn leads_to(path: &Path, held: &File) -> bool {
 }
 
 impl Folder {
-    /// The folder is still where it was, and this process's, and so are the journals of so many shards and the topics.
-    /// An open file outlives its name: records would be acknowledged that no start finds, and without the lock a
-    /// second broker would come in. `seen` is what was there before.
+    /// Checks that the lock, the topics directory and the journals of `shards` shards were not removed or replaced.
     ///
-    /// # Errors
-    /// Says what is gone, or another one.
+    /// An open file outlives its name. The broker would acknowledge records that no later start finds, and without the
+    /// lock file a second broker could start.
     pub fn is_still_there(&self, seen: &mut Seen, shards: u16) -> Result<(), String> {
         self.is_still_locked()?;
         let quorum = (shards > 0).then(|| "metadata".to_string());
@@ -162,8 +160,8 @@ impl Folder {
         }
     }
 
-    /// Without a journal: there never was one. The shards look for the local store as well, which they write, but
-    /// only once their new journals stand where the old ones may yet come back (a disk that was not mounted).
+    /// Checks that a directory without journals never had any. The shards check the local store too, but only after
+    /// they have created new journals. Those would hide the old ones of a disk that is merely not mounted.
     fn has_had_none(&self) -> Result<(), String> {
         for name in [LOCAL_STORE, "topics"] {
             let path = self.path.join(name);
@@ -182,7 +180,7 @@ impl Folder {
         Ok(())
     }
 
-    /// Shards that must run where so many are wanted.
+    /// The number of shards that must run when `wanted` are configured. It is higher if more journals exist.
     pub fn shards_to_run(&self, wanted: u16) -> Result<u16, String> {
         let path = self.path.join("journal");
         let names: Vec<String> = match fs::read_dir(&path) {
@@ -207,21 +205,18 @@ impl Folder {
         }
     }
 
-    /// Lock the folder and read its stamp, and write nothing. Returns the name of a copy that is bad as well.
-    ///
-    /// # Errors
-    /// If it is in use, or no data folder.
+    /// Takes a shared lock and reads the stamp, without writing anything. Also returns the name of a bad stamp copy.
     pub fn look(path: &Path) -> Result<(Folder, Option<&'static str>), String> {
         let name = path.display();
         let Stamped { stamp, format, bad } =
             read_stamp(path)?.ok_or_else(|| format!("{name}: not a Seedlog data directory"))?;
         let lock = match File::open(path.join(LOCK)) {
-            // A copy may have been made without it.
+            // A copy of the directory may lack the lock file.
             Err(e) if e.kind() == ErrorKind::NotFound => File::open(path),
             other => other,
         };
         let mut lock = lock.map_err(|e| format!("{name}: {e}"))?;
-        // A file that is open for reading only cannot be locked otherwise on NFS.
+        // On NFS, a file that is open read-only can take only a shared lock.
         take(&mut lock, path, FlockOperation::NonBlockingLockShared)?;
         let path = path.to_path_buf();
         Ok((
@@ -235,8 +230,8 @@ impl Folder {
         ))
     }
 
-    /// Lock the folder and read its stamp. One that is not there is made, and an empty one formatted, unless it
-    /// `must_exist`. `owner` is a cluster and one of its brokers, or none for a lone broker.
+    /// Locks the directory and reads its stamp. Unless `must_exist` is set, a missing directory is created and an empty
+    /// one is formatted. `owner` is the expected cluster id and node id, or `None` for a standalone broker.
     pub fn open(
         path: &Path,
         must_exist: bool,
@@ -253,7 +248,7 @@ impl Folder {
         let lock = lock(path)?;
         let (stamp, format) = match read_stamp(path)? {
             Some(Stamped { stamp, format, bad }) => {
-                // A lone broker may go on as node 0 of a cluster.
+                // A standalone broker may continue as node 0 of a cluster.
                 if stamp.owner() != owner && owner != Some((stamp.cluster, stamp.node)) {
                     let (found, wanted) = (named(stamp.owner()), named(owner));
                     return Err(format!(
@@ -282,7 +277,7 @@ impl Folder {
     }
 }
 
-/// Make the folder if there is none: records are nobody's business but its owner's.
+/// Creates the directory if it is missing, accessible only to its owner.
 fn make(path: &Path) -> std::io::Result<()> {
     if path.is_dir() {
         return Ok(());
@@ -293,7 +288,7 @@ fn make(path: &Path) -> std::io::Result<()> {
         fs::create_dir_all(parent)?;
     }
     DirBuilder::new().mode(0o700).create(path)?;
-    // Their names must be there after a power cut as well, or the next start would begin anew.
+    // The new directory entries must survive a power cut, or the next start would format an empty directory.
     for parent in parents {
         let parent = match parent == Path::new("") {
             true => Path::new("."),
@@ -314,14 +309,14 @@ fn lock(path: &Path) -> Result<File, String> {
         .open(&file);
     let mut lock = open.map_err(|e| format!("{}: {e}", file.display()))?;
     take(&mut lock, path, FlockOperation::NonBlockingLockExclusive)?;
-    // It is there for people. On a full disk it may have no room, and a start may be what makes some.
+    // The pid is only informational. Writing it may fail on a full disk, and the broker may be needed to free space.
     let _ = lock
         .set_len(0)
         .and_then(|()| writeln!(lock, "{}", std::process::id()));
     Ok(lock)
 }
 
-/// Be alone in the folder, or with others who only look, as long as this file is open.
+/// Locks the file without blocking. The lock is held until the file is closed.
 fn take(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(), String> {
     let name = path.display();
     match flock(&*lock, operation) {
@@ -330,7 +325,7 @@ fn take(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(), S
             let mut owner = String::new();
             let _ = lock.read_to_string(&mut owner);
             let owner = owner.trim();
-            // Who only looks does not write its own down.
+            // `seedlog check` does not write its pid, so this is the pid of the last broker.
             Err(format!(
                 "{name}: the data directory is in use by another process (its last broker had pid {owner}); stop \
                  that process, or choose another directory"
@@ -340,7 +335,7 @@ fn take(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(), S
     }
 }
 
-/// The stamp; none where there is no copy at all.
+/// Reads the stamp. Returns `None` if neither copy exists.
 fn read_stamp(path: &Path) -> Result<Option<Stamped>, String> {
     let name = path.display();
     let found = |(stamp, format), bad| Ok(Some(Stamped { stamp, format, bad }));
@@ -363,7 +358,7 @@ fn read_stamp(path: &Path) -> Result<Option<Stamped>, String> {
 }
 
 fn read_copy(path: &Path) -> Result<Option<(Stamp, Format)>, String> {
-    // What is no file may have no end, or nobody who writes into it.
+    // A pipe or a device could block the read, or never end.
     let kind = match fs::metadata(path) {
         Ok(metadata) => metadata.file_type(),
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(None),
@@ -403,7 +398,7 @@ fn read_copy(path: &Path) -> Result<Option<(Stamp, Format)>, String> {
     Ok(Some((stamp, format)))
 }
 
-/// The bytes of one copy of the stamp.
+/// Encodes one copy of the stamp.
 pub fn encode(stamp: &Stamp, format: Format) -> Vec<u8> {
     let mut out = Vec::with_capacity(LEN);
     out.extend_from_slice(MAGIC);
@@ -415,8 +410,8 @@ pub fn encode(stamp: &Stamp, format: Format) -> Vec<u8> {
     out
 }
 
-/// The journals' folder before the first start: made to set attributes (`chattr +C`), or to mount a disk of their own.
-/// Anything in it may be a journal.
+/// Whether the entry is an empty `journal` directory. An operator may create it before the first start, to set
+/// attributes (`chattr +C`) or to mount a separate disk.
 fn is_blank_journal(entry: &fs::DirEntry) -> bool {
     let is_own = |inside: std::io::Result<fs::DirEntry>| {
         inside.is_ok_and(|inside| inside.file_name() == LOST_FOUND)
@@ -443,7 +438,7 @@ fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
             file.to_string_lossy()
         ));
     }
-    // As one that is made here. A volume that is another user's stays as that user has made it.
+    // Restrict the permissions, as for a new directory. A volume that another user owns stays unchanged.
     if let Some(own) = fs::metadata(path)
         .ok()
         .filter(|it| it.uid() == rustix::process::geteuid().as_raw())
@@ -464,12 +459,13 @@ fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
     Ok(stamp)
 }
 
-/// Write these copies. Each gets its name only once its bytes are durable, so a power cut leaves it whole or as it was.
+/// Writes these copies of the stamp. Each is renamed into place only once it is durable, so a power cut leaves either
+/// the old or the new copy.
 fn write_stamp(path: &Path, stamp: &[u8], copies: &[&str]) -> Result<(), String> {
     for copy in copies {
         let (file, fresh) = (path.join(copy), path.join(format!("{copy}.new")));
         let write = || -> std::io::Result<()> {
-            // What has that name may be a link out of here, or a pipe.
+            // An existing entry of that name may be a link to somewhere else, or a pipe.
             match fs::remove_file(&fresh) {
                 Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
                 _ => {}

@@ -1,12 +1,16 @@
-//! The disk threads of a shard, and which of them an operation goes to. What a thread does is in `disk.rs`.
+//! Starts a shard's disk threads, and routes each disk request to one of them. `worker/` executes the requests.
 //!
-//! One owns the journal, where a write and its sync are one job; one syncs what write-behind wrote, and writes
-//! checkpoints; others share the rest by file, so that one file's mutations complete in issue order. Segments are read
-//! by threads that do nothing else (`reads.rs`). Such a read may overtake appends, of whose bytes it wants none. It is never overtaken
-//! by the end of its file: the core knows files by name, and a replica that comes back has the same names.
+//! | Thread | Executes |
+//! |---|---|
+//! | journal | Journal writes. A write and its sync are one job. |
+//! | syncs | The syncs of write-behind, and checkpoints. |
+//! | background | All other changes. A file always maps to the same thread, so its changes complete in order. |
+//! | readers | Segment reads (`reads.rs`). |
+//! | write-through | Synced segment writes, which acknowledgements wait for. |
 //!
-//! What is written through has threads of its own, too. Acknowledgements wait for it, so it must not stand behind a paced append or
-//! the unlink of a gigabyte; and syncs that run at once share a flush of the device.
+//! A read may overtake appends, because it needs none of their bytes. An unlink, rename or truncation never overtakes a
+//! read: the core knows files by name, and a replica that returns reuses the names. Write-through has its own threads
+//! so that it never waits behind a paced append or a large unlink, and so that concurrent syncs share a device flush.
 
 use std::cell::{Cell, OnceCell};
 use std::io;
@@ -22,29 +26,30 @@ use crate::disk::reads::Recent;
 use crate::disk::worker::{path_of, Device, Job, Worker};
 use crate::server::event::Event;
 
-/// Threads beside the journal's that open segments and keep them open.
+/// The number of background threads. They keep segment files open.
 pub const BACKGROUND: usize = 2;
-/// Threads that write through: the batches and the rows of three logs at once (BENCHMARKS.md).
+/// The number of write-through threads: enough for the segments and batch indexes of three logs at once.
 pub const THROUGH: usize = 6;
-/// The journal's thread keeps its file open, and one that is being made; the one that syncs keeps the checkpoints.
+/// The journal thread keeps two files open: the journal, and one that is being created.
 const JOURNAL_FILES: usize = 2;
 
-/// Where a shard sends its operations.
+/// The queues of one shard's disk threads.
 #[derive(Debug)]
 pub struct Executor {
     journal: Sender<Job>,
     syncs: Sender<Job>,
     background: Vec<Sender<Job>>,
-    /// One beside each of those, begun at its first read, since threads are a third of a start. If it cannot be, that one reads.
+    /// One reader per background thread. It starts at the first read, because creating threads takes a third of
+    /// startup. If it cannot start, the background thread reads.
     readers: [OnceCell<Option<Sender<Job>>>; BACKGROUND],
-    /// Begun in the same way. They take turns, so that batches and rows, which come in pairs, keep to their own: only the
-    /// first need a large buffer.
+    /// These also start lazily. They are used round-robin, so segment and index writes, which come in pairs, stay on
+    /// separate threads. Only those for segments need a large buffer.
     through: [OnceCell<Option<Sender<Job>>>; THROUGH],
     next_through: Cell<usize>,
     shared: Shared,
 }
 
-/// What all threads of a shard are given.
+/// The state that all disk threads of a shard share.
 #[derive(Clone, Debug)]
 struct Shared {
     root: PathBuf,
@@ -55,7 +60,7 @@ struct Shared {
 }
 
 impl Shared {
-    /// A thread that keeps so many `files` open.
+    /// Starts a worker that keeps up to `files` files open.
     fn spawn(&self, name: String, files: usize) -> io::Result<Sender<Job>> {
         let (send, receive) = channel();
         let (worker, it) = (Worker::new(&self.root, files)?, self.clone());
@@ -66,8 +71,7 @@ impl Shared {
 }
 
 impl Executor {
-    /// Start the threads; completions go to `done`. Each background thread keeps `files` open at most
-    /// (`limits.rs`).
+    /// Starts the threads, which send completions to `done`. Each background thread keeps up to `files` files open.
     pub fn start(
         root: &Path,
         (shard, is_quorum): (u16, bool),
@@ -85,7 +89,7 @@ impl Executor {
         let journal = shared.spawn(format!("journal-{shard}"), JOURNAL_FILES)?;
         let syncs = shared.spawn(format!("syncs-{shard}"), 1)?;
         let background = match is_quorum {
-            // It has one small log.
+            // The metadata shard has only one small log.
             true => vec![syncs.clone()],
             false => (0..BACKGROUND)
                 .map(|n| shared.spawn(format!("disk-{shard}-{n}"), files))
@@ -102,7 +106,8 @@ impl Executor {
         })
     }
 
-    /// The `nth` background thread, or its reader.
+    /// Chooses between the `nth` background thread and its reader. An unlink, rename or truncation first waits for the
+    /// reader.
     fn lane_of_segments(&self, nth: usize, request: &DiskRequest) -> &Sender<Job> {
         let (writer, reader) = (&self.background[nth], &self.readers[nth]);
         match (request, reader.get()) {
@@ -138,7 +143,7 @@ impl Executor {
         }
     }
 
-    /// The next of the threads that write through, or else the one that syncs.
+    /// Returns the next write-through thread, or the sync thread if that one cannot start.
     fn lane_to_write_through(&self) -> &Sender<Job> {
         let nth = self.next_through.get();
         self.next_through.set((nth + 1) % THROUGH);
@@ -147,7 +152,7 @@ impl Executor {
         lane.as_ref().unwrap_or(&self.syncs)
     }
 
-    /// Hand out one operation.
+    /// Queues one operation.
     pub fn submit(&self, op: DiskOp) {
         let path = path_of(&op.request);
         let many = matches!(op.request, DiskRequest::SyncMany { .. });
@@ -163,7 +168,7 @@ impl Executor {
                 &self.syncs
             }
             false => {
-                // The name without its ending, so that a segment and its rows share a thread.
+                // Hash the name without its extension, so that a segment and its batch index share a thread.
                 let stem = path.rsplit_once('.').map_or(path, |(stem, _)| stem);
                 let sum = stem
                     .bytes()
@@ -250,7 +255,7 @@ mod tests {
         let (done, mut events) = tokio::sync::mpsc::unbounded_channel();
         let executor =
             Executor::start(&root, (0, false), 1, &done, &Device::default()).expect("started");
-        // These threads stand still to the end.
+        // These threads stay blocked until the end of the test.
         let others = executor.background.iter().chain([&executor.syncs]);
         let held = Vec::from_iter(others.map(|lane| {
             let (signal, awaited) = channel();

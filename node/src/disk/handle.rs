@@ -1,12 +1,11 @@
-//! An open file, and how its bytes stay out of the page cache (`O_DIRECT`, open(2)).
+//! An open file, with writes that bypass the page cache (`O_DIRECT`) where that is faster.
 //!
-//! A page that is new to the page cache costs up to 10 us on a virtual machine, as much as all else that the broker does
-//! with its bytes (BENCHMARKS.md). So what nobody is likely to read soon takes none: the blocks of a ring, which only
-//! a start reads, and large appends to a segment while no consumer is reading that file. Consumers that keep up are
-//! served from the shard's memory and read no file.
+//! A new page in the page cache costs up to 10 us on a virtual machine, as much as all other work on its bytes. So data
+//! that is unlikely to be read soon is written directly: journal blocks, which only recovery reads, and large appends
+//! to a segment that no consumer is reading. Consumers that keep up are served from the shard's memory.
 //!
-//! The way that bytes take changes nothing of what is promised: either way they are durable only after a sync. One
-//! thread uses a handle, so direct and buffered writes never overlap, which open(2) warns of.
+//! Either way, data is durable only after a sync. Only one thread uses a handle, so direct and buffered writes never
+//! overlap, which open(2) warns against.
 
 use std::fs::File;
 use std::io::{self, IoSlice};
@@ -24,20 +23,20 @@ use crate::disk::huge_pages::{HugePages, ALIGNED, HUGE_PAGE};
 use crate::disk::pacing::Pace;
 use crate::disk::planted::has_bug;
 
-/// Slices in one system call (IOV_MAX).
+/// The maximum number of slices in one system call (IOV_MAX).
 const SLICES_MAX: usize = 1024;
-/// Direct writes up to this size take no huge page: an idle broker would hold one for each ring.
+/// Direct writes up to this size use no huge page. Otherwise an idle broker would hold one per journal.
 const SMALL_BYTES: usize = 32 << 10;
-/// Smaller appends go through the page cache: the thread would wait for the device each time, where the kernel gathers
-/// them.
+/// Smaller appends go through the page cache, where the kernel merges them. Direct I/O would wait for the device each
+/// time.
 const DIRECT_FROM: u64 = 256 << 10;
 
-/// Why an operation failed, as the system says it.
+/// The cause of a failed disk operation.
 #[derive(Debug)]
 pub enum Failure {
-    /// An error of the system.
+    /// A system call failed.
     System(io::Error),
-    /// A write ended after so many bytes.
+    /// A write stopped after this many bytes.
     Short(u64),
 }
 
@@ -47,7 +46,7 @@ impl<E: Into<io::Error>> From<E> for Failure {
     }
 }
 
-/// Aligned memory for the direct writes of one thread, taken at the first of them.
+/// Aligned memory for one thread's direct writes, allocated at the first of them.
 #[derive(Debug, Default)]
 pub struct WriteBuffer {
     small: Vec<u8>,
@@ -55,12 +54,12 @@ pub struct WriteBuffer {
 }
 
 impl WriteBuffer {
-    /// It holds a huge page.
+    /// Whether the buffer holds a huge page.
     pub fn is_large(&self) -> bool {
         self.large.is_some()
     }
 
-    /// For a write of so many bytes, which may have to go through it in parts.
+    /// Returns the buffer for a write of this size. It may be smaller than the write.
     fn aligned(&mut self, bytes: usize) -> &mut [u8] {
         if self.large.is_none() && bytes > SMALL_BYTES {
             self.large = HugePages::new(HUGE_PAGE).ok();
@@ -73,12 +72,12 @@ impl WriteBuffer {
     }
 }
 
-/// A folder, a pipe or a device has a file's name.
+/// The error for a directory, pipe or device where a regular file is expected.
 pub fn no_file(name: &str) -> io::Error {
     io::Error::other(format!("{name} is not a regular file"))
 }
 
-/// A file, and no pipe or device of its name; and its size.
+/// Opens a regular file for reading. Returns it with its size.
 pub fn open_to_read(path: &Path, flags: OFlags) -> io::Result<(File, u64)> {
     let file = File::options()
         .read(true)
@@ -96,12 +95,12 @@ pub struct Handle {
     file: File,
     /// `O_DIRECT` is set on the descriptor now.
     is_direct: bool,
-    /// Its file system has not refused direct I/O so far.
+    /// False once the file system has refused direct I/O.
     may_be_direct: bool,
 }
 
 impl Handle {
-    /// Of a file that was opened without status flags.
+    /// Wraps a file that was opened without status flags.
     pub fn new(file: File) -> Handle {
         Handle {
             file,
@@ -110,7 +109,7 @@ impl Handle {
         }
     }
 
-    /// The file, for calls that move no bytes: a sync, its length.
+    /// The file, for calls that transfer no data, such as a sync.
     pub fn file(&self) -> &File {
         &self.file
     }
@@ -133,7 +132,7 @@ impl Handle {
         self.may_be_direct.then_some(&self.file)
     }
 
-    /// Write the pieces one after the other from `offset`, through the page cache.
+    /// Writes the pieces consecutively from `offset`, through the page cache.
     pub fn write(&mut self, offset: u64, pieces: &[Bytes]) -> Result<(), Failure> {
         let file = self.buffered()?;
         let mut written = 0;
@@ -156,7 +155,7 @@ impl Handle {
         Ok(())
     }
 
-    /// Write whole blocks: past the page cache, if the file system can.
+    /// Writes whole blocks, with direct I/O if the file system supports it.
     pub fn write_blocks(
         &mut self,
         offset: u64,
@@ -170,7 +169,7 @@ impl Handle {
                 offset,
                 pieces,
             ) {
-                // It wants another alignment.
+                // The device needs another alignment.
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
                     self.may_be_direct = false;
                 }
@@ -181,9 +180,11 @@ impl Handle {
         self.write(offset, pieces)
     }
 
-    /// Write at the end of a segment. The parts of blocks at both ends always go through the page cache, so that the
-    /// file has its exact length and no byte is written twice. So does all of it if the file `is_followed` by a consumer.
-    /// The rest goes to the device at this `pace`, or at once.
+    /// Appends to a segment.
+    ///
+    /// The partial blocks at both ends always go through the page cache, so that the file has its exact length and no
+    /// byte is written twice. If a consumer follows the file, the whole append does. The rest is written directly,
+    /// paced by `pace` if that is given.
     pub fn append(
         &mut self,
         offset: u64,
@@ -245,7 +246,7 @@ pub fn read_exact(file: &File, offset: u64, len: usize) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// These bytes of the pieces, counted through all of them.
+/// Returns a byte range of the concatenated pieces.
 fn slice(pieces: &[Bytes], wanted: Range<u64>) -> Vec<Bytes> {
     let mut parts = Vec::new();
     let mut at = 0;
@@ -260,7 +261,7 @@ fn slice(pieces: &[Bytes], wanted: Range<u64>) -> Vec<Bytes> {
     parts
 }
 
-/// Write the pieces one after the other from `at`, as much at a time as fits into `buffer`.
+/// Copies the pieces through the aligned `buffer`, and writes them consecutively from `at`.
 fn write_through(file: &File, buffer: &mut [u8], mut at: u64, pieces: &[Bytes]) -> io::Result<()> {
     let mut filled = 0;
     for piece in pieces {
@@ -295,7 +296,7 @@ mod tests {
     pub const MIB: u64 = 1 << 20;
 
     impl WriteBuffer {
-        /// As a large write leaves it.
+        /// A buffer in the state after a large write.
         pub fn large() -> WriteBuffer {
             let mut buffer = WriteBuffer::default();
             buffer.aligned(HUGE_PAGE);
@@ -303,11 +304,11 @@ mod tests {
         }
     }
 
-    /// A segment, and what it must hold.
+    /// A test segment, and the bytes that it must hold.
     pub struct Segment {
         pub path: std::path::PathBuf,
         pub handle: Handle,
-        /// Beside the handle, so that a look at the cache reads nothing ahead.
+        /// A second descriptor without read-ahead, for probing the page cache.
         pub other: File,
         pub held: Vec<u8>,
         pub buffer: WriteBuffer,
@@ -321,7 +322,7 @@ mod tests {
     }
 
     impl Segment {
-        /// Beside the test's binary: the folder for temporary files may be in memory, where all is cached.
+        /// Creates the file beside the test binary. The temporary directory may be a tmpfs, where everything is cached.
         pub fn new(name: &str) -> Segment {
             let binary = std::env::current_exe().expect("known");
             let path = binary.with_extension(format!("{name}-{}", std::process::id()));
@@ -343,7 +344,7 @@ mod tests {
             self.path.to_str().expect("text").into()
         }
 
-        /// Append pieces of these sizes, in which a byte at a wrong place shows.
+        /// Appends pieces of these sizes, with a pattern that reveals a misplaced byte.
         pub fn append(&mut self, sizes: &[u64], is_followed: bool) {
             let offset = self.held.len() as u64;
             let pieces = sizes.iter().map(|size| {
@@ -363,7 +364,7 @@ mod tests {
             done.expect("written");
         }
 
-        /// Whether these bytes come from the page cache. They are there afterwards.
+        /// Whether the bytes at these positions are in the page cache. The probe brings them into it.
         fn are_cached<const N: usize>(&self, places: [u64; N]) -> [bool; N] {
             places.map(|at| {
                 let before = read_from_devices();
@@ -373,14 +374,14 @@ mod tests {
         }
     }
 
-    /// What Linux has counted for this thread (proc_pid_io(5)), where it counts.
+    /// The bytes that this thread has read from devices, if Linux counts them (proc_pid_io(5)).
     pub fn read_from_devices() -> Option<String> {
         let counts = std::fs::read_to_string("/proc/thread-self/io").ok()?;
         let line = counts.lines().find(|it| it.starts_with("read_bytes"))?;
         Some(line.to_string())
     }
 
-    /// A page that is dropped is seen to be read again. Not so on tmpfs or ZFS: all seems cached there.
+    /// Whether the tests can observe the page cache. On tmpfs or ZFS everything appears to be cached.
     pub fn cache_can_be_seen(name: &str) -> bool {
         let mut segment = Segment::new(name);
         segment.append(&[ALIGNED as u64], false);

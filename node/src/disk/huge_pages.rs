@@ -1,7 +1,8 @@
-//! Memory for direct I/O, in huge pages where Linux gives them (transhuge.rst).
+//! Buffers for direct I/O, in transparent huge pages where Linux provides them, and a bounded pool of such buffers.
 //!
-//! A device takes a request as a list of physically contiguous pieces, and the kernel pins each. 2 MiB are 512 of them in small
-//! pages, and one in a huge page: on a virtual disk writes are 1.5 to 2 times as fast for that, and reads 4 times (BENCHMARKS.md).
+//! A device takes a request as a list of physically contiguous pieces, and the kernel pins each one. 2 MiB is 512
+//! pieces in small pages, but one in a huge page. On a virtual disk that makes writes 1.5 to 2 times as fast, and reads
+//! 4 times.
 
 use std::io;
 use std::ops::{Deref, DerefMut};
@@ -9,21 +10,21 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use memmap2::{Advice, MmapMut};
 
-/// What direct I/O wants file offsets, lengths and memory to be a multiple of.
+/// Direct I/O needs file offsets, lengths and memory addresses to be multiples of this.
 pub const ALIGNED: usize = 4096;
 /// The size of a huge page on x86-64, and on AArch64 with pages of 4 KiB.
 pub const HUGE_PAGE: usize = 2 << 20;
 
-/// Whole huge pages, or as many small ones. They go back to the system when this is dropped.
+/// Memory that is aligned to huge pages. It returns to the system when it is dropped.
 #[derive(Debug)]
 pub struct HugePages(MmapMut);
 
 impl HugePages {
-    /// At least so many bytes.
+    /// Maps at least this many bytes.
     pub fn new(bytes: usize) -> io::Result<HugePages> {
         // A mapping may begin anywhere in a huge page. What is left over at its ends is never touched.
         let mapping = MmapMut::map_anon(bytes.next_multiple_of(HUGE_PAGE) + HUGE_PAGE)?;
-        // Small pages will do where there are no others.
+        // Without huge pages, small pages work too.
         let _ = mapping.advise(Advice::HugePage);
         Ok(HugePages(mapping))
     }
@@ -49,22 +50,22 @@ impl DerefMut for HugePages {
     }
 }
 
-/// Buffers that are used again, within a budget.
+/// Reusable buffers, within a memory budget.
 #[derive(Debug)]
 pub struct Pool(Mutex<Stock>);
 
 #[derive(Debug)]
 struct Stock {
-    /// By rising size.
+    /// Sorted by size.
     free: Vec<HugePages>,
-    /// Bytes of the budget that are not lent.
+    /// The part of the budget that is not in use.
     room: usize,
-    /// One was asked for since the last trim.
+    /// Whether a buffer was requested since the last trim.
     is_used: bool,
 }
 
-/// A buffer of a pool, with whatever its last user has left in it. It goes back when it is dropped, which for a `Bytes` made of it
-/// is when the last slice is.
+/// A buffer from a pool. It still holds its last user's bytes. It returns to the pool when it is dropped or, if it was
+/// turned into `Bytes`, when the last slice is dropped.
 #[derive(Debug)]
 pub struct Buffer {
     pages: Option<HugePages>,
@@ -72,7 +73,7 @@ pub struct Buffer {
 }
 
 impl Pool {
-    /// Lent and free buffers together never have more bytes than this.
+    /// Creates a pool whose used and free buffers together never exceed `budget` bytes.
     pub const fn new(budget: usize) -> Pool {
         Pool(Mutex::new(Stock {
             free: Vec::new(),
@@ -85,7 +86,7 @@ impl Pool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// One of at least so many bytes, unless less than `reserve` would be left to lend.
+    /// Takes a buffer of at least this size, unless less than `reserve` bytes of the budget would remain.
     pub fn take(&'static self, bytes: usize, reserve: usize) -> Option<Buffer> {
         let (size, mut stock) = (bytes.next_multiple_of(HUGE_PAGE), self.stock());
         stock.is_used = true;
@@ -105,7 +106,7 @@ impl Pool {
                 while stock.free.iter().map(|it| it.len()).sum::<usize>() > stock.room {
                     evicted.extend(stock.free.pop());
                 }
-                // Shards give buffers back, and must not wait for system calls.
+                // Release the lock before the system calls, because shard threads take it to return buffers.
                 drop((stock, evicted));
                 HugePages::new(size)
                     .inspect_err(|_| self.stock().room += size)
@@ -118,7 +119,7 @@ impl Pool {
         })
     }
 
-    /// Free buffers go back to the system, unless one was asked for since the last call.
+    /// Returns the free buffers to the system, unless one was requested since the last call.
     pub fn trim(&self) {
         let mut stock = self.stock();
         if !std::mem::take(&mut stock.is_used) {

@@ -1,12 +1,12 @@
-//! A ring's first lap: zeroes are written ahead of small blocks.
+//! Writes zeroes ahead of small journal blocks during a ring's first lap, which makes their syncs faster.
 //!
-//! `fallocate` leaves extents that are marked as unwritten. The first write to each page changes that mark, so its sync waits for
-//! the file system's metadata too (BENCHMARKS.md). A small block that comes to such pages therefore has zeroes behind it, in the
-//! same write and under the same sync, and the blocks after it only overwrite.
+//! `fallocate` leaves extents marked as unwritten. The first write to each page changes that mark, so its sync also
+//! waits for file system metadata. A small block that reaches such pages is therefore followed by zeroes in the same
+//! write and sync, and the next blocks only overwrite.
 //!
-//! Zeroes go only where this thread has allocated and nothing was written since, so no crash can make them change what the file
-//! reads as. After a restart that is not known, and the rest of the lap goes without. `SEEK_HOLE` would tell, but a file
-//! system that answered wrongly once would cost acknowledged records.
+//! Zeroes go only where this thread has allocated and nothing was written since, so no crash can make them change the
+//! file's contents. After a restart that range is unknown, and the rest of the lap gets no zeroes. `SEEK_HOLE` could
+//! find it, but one wrong result from a file system would destroy acknowledged records.
 
 use std::ops::Range;
 
@@ -16,14 +16,14 @@ use seedlog_core::disk::{DiskRequest, Path};
 use crate::disk::huge_pages::ALIGNED;
 use crate::disk::planted::has_bug;
 
-/// A start writes less than this, and is not to wait for zeroes.
+/// No zeroes are written below this position. Startup writes less than this, and should not wait for them.
 const FROM: u64 = 128 << 10;
-/// One in 256 blocks of a page then waits for zeroes, which leaves the 99th percentile alone.
+/// With one-page blocks, one in 256 then waits for zeroes, which does not affect the 99th percentile.
 const ZEROES_MAX: u64 = 1 << 20;
 /// Larger blocks would lose more by their pages being written twice than their syncs gain.
 const BLOCK_BYTES_MAX: u64 = 64 << 10;
 
-/// The bytes at the end of the file last allocated that no write has reached.
+/// The range at the end of the most recently allocated file that no write has reached.
 #[derive(Debug, Default)]
 pub struct Unwritten {
     file: Path,
@@ -31,7 +31,7 @@ pub struct Unwritten {
 }
 
 impl Unwritten {
-    /// The file has grown by these bytes.
+    /// Records that the file has grown by this range.
     pub fn allocated(&mut self, file: &Path, added: Range<u64>) {
         if (&self.file, self.range.end) != (file, added.start) || self.range.is_empty() {
             self.range.start = if has_bug("zeroes-over-an-old-ring") {
@@ -43,7 +43,7 @@ impl Unwritten {
         (self.file, self.range.end) = (file.clone(), added.end);
     }
 
-    /// Pages of zeroes to write behind this block, which is whole pages too.
+    /// Returns the pages of zeroes to write after this block, which must consist of whole pages.
     pub fn zeroes_behind(&mut self, file: &str, block: Range<u64>) -> impl Iterator<Item = Bytes> {
         let is_wanted = *self.file == *file
             && block.end > self.range.start.max(FROM)
@@ -56,7 +56,7 @@ impl Unwritten {
         std::iter::repeat_n(Bytes::from_static(&[0; ALIGNED]), bytes as usize / ALIGNED)
     }
 
-    /// An operation has ended. A write that failed may have reached the file too.
+    /// Updates the range after an operation. A failed write counts too, because it may have reached the file.
     pub fn after(&mut self, request: &DiskRequest, is_done: bool) {
         match request {
             DiskRequest::Write {

@@ -1,4 +1,4 @@
-//! Files that a disk thread keeps open, so many at most: the one unused for longest is closed first.
+//! A disk worker's cache of open files. When it is full, the least recently used file is closed.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ pub struct OpenFiles {
 }
 
 impl OpenFiles {
-    /// None is open yet; `most` may be, and one always.
+    /// Creates a cache for up to `capacity` files, but at least one.
     pub fn new(most: usize) -> OpenFiles {
         OpenFiles {
             most: most.max(1),
@@ -25,7 +25,7 @@ impl OpenFiles {
         }
     }
 
-    /// The file, if it is open; it counts as used now.
+    /// Returns the file if it is open, and marks it as used.
     pub fn get(&mut self, name: &str) -> Option<&mut Handle> {
         let (file, used) = self.files.get_mut(name)?;
         let name = self.by_use.remove(used)?;
@@ -35,7 +35,7 @@ impl OpenFiles {
         Some(file)
     }
 
-    /// Room for one more: others are closed.
+    /// Closes files until one more fits.
     pub fn make_room(&mut self) {
         while self.files.len() >= self.most {
             let Some((_, name)) = self.by_use.pop_first() else {
@@ -45,7 +45,7 @@ impl OpenFiles {
         }
     }
 
-    /// Keep a file open that is not yet.
+    /// Adds a newly opened file.
     pub fn keep(&mut self, name: &str, file: Handle) {
         self.remove(name);
         self.make_room();
@@ -54,7 +54,7 @@ impl OpenFiles {
         self.by_use.insert(self.uses, name.to_string());
     }
 
-    /// Close it.
+    /// Closes the file, if it is open.
     pub fn remove(&mut self, name: &str) {
         if let Some((_, used)) = self.files.remove(name) {
             self.by_use.remove(&used);

@@ -1,29 +1,29 @@
-//! The pace of large appends to segments, so that they do not hold up acknowledgements.
+//! Paces large segment appends, so that they do not delay acknowledgements.
 //!
-//! A flush is of the whole device: a journal's sync waits for all that anybody has written before it. A round of write-behind is
-//! 12 MB a shard, and at full speed it stands before the next sync in one piece (BENCHMARKS.md). So while journals are being written
-//! it goes out in slices, of which each sync meets a few.
+//! A flush covers the whole device, so a journal sync waits for every earlier write. One round of write-behind is 12 MB
+//! per shard, which at full speed would all precede the next sync. While journals are being written, appends therefore
+//! go out in small slices.
 //!
-//! Segments may go several times as fast as the journals, and as fast as they can once those are idle. So write-behind catches up with
-//! any load, and producers that all wait for it end the pacing.
+//! Segments may be written several times as fast as the journals, and at full speed once the journals are idle. So
+//! write-behind catches up with any load, and pacing ends if all producers are waiting for it.
 //!
-//! Not paced: appends that are small or that a consumer follows, which reach the device only with their sync; and all appends on a
-//! device so slow that blocks are more than [`IDLE_AFTER`] apart.
+//! Small appends and those that a consumer follows are not paced, because they reach the device only with their sync.
+//! Nothing is paced on a device so slow that journal blocks are more than [`IDLE_AFTER`] apart.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::disk::huge_pages::ALIGNED;
 
-/// Bytes a second that segments may take beside any load, all shards and their compaction together.
+/// The bytes per second that segment appends may always use, for all shards and compaction together.
 const RATE_MIN: f64 = 200e6;
-/// Or so many times the rate of the journals.
+/// Segment appends may use this multiple of the journals' rate, if that is more.
 const RATE_FACTOR: f64 = 8.0;
-/// That rate is a moving average over about this time.
+/// The journals' rate is a moving average over about this time.
 const AVERAGED_OVER: Duration = Duration::from_millis(100);
-/// The journals are idle so long after their last block.
+/// The journals count as idle this long after their last block.
 const IDLE_AFTER: Duration = Duration::from_millis(20);
-/// A slice has the bytes of this time.
+/// One slice holds the bytes of this much time at the allowed rate.
 const SLICE: Duration = Duration::from_millis(2);
 
 /// Shared by the disk threads of all shards.
@@ -33,7 +33,7 @@ pub struct Pace(Arc<Mutex<Option<Load>>>);
 #[derive(Debug)]
 struct Load {
     last_block_at: Instant,
-    /// Of the journals, as of then.
+    /// The journals' write rate as of `last_block_at`.
     bytes_per_second: f64,
     next_slice_at: Instant,
 }
@@ -43,7 +43,7 @@ impl Pace {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A journal writes a block of so many bytes.
+    /// Records that a journal writes a block of this size.
     pub fn note_block(&self, bytes: usize, now: Instant) {
         let mut load = self.load();
         let load = load.get_or_insert(Load {
@@ -57,8 +57,8 @@ impl Pace {
         load.last_block_at += age;
     }
 
-    /// Of `wanted` bytes, which are whole blocks: how many to write next, and after what pause. The pause is about a [`SLICE`] at most
-    /// for each thread that writes.
+    /// Returns how many of the `wanted` bytes to write next, and the pause before that. `wanted` is a number of whole
+    /// blocks. The pause is at most about one [`SLICE`] per writing thread.
     pub fn next_slice(&self, wanted: u64, now: Instant) -> (u64, Duration) {
         let mut load = self.load();
         let Some(load) = load
@@ -78,7 +78,7 @@ impl Pace {
 
 #[cfg(test)]
 impl Pace {
-    /// At the least rate, however slowly a test runs.
+    /// A pacer that stays at the minimum rate, however slowly a test runs.
     pub fn never_idle() -> Pace {
         let (pace, now) = (Pace::default(), Instant::now());
         pace.note_block(0, now);
@@ -94,7 +94,8 @@ mod tests {
     const MS: Duration = Duration::from_millis(1);
     const PLENTY: u64 = 1 << 30;
 
-    /// MB that three threads begin to write to an infinitely fast device within a second, beside journals of so many MB a second.
+    /// The MB that three threads start to write in one second on an infinitely fast device, while the journals write
+    /// `journals` MB/s.
     fn written_beside(pace: &Pace, now: &mut Instant, journals: usize) -> u64 {
         let (mut threads, mut written) = ([(0, *now); 3], 0);
         for _ in 0..1_000 {

@@ -1,10 +1,12 @@
-//! Direct reads, and read-ahead for them: the kernel does none past the page cache.
+//! Direct reads of segments, and read-ahead for them, which the kernel does not provide with direct I/O.
 //!
-//! A consumer has one fetch in flight, so disk, broker and client would take turns. When a read begins where another has just
-//! ended, as much again is read while its thread has nothing else to do. The core verifies those bytes like all others.
+//! A consumer has one fetch in flight, so disk, broker and client would otherwise work in turns. When a read starts
+//! where another has just ended, the idle thread reads the same amount again into a window. The core verifies those
+//! bytes like any others.
 //!
-//! Invariant: a read that is asked for after a change of its file was answered gets no bytes from before that change. A window is
-//! listed before its file is opened, every change takes it off the list before it is answered, and only a listed one keeps bytes.
+//! Invariant: a read that is requested after a change to its file has completed never returns bytes from before that
+//! change. To ensure this, a window is listed before its file is opened, every change unlists it before completing, and
+//! only a listed window keeps its bytes.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,14 +20,14 @@ use seedlog_core::disk::{DiskRequest, Path as Name};
 use crate::disk::huge_pages::{Buffer, Pool, ALIGNED};
 use crate::disk::planted::has_bug;
 
-/// For the direct reads of all shards. While it is used up, reads go through the page cache.
+/// The buffers for the direct reads of all shards. While none is free, reads go through the page cache.
 pub static BUFFERS: Pool = Pool::new(48 << 20);
-/// Read-ahead leaves so many bytes of it to reads that somebody waits for.
+/// Read-ahead leaves this many bytes of the pool to reads that a client is waiting for.
 pub const RESERVE: usize = 16 << 20;
-/// A window that nobody has come for in so long gives its buffer back.
+/// An unused window releases its buffer after this time.
 pub const KEPT_FOR: Duration = Duration::from_secs(1);
 
-/// A buffer for a file's bytes from an offset on, and the whole blocks that it has so far.
+/// A buffer for a file's bytes from an offset on. `filled` counts the bytes of the whole blocks read so far.
 #[derive(Debug)]
 pub struct Blocks {
     buffer: Buffer,
@@ -33,14 +35,14 @@ pub struct Blocks {
     filled: usize,
 }
 
-/// Bytes of its first block that stand before this read, and bytes of all blocks that it touches.
+/// Returns the read's offset within its first block, and the total size of the blocks that it touches.
 fn span(offset: u64, len: usize) -> (usize, usize) {
     let before = (offset % ALIGNED as u64) as usize;
     (before, (before + len).next_multiple_of(ALIGNED))
 }
 
 impl Blocks {
-    /// With room for `len` bytes, if [`BUFFERS`] has `reserve` more.
+    /// Takes a buffer for `len` bytes, if that leaves `reserve` bytes in [`BUFFERS`].
     pub fn new(offset: u64, len: usize, reserve: usize) -> Option<Blocks> {
         let buffer = BUFFERS.take(span(offset, len).1, reserve)?;
         Some(Blocks {
@@ -50,7 +52,7 @@ impl Blocks {
         })
     }
 
-    /// Read what it lacks of `len` bytes. `None` if they do not fit, or do not all come.
+    /// Reads the missing part of `len` bytes. Returns `None` if they do not fit, or the read fails or is short.
     pub fn fill(mut self, direct: &File, len: usize) -> Option<Blocks> {
         let (before, blocks) = span(self.offset, len);
         if self.filled >= blocks {
@@ -59,17 +61,17 @@ impl Blocks {
         let room = self.buffer.as_mut().get_mut(self.filled..blocks)?;
         let at = self.offset - before as u64 + self.filled as u64;
         let end = self.filled + direct.read_at(room, at).ok()?;
-        // The file's last block may have more by the next time.
+        // Do not count a partial last block: the file may have grown by the next read.
         self.filled = if has_bug("partial-block-kept") {
             blocks
         } else {
             end - end % ALIGNED
         };
-        // Behind what was read stand the records of the buffer's last user.
+        // Beyond the bytes that were read, the buffer holds its last user's records.
         (end >= before + len || has_bug("stale-buffer-sent")).then_some(self)
     }
 
-    /// [`Blocks::fill`], and those bytes.
+    /// Calls [`Blocks::fill`], and returns the requested bytes.
     pub fn read(self, direct: &File, len: usize) -> Option<Bytes> {
         let before = if has_bug("read-from-block-start") {
             0
@@ -85,11 +87,11 @@ struct Window {
     name: Name,
     range: Range<u64>,
     since: Instant,
-    /// `None` while they are being read.
+    /// `None` while the read is in progress.
     blocks: Option<Blocks>,
 }
 
-/// What is read ahead for a shard, by number. Each has a buffer, so they are few.
+/// A shard's read-ahead windows, by number. Each holds a buffer, so there are few.
 #[derive(Debug, Default)]
 pub struct Windows {
     listed: BTreeMap<u64, Window>,
@@ -97,7 +99,7 @@ pub struct Windows {
 }
 
 impl Windows {
-    /// These bytes are about to be read. Returns the number for [`Windows::end`].
+    /// Lists a window before it is read. Returns the number for [`Windows::end`].
     pub fn begin(&mut self, name: Name, range: Range<u64>, since: Instant) -> u64 {
         self.begun += 1;
         self.listed.insert(
@@ -112,7 +114,7 @@ impl Windows {
         self.begun
     }
 
-    /// They were, or could not be.
+    /// Stores the result of the read, if it succeeded and the window is still listed.
     pub fn end(&mut self, number: u64, blocks: Option<Blocks>) {
         match self.listed.get_mut(&number) {
             Some(window) if blocks.is_some() => window.blocks = blocks,
@@ -120,7 +122,7 @@ impl Windows {
         }
     }
 
-    /// What was read ahead from exactly this offset.
+    /// Takes the window that starts at exactly this offset.
     pub fn take(&mut self, name: &Name, offset: u64, now: Instant) -> Option<Blocks> {
         self.expire(now);
         let is_meant = |it: &Window| {
@@ -130,7 +132,7 @@ impl Windows {
         self.listed.remove(&number)?.blocks
     }
 
-    /// Forget what this operation, which has ended or failed, may have changed.
+    /// Drops the windows that this operation may have changed, whether it succeeded or failed.
     pub fn after(&mut self, request: &DiskRequest) {
         self.listed
             .retain(|_, Window { name, range, .. }| match request {
@@ -153,7 +155,7 @@ impl Windows {
             });
     }
 
-    /// Forget those that are older than [`KEPT_FOR`]. True if any is left.
+    /// Drops the windows that are older than [`KEPT_FOR`]. Returns whether any remain.
     pub fn expire(&mut self, now: Instant) -> bool {
         self.listed.retain(|_, it| now < it.since + KEPT_FOR);
         !self.listed.is_empty()

@@ -1,9 +1,10 @@
-//! Reads of segments for consumers, followers and compaction, on threads of their own: none queues behind write-behind.
+//! Reads segments for consumers, followers and compaction, and chooses between direct I/O and the page cache.
 //!
-//! A large read of what the page cache lacks goes past it, into the memory from which the socket takes it. That saves a new page and
-//! a copy for every 4 KiB. All else goes through the cache, where the kernel reads ahead and readers share what was read.
+//! A large read of uncached data goes directly into the memory from which the socket sends it. That saves a new page
+//! and a copy per 4 KiB. All other reads use the page cache, where the kernel reads ahead and readers share the data.
 //!
-//! A file is opened for each read, since another thread may rename, cut or unlink it. What is kept of it: `read_ahead.rs`.
+//! Each read opens its file again, because another thread may rename, truncate or unlink it. Only the windows of
+//! `read_ahead.rs` outlive a read.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -24,16 +25,16 @@ use crate::server::memory::is_cached;
 
 /// Smaller reads would wait for the device too often, and leave too much of a huge page unused.
 const DIRECT_FROM: usize = 512 << 10;
-/// For so long after a read of a segment its appends stay in the page cache, since that consumer will come to them.
+/// For this long after a read, a segment's appends stay in the page cache, because that consumer will reach them.
 const FOLLOWED_FOR: Duration = Duration::from_secs(10);
-/// Bytes that are read twice in so long have several readers, and a reader that goes on within it is worth reading ahead for.
+/// Two reads within this time count as related: they either share their bytes or form a sequence.
 const SHARED_WITHIN: Duration = Duration::from_millis(500);
-/// Large reads that a shard remembers.
+/// The number of large reads that a shard remembers.
 const RECENT_MAX: usize = 256;
 /// There are no buffers for more windows than this.
 const PLANNED_MAX: usize = 16;
 
-/// The last reads of a shard's segments, which all its disk threads know.
+/// The recent segment reads of a shard, shared by all its disk threads.
 #[derive(Clone, Debug, Default)]
 pub struct Recent(Arc<Mutex<Reads>>);
 
@@ -46,23 +47,23 @@ struct Reads {
     windows: Windows,
 }
 
-/// How a large read stands to those just before it.
+/// How a large read relates to the recent ones.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Pattern {
-    /// Its middle was read.
+    /// A recent read covered its midpoint.
     Shared,
-    /// It begins where one of them ended.
+    /// It starts where a recent read ended.
     Sequential,
     Random,
 }
 
-/// One thread's reads.
+/// The read state of one disk thread.
 #[derive(Debug, Default)]
 pub struct Reader {
     recent: Recent,
-    /// What its sequential readers will ask for next.
+    /// The ranges that sequential readers are expected to request next.
     planned: VecDeque<(Name, Range<u64>)>,
-    /// Windows that it has read may be listed still.
+    /// Whether windows that this thread has read may still be listed.
     has_windows: bool,
 }
 
@@ -71,7 +72,7 @@ impl Recent {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Somebody reads this segment.
+    /// Whether a consumer has recently read this segment.
     pub fn is_followed(&self, name: &str, now: Instant) -> bool {
         self.reads()
             .files
@@ -93,7 +94,7 @@ impl Recent {
         self.reads().windows.after(request);
     }
 
-    /// Remember a large read.
+    /// Records a large read, and classifies it.
     fn note(&self, name: &Name, range: Range<u64>, now: Instant) -> Pattern {
         let (middle, large) = (range.start.midpoint(range.end), &mut self.reads().large);
         let mut before = large
@@ -113,7 +114,7 @@ impl Recent {
 }
 
 impl Reader {
-    /// For a thread of the shard whose reads those are.
+    /// Creates a reader that shares `recent` with the other threads of its shard.
     pub fn new(recent: Recent) -> Reader {
         Reader {
             recent,
@@ -121,12 +122,12 @@ impl Reader {
         }
     }
 
-    /// What it shares with the shard's other threads.
+    /// The state that is shared with the shard's other threads.
     pub fn recent(&self) -> &Recent {
         &self.recent
     }
 
-    /// Read these bytes of a file below `root`; fewer come only where it ends.
+    /// Reads a range of a file below `root`. The result is shorter only at the end of the file.
     pub fn read(
         &mut self,
         root: &Path,
@@ -140,7 +141,7 @@ impl Reader {
             range.end.min(size).saturating_sub(range.start) as usize,
         );
         crate::server::memory::check_fits(len)?;
-        // Both ends of an append are in the cache, whichever way the rest has gone.
+        // Probe the inside of the range, because both ends of an append are always cached.
         let inside = [1, 3].map(|fifths| offset + len as u64 * fifths / 5);
         let pattern = (len >= DIRECT_FROM).then(|| self.recent.note(name, range, now));
         let is_cold = pattern.is_some_and(|it| it != Pattern::Shared)
@@ -168,7 +169,7 @@ impl Reader {
         Ok(read_exact(&file, offset, len)?.into())
     }
 
-    /// How long its thread may wait for an operation before it calls [`Reader::idle`]; `None` for ever.
+    /// How long the thread may wait for a job before it must call [`Reader::idle`]. `None` means forever.
     pub fn idle_after(&self) -> Option<Duration> {
         match self.planned.is_empty() {
             true => self.has_windows.then_some(KEPT_FOR),
@@ -176,7 +177,7 @@ impl Reader {
         }
     }
 
-    /// Drop old windows, and read one ahead. An error is left for the read that wants those bytes to meet.
+    /// Drops expired windows, and reads one planned window. An error is ignored: the real read will meet it.
     pub fn idle(&mut self, root: &Path, now: Instant) {
         self.has_windows = self.recent.reads().windows.expire(now);
         let Some((name, range)) = self.planned.pop_front() else {
@@ -194,7 +195,8 @@ impl Reader {
     }
 }
 
-/// `None` where that does not work: the caller reads through the cache, and it is that read whose error counts.
+/// Reads with direct I/O. Returns `None` on any failure: the caller then reads through the page cache, and reports that
+/// read's error.
 fn read_direct(file: &File, offset: u64, len: usize, window: Option<Blocks>) -> Option<Bytes> {
     fcntl_setfl(file, OFlags::DIRECT).ok()?;
     let ahead = window.and_then(|it| it.read(file, len));
@@ -247,7 +249,7 @@ mod tests {
         );
     }
 
-    /// Slow readers keep their answers until the pool is used up, and then let go of some.
+    /// Slow consumers hold their responses until the pool is used up, and then release some.
     #[test]
     fn answers_keep_their_bytes_while_other_buffers_are_lent_again_or_none_is_left() {
         let _alone = POOL_USER.lock();

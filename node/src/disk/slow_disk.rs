@@ -1,5 +1,4 @@
-//! A slow disk, for tests: writes of all shards together take no less time than they would on a device
-//! of so many bytes a second.
+//! Simulates a slow disk for tests (`--disk-bytes-per-second`), by delaying the writes of all shards.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -14,7 +13,7 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// A device of this speed; `None` is the real one's.
+    /// Simulates this write rate. `None` adds no delay.
     pub fn new(bytes_per_second: Option<u64>) -> Throttle {
         Throttle {
             bytes_per_second: bytes_per_second.filter(|rate| *rate > 0),
@@ -22,7 +21,7 @@ impl Throttle {
         }
     }
 
-    /// Wait as long as the device takes for so many bytes, after those that came before.
+    /// Sleeps until the simulated device has written all earlier bytes and these.
     pub fn wait(&self, bytes: u64) {
         let Some(rate) = self.bytes_per_second else {
             return;

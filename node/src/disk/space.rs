@@ -1,11 +1,13 @@
-//! How large the data folder's file system is. The main thread asks the system, so that no shard waits for it.
+//! The size and free space of the data directory's file system, for DescribeLogDirs.
+//!
+//! The main thread refreshes them, so that no shard blocks on `statvfs`.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
 use seedlog_core::api::Response;
 
-/// Bytes, as they were last seen; -1 where the system did not tell.
+/// The latest values in bytes, or -1 if the system call failed.
 #[derive(Debug, Default)]
 pub struct Space {
     total: AtomicI64,
@@ -13,7 +15,7 @@ pub struct Space {
 }
 
 impl Space {
-    /// Ask about the file system of this folder.
+    /// Queries the file system of this directory.
     pub fn refresh(&self, folder: &Path) {
         let (total, usable) = rustix::fs::statvfs(folder).map_or((-1, -1), |it| {
             let bytes =
@@ -24,7 +26,7 @@ impl Space {
         self.usable.store(usable, Relaxed);
     }
 
-    /// Put it into an answer to DescribeLogDirs: the core knows of no file system.
+    /// Adds the values to a DescribeLogDirs response. The core knows nothing of the file system.
     pub fn fill_in(&self, response: &mut Response) {
         if let Response::DescribeLogDirs(response) = response {
             for dir in &mut response.dirs {

@@ -1,9 +1,9 @@
-//! Syncs of files and folders.
+//! Syncs files and directories, with one `syncfs` for many files where that is safe.
 //!
-//! `syncfs` alone is not believed. A file system that met an error and gave up (ext4 with `errors=remount-ro`, an
-//! aborted journal, btrfs) is read-only from then on, and for such a one `syncfs` answers at once that all is well
-//! (`sync_filesystem` in Linux' fs/sync.c, `ext4_handle_error`); pages that wait for it are never written. ext4
-//! tells of a shutdown only since e80597b47c4a. It never recovers by itself, so it is enough to look afterwards.
+//! `syncfs` alone cannot be trusted. A file system that has given up after an error (ext4 with `errors=remount-ro` or
+//! an aborted journal, btrfs) becomes read-only. `syncfs` then succeeds at once, although dirty pages are never written
+//! (`sync_filesystem` in Linux's fs/sync.c). Only recent kernels report an ext4 shutdown. Such a file system never
+//! recovers by itself, so a check after the call is enough.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -15,37 +15,37 @@ use std::path::{Path, PathBuf};
 use rustix::fs::StatVfsMountFlags;
 use seedlog_core::disk::Path as DiskPath;
 
-/// From so many files on, one `syncfs` is cheaper than a sync per file even where others use the
-/// file system too: 5,000 partitions checkpointed file by file took 480 device flushes per request
-/// of one batch each, and producers waited for room in the ring (.ci/power/flushes.py).
+/// From this many files on, one `syncfs` is cheaper than a sync per file, even on a shared file system. With 5,000
+/// partitions, a sync per file takes about 480 device flushes per produce request, and producers wait for journal
+/// space. `.ci/power/flushes.py` checks this.
 const SYNC_ALL_FROM: usize = 32;
 
-/// True if `syncfs` tells of all that failed: from Linux 5.17 on. Since 5.8 it tells of pages that could not be
-/// written; a file system's own failure came to nobody before 5.17.
+/// Whether `syncfs` reports all errors on this kernel, which it does from Linux 5.17 on. From 5.8 on it reports failed
+/// page writes, but not failures of the file system itself.
 fn tells_of_errors(release: &str) -> bool {
     let mut numbers = release.split(|it: char| !it.is_ascii_digit());
     let mut next = || numbers.next().and_then(|it| it.parse::<u32>().ok());
     (next(), next()) >= (Some(5), Some(17))
 }
 
-/// File systems of which it is known that `syncfs` syncs them and tells: ext4, xfs, btrfs, by their magic numbers.
-/// On overlayfs errors stay with the file system below, and what a FUSE server does is its own matter.
+/// Whether `syncfs` is known to be reliable on this file system: ext4, XFS or btrfs. On overlayfs errors stay with the
+/// underlying file system, and FUSE servers vary.
 fn is_synced_whole(magic: u32) -> bool {
     matches!(magic, 0xef53 | 0x5846_5342 | 0x9123_683e)
 }
 
-/// Syncs of what is in a data folder.
+/// Syncs the contents of one data directory.
 pub struct Syncs {
     root: PathBuf,
-    /// Open from the start: `syncfs` tells of errors since then.
+    /// Opened at startup, because `syncfs` reports the errors since the descriptor was opened.
     folder: File,
-    /// It does so, and has told of none. It tells of an error once, and of what others were writing at that time
-    /// too: those would be told that all is well. A file that is opened anew tells of its own.
+    /// Whether `syncfs` is reliable here and has never failed. It reports each error once, including errors in other
+    /// writers' data, so later calls would wrongly succeed. After a failure each file is synced separately.
     trusted: Cell<bool>,
 }
 
 impl Syncs {
-    /// Of this data folder.
+    /// Opens the data directory, and checks whether `syncfs` can be used.
     pub fn of(root: &Path) -> io::Result<Syncs> {
         let folder = File::open(root)?;
         let system = rustix::system::uname();
@@ -58,8 +58,8 @@ impl Syncs {
         })
     }
 
-    /// What was written to these files, and the entries of these folders and of those above them. Files are
-    /// opened anew: one of the same name may have taken the place of one kept open.
+    /// Syncs these files, these directories and their parents. Each file is opened again, because a new file may have
+    /// replaced one that is kept open.
     pub fn many(&self, files: &[DiskPath], dirs: &[DiskPath]) -> io::Result<()> {
         if files.len() >= SYNC_ALL_FROM && self.are_synced_together(files)? {
             let synced = self.whole(files);
@@ -82,14 +82,14 @@ impl Syncs {
         })
     }
 
-    /// The whole file system, and with it these files.
+    /// Syncs the whole file system, which includes these files.
     fn whole(&self, files: &[DiskPath]) -> io::Result<()> {
         rustix::fs::syncfs(&self.folder)?;
         let flags = rustix::fs::fstatvfs(&self.folder)?.f_flag;
         if flags.contains(StatVfsMountFlags::RDONLY) {
             return Err(io::ErrorKind::ReadOnlyFilesystem.into());
         }
-        // ext4 may have given up and not say so there, but it says so of each file.
+        // ext4 may have shut down without the read-only flag, but then the sync of any file fails.
         for file in files {
             match File::open(self.root.join(&**file)) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -99,7 +99,7 @@ impl Syncs {
         Ok(())
     }
 
-    /// `syncfs` reaches one file system: `topics/` may be on another, or some folder in it.
+    /// Whether one `syncfs` covers these files. `topics/` or a directory in it may be on another file system.
     fn are_synced_together(&self, files: &[DiskPath]) -> io::Result<bool> {
         if !self.trusted.get() {
             return Ok(false);
@@ -119,7 +119,7 @@ impl Syncs {
         Ok(true)
     }
 
-    /// The entries of a folder, and of those above it. It is made if it is not there.
+    /// Syncs a directory and its parents. It is created if it is missing.
     pub fn dir(&self, dir: &str) -> io::Result<()> {
         fs::create_dir_all(self.root.join(dir))?;
         Path::new(dir)

@@ -1,5 +1,7 @@
-//! The metrics of a cluster, as this node's metadata has it. The quorum's shard keeps them, so that they are there also
-//! while no controller or leader answers.
+//! The `seedlog_cluster_*`, `seedlog_broker_*` and `seedlog_quorum_*` metrics.
+//!
+//! The metadata shard updates them from this node's metadata image, so they are available even while no controller or
+//! leader responds.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -12,7 +14,7 @@ use seedlog_core::contract::Note;
 use seedlog_core::ids::{NodeId, ShardId, Uuid};
 use seedlog_core::metadata::{Image, PartitionState, Topic};
 
-/// A gauge's name, its help, and what a partition of a topic adds to it on this broker.
+/// A gauge that counts partitions: its name, its help, and the condition for a partition on a given node.
 type Sum = (
     &'static str,
     &'static str,
@@ -65,7 +67,7 @@ const OVER_PARTITIONS: [Sum; 9] = [
     ),
 ];
 
-/// What counters tell the changes of.
+/// The values of a partition whose changes the counters track.
 #[derive(Clone, Copy, Debug)]
 struct Marks {
     in_sync: i32,
@@ -73,7 +75,7 @@ struct Marks {
     loss_epoch: i32,
 }
 
-/// A counter's name, its help, and what a partition adds to it that was so and is now so.
+/// A counter: its name, its help, and the increment for a partition's old and new values.
 type Change = (&'static str, &'static str, fn(Marks, Marks) -> i32);
 
 const CHANGES: [Change; 4] = [
@@ -99,7 +101,7 @@ const CHANGES: [Change; 4] = [
     ),
 ];
 
-/// Counters of what any shard notes: name and help.
+/// The name and help of the counters for scrubbing and repair.
 const OF_DAMAGE: [(&str, &str); 3] = [
     (
         "broker_scrubbed_bytes",
@@ -196,12 +198,12 @@ impl State {
     }
 }
 
-/// What the quorum's shard has last seen.
+/// The current values. Shards write them, and the metrics port reads them.
 #[derive(Debug, Default)]
 pub struct Seen(Mutex<State>);
 
 impl Seen {
-    /// A turn of that shard on this node has ended with this metadata and these notes.
+    /// Updates the metrics with the image and the events of one turn of the metadata shard.
     pub fn look(&self, me: NodeId, image: Option<&Image>, notes: &[Note]) {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(image) = image.filter(|it| it.offset() != state.offset) {
@@ -227,13 +229,13 @@ impl Seen {
         }
     }
 
-    /// This node's replicas are in sync, by metadata that a controller keeps current.
+    /// Whether this node is in contact with a controller and all its replicas are in sync.
     pub fn is_in_sync(&self) -> bool {
         let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         state.is_in_sync && state.hears_controller
     }
 
-    /// Any shard has noted this.
+    /// Counts an event from any shard.
     pub fn note(&self, shard: ShardId, note: &Note) {
         let state = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match *note {
@@ -245,7 +247,7 @@ impl Seen {
         }
     }
 
-    /// Its part of `/metrics`, which says too whether the groups' part is complete.
+    /// Encodes these metrics. `has_groups` says whether the same scrape has all group metrics.
     pub fn text(&self, has_groups: bool) -> String {
         let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut registry = Registry::with_prefix("seedlog");
@@ -269,7 +271,7 @@ impl Seen {
             registry.register(name, help, ConstCounter::new(value as u64));
         }
         let mut text = String::new();
-        // A string takes all that is written to it.
+        // Writing to a string cannot fail.
         let _ = encode_registry(&mut text, &registry);
         text
     }

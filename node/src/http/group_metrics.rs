@@ -1,6 +1,7 @@
-//! The metrics of the groups that this broker coordinates. Nothing is kept between scrapes.
+//! The `seedlog_group_*` metrics, for the consumer groups that this broker coordinates.
 //!
-//! FindCoordinator is never sent: it would create `__consumer_offsets`.
+//! Each scrape sends Kafka requests to a shard, and nothing is cached. It never sends FindCoordinator, which would
+//! create `__consumer_offsets`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc::{channel, Receiver};
@@ -18,25 +19,25 @@ use crate::client::groups::lag;
 use crate::logging::escape;
 use crate::server::event::{Event, Inquiry, Partition};
 
-/// Groups in one request, so that its answer stays small.
+/// The number of groups per request, which keeps the responses small.
 const GROUPS_AT_ONCE: usize = 100;
-/// How long a shard may take for one answer, and groups to load.
+/// The maximum wait for one response, and for the groups to load.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
-/// A leader that is silent for so long leaves its partitions without a lag.
+/// If a leader does not respond within this time, the scrape omits the lag of its partitions.
 const LEADERS_WITHIN: Duration = Duration::from_secs(2);
 const LOADING_PAUSE: Duration = Duration::from_millis(50);
 
 type Gauges = Family<Vec<(&'static str, String)>, Gauge>;
 
-/// The groups' part of `/metrics`.
+/// The group metrics of one scrape.
 pub struct Scraped {
-    /// In the OpenMetrics format, with its last line.
+    /// In the OpenMetrics format, including the final `# EOF`.
     pub text: String,
-    /// Every committed offset has its lag.
+    /// Whether every committed offset has a lag.
     pub is_complete: bool,
 }
 
-/// A terminal that shows the page would obey control characters. The encoder itself escapes line ends.
+/// Escapes control characters, which a terminal would obey. The encoder escapes line ends itself.
 fn label(value: &str) -> String {
     Vec::from_iter(value.split('\n').map(escape::line)).join("\n")
 }
@@ -53,7 +54,7 @@ fn check(error: ErrorCode) -> Result<(), String> {
     }
 }
 
-/// One of the broker's shards, asked from another thread.
+/// Sends queries to one of the broker's shards from another thread.
 struct Broker<'a>(&'a UnboundedSender<Event>);
 
 impl Broker<'_> {
@@ -90,7 +91,7 @@ impl Broker<'_> {
         }
     }
 
-    /// How many members each of these groups has. One that was deleted meanwhile has none.
+    /// Counts the members of each group. A group that was deleted meanwhile is omitted.
     fn members(&self, groups: &[ListedGroup]) -> Result<BTreeMap<String, usize>, String> {
         let ids = |kind| {
             let of_kind = groups.iter().filter(|it| it.group_type == kind);
@@ -125,7 +126,7 @@ impl Broker<'_> {
             .collect()
     }
 
-    /// What these groups have committed: group, partition and offset.
+    /// Returns the group, partition and offset of every commit of these groups.
     fn committed(&self, groups: &[ListedGroup]) -> Result<Vec<(String, Partition, i64)>, String> {
         let queries = groups.iter().map(|it| GroupOffsetQuery {
             group_id: it.group_id.clone(),
@@ -161,7 +162,7 @@ impl Broker<'_> {
     }
 }
 
-/// Asks the broker through this shard.
+/// Collects the group metrics through this shard.
 pub fn scrape(shard: &UnboundedSender<Event>) -> Result<Scraped, String> {
     let mut registry = Registry::with_prefix("seedlog_group");
     let [members, states, offsets, lags] = [

@@ -1,4 +1,4 @@
-//! The metrics port: `/metrics`, `/livez`, `/readyz` and `/readyz/in-sync` over HTTP/1, on a thread of its own.
+//! The HTTP server for `/metrics`, `/livez`, `/readyz` and `/readyz/in-sync`. It runs on its own thread.
 
 mod cluster_metrics;
 mod group_metrics;
@@ -28,39 +28,39 @@ use tracing::Level;
 use crate::logging::writer::log;
 use crate::server::event::Event;
 
-/// Connections at a time. Others wait in the system's queue.
+/// The maximum number of open connections. Further ones wait in the kernel's queue.
 const CONNECTIONS_MAX: usize = 16;
-/// Descriptors that the port takes at most: those, its runtime and its listener.
+/// The maximum number of descriptors for the connections, the runtime and the listener.
 pub const DESCRIPTORS: u64 = CONNECTIONS_MAX as u64 + 8;
-/// How long a request may take to come, and a connection to end: each serves one request.
+/// The time limits for receiving the request, and for the whole connection. Each connection serves one request.
 const REQUEST_WITHIN: Duration = Duration::from_secs(5);
 const OVER_WITHIN: Duration = Duration::from_secs(30);
-/// Where all places are taken, who has sent no request for so long gives way: a probe must not wait for those.
+/// At the connection limit, a connection that has sent no request for this long is closed, so that a probe can get in.
 const PRESSED_WITHIN: Duration = Duration::from_millis(100);
-/// Bytes of a request's head at most.
+/// The maximum size of a request's headers.
 const HEAD_BYTES_MAX: usize = 16 << 10;
-/// After an accept failed the next one waits this long.
+/// The pause after a failed accept.
 const PAUSE: Duration = Duration::from_millis(100);
 /// So long a cluster's metrics wait for those of its group_metrics; Prometheus gives up after 10 s.
 const GROUPS_WITHIN: Duration = Duration::from_secs(5);
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// What the broker's main loop tells of itself.
+/// The broker's state, as the HTTP server sees it.
 #[derive(Debug, Default)]
 pub struct Health {
     /// All shards have recovered, and clients are accepted.
     pub serves: AtomicBool,
-    /// It was asked to stop.
+    /// The broker is shutting down.
     pub stops: AtomicBool,
-    /// Only where a cluster's node serves metrics.
+    /// Present only on a cluster node that serves metrics.
     pub cluster: Option<cluster_metrics::Seen>,
-    /// The shard that answers a scrape's inquiries.
+    /// The shard that handles a scrape's queries.
     pub shard: watch::Sender<Option<UnboundedSender<Event>>>,
 }
 
 struct Port {
     health: Arc<Health>,
-    /// One scrape at a time: however many ask, the shards have one more caller.
+    /// Allows one scrape at a time, which bounds the load on the shards.
     scraping: Arc<Mutex<()>>,
 }
 
@@ -111,7 +111,7 @@ async fn accept(listener: TcpListener, port: Arc<Port>, within: (Duration, Durat
             .keep_alive(false)
             .serve_connection(TokioIo::new(stream), service);
         tokio::spawn(async move {
-            // How a connection ends is its client's business.
+            // Connection errors concern only the client.
             tokio::select! {
                 biased;
                 _ = tokio::time::timeout(over_within, connection) => {}
@@ -122,7 +122,7 @@ async fn accept(listener: TcpListener, port: Arc<Port>, within: (Duration, Durat
     }
 }
 
-/// Ends once all places are taken, unless the connection has `asked` something by then.
+/// Completes when the server is at its connection limit and this connection has sent no request.
 async fn gives_way(places: Arc<Semaphore>, asked: Arc<AtomicBool>) {
     loop {
         tokio::time::sleep(PRESSED_WITHIN).await;
@@ -143,7 +143,7 @@ fn text(status: StatusCode, body: impl Into<String>) -> Response<String> {
 /// A check's name, whether it passes, and what its failure means.
 type Check = (&'static str, bool, &'static str);
 
-/// In the form of Kubernetes' own: a failure always lists the checks.
+/// Formats the checks as the Kubernetes API server does. A failure always lists them.
 fn verdict(checks: &[Check], verbose: bool) -> Response<String> {
     let lines = String::from_iter(checks.iter().map(|(name, passes, why)| match passes {
         true => format!("[+]{name} ok\n"),
@@ -222,7 +222,7 @@ impl Port {
             .clone()
             .ok_or("no shard is running")?;
         let scraped = tokio::task::spawn_blocking(move || {
-            // It is held until the work is over, also where who asked has gone.
+            // Hold the lock until the scrape ends, even if the HTTP client has disconnected.
             let _turn = turn;
             group_metrics::scrape(&shard)
         });
@@ -236,7 +236,7 @@ impl Port {
         }
         let scraped = match &self.health.cluster {
             None => self.groups().await.map(|it| it.text),
-            // They are needed most while no leader answers.
+            // Serve the cluster metrics even without the groups: they matter most when no leader responds.
             Some(cluster) => match tokio::time::timeout(GROUPS_WITHIN, self.groups()).await {
                 Ok(Ok(groups)) => Ok(cluster.text(groups.is_complete) + &groups.text),
                 _ => Ok(cluster.text(false) + "# EOF\n"),
@@ -261,7 +261,7 @@ mod tests {
 
     use super::*;
 
-    /// No deadline passes here, so only giving way can free a place.
+    /// No timeout expires in this test, so only eviction can free a connection.
     #[tokio::test]
     async fn a_probe_is_answered_while_more_are_silent_than_there_are_places() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");

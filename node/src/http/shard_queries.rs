@@ -1,4 +1,7 @@
-//! A shard's side of a scrape. It uses no client port, since a broker may be unable to reach the advertised addresses.
+//! Handles the queries of a metrics scrape on a shard's thread.
+//!
+//! Requests go straight to the core, and high watermarks come over the peer links. The client port is not used, because
+//! a broker may be unable to reach the advertised addresses.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::Sender;
@@ -11,14 +14,15 @@ use seedlog_core::shard::Shard;
 
 use crate::server::event::Partition;
 
-/// The feature level from which brokers ask each other for high watermarks. An older build closes the link at such a message.
+/// The first feature level at which brokers request high watermarks from each other. An older build closes the link
+/// when it receives that message.
 const ASKED_OF_PEERS_SINCE: i16 = 4;
 
-/// The inquiries that one shard has not answered yet.
+/// The queries for which one shard still awaits a response.
 #[derive(Debug, Default)]
 pub struct Inquiries {
     calls: BTreeMap<ConnId, Sender<Response>>,
-    /// Of the last question for high watermarks. Only one scrape runs at a time.
+    /// Identifies the latest request for high watermarks. Only one scrape runs at a time.
     token: u64,
     unanswered: usize,
     high_watermarks: Option<Sender<(Partition, i64)>>,
@@ -43,17 +47,17 @@ fn holder(shard: &Shard, image: &Image, id: PartitionId) -> Option<Address> {
 }
 
 impl Inquiries {
-    /// The response on this connection goes to the metrics port.
+    /// Registers that the response on this connection goes to the metrics port.
     pub fn call(&mut self, conn: ConnId, caller: Sender<Response>) {
         self.calls.insert(conn, caller);
     }
 
-    /// Who waits for the response on this connection, if it is no client.
+    /// Removes and returns the waiting scrape, if this connection belongs to one.
     pub fn caller(&mut self, conn: ConnId) -> Option<Sender<Response>> {
         self.calls.remove(&conn)
     }
 
-    /// Returns the questions for these partitions' high watermarks.
+    /// Starts a query for high watermarks. Returns the datagrams to send.
     pub fn ask(
         &mut self,
         shard: &Shard,
@@ -92,7 +96,7 @@ impl Inquiries {
         each.collect()
     }
 
-    /// Takes a datagram about high watermarks, and adds its answer to `out`. Returns any other datagram.
+    /// Handles a datagram about high watermarks, and adds any response to `out`. Returns any other datagram unchanged.
     pub fn hear(
         &mut self,
         shard: &Shard,
@@ -121,7 +125,7 @@ impl Inquiries {
         };
         for it in answer.partitions.iter().filter(|it| it.offset >= 0) {
             if let Some(topic) = image.topic_of(it.id) {
-                // The scrape may have given up.
+                // The scrape may have timed out.
                 let _ = asker.send(((topic.name().into(), it.id.index as i32), it.offset));
             }
         }

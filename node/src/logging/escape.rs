@@ -1,7 +1,8 @@
-//! The one rule for text that users chose, in logs, messages and on terminals.
+//! Escapes user-supplied text for logs, error messages and terminals.
 //!
-//! A character that moves the cursor or reorders text is written as `\n`, `\t`, `\r` or `\u{1b}`, and a byte that is not
-//! UTF-8 as `\xff`. A name doubles its backslashes too, so that commands can take the printed name back.
+//! A character that moves the cursor or reorders text is written as `\n`, `\t`, `\r` or `\u{1b}`, and a byte that is
+//! not UTF-8 as `\xff`. A name also doubles its backslashes, so that commands can accept the printed name as an
+//! argument.
 
 use std::fmt::Write;
 
@@ -21,17 +22,17 @@ fn escaped(text: &str, needs_escape: impl Fn(char) -> bool) -> String {
     out
 }
 
-/// Text for one line. Escaping it again changes nothing.
+/// Escapes text for a single line. Escaping it again changes nothing.
 pub fn line(text: &str) -> String {
     escaped(text, is_control)
 }
 
-/// Output whose line ends and tabs are the program's own.
+/// Escapes text, but keeps line ends and tabs.
 pub fn lines(text: &str) -> String {
     escaped(text, |it| is_control(it) && it != '\n' && it != '\t')
 }
 
-/// A key or a value, for one line.
+/// Escapes a record's key or value for a single line.
 pub fn bytes(bytes: &[u8]) -> String {
     let mut out = String::new();
     for chunk in bytes.utf8_chunks() {
@@ -41,7 +42,7 @@ pub fn bytes(bytes: &[u8]) -> String {
     out
 }
 
-/// A name, in the form that [`unescaped_name`] reverses.
+/// Escapes a name in the form that [`unescaped_name`] reverses.
 pub fn name(text: &str) -> String {
     escaped(text, |it| is_control(it) || it == '\\')
 }
@@ -71,7 +72,7 @@ pub fn unescaped_name(text: &str) -> Option<String> {
     Some(name + rest)
 }
 
-/// Compact JSON with the same meaning. JSON itself lets most of these characters through.
+/// Escapes control characters in compact JSON without changing its meaning. JSON itself allows most of them.
 pub fn json(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for it in text.chars() {

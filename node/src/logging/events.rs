@@ -1,4 +1,4 @@
-//! What an operator is told of what a shard notes.
+//! Turns the core's events (`Note`) and halts into log lines, with a level and advice for the operator.
 
 use std::time::Duration;
 
@@ -12,17 +12,18 @@ use tracing::Level;
 
 use crate::logging::writer::log;
 
-/// A shard tries a full disk twice a second, and takes it for free until it fails again.
+/// A shard retries a full disk twice a second, and assumes free space until a write fails again. So free space counts
+/// only after this time.
 const FREE_FOR: Duration = Duration::from_secs(2);
 
-/// Tells once that a disk is full, and that it is not any more once that has lasted.
+/// Logs once that the disk is full, and logs the recovery only once it has lasted.
 #[derive(Debug, Default)]
 pub struct FullDisk {
     over: Option<JoinHandle<()>>,
 }
 
 impl FullDisk {
-    /// The line of [`Note::DiskFull`].
+    /// Handles [`Note::DiskFull`].
     pub fn began(&mut self, level: Level, text: &str) {
         match self.over.take().filter(|it| !it.is_finished()) {
             Some(untold) => untold.abort(),
@@ -30,7 +31,7 @@ impl FullDisk {
         }
     }
 
-    /// The line of [`Note::DiskFullOver`].
+    /// Handles [`Note::DiskFullOver`].
     pub fn ended(&mut self, level: Level, text: String) {
         self.over = Some(tokio::task::spawn_local(async move {
             tokio::time::sleep(FREE_FOR).await;
@@ -39,7 +40,7 @@ impl FullDisk {
     }
 }
 
-/// How much an operator should mind.
+/// The log level of an event.
 pub fn level(note: &Note) -> Level {
     match note {
         Note::Ready
@@ -91,7 +92,8 @@ pub fn needs_peer_port(other: NodeId) -> String {
     )
 }
 
-/// Why a shard cannot go on, with advice. The folder `may_be_replaced` if it is damaged and peers can refill a new one.
+/// Adds advice to the reason for a halt. `may_be_replaced` means that the data is damaged and peers can refill a new
+/// directory.
 pub fn refusal(config: &Config, reason: String, may_be_replaced: bool) -> String {
     if reason.ends_with(&format!("{:?}", DiskError::NoSpace)) {
         let (count, each) = (config.shards + 1, ByteSize(config.journal_initial_bytes));
@@ -159,7 +161,7 @@ fn cannot_repair(dir: &str, why: &str) -> String {
     )
 }
 
-/// A line, or nothing where all goes its usual way.
+/// The log line for an event, or `None` for a routine event.
 pub fn text(config: &Config, note: &Note) -> Option<String> {
     let me = config.shard_name();
     let text = match note {

@@ -1,7 +1,7 @@
-//! Writes a broker's lines to a stream that may stall, such as a full pipe or a terminal held by Ctrl-S.
+//! Writes lines without blocking to a stream that may stall, such as a full pipe or a terminal held by Ctrl-S.
 //!
-//! The caller never waits. Lines that the stream does not take wait in a bounded backlog, which a thread of its own writes.
-//! When the backlog is full, whole lines are dropped, and a line in their place gives their number.
+//! Lines that the stream does not accept wait in a bounded backlog, which a background thread writes. When the backlog
+//! is full, whole lines are dropped, and a notice in their place gives their number.
 
 use std::os::fd::AsFd;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -46,7 +46,7 @@ pub fn is_ready(stream: &impl AsFd, what: PollFlags) -> io::Result<bool> {
 }
 
 impl<S: AsFd + Sync> Outlet<S> {
-    /// An outlet without a backlog.
+    /// Wraps a stream. `notice` formats the line that replaces dropped lines.
     pub fn new(stream: S, notice: fn(u64) -> String) -> Outlet<S> {
         Outlet {
             stream,
@@ -128,7 +128,7 @@ impl<S: AsFd + Sync> Outlet<S> {
         self.drained.notify_all();
     }
 
-    /// Runs `last_words`, whose lines are never dropped, and gives the stream a short time to take the backlog.
+    /// Runs `last_lines`, whose lines are never dropped, and gives the stream a short time to take the backlog.
     pub fn finish(&self, last_words: impl FnOnce()) {
         self.lock().is_ending = true;
         last_words();

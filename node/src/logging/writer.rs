@@ -1,7 +1,7 @@
-//! What the operator is told.
+//! Writes the broker's log and the commands' error messages to standard error.
 //!
-//! A running broker writes a log of time, level and text, and never waits for its reader: see [`Outlet`]. A command that
-//! fails writes one plain line, and waits until that is taken.
+//! A broker logs lines with a time and a level, and never blocks on its reader: see [`NonBlocking`]. A command writes
+//! plain lines, and waits until they are written.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -17,7 +17,7 @@ use crate::logging::nonblocking::Outlet;
 static STDERR: LazyLock<Outlet<io::Stderr>> = LazyLock::new(|| Outlet::new(io::stderr(), dropped));
 static STDOUT: LazyLock<Outlet<io::Stdout>> = LazyLock::new(|| Outlet::new(io::stdout(), dropped));
 
-/// The log line that stands for dropped ones. The outlet asks for it under its lock, so it cannot go through [`log`].
+/// Formats the log line that replaces dropped lines. The writer calls this under its lock, so it cannot use [`log`].
 fn dropped(count: u64) -> String {
     let time = humantime::format_rfc3339_micros(SystemTime::now());
     let text =
@@ -45,17 +45,17 @@ impl Write for Stderr {
     }
 }
 
-/// For people, or for programs.
+/// Text for people, or JSON for programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Style {
     Text,
     Json,
 }
 
-/// That of the log, if this process is a broker.
+/// The log's style. It is set only if this process runs a broker.
 static STYLE: OnceLock<Style> = OnceLock::new();
 
-/// Records that are done, of so many if that is known. It shows only where standard error is a terminal, until it is dropped.
+/// A progress bar that counts records. It is visible only if standard error is a terminal, and is cleared when dropped.
 pub fn progress(total: Option<u64>) -> ProgressBar {
     let (bar, template) = match total {
         Some(total) => (
@@ -68,22 +68,22 @@ pub fn progress(total: Option<u64>) -> ProgressBar {
     bar.with_style(style).with_finish(ProgressFinish::AndClear)
 }
 
-/// From now on [`log`] writes.
+/// Enables [`log`].
 pub fn start_log(style: Style) {
     STYLE.get_or_init(|| style);
     let log = tracing_subscriber::fmt()
-        // Built together with the simulator it would have colours, in files too.
+        // If the node is built together with the simulator, feature unification would turn colours on, even in files.
         .with_ansi(false)
         .with_target(false)
         .with_writer(|| Stderr);
-    // A second start would change nothing.
+    // This fails only if the log is already set up.
     let _ = match style {
         Style::Text => log.try_init(),
         Style::Json => log.json().flatten_event(true).try_init(),
     };
 }
 
-/// An event of the running broker.
+/// Writes one line to the broker's log.
 pub fn log(level: Level, text: &str) {
     let text = escape::line(text);
     match level {
@@ -93,28 +93,28 @@ pub fn log(level: Level, text: &str) {
     }
 }
 
-/// A line on standard error. A command waits until it is taken; a broker does not.
+/// Writes `seedlog: TEXT` to standard error. A command blocks until it is written; a broker does not.
 pub fn tell(text: &str) {
     let line = format!("seedlog: {}\n", escape::line(text));
     match STYLE.get() {
-        // Whoever reads the log expects an object in every line, also in the last.
+        // A JSON log must have an object on every line, including the last.
         Some(Style::Json) => log(Level::ERROR, text),
         Some(Style::Text) => STDERR.write(line.as_bytes()),
         None => drop(io::stderr().write_all(line.as_bytes())),
     }
 }
 
-/// Call this before a broker's process ends. It tells the reason of a failure, and writes out the lines that wait.
+/// Logs the reason for a failure, if any, and flushes the backlog. Call this before a broker's process exits.
 pub fn finish(reason: Option<&str>) {
     STDERR.finish(|| reason.into_iter().for_each(tell));
 }
 
-/// A broker's lines on standard output.
+/// Writes a broker's startup banner to standard output, without blocking.
 pub fn greet(lines: &str) {
     STDOUT.write(format!("{}\n", escape::lines(lines)).as_bytes());
 }
 
-/// Lines that would come again at every try: each is said once.
+/// Logs each distinct line once. It suits errors that recur at every retry.
 #[derive(Debug)]
 pub struct Once {
     said: BTreeSet<String>,
@@ -131,10 +131,10 @@ impl Default for Once {
 }
 
 impl Once {
-    /// Strangers can bring about any number of different lines: so many are remembered.
+    /// The number of lines that are remembered. Unauthenticated peers can cause any number of distinct lines.
     const KEPT: usize = 64;
 
-    /// Say it, unless it was said before.
+    /// Logs the line, unless it was logged before.
     pub fn log(&mut self, level: Level, text: String) {
         if self.said.contains(&text) {
             return;
@@ -147,8 +147,8 @@ impl Once {
     }
 }
 
-/// Lines that clients can bring about: at most one in a while, and then how many were left out. They need
-/// not be alike.
+/// Logs at most one line per interval, whatever its text, and counts the suppressed ones. It suits lines that clients
+/// can cause.
 #[derive(Debug)]
 pub struct Rarely {
     pause: Duration,
@@ -157,7 +157,7 @@ pub struct Rarely {
 }
 
 impl Rarely {
-    /// At most one line in so long.
+    /// Allows one line per `pause`.
     pub fn every(pause: Duration) -> Rarely {
         Rarely {
             pause,
@@ -166,7 +166,7 @@ impl Rarely {
         }
     }
 
-    /// Say it, unless something was said only just.
+    /// Logs the line, unless another was logged within the interval.
     pub fn log(&mut self, level: Level, text: &str) {
         if self.last.is_some_and(|last| last.elapsed() < self.pause) {
             self.left_out += 1;
@@ -183,12 +183,12 @@ impl Rarely {
     }
 }
 
-/// Lines that come again as often as a client tries: each is said once in ten seconds, and then how often it was left out.
+/// Logs each distinct line at most once in ten seconds, and counts the suppressed repeats.
 #[derive(Debug, Default)]
 pub struct Folded(BTreeMap<String, Rarely>);
 
 impl Folded {
-    /// Say it, unless the same was said only just.
+    /// Logs the line, unless the same text was logged within the interval.
     pub fn log(&mut self, level: Level, text: &str) {
         if self.0.len() >= 1_000 && !self.0.contains_key(text) {
             self.0.pop_first();

@@ -1,7 +1,8 @@
-//! The client ports: bound at the start, open only while the broker serves, and with a bound on connections.
+//! Accepts client connections on all listeners, up to `max.connections`.
 //!
-//! A port that is bound but closed refuses connections, so a client goes on to its next bootstrap address at once.
-//! At the bound nobody is accepted: new clients wait in the kernel's queue until another leaves.
+//! The ports are bound at startup, but listen only while the broker serves. A bound port that does not listen refuses
+//! connections, so a client moves on to its next bootstrap address at once. At the connection limit the acceptor stops
+//! accepting, and new clients wait in the kernel's queue.
 
 use std::future::poll_fn;
 use std::io;
@@ -20,11 +21,11 @@ use tracing::Level;
 use crate::config::listeners::Listener;
 use crate::logging::writer::Rarely;
 
-/// Connections that may wait to be accepted; the system's own bound (`net.core.somaxconn`) is below.
+/// The listen backlog. The kernel caps it at `net.core.somaxconn`.
 const BACKLOG: u32 = 4096;
-/// After an accept failed the next one waits this long.
+/// The pause after a failed accept.
 const PAUSE: Duration = Duration::from_millis(100);
-/// A broker whose clients come and go at its limit says so no more often than this.
+/// The minimum time between two warnings about the connection limit.
 const TOLD_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
@@ -44,7 +45,7 @@ impl Count {
     }
 }
 
-/// A connection's place among those that may be open at a time; free again when this is dropped.
+/// Counts one connection against the connection limits until it is dropped.
 #[derive(Debug)]
 pub struct Place {
     count: Arc<Count>,
@@ -67,11 +68,11 @@ struct Port<Socket> {
     socket: Socket,
 }
 
-/// What accepts connections.
+/// The client ports of one broker.
 #[derive(Debug)]
 pub struct Acceptor {
     listeners: Vec<Listener>,
-    /// The first address of each.
+    /// The first bound address of each listener.
     addresses: Vec<SocketAddr>,
     closed: Vec<Port<TcpSocket>>,
     open: Vec<Port<TcpListener>>,
@@ -132,7 +133,7 @@ fn bind_all(listener: usize, addresses: Vec<SocketAddr>) -> Result<Vec<Port<TcpS
 }
 
 impl Acceptor {
-    /// Binds these listeners, so that a port in use stops a start early. They refuse clients until [`Acceptor::open`].
+    /// Binds the listeners, so that a port in use fails the start early. They refuse clients until [`Acceptor::open`].
     pub fn bind(listeners: &[Listener]) -> Result<Acceptor, String> {
         let (mut closed, mut addresses) = (Vec::new(), Vec::new());
         for (index, listener) in listeners.iter().enumerate() {
@@ -156,7 +157,7 @@ impl Acceptor {
         })
     }
 
-    /// Begins to listen. So many connections may be open at a time.
+    /// Starts listening, with a limit of `max_connections` open connections.
     pub fn open(&mut self, most: usize) -> Result<(), String> {
         self.most = most;
         for Port {
@@ -175,7 +176,7 @@ impl Acceptor {
         Ok(())
     }
 
-    /// Refuses new clients for good. Open connections stay.
+    /// Stops listening permanently. Open connections stay open.
     pub fn close(&mut self) {
         self.closed.clear();
         self.open.clear();
@@ -212,7 +213,7 @@ impl Acceptor {
         self.count.of(listener) >= self.listeners[listener].connections_max
     }
 
-    /// The next connection of any listener that has room.
+    /// Accepts the next connection on any listener that is below its own limit.
     async fn accept_any(&self) -> io::Result<(TcpStream, usize)> {
         poll_fn(|context| {
             for port in self.open.iter().filter(|it| !self.is_full(it.listener)) {
@@ -225,7 +226,7 @@ impl Acceptor {
         .await
     }
 
-    /// The next connection. It never comes while the ports are closed.
+    /// Waits for the next connection. It never completes while the ports are closed.
     pub async fn accept(&mut self) -> (TcpStream, Place) {
         if self.open.is_empty() {
             return std::future::pending().await;
@@ -255,7 +256,7 @@ impl Acceptor {
             match accepted {
                 Ok((stream, listener)) => {
                     count.taken[listener].fetch_add(1, Ordering::Relaxed);
-                    // One who leaves and one who comes in its place are no news.
+                    // Warn again only after the count has dropped well below the limit.
                     self.told &= count.total() >= most - most / 8;
                     return (
                         stream,

@@ -1,4 +1,7 @@
-//! Starting and stopping a broker: the data folder, a thread per shard, the acceptor, signals.
+//! Starts and stops a broker.
+//!
+//! The main thread opens the data directory and starts one thread per shard. It then accepts client connections,
+//! watches the data directory and handles signals until all shards have halted.
 
 use std::cell::RefCell;
 use std::io;
@@ -39,51 +42,51 @@ use crate::server::peers::{self, Identity, Peers};
 use crate::server::shard_loop::{self, Lanes};
 use crate::server::signals::{survive_file_size_limit, Signals};
 
-/// A shard's threads, write buffers and journal take up to so many bytes, beside its share of the broker's pools.
+/// The memory for one shard's threads, write buffers and journal, apart from its share of the broker's pools.
 const SHARD_MEMORY: u64 = 64 << 20;
-/// How often the data folder is looked at, and free memory is given back if that is due.
+/// The interval at which the main thread checks the data directory and releases free memory.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A broker that has handed its partitions over answers for so long, so that its clients hear who leads them now. A
-/// connection that closes first sends them into their backoff.
+/// After a broker has handed over its leaderships, it serves for this long so that clients learn the new leaders.
+/// Closing their connections first would send them into their reconnect backoff.
 const LINGER: Duration = Duration::from_millis(200);
 
-/// What a broker is started with.
+/// Everything that a broker is started with.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Where to listen for clients: at least one.
     pub listeners: Vec<Listener>,
     /// Where to serve metrics and health, if anywhere.
     pub metrics: Option<SocketAddr>,
-    /// Data folder.
+    /// The data directory.
     pub data: PathBuf,
-    /// It is there, with a broker's data in it.
+    /// Whether the data directory must already hold a broker's data.
     pub must_exist: bool,
-    /// Shards; 0 for one per core. Another number than at the last start moves partitions first.
+    /// The number of shards; 0 for one per core. If it differs from the last start, partitions are resharded first.
     pub shards: u16,
-    /// First and largest size of each shard's journal, bytes.
+    /// The size limits of each shard's journal.
     pub journal_bytes: (u64, u64),
-    /// What the operator has set.
+    /// The settings from `--config`.
     pub chosen: Chosen,
     /// How long a clean stop may take.
     pub stop_max: Duration,
-    /// For tests: bytes that the disk takes in a second, all shards together.
+    /// For tests: the write rate of the disk, for all shards together.
     pub disk_bytes_per_second: Option<u64>,
-    /// Its cluster, unless it is alone.
+    /// `None` for a standalone broker.
     pub cluster: Option<Membership>,
 }
 
-/// A broker's place in a cluster.
+/// A broker's membership in a cluster.
 #[derive(Clone, Debug)]
 pub struct Membership {
-    /// Who it is, and who the others are.
+    /// This node's identity, and the initial voters.
     pub me: Identity,
-    /// Where they call. A sole voter needs no peer port.
+    /// The peer port. A sole voter needs none.
     pub listener: Option<Arc<std::net::TcpListener>>,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// It may hold replicas.
+    /// Whether the node may host replicas.
     pub is_broker: bool,
-    /// Brokers in this process, which share its descriptors and its log.
+    /// The number of brokers in this process. They share its file descriptors and its log.
     pub in_process: u16,
 }
 
@@ -95,13 +98,13 @@ impl Options {
         Ok(folder)
     }
 
-    /// What tells its lines from those of other brokers in the process.
+    /// The prefix of this broker's log lines, if the process runs several brokers.
     fn label(&self) -> String {
         let shares = self.cluster.as_ref().filter(|it| it.in_process > 1);
         shares.map_or(String::new(), |it| format!("broker {}: ", it.me.node.0))
     }
 
-    /// A shard's config with these, for a broker with these listeners.
+    /// Applies these options and the bound listeners to a shard's config.
     fn applied_to(&self, mut config: Config, listeners: &[ClientListener]) -> Config {
         if let Some(cluster) = &self.cluster {
             config.voters = cluster.me.ids();
@@ -187,7 +190,7 @@ pub fn run(options: &Options, greet: impl Fn(SocketAddr)) -> Result<u8, String> 
     over
 }
 
-/// One shard for each core, as far as this much memory lasts.
+/// One shard per core, limited by the available memory.
 fn default_shards(cores: usize, memory: u64) -> u16 {
     (cores as u64).min(memory / SHARD_MEMORY).clamp(1, 64) as u16
 }
@@ -257,13 +260,13 @@ async fn serve(
     }
 }
 
-/// The shards of one life of the broker, each on its thread.
+/// One incarnation of a broker's shards, each on its own thread. Resharding ends it and starts another.
 struct Shards {
     wanted: u16,
     lanes: Vec<UnboundedSender<Event>>,
     halts: UnboundedReceiver<(ShardId, Halt)>,
     stages: UnboundedReceiver<Note>,
-    /// `max.connections`, or as many as there are descriptors for.
+    /// `max.connections`, or fewer if file descriptors are short.
     sockets: usize,
     space: Arc<Space>,
     health: Arc<Health>,
@@ -345,7 +348,7 @@ impl Shards {
         }
     }
 
-    /// The first signal asks for a clean stop, the second ends at once.
+    /// The first signal starts a clean shutdown. The second exits immediately.
     fn stop(&self, again: bool) {
         if again {
             std::process::exit(130);
@@ -360,7 +363,7 @@ impl Shards {
         }
     }
 
-    /// Serve until every shard is over: cleanly, or to be started again.
+    /// Serves until every shard has halted, either cleanly or to be restarted.
     async fn live(
         mut self,
         folder: &Folder,
@@ -404,7 +407,7 @@ impl Shards {
                     stopping = Some(Instant::now() + stop_max);
                 }
                 _ = look.tick() => {
-                    // Before all serve, journals are made, and those that are not wanted any more go.
+                    // Until all shards serve, recovery may still create and remove journals.
                     let journals = if serving == wanted { self.wanted } else { 0 };
                     folder.is_still_there(&mut seen, journals)?;
                     self.space.refresh(&folder.path);
@@ -433,7 +436,7 @@ impl Shards {
     }
 }
 
-/// What a broker of a cluster that is not ready waits for.
+/// Describes what a cluster node that is not ready yet is waiting for.
 fn awaited(peers: &Peers) -> String {
     let me = peers.me.node.0;
     match peers.unreached().join(", ").as_str() {
@@ -444,15 +447,15 @@ fn awaited(peers: &Peers) -> String {
     }
 }
 
-/// Move a socket to a shard's thread, whose own runtime will drive it.
+/// Moves a socket to a shard's thread, whose own runtime will drive it.
 fn hand_over(stream: tokio::net::TcpStream, place: Place, shard: &UnboundedSender<Event>) {
     if let Ok(stream) = stream.into_std() {
         let _ = shard.send(Event::Accepted(stream, place));
     }
 }
 
-/// Wait for a deadline of the stop: a shard that has something to write to a full disk, or to one that stands still,
-/// does not end by itself.
+/// Waits until the deadline, or forever if there is none. Shutdown needs a deadline, because a shard that must write to
+/// a full or stalled disk never halts by itself.
 async fn over_at(deadline: Option<Instant>) {
     match deadline {
         Some(deadline) => tokio::time::sleep_until(deadline).await,
@@ -489,7 +492,7 @@ fn start_shard(config: Config, listeners: Vec<ClientListener>, lanes: Lanes) -> 
     Ok(())
 }
 
-/// What a shard is told.
+/// Builds a shard's config from the data directory and the defaults. `running` exceeds `wanted` while resharding.
 pub fn config(
     folder: &Folder,
     shard: u16,

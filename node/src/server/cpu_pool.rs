@@ -1,6 +1,7 @@
-//! The threads for CPU jobs, as a shard's turn must not wait: for all shards as many as cores, and one that
-//! does heavy jobs and gives way to all others. Jobs may end in any order; the core puts in order what depends
-//! on it.
+//! The thread pool for the core's CPU jobs, such as decompression, which would stall a shard's turn.
+//!
+//! All shards share one thread per core for light jobs, and one low-priority thread for heavy jobs. Jobs may complete
+//! in any order; the core restores the order where it matters.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -16,19 +17,19 @@ use crate::server::event::Event;
 
 /// Threads at most, however many cores there are: the shards need some too.
 const THREADS_MAX: usize = 16;
-/// How far heavy jobs stand back (nice(2), which Linux counts for each thread): a client that has many of them
-/// done takes time that nobody else wants.
+/// The niceness of the thread for heavy jobs, so that a client that causes many of them gets only spare CPU time. Linux
+/// applies nice(2) per thread.
 const HEAVY_NICE: i32 = 10;
 
-/// Who waits for a job: a shard's producers and its compaction, or its lookups by time.
+/// A fairness class: one shard's timestamp lookups, or all its other jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Source {
     shard: ShardId,
     lookup: bool,
 }
 
-/// Jobs that have not begun: their sources in turn, so that none waits for all jobs of another. How
-/// many there are is bounded by the shards, which have only so many under way.
+/// The queued jobs. Sources are served round-robin, so that none waits for all jobs of another. Each shard bounds its
+/// own number of jobs.
 #[derive(Debug, Default)]
 struct Waiting {
     turn: VecDeque<Source>,
@@ -67,7 +68,7 @@ struct Queue {
 }
 
 impl Queue {
-    /// The next job; none once nobody sends any more.
+    /// Waits for the next job. Returns `None` once the queue is closed and empty.
     fn wait(&self) -> Option<(ShardId, WorkJob)> {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
@@ -83,7 +84,7 @@ impl Queue {
     }
 }
 
-/// Ends the threads once the last shard has dropped its way in.
+/// Closes the queue when the last shard drops it, which ends the threads.
 #[derive(Debug)]
 struct WayIn(Arc<Queue>);
 
@@ -95,12 +96,12 @@ impl Drop for WayIn {
     }
 }
 
-/// Where shards send their jobs: light and heavy ones.
+/// The queues for light and for heavy jobs.
 #[derive(Clone, Debug)]
 pub struct Jobs([Arc<WayIn>; 2]);
 
 impl Jobs {
-    /// Run a job; its outcome goes to the shard that asks.
+    /// Queues a job. Its result goes to `shard`.
     pub fn send(&self, shard: ShardId, job: WorkJob) {
         let queue = &self.0[job.weight as usize].0;
         let waiting = queue.waiting.lock();
@@ -111,10 +112,7 @@ impl Jobs {
     }
 }
 
-/// Start the threads; outcomes go to the shard that asked.
-///
-/// # Errors
-/// If the system gives no thread.
+/// Starts the threads, which send their results to these shards.
 pub fn start(shards: &[UnboundedSender<Event>]) -> io::Result<Jobs> {
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
     Ok(Jobs([
@@ -123,7 +121,7 @@ pub fn start(shards: &[UnboundedSender<Event>]) -> io::Result<Jobs> {
     ]))
 }
 
-/// Threads that do jobs of this weight.
+/// Starts `count` threads for jobs of this weight.
 fn threads(
     weight: Weight,
     count: usize,
@@ -134,13 +132,13 @@ fn threads(
         let (queue, shards) = (Arc::clone(&queue), shards.to_vec());
         let work = move || {
             if weight == Weight::Heavy {
-                // Where the system does not allow it, they compete like the others.
+                // If the system refuses, the thread runs at normal priority.
                 let _ = rustix::process::nice(HEAVY_NICE);
             }
             while let Some((shard, job)) = queue.wait() {
                 let result = run(&job.request);
                 let done = Event::Input(Input::Work { id: job.id, result });
-                // A shard that is gone has taken the process with it.
+                // This fails only if the shard has ended, and then the broker is stopping.
                 let _ = shards[usize::from(shard.0)].send(done);
             }
         };

@@ -1,15 +1,15 @@
-//! Open files: how many the process may have, and who may use them.
+//! Raises the limit on open files, and divides it between the broker's uses.
 //!
-//! Kafka's advice is a limit of 100,000 and more, as it keeps every segment open. Here a segment is open
-//! while it is used and somewhat longer, so the limit is divided once, at the start:
+//! Kafka recommends a limit of 100,000 or more, because it keeps every segment open. Seedlog keeps only recently used
+//! segments open, so it divides the limit once, at startup:
 //!
-//! | part of `RLIMIT_NOFILE` | for |
+//! | Part of `RLIMIT_NOFILE` | Use |
 //! |---|---|
-//! | [`PROCESS`] | stamps, lock, listener, standard streams, the runtime that accepts |
-//! | [`PER_SHARD`] for each shard | its runtime, a handle on the data folder for each disk thread, the journal and one that is being made, the file that is being synced |
-//! | [`TO_WRITE_THROUGH`] for each shard of partitions | the threads that write through |
-//! | a quarter of the rest, [`SEGMENTS_MAX`] at most | segments and side files kept open, an even share for each thread that opens them |
-//! | what is left | clients' sockets |
+//! | [`PROCESS`] | Stamps, lock, listener, standard streams, the main runtime |
+//! | [`PER_SHARD`] per shard | Its runtime, its disk threads, its journal and checkpoints |
+//! | [`TO_WRITE_THROUGH`] per data shard | The write-through threads |
+//! | A quarter of the rest, up to [`SEGMENTS_MAX`] | Open segments and batch indexes, split evenly between the background threads |
+//! | The remainder | Client sockets |
 
 use rustix::process::{getrlimit, setrlimit, Resource, Rlimit};
 
@@ -17,15 +17,14 @@ use crate::disk::executor::{BACKGROUND, THROUGH};
 
 /// Descriptors of the process itself.
 const PROCESS: u64 = 32;
-/// Descriptors of a shard: 3 of its runtime, 5 of its disk threads and the job that syncs, 2 of the
-/// journal, 2 of its checkpoints, 3 by which those files are watched, 4 of the threads that read, and one to spare.
+/// Descriptors of a shard: 3 for its runtime, 5 for its disk threads and the running sync, 2 for the journal, 2 for its
+/// checkpoints, 3 to watch those files, 4 for the reader threads, and one spare.
 const PER_SHARD: u64 = 20;
-/// And of the threads that write through, which the quorum's shard has not: the data folder and a file each.
+/// Each write-through thread holds the data directory and one file. The metadata shard has no such threads.
 const TO_WRITE_THROUGH: u64 = 2 * THROUGH as u64;
-/// More segments kept open than this save no time that was ever measured.
+/// Keeping more segments open gives no measurable gain.
 const SEGMENTS_MAX: u64 = 8_192;
-/// The limit is raised no further: every descriptor has a price in the kernel, and no broker has a
-/// million clients.
+/// The limit is raised no further than this, because every descriptor costs kernel memory.
 const RAISED_MAX: u64 = 1 << 20;
 
 /// The process's descriptors, divided.
@@ -33,15 +32,15 @@ const RAISED_MAX: u64 = 1 << 20;
 pub struct Descriptors {
     /// `RLIMIT_NOFILE` as it is now.
     pub limit: u64,
-    /// Segments and side files that each of a shard's background threads keeps open.
+    /// The number of files that each background disk thread keeps open.
     pub per_thread: usize,
     /// What is left for clients' sockets.
     pub sockets: u64,
 }
 
 impl Descriptors {
-    /// Divide `limit` descriptors for so many shards, the quorum's among them. A thread keeps one file open at least, even if no
-    /// socket is left then.
+    /// Divides `limit` descriptors for this many shards, including the metadata shard. Each thread keeps at least one
+    /// file open, even if that leaves no socket.
     pub fn divide(limit: u64, shards: u16) -> Descriptors {
         let shards = u64::from(shards);
         let fixed = PROCESS + PER_SHARD * shards + TO_WRITE_THROUGH * shards.saturating_sub(1);
@@ -56,8 +55,7 @@ impl Descriptors {
     }
 }
 
-/// Raise the soft limit on open files to the hard one. Returns what it is then; a system that refuses
-/// leaves it as it was.
+/// Raises the soft limit on open files to the hard limit, if the system allows it. Returns the resulting limit.
 pub fn raise_open_files() -> u64 {
     let now = getrlimit(Resource::Nofile);
     let (soft, hard) = (

@@ -1,4 +1,5 @@
-//! What a shard's thread hears from others: completions, other shards, the acceptor.
+//! The messages that other threads send to a shard's thread: disk and CPU completions, messages from other shards and
+//! brokers, new connections, and metrics queries.
 
 use std::sync::mpsc::Sender;
 
@@ -9,7 +10,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::server::acceptor::Place;
 
-/// What can happen to a shard apart from client bytes.
+/// Everything that reaches a shard's thread, except for bytes from its clients.
 #[derive(Debug)]
 #[allow(
     clippy::large_enum_variant,
@@ -18,21 +19,21 @@ use crate::server::acceptor::Place;
 pub enum Event {
     /// An input for the core.
     Input(Input),
-    /// Another broker speaks. Its link has that much room again once this is dropped.
+    /// A datagram from another broker. Dropping the permit frees its bytes in the link's receive budget.
     Peer(Box<Datagram>, OwnedSemaphorePermit),
     /// A client connected.
     Accepted(std::net::TcpStream, Place),
-    /// The metrics port asks.
+    /// A query from the metrics port.
     Inquiry(Inquiry),
 }
 
 /// A topic's name and a partition's index.
 pub type Partition = (String, i32);
 
-/// What the metrics port asks a shard.
+/// A query that the metrics port sends to a shard.
 #[derive(Debug)]
 pub enum Inquiry {
-    /// A client's request, without a socket.
+    /// A Kafka request, handled as if a client had sent it.
     Call(Box<Request>, Sender<Response>),
     /// The high watermarks of these partitions, from any broker. The shard drops the sender after the last.
     HighWatermarks(Vec<Partition>, Sender<(Partition, i64)>),

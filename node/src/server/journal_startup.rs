@@ -1,4 +1,4 @@
-//! What a start does for each journal before its shard reads it: it reserves the disk space and waits for memory.
+//! Prepares each journal for recovery: reserves its disk space, and limits how many journals are in memory at once.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -25,7 +25,7 @@ pub struct Rings {
 }
 
 impl Rings {
-    /// For a process that may use so many bytes of memory.
+    /// Creates the limit for a process that may use `memory` bytes.
     pub fn within(memory: u64) -> Rings {
         let mebibytes = ((memory / 4) >> 20).clamp(1, AT_ONCE_MIB) as u32;
         let free = Arc::new(Semaphore::new(mebibytes as usize));
@@ -33,7 +33,7 @@ impl Rings {
     }
 
     /// Waits until this shard may read its journal. The shard drops the permit once it has recovered. A journal that is
-    /// larger than the bound is read alone.
+    /// larger than the limit takes all of it.
     pub async fn admit(&self, config: &Config) -> Option<OwnedSemaphorePermit> {
         let folder = Path::new(&config.data_dir);
         let ring = folder.join(format!("journal/{}.ring", config.shard_name()));
@@ -49,8 +49,9 @@ impl Rings {
     }
 }
 
-/// Gives a file that is overwritten in place blocks of its own, and returns its size. A copy may be sparse or share its
-/// extents, and a write to it would then fail on a full disk. Recovery reports a file that is missing or no file.
+/// Allocates and unshares all blocks of a file that is overwritten in place, and returns its size. A copied file may be
+/// sparse or share its extents, so that a write to it would fail on a full disk. Recovery reports a missing or
+/// irregular file.
 fn reserve(path: &Path) -> u64 {
     let size = fs::metadata(path)
         .ok()

@@ -1,4 +1,5 @@
-//! The allocator, when it gives free memory back to the system, and what Linux is asked about pages.
+//! Sets up the allocator and returns its free memory to the system. Also asks Linux for the memory limit, and whether a
+//! page is cached.
 #![allow(
     unsafe_code,
     reason = "glibc's options, mimalloc's purge and mincore can be reached through C interfaces only"
@@ -11,13 +12,13 @@ use std::time::Duration;
 
 use libmimalloc_sys::mi_collect;
 
-/// Buffers of megabytes come and go: with glibc's allocator a consumer costs the broker twice the CPU time (page
-/// faults), and memory after a load is twice as large (BENCHMARKS.md).
+/// The broker allocates and frees buffers of megabytes. With glibc's allocator, page faults double the CPU time for a
+/// consumer, and twice as much memory stays resident after a load.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Have all threads share one arena of glibc's allocator. Only the C library and zstd use it, yet every new thread would
-/// map an arena of its own, which takes 0.8 ms of a start in all. Call it before the first thread is started.
+/// Makes all threads share one glibc arena. Only the C library and zstd use that allocator, and an arena per thread
+/// would add 0.8 ms to startup. Call this before the first thread starts.
 pub fn share_one_arena() {
     // SAFETY: it takes no pointer, and no other thread runs yet.
     #[cfg(target_env = "gnu")]
@@ -26,15 +27,15 @@ pub fn share_one_arena() {
     }
 }
 
-/// Give back what has been free for a second (`MIMALLOC_PURGE_DELAY`). mimalloc looks only while it allocates, so a
-/// broker that has become idle would keep the memory of its last load.
+/// Returns memory that has been free for a second (`MIMALLOC_PURGE_DELAY`). mimalloc checks only while it allocates, so
+/// an idle broker would keep the memory of its last load.
 pub fn purge_if_due() {
     // SAFETY: any thread may call it at any time, and it touches only memory that is free.
     unsafe { mi_collect(false) }
 }
 
-/// The same now and then, for good. What a thread has allocated and another has freed, only the first can give back; in a
-/// cluster that is every datagram and all metadata, and came to 30 % of an idle broker with 10,000 partitions.
+/// Calls [`purge_if_due`] periodically, forever. Only the allocating thread can return memory that another thread has
+/// freed. In a cluster that covers every datagram and all metadata: 30 % of an idle broker with 10,000 partitions.
 pub async fn purge_this_thread() {
     loop {
         tokio::time::sleep(Duration::from_secs(3)).await;
@@ -42,7 +43,7 @@ pub async fn purge_this_thread() {
     }
 }
 
-/// The page cache has this byte of the file, or Linux does not tell (mincore(2)).
+/// Whether this byte of the file is in the page cache (mincore(2)). Also true if Linux cannot say.
 pub fn is_cached(file: &File, offset: u64) -> bool {
     let start = offset - offset % rustix::param::page_size() as u64;
     let Ok(page) = memmap2::MmapOptions::new()
@@ -88,7 +89,8 @@ pub fn limit() -> u64 {
     cgroup_limit(Path::new("/sys/fs/cgroup"), &groups).map_or(machine, |it| it.min(machine))
 }
 
-/// A file may say that it has any size, and to ask for more memory than there is ends the process.
+/// Checks that an allocation fits in memory. A damaged file may claim any size, and a failed allocation aborts the
+/// process.
 pub fn check_fits(bytes: usize) -> io::Result<()> {
     match bytes >= 1 << 30 && bytes as u64 > limit() {
         true => Err(io::Error::other(format!(

@@ -1,11 +1,10 @@
-//! A broker without one of its threads must not look alive: a panic on any of them ends the process.
+//! Makes a panic on any thread end the process, because a broker that has lost a thread must not appear to be alive.
 
 use std::thread;
 
 use crate::logging::writer::finish;
 
-/// From now on a panic on any thread ends the process with exit code 101 and one line that names the
-/// thread, the place and the reason.
+/// Installs a panic hook that logs one line with the thread, the location and the reason, and exits with code 101.
 pub fn end_the_process() {
     std::panic::set_hook(Box::new(|panic| {
         let text = panic.to_string().replace('\n', " ");
@@ -23,7 +22,7 @@ mod tests {
 
     const CHILD: &str = "SEEDLOG_TEST_PANICS";
 
-    /// Run as a process of its own by the test below; else there is nothing to do.
+    /// The test below runs this in a child process. In a normal run it does nothing.
     #[test]
     fn child() {
         if std::env::var_os(CHILD).is_none() {

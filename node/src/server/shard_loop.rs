@@ -1,4 +1,7 @@
-//! One shard's thread: inputs in, a turn, lanes out.
+//! The event loop of one shard's thread.
+//!
+//! Each turn feeds the waiting events and client requests to the core, and lets it settle. It then dispatches the
+//! core's effects to the disk threads, the CPU pool, other shards, peers and client sockets.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -30,61 +33,60 @@ use crate::server::journal_startup::Rings;
 use crate::server::peers::Peers;
 use crate::server::sockets::{self, Intake, Link, Tasks};
 
-/// Connections that a turn looks at, and bytes of requests that it takes of one of them: others have
-/// their turn before the rest.
+/// The fairness limits of one turn: connections polled, and request bytes decoded per connection.
 const CONNS_PER_TURN: usize = 256;
 const BYTES_PER_CONN: u64 = 256 << 10;
-/// A request that is answered here, whatever its size, counts as so many of them: making the answer takes as long.
+/// A request that the codec handles without the core counts as this many bytes, for the work of building its response.
 const ANSWERED_HERE: u64 = 4 << 10;
-/// Answers that are kept until the end of a turn.
+/// Responses are sent before the end of a turn once this many are waiting.
 const REPLIES_AT_ONCE: usize = 64;
-/// Answers to ApiVersions, which the core knows nothing of, wait up to so many bytes.
+/// The limit for unsent ApiVersions responses, which the core does not account for.
 const UNTOLD_BYTES: usize = 16 << 10;
-/// A client that does not read what it asked for holds up a clean stop no longer than this.
+/// The maximum time that a clean shutdown waits for clients to read their responses.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
-/// Sockets are looked at once in so many turns at least.
+/// The loop yields to the socket tasks at least once in this many turns.
 const SOCKETS_EVERY: u64 = 8;
-/// Memory for so many events is kept from turn to turn.
+/// The event buffer keeps this capacity between turns.
 const EVENTS_KEPT: usize = 64;
 /// Invariants are checked once in this many turns.
 const CHECK_EVERY: u64 = 4096;
 
-/// Where a shard's thread gets things from and sends them to.
+/// The channels and shared state that connect a shard's thread to the rest of the broker.
 pub struct Lanes {
-    /// Urgent events.
+    /// This shard's incoming events.
     pub events: UnboundedReceiver<Event>,
     /// The sending end of `events` of every shard, this one included.
     pub shards: Vec<UnboundedSender<Event>>,
     /// Other brokers, if there are any.
     pub peers: Option<Arc<Peers>>,
-    /// What its lines in the log begin with.
+    /// The prefix of this shard's log lines.
     pub label: String,
     /// Disk operations.
     pub disk: Executor,
     /// CPU jobs.
     pub work: crate::server::cpu_pool::Jobs,
-    /// A shard that is over says how.
+    /// Reports this shard's halt to the main thread.
     pub halted: UnboundedSender<(ShardId, Halt)>,
-    /// [`Note::Ready`] and [`Note::HandedOver`].
+    /// Reports [`Note::Ready`] and [`Note::HandedOver`] to the main thread.
     pub stages: UnboundedSender<Note>,
-    /// Where the monotonic clock of all shards begins.
+    /// The origin of the monotonic clock of all shards.
     pub started: StdInstant,
-    /// What the data folder's file system holds.
+    /// The size and free space of the data directory's file system.
     pub space: Arc<Space>,
-    /// What the metrics port tells.
+    /// The state that the HTTP server reports.
     pub health: Arc<crate::http::Health>,
-    /// When the shard may read its journal.
+    /// Admits the shard to read its journal.
     pub rings: Rings,
 }
 
-/// A client as the loop holds it.
+/// A client connection and its tasks.
 struct Client {
     link: Rc<Link>,
     tasks: Tasks,
     peer: SocketAddr,
 }
 
-/// Kinds of requests that wait for room apart from each other.
+/// The kinds of requests that have separate memory budgets.
 const KINDS: [Waiting; 4] = {
     const fn kind(produce: bool, small: bool) -> Waiting {
         Waiting { produce, small }
@@ -109,7 +111,7 @@ struct Loop {
     timer: Pin<Box<Sleep>>,
     intake: Rc<Intake>,
     clients: BTreeMap<ConnId, Client>,
-    /// Connections whose next request waits for room in its pool, by [`KINDS`].
+    /// Connections whose next request waits for its memory budget, by [`KINDS`].
     blocked: [VecDeque<ConnId>; KINDS.len()],
     next_conn: u64,
     turns: u64,
@@ -131,7 +133,7 @@ fn now(started: StdInstant) -> Now {
     }
 }
 
-/// Why the core gives a connection up.
+/// Describes why the core has closed a connection.
 fn reason(why: CloseReason) -> &'static str {
     match why {
         CloseReason::UnansweredFailure => {
@@ -143,7 +145,7 @@ fn reason(why: CloseReason) -> &'static str {
     }
 }
 
-/// Run a shard until it halts.
+/// Runs a shard until it halts.
 pub async fn run(config: Config, listeners: Vec<ClientListener>, seed: [u8; 32], lanes: Lanes) {
     let started = lanes.started;
     let me = config.shard;
@@ -164,7 +166,7 @@ pub async fn run(config: Config, listeners: Vec<ClientListener>, seed: [u8; 32],
         intake: Intake::new(),
         clients: BTreeMap::new(),
         blocked: Default::default(),
-        // All shards tell connections apart by these.
+        // The shard id in the top bits makes connection ids unique across shards.
         next_conn: u64::from(me.0) << 48,
         turns: 0,
         checked: None,
@@ -182,7 +184,7 @@ pub async fn run(config: Config, listeners: Vec<ClientListener>, seed: [u8; 32],
         recovering.take_if(|_| this.shard.has_recovered());
     };
     if halt == Halt::Clean {
-        // Answers that sockets have not taken go out before the process ends.
+        // Send the queued responses before the process exits.
         let drained = async {
             for client in this.clients.values() {
                 client.link.drained().await;
@@ -194,21 +196,21 @@ pub async fn run(config: Config, listeners: Vec<ClientListener>, seed: [u8; 32],
 }
 
 impl Loop {
-    /// Wait until there is something to do. Returns the event that ended the wait, if one did.
+    /// Waits until there is work. Returns the event that ended the wait, if there was one.
     async fn wait(&mut self) -> Option<Event> {
         if self.turns.is_multiple_of(SOCKETS_EVERY) {
-            // While events are always there, sockets would wait for up to 128 of them (tokio's budget).
+            // Under a steady stream of events, sockets would otherwise wait for up to 128 of them (tokio's budget).
             tokio::task::yield_now().await;
         }
         let deadline = self.shard.next_deadline();
         let deadline = deadline.map(|at| self.started + Duration::from_nanos(at.0));
         if self.intake.has_noted() || deadline.is_some_and(|at| at <= StdInstant::now()) {
-            // Sockets and timers are looked at all the same.
+            // There is work already, but sockets and timers must still be polled.
             tokio::task::yield_now().await;
             return None;
         }
         if self.intake.has_sent() {
-            // This follows every answer, and asking the system about sockets first would cost more than the turn.
+            // This happens after every response, and polling the sockets first would cost more than the turn.
             return None;
         }
         if let Some(at) = deadline.filter(|at| *at != self.timer.deadline().into_std()) {
@@ -222,7 +224,7 @@ impl Loop {
         }
     }
 
-    /// Wait for something to do and do it. Says how, when the shard is over.
+    /// Waits for work and runs one turn. Returns the halt, if the shard has halted.
     async fn turn(&mut self, out: &mut Effects) -> Option<Halt> {
         let mut events = std::mem::take(&mut self.events);
         events.extend(self.wait().await);
@@ -294,7 +296,7 @@ impl Loop {
         ConnId(self.next_conn - 1)
     }
 
-    /// A request of this kind may be decoded.
+    /// Whether a request of this kind may be decoded now.
     fn has_room(&self, kind: usize) -> bool {
         let Waiting { produce, small } = KINDS[kind];
         self.shard.appetite().of(produce, small) > 0
@@ -304,7 +306,7 @@ impl Loop {
         let Ok(stream) = TcpStream::from_std(stream) else {
             return;
         };
-        // One that is gone already has no address.
+        // A connection that is already closed has no address.
         let (Ok(local), Ok(peer)) = (stream.local_addr(), stream.peer_addr()) else {
             return;
         };
@@ -320,11 +322,11 @@ impl Loop {
             .handle(now, Input::ConnectTo { conn, listener }, out);
     }
 
-    /// Decode what has arrived, as far as there is room for it.
+    /// Decodes the requests that have arrived, as far as the memory budgets allow.
     fn look_at_clients(&mut self, now: Now, out: &mut Effects) {
         let mut noted = self.intake.take_noted();
         let later = noted.split_off(noted.len().min(CONNS_PER_TURN));
-        // None of them is always first: what the others take may be all there is.
+        // Rotate the order of the kinds, because the first may use up a shared budget.
         for kind in (0..KINDS.len()).map(|kind| (kind + self.turns as usize) % KINDS.len()) {
             let blocked = match self.has_room(kind) {
                 true => self.blocked[kind].len().min(CONNS_PER_TURN),
@@ -338,7 +340,7 @@ impl Loop {
                 }
             }
         }
-        // They stand before those of this turn that have more.
+        // Requeue the deferred connections now, so that they precede this turn's connections in the next turn.
         for conn in later {
             if let Some(client) = self.clients.get(&conn) {
                 client.link.looked_at();
@@ -347,7 +349,8 @@ impl Loop {
         }
         for conn in noted {
             self.look_at_client(now, conn, out);
-            // Those who leave give back what their answers hold, and here these are held all the same.
+            // Send responses early. The core releases a closed connection's memory, but its responses still occupy it
+            // here.
             if out.replies.len() >= REPLIES_AT_ONCE {
                 self.answer(out);
             }
@@ -379,7 +382,7 @@ impl Loop {
             self.shard.handle(now, receiving, out);
         }
         link.has_told();
-        // Who sends no more may still wait for answers (`nc -N`): Kafka gives them, too.
+        // A client that has closed its sending side (`nc -N`) still gets its responses, as with Kafka.
         if link.is_lost() || (!whole && link.has_ended() && link.is_answered()) {
             self.clients.remove(&conn);
             return self.shard.handle(now, Input::Hangup { conn }, out);
@@ -392,7 +395,7 @@ impl Loop {
         }
     }
 
-    /// Decode a client's requests and hand them to the core, as many as it may have in a turn.
+    /// Decodes a client's requests and passes them to the core, up to its share of a turn.
     fn decode(
         &mut self,
         now: Now,
@@ -406,8 +409,8 @@ impl Loop {
             codec.tell_level(image);
         }
         while let Some(mut waiting) = codec.waiting() {
-            // Only produces run side by side. Another call behind an open one would just wait in the room that is
-            // kept for small requests, and a crowd of them would keep out those that can be answered at once.
+            // Only produce requests run concurrently. Any other request behind an in-flight one would just wait in the
+            // budget for small requests, and many of them would block those that can be served at once.
             waiting.small &= waiting.produce || codec.pending_calls() == 0;
             let kind = KINDS.iter().position(|kind| *kind == waiting);
             let kind = kind.unwrap_or_default();
@@ -424,7 +427,7 @@ impl Loop {
             if is_full() {
                 link.flush();
                 if is_full() {
-                    // Looked at again when the socket has taken that.
+                    // The connection is polled again once the socket has drained.
                     break;
                 }
             }
@@ -452,9 +455,9 @@ impl Loop {
         Ok(())
     }
 
-    /// What came is no request: the connection is closed, as Kafka does.
+    /// Closes a connection that has sent an invalid request, as Kafka does.
     fn refuse(&mut self, now: Now, link: &Rc<Link>, conn: ConnId, why: &str, out: &mut Effects) {
-        // What was asked before is answered.
+        // Earlier requests still get their responses.
         self.answer(out);
         if let Some(client) = self.clients.remove(&conn) {
             client.tasks.end_gracefully(link.clone());
@@ -468,7 +471,7 @@ impl Loop {
         self.closing.log(Level::INFO, &text);
     }
 
-    /// Send out what a turn asked for. Says how, when the shard is over.
+    /// Dispatches the effects of a turn. Returns the halt, if the shard has halted.
     fn hand_out(&mut self, out: &mut Effects) -> Option<Halt> {
         for op in out.disk.drain(..) {
             self.lanes.disk.submit(op);
@@ -481,7 +484,7 @@ impl Loop {
                 from: self.me,
                 message,
             };
-            // A shard that is gone has taken the process with it.
+            // This fails only if the shard has ended, and then the broker is stopping.
             let _ = self.lanes.shards[usize::from(to.0)].send(Event::Input(input));
         }
         for datagram in out.peers.drain(..) {
@@ -509,7 +512,7 @@ impl Loop {
                 peers.locate(*node, address);
             }
             if matches!(note, Note::Ready | Note::HandedOver) {
-                // A broker that is over hears nothing any more.
+                // This fails only if the main thread has already stopped.
                 let _ = self.lanes.stages.send(note.clone());
             }
             if let Some(text) = events::text(&self.config, &note) {
@@ -532,7 +535,7 @@ impl Loop {
         })
     }
 
-    /// Answers go to their sockets, and connections that are given up are closed.
+    /// Writes responses to their sockets, and closes the connections that the core has given up.
     fn answer(&mut self, out: &mut Effects) {
         let mut written = Vec::new();
         for (conn, call, mut response) in out.replies.drain(..) {
@@ -544,14 +547,14 @@ impl Loop {
                 codec.reply(call, response);
                 link.answer(codec.take_output(), held);
                 if codec.has_frame() || link.has_ended() {
-                    // It may have waited for this answer, or this was the last one.
+                    // The next request may have waited for this response, or this was the last one.
                     link.note();
                 }
                 if written.last() != Some(&conn) {
                     written.push(conn);
                 }
             } else if let Some(caller) = self.inquiries.caller(conn) {
-                // The scrape may have given up.
+                // The scrape may have timed out.
                 let _ = caller.send(response);
                 let _ = self.lanes.shards[usize::from(self.me.0)]
                     .send(Event::Input(Input::Hangup { conn }));

@@ -1,4 +1,4 @@
-//! Signals that ask for a stop, and one that must not bring one about.
+//! Handles the signals that stop the process (SIGINT, SIGTERM and SIGHUP), and keeps SIGXFSZ from stopping it.
 
 use std::io::IsTerminal;
 use std::os::unix::net::UnixStream;
@@ -11,19 +11,19 @@ use tokio::signal::unix::{signal, Signal, SignalKind};
 
 use crate::logging::writer::tell;
 
-/// What a shell says of a process that SIGINT ended.
+/// The exit code that a shell reports for a process ended by SIGINT.
 const INTERRUPTED: i32 = 130;
 
-/// Signals that ask for a stop.
+/// The signals that request a shutdown.
 pub struct Signals {
     interrupt: Signal,
     terminate: Signal,
-    /// The terminal is gone. Not there where it was said to be ignored (`nohup`).
+    /// `None` if the parent process has set SIGHUP to be ignored (`nohup`).
     hangup: Option<Signal>,
 }
 
 impl Signals {
-    /// Hear them from now on, in a runtime.
+    /// Installs the handlers. It must be called inside a runtime.
     pub fn listen() -> io::Result<Signals> {
         let hangup = SignalKind::hangup();
         let ignored = fs::read_to_string("/proc/self/status").is_ok_and(|status| {
@@ -38,7 +38,7 @@ impl Signals {
         })
     }
 
-    /// Wait for one.
+    /// Waits for the next signal.
     pub async fn recv(&mut self) {
         let hangup = async {
             match &mut self.hangup {
@@ -51,19 +51,19 @@ impl Signals {
             _ = self.terminate.recv() => {}
             () = hangup => {}
         }
-        // The shell tells of a terminal that is gone, and then the system does: nobody asks for haste by that.
+        // A closing terminal causes two SIGHUPs, from the shell and from the kernel. The second must not force an exit.
         self.hangup = None;
     }
 }
 
-/// Have a write beyond `ulimit -f` fail like any other (EFBIG). SIGXFSZ would end the process without a word. Call it in a
-/// runtime; tokio keeps a handler for good.
+/// Makes a write beyond `ulimit -f` fail with EFBIG, instead of ending the process silently with SIGXFSZ. It must be
+/// called inside a runtime, and the handler stays installed.
 pub fn survive_file_size_limit() -> io::Result<()> {
     signal(SignalKind::from_raw(libc::SIGXFSZ)).map(drop)
 }
 
-/// For a command that waits for other things as well: what is given can be read once a signal has come. A second
-/// one ends the process.
+/// Returns a socket that becomes readable at the first stop signal, so that a command can poll it. A second signal
+/// exits the process.
 pub fn asked_to_stop() -> io::Result<UnixStream> {
     let (told, tells) = UnixStream::pair()?;
     let runtime = Builder::new_current_thread().enable_io().build()?;

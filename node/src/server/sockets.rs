@@ -1,9 +1,8 @@
-//! Sockets of one shard. A task per connection reads and cuts frames; answers are written as soon as
-//! they are there, and what a socket does not take at once waits for a second task.
+//! The client sockets of one shard.
 //!
-//! All of it runs on the shard's own thread, so that connections share one buffer to read into and an
-//! idle one holds no memory for its reads. Nothing is read from a connection that has a whole request
-//! waiting: what a client sends beyond that stays in its socket, and TCP tells it to wait.
+//! One task per connection reads request frames. Responses are written at once, and a second task writes whatever the
+//! socket did not accept. All tasks run on the shard's thread and share one read buffer, so an idle connection holds no
+//! buffer. A connection with a complete request waiting is not read, which lets TCP push back on the client.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -21,66 +20,67 @@ use tokio::task::JoinHandle;
 
 use crate::server::acceptor::Place;
 
-/// Bytes of one read.
+/// The size of one read.
 const READ_BYTES: usize = 256 << 10;
-/// From so many missing bytes on, a frame is read into its own memory.
+/// If at least this many bytes of a frame are missing, they are read straight into the frame's own memory.
 const DIRECT_FROM: usize = 16 << 10;
-/// Behind a frame that was larger than a read, no more than this is read of the next before its length is known: nearly all of it
-/// then goes into its own memory.
+/// After a frame that was larger than one read, only this much of the next frame is read before its length is known.
+/// Nearly all of it then goes straight into its own memory.
 const HEAD_BYTES: usize = 4 << 10;
-/// What a connection may have waiting although no more may arrive: a small request is always heard.
+/// A connection may buffer this many bytes even when the receive budget is used up, so small requests always get
+/// through.
 const SMALL_BYTES: usize = 16 << 10;
-/// Slices of one write.
+/// The maximum number of slices in one write.
 const SLICES: usize = 64;
-/// Up to so many bytes are written as one slice.
+/// Responses up to this size are copied into one slice.
 const JOINED_BYTES: usize = 512;
-/// While nothing is read, so often it is looked whether the client is still there.
+/// The interval at which a connection that is not being read is polled for a disconnect.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A client that sends no more is still answered. It may as well be gone, which only an answer shows: after so many
-/// looks without one it counts as that.
+/// A client that has closed its sending side still gets its responses. It may also be gone, which only a write would
+/// reveal. After this many polls without progress it counts as gone.
 const LOOKS_AFTER_END: u32 = 5;
-/// A connection that is closed for a reason of its own has so long to take its last answers.
+/// The time that a connection which the broker closes gets to read its last responses.
 const LAST_ANSWERS: Duration = Duration::from_secs(1);
-/// All such connections together may leave so many bytes to be taken: the core counts them no more.
+/// The limit for the unsent bytes of all closing connections together. The core no longer accounts for them.
 const LAST_BYTES: usize = 8 << 20;
 
-/// Another one reads on if who does has read nothing for so long.
+/// The overdraft passes to another connection if its owner has read nothing for this long.
 const LENT_FOR: Duration = Duration::from_millis(500);
 
-/// Who reads on although no more may arrive.
+/// The permission for one connection to exceed the receive budget, so that a large request can complete.
 #[derive(Clone, Copy)]
 struct Lent {
     to: ConnId,
-    /// When it last read something.
+    /// When the owner last read something.
     at: Instant,
-    /// Its request is whole, and waits to be decoded: were another one let in meanwhile, whole requests would
-    /// pile up without a bound.
+    /// The owner's request is complete and waits to be decoded. The overdraft must not pass on meanwhile, or complete
+    /// requests would pile up without a bound.
     whole: bool,
 }
 
-/// What connections and their shard's loop tell each other.
+/// The state that a shard's connections share with its event loop.
 pub struct Intake {
-    /// Connections to look at.
+    /// The connections that the loop must poll.
     noted: RefCell<VecDeque<ConnId>>,
-    /// There is one.
+    /// Wakes the loop when a connection becomes ready.
     pub stirred: Notify,
-    /// Bytes that may yet arrive before the core says how many more.
+    /// The receive budget: bytes that may still be read before the core grants more.
     room: Cell<u64>,
-    /// Bytes that arrived on connections which the loop has not looked at since.
+    /// Bytes that were read but not yet reported to the core.
     untold: Cell<u64>,
     opened: Notify,
-    /// Who reads on although no more may arrive, until its request is decoded: one at a time, or a request
-    /// larger than what a shard has room for would never be whole.
+    /// Only one connection at a time has the overdraft, until its request is decoded. Without it, a request larger than
+    /// the shard's budget could never complete.
     lent: Cell<Option<Lent>>,
-    /// Bytes that closed connections have yet to take.
+    /// The unsent bytes of closing connections.
     last_bytes: Cell<usize>,
-    /// What sockets took: bytes as the core counts them.
+    /// Response bytes that sockets have accepted, in the core's accounting.
     sent: RefCell<Vec<(ConnId, u64)>>,
     buffer: RefCell<Vec<u8>>,
 }
 
 impl Intake {
-    /// Nothing is there yet.
+    /// Creates the state for a shard without connections.
     pub fn new() -> Rc<Intake> {
         Rc::new(Intake {
             noted: RefCell::default(),
@@ -95,27 +95,27 @@ impl Intake {
         })
     }
 
-    /// The connections to look at, for this turn.
+    /// Takes the connections to poll in this turn.
     pub fn take_noted(&self) -> VecDeque<ConnId> {
         self.noted.take()
     }
 
-    /// There are connections to look at.
+    /// Whether any connection must be polled.
     pub fn has_noted(&self) -> bool {
         !self.noted.borrow().is_empty()
     }
 
-    /// Sockets took something that the core is yet to be told of.
+    /// Whether sent bytes have yet to be reported to the core.
     pub fn has_sent(&self) -> bool {
         !self.sent.borrow().is_empty()
     }
 
-    /// What sockets took since this was last asked.
+    /// Takes the bytes sent since the last call.
     pub fn take_sent(&self) -> Vec<(ConnId, u64)> {
         self.sent.take()
     }
 
-    /// So many bytes more may arrive, less what the core has not been told of yet.
+    /// Sets the receive budget that the core grants, less the bytes that it does not know of yet.
     pub fn set_room(&self, room: u64) {
         let room = room.saturating_sub(self.untold.get());
         if self.room.replace(room) == 0 && room > 0 {
@@ -127,7 +127,7 @@ impl Intake {
         self.room.get() > 0
     }
 
-    /// It may read on although no more may arrive, unless another one does.
+    /// Whether this connection has the overdraft. It receives it if no other connection is using it.
     fn lends_to(&self, conn: ConnId) -> bool {
         let lent = self.lent.get();
         if lent.is_some_and(|lent| lent.to == conn) {
@@ -148,7 +148,7 @@ impl Intake {
         self.lent.get().is_some_and(|lent| lent.to == conn)
     }
 
-    /// It has read something, and may have a whole request now.
+    /// Records a read by the overdraft's owner, and whether its request is now complete.
     fn read_on_loan(&self, conn: ConnId, whole: bool) {
         if self.is_lent_to(conn) {
             self.lent.set(Some(Lent {
@@ -159,7 +159,7 @@ impl Intake {
         }
     }
 
-    /// Its request is decoded, or never will be.
+    /// Releases this connection's overdraft, because its request was decoded or never will be.
     fn take_back(&self, conn: ConnId) {
         if self.is_lent_to(conn) {
             self.lent.set(None);
@@ -167,19 +167,20 @@ impl Intake {
         }
     }
 
-    /// All connections may be read between two turns of the loop, and not all are looked at in one.
+    /// Charges a read to the budget. Any number of connections may read between two turns, and one turn does not poll
+    /// them all.
     fn took(&self, bytes: u64) {
         self.room.set(self.room.get().saturating_sub(bytes));
         self.untold.set(self.untold.get() + bytes);
     }
 }
 
-/// An answer on its way out.
+/// A response that is not completely sent.
 struct Answer {
     pieces: VecDeque<Bytes>,
-    /// What the core holds for it and has not been told of.
+    /// The memory that the core still accounts for this response.
     held: u64,
-    /// The core knows nothing of it.
+    /// The codec built this response, so the core does not account for it.
     apart: bool,
 }
 
@@ -187,40 +188,39 @@ struct Answer {
 pub struct Link {
     conn: ConnId,
     stream: TcpStream,
-    /// Its frames and calls.
+    /// Decodes the connection's requests and orders its responses.
     pub codec: RefCell<Connection>,
     intake: Rc<Intake>,
     answers: RefCell<VecDeque<Answer>>,
     unsent: Cell<usize>,
-    /// Of those, bytes of answers that the core knows nothing of.
+    /// The part of `unsent` that the core does not account for.
     apart: Cell<usize>,
-    /// See [`HEAD_BYTES`].
+    /// See [`PREFIX_BYTES`].
     sends_large: Cell<bool>,
-    /// It stands in [`Intake::noted`].
+    /// Whether the connection is in [`ShardSockets::ready`].
     noted: Cell<bool>,
     /// Nothing more will be read.
     ended: Cell<bool>,
-    /// Nothing it is answered arrives.
+    /// Responses can no longer be delivered.
     lost: Cell<bool>,
     /// The client has closed its side while there was still something to read.
     leaving: Cell<bool>,
-    /// The socket took something since this was last looked at.
+    /// The socket has accepted bytes since the last poll.
     moved: Cell<bool>,
     broken: RefCell<Option<Close>>,
     may_read: Notify,
     may_write: Notify,
-    /// Nothing waits to be written any more, or nothing can be.
+    /// Notified when all responses are written, or none can be.
     emptied: Notify,
-    /// Bytes that arrived since the loop last looked at it.
+    /// Bytes that were read but not yet reported to the core.
     untold: Cell<u64>,
-    /// The core was told that so much is waiting here, and whether a whole request is.
+    /// What the core was last told: the number of buffered bytes, and whether a complete request is waiting.
     pub told: Cell<(usize, bool)>,
-    /// The lists in which it stands as its next request waits for room: a bit for each kind.
+    /// The lists of blocked connections that this one is in, with one bit per kind of request.
     pub blocked: Cell<u8>,
-    /// The core was told that the client leaves.
+    /// Whether the core was told that the client has closed its sending side.
     pub told_leaving: Cell<bool>,
-    /// Dropped after `stream`: a connection that is closed and yet takes its last answers has its
-    /// descriptor still.
+    /// Dropped after `stream`, because a closing connection still uses its descriptor.
     _place: Place,
 }
 
@@ -231,7 +231,7 @@ impl Drop for Link {
     }
 }
 
-/// A connection's tasks; they end with it.
+/// A connection's tasks. Dropping this aborts them.
 pub struct Tasks {
     reader: JoinHandle<()>,
     writer: JoinHandle<()>,
@@ -245,8 +245,8 @@ impl Drop for Tasks {
 }
 
 impl Tasks {
-    /// Read no more, and end once the last answers are out, or after a while; at once if too much waits
-    /// to be taken.
+    /// Stops reading, and closes the connection once its responses are sent or [`CLOSE_TIMEOUT`] has passed. Closes it
+    /// at once if too many bytes are unsent.
     pub fn end_gracefully(self, link: Rc<Link>) {
         self.reader.abort();
         link.intake.take_back(link.conn);
@@ -265,7 +265,7 @@ impl Tasks {
     }
 }
 
-/// Start a connection.
+/// Starts the tasks of a new connection.
 pub fn serve(
     conn: ConnId,
     (stream, place): (TcpStream, Place),
@@ -304,7 +304,7 @@ pub fn serve(
 }
 
 impl Link {
-    /// Have the loop look at this connection.
+    /// Queues this connection to be polled by the loop.
     pub fn note(&self) {
         if !self.noted.replace(true) {
             self.intake.noted.borrow_mut().push_back(self.conn);
@@ -312,18 +312,18 @@ impl Link {
         }
     }
 
-    /// The loop looks at it.
+    /// Records that the loop has taken this connection from the queue.
     pub fn looked_at(&self) {
         self.noted.set(false);
     }
 
-    /// The core knows of what has arrived here.
+    /// Records that the core knows of all bytes read so far.
     pub fn has_told(&self) {
         let told = self.untold.take();
         self.intake.untold.set(self.intake.untold.get() - told);
     }
 
-    /// What was waiting has been taken: more may be read.
+    /// Resumes reading after the waiting request was decoded.
     pub fn read_on(&self) {
         if self.intake.lent.get().is_some_and(|lent| lent.whole) {
             self.intake.take_back(self.conn);
@@ -331,17 +331,17 @@ impl Link {
         self.may_read.notify_one();
     }
 
-    /// Nothing more comes from this connection than what waits in its codec.
+    /// Whether nothing more will arrive beyond what the codec has buffered.
     pub fn has_ended(&self) -> bool {
         self.ended.get()
     }
 
-    /// Every call of it was answered, and the socket has taken that.
+    /// Whether every request has its response, and the socket has accepted them all.
     pub fn is_answered(&self) -> bool {
         self.unsent.get() == 0 && self.codec.borrow().pending_calls() == 0
     }
 
-    /// Nobody takes its answers any more: nor is there a use for what waits in its codec.
+    /// Whether responses can no longer be delivered. Buffered requests are then useless too.
     pub fn is_lost(&self) -> bool {
         self.lost.get()
     }
@@ -351,22 +351,22 @@ impl Link {
         self.leaving.get() || self.ended.get()
     }
 
-    /// Why it must be closed, if what came cannot be a request.
+    /// Takes the reason to close the connection, if it has sent an invalid frame.
     pub fn take_broken(&self) -> Option<Close> {
         self.broken.take()
     }
 
-    /// Bytes of answers that the socket has not taken.
+    /// The response bytes that the socket has not accepted yet.
     pub fn unsent(&self) -> usize {
         self.unsent.get()
     }
 
-    /// Bytes of them that the core knows nothing of.
+    /// The part of [`ClientSocket::unsent`] that the core does not account for.
     pub fn unsent_apart(&self) -> usize {
         self.apart.get()
     }
 
-    /// Queue an answer, for which the core holds so much.
+    /// Queues a response, for which the core accounts `held` bytes.
     pub fn answer(&self, pieces: Vec<Bytes>, held: u64) {
         if pieces.is_empty() && held == 0 {
             return;
@@ -384,21 +384,21 @@ impl Link {
         });
     }
 
-    /// Write what the socket takes now; the rest follows when it takes more.
+    /// Writes what the socket accepts now. The writer task sends the rest.
     pub fn flush(&self) {
         if !self.write_some() {
             self.may_write.notify_one();
         }
     }
 
-    /// Wait until everything queued is written, or cannot be.
+    /// Waits until all queued responses are written, or cannot be.
     pub async fn drained(&self) {
         while self.unsent.get() > 0 && !self.lost.get() {
             self.emptied.notified().await;
         }
     }
 
-    /// False if the socket takes no more now.
+    /// Writes queued responses. Returns false if the socket would block.
     fn write_some(&self) -> bool {
         loop {
             let mut answers = self.answers.borrow_mut();
@@ -417,8 +417,8 @@ impl Link {
         }
     }
 
-    /// One system call at most. `send` goes straight to the socket, and `writev` through the kernel's layer of files,
-    /// which costs more than copying a few bytes together.
+    /// Makes at most one system call. Small responses are copied together, because `send` is cheaper than `writev`,
+    /// which passes through the kernel's file layer.
     fn write<'a>(&self, pieces: impl Iterator<Item = &'a Bytes> + Clone) -> io::Result<usize> {
         let (mut joined, mut size) = ([0; JOINED_BYTES], 0);
         for piece in pieces.clone() {
@@ -469,7 +469,7 @@ impl Link {
         }
     }
 
-    /// The socket is broken. A request that is whole would wait for room of answers that never leave.
+    /// Marks the socket as broken. Otherwise a complete request would wait forever for earlier responses to drain.
     fn lose(&self) {
         self.lost.set(true);
         self.end();
@@ -482,7 +482,7 @@ impl Link {
         self.note();
     }
 
-    /// Read what is there. The bytes read, or none if there are none now.
+    /// Reads once. Returns the number of bytes, or `None` if the socket would block.
     fn read_some(&self) -> io::Result<Option<usize>> {
         let mut codec = self.codec.borrow_mut();
         let open = self.intake.is_open();
@@ -531,7 +531,7 @@ impl Link {
         !codec.has_frame() && (may || (codec.missing() > 0 && self.intake.lends_to(self.conn)))
     }
 
-    /// Whether the client has closed its side, or the connection is broken.
+    /// Checks whether the client has closed its side, or the connection is broken.
     async fn look(&self) {
         let both = Interest::READABLE | Interest::WRITABLE;
         match self.stream.ready(both).await {
@@ -561,20 +561,20 @@ async fn read_all(link: Rc<Link>) {
             Ok(Some(0)) | Err(_) => break,
             Ok(Some(_)) => link.note(),
         }
-        // Others have their turn.
+        // Let other connections read.
         tokio::task::yield_now().await;
     }
     link.end();
     look_after_end(link).await;
 }
 
-/// A client that has closed its side waits for its answers, or is gone.
+/// After the client has closed its sending side, keeps the connection for as long as its responses make progress.
 async fn look_after_end(link: Rc<Link>) {
     let mut quiet = 0;
     while quiet < LOOKS_AFTER_END {
         tokio::time::sleep(LOOK_EVERY).await;
         link.look().await;
-        // What waits for room is not held against it, nor what it has yet to take: the core watches over that.
+        // Waiting for memory or for the client to read does not count as idle. The core has its own timeouts for both.
         let waits = link.unsent() > 0 || link.codec.borrow().has_frame();
         quiet = match link.moved.take() || waits {
             true => 0,
@@ -592,7 +592,7 @@ async fn write_rest(link: Rc<Link>) {
                 return link.lose();
             }
         }
-        // Who waits for room of this connection's answers goes on.
+        // The next request may have waited for these responses to drain.
         link.note();
     }
 }

@@ -1,4 +1,4 @@
-//! `seedlog bench` counts what the brokers have.
+//! Tests of `seedlog bench`: its counts match the records in the brokers, also when a leader moves.
 
 use serde_json::Value;
 
@@ -93,7 +93,7 @@ fn a_run_follows_a_leader_that_moves() {
     );
     let figures: Value = serde_json::from_slice(&out.stdout).expect("an object");
     assert_eq!(figures["records"], 3000);
-    // A batch that was under way during the move may be there twice.
+    // A batch that was in flight during the move may be written twice.
     assert!((3000..=3002).contains(&partition()["end"].as_i64().expect("an end")));
     drop(broker);
     std::fs::remove_dir_all(&data).expect("removed");

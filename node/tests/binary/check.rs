@@ -1,4 +1,4 @@
-//! `seedlog check`: what is whole is read, what is damaged is named, and nothing is written.
+//! Tests of `seedlog check`: it reads intact data, reports damage, and writes nothing.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ fn said(out: &Output) -> String {
     String::from_utf8_lossy(&out.stdout).into_owned()
 }
 
-/// A broker's folder with 20,000 lines in small segments. The journal holds less than half of them, so that the first
+/// Creates a data directory with 20,000 lines in small segments. The journal holds less than half of them, so the first
 /// segment is the only copy of its records.
 fn filled(name: &str) -> PathBuf {
     let data = folder(name);

@@ -1,4 +1,4 @@
-//! Three brokers, as three processes and as one, and the command line against them.
+//! Tests of a cluster of three brokers, in three processes and in one, and the helpers that start such clusters.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -30,7 +30,7 @@ pub fn member(data: &Path, ports: usize, id: usize, more: &str) -> Command {
     command
 }
 
-/// What follows these words in the next line of its log that has them.
+/// Waits for a log line with these words, and returns the rest of that line.
 pub fn logged(process: &mut Child, words: &str) -> String {
     // No byte of a later line is taken.
     let log = BufReader::with_capacity(1, process.stderr.as_mut().expect("piped"));
@@ -225,7 +225,7 @@ fn founders_that_come_back_empty_are_not_followed() {
     };
     let [a, b, c, mut observer] = [1, 2, 3, 4].map(|id| start("first", id)).map(ready);
     produce(&observer, 0..10);
-    // Its stop makes durable who has founded its cluster; the others are founded while it is away.
+    // The clean shutdown makes the observer's cluster identity durable. The second cluster bootstraps while it is down.
     assert_eq!(stop(&mut observer, "-TERM"), Some(0));
     drop((a, b, c));
     let mut second = [1, 2, 3].map(|id| start("second", id)).map(ready);

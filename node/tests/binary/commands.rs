@@ -1,4 +1,4 @@
-//! What users type, and what they are told.
+//! Tests of `seedlog produce` and `seedlog consume`, and of how commands report errors to a slow reader.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -148,7 +148,7 @@ fn a_record_from_the_future_takes_none_before_it_with_it() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// In a stream, the lines before a bad one are sent all the same. If that fails too, both are told.
+/// In a stream, the lines before a bad one are still sent. If that fails too, both errors are reported.
 #[test]
 fn a_bad_line_hides_no_record_that_was_refused() {
     let data = folder("hides");
@@ -177,7 +177,7 @@ fn a_bad_line_hides_no_record_that_was_refused() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// Passes on what comes for a broker.
+/// A TCP proxy in front of a broker.
 struct Proxy {
     address: String,
     /// Where the broker is; it may be started again elsewhere.
@@ -187,7 +187,7 @@ struct Proxy {
 }
 
 impl Proxy {
-    /// Close every connection, as a broker does that stops, or that heard nothing for long.
+    /// Closes every connection, as a broker does at shutdown or after the idle timeout.
     fn close_all(&self) {
         for stream in self.streams.lock().expect("unharmed").drain(..) {
             // It may be closed already.
@@ -202,7 +202,7 @@ fn proxy(broker: &Broker) -> Proxy {
     let (broker, known) = (target.clone(), streams.clone());
     let address = serving(move |client| {
         let target = broker.lock().expect("unharmed").clone();
-        // While there is no broker, who comes is closed.
+        // While no broker runs, the client's connection is closed.
         let server = TcpStream::connect(target)?;
         for (from, to) in [(&client, &server), (&server, &client)] {
             let (mut from, mut to) = (from.try_clone()?, to.try_clone()?);
@@ -225,7 +225,7 @@ fn await_records(broker: &Broker, topic: &str, wanted: &str) {
     }
 }
 
-/// A broker closes connections that were idle for long; a job that is told to stop has not done all.
+/// The producer reconnects after an idle connection was closed, and a signal makes it report incomplete input.
 #[test]
 fn a_quiet_source_loses_no_line_with_its_connection_and_says_that_it_was_stopped() {
     let data = folder("quiet");
@@ -251,7 +251,7 @@ fn a_quiet_source_loses_no_line_with_its_connection_and_says_that_it_was_stopped
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// A reader that waits for days meets all of these.
+/// A long-running consumer meets pauses, closed connections and broker restarts.
 #[test]
 fn a_reader_goes_on_after_a_pause_and_with_the_next_broker() {
     let data = folder("reader");
@@ -270,7 +270,7 @@ fn a_reader_goes_on_after_a_pause_and_with_the_next_broker() {
         assert_eq!(read, line);
     };
     reads(&broker, "one\n");
-    // Ctrl-Z, and `fg`: it waits for an answer meanwhile, and needs no other connection for that.
+    // Ctrl-Z and `fg` interrupt the wait for a response, but must not cause a reconnect.
     for _ in 0..3 {
         hold_still(&process);
         send_to(&process, "-CONT");
@@ -290,7 +290,7 @@ fn a_reader_goes_on_after_a_pause_and_with_the_next_broker() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// `2>&1 | less`: a broker would leave the line out, and a command has nothing else to say.
+/// With `2>&1 | less`, a broker would drop the line, but a command must wait to print its error.
 #[test]
 fn a_command_waits_until_its_failure_can_be_told() {
     let (mut reader, writer) = crate::full_pipe();
@@ -308,7 +308,7 @@ fn a_command_waits_until_its_failure_can_be_told() {
     assert_eq!(ended(process).status.code(), Some(3));
 }
 
-/// Whoever started it waits for its end, and may read only then.
+/// The parent may read standard error only after the process has exited.
 #[test]
 fn a_broker_does_not_wait_until_its_failure_can_be_told() {
     let (_reader, writer) = crate::full_pipe();
@@ -333,7 +333,7 @@ fn the_reason_for_a_stop_arrives_whole_behind_a_full_pipe() {
     );
 }
 
-/// It takes half a minute: `consume` looks for new partitions no more often.
+/// This takes half a minute, the interval at which `consume` checks for new partitions.
 #[test]
 fn a_partition_that_is_added_meanwhile_is_written_and_read_and_nothing_twice() {
     let data = folder("added");

@@ -1,4 +1,4 @@
-//! Data folders that earlier builds wrote (`../folders`): this one opens each.
+//! Tests that this build opens every data directory that earlier builds wrote, as saved in `tests/folders`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use crate::process::*;
 
 const KEPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/folders");
 
-/// A copy of a kept folder, for this test alone.
+/// Copies a saved data directory for one test.
 pub fn copy_of(name: &str, test: &str) -> PathBuf {
     let (kept, data) = (
         Path::new(KEPT).join(name),

@@ -1,4 +1,4 @@
-//! `group`, and `consume --group`.
+//! Tests of `seedlog group` and `seedlog consume --group`.
 
 use std::fs::{self, File};
 use std::path::Path;

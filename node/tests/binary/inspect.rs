@@ -1,4 +1,4 @@
-//! `topic alter`, the compacted logs that it brings about, and `inspect`.
+//! Tests of `seedlog topic alter`, of the compaction that it can enable, and of `seedlog inspect`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ fn shown(line: &str, path: &Path) -> String {
     String::from_utf8_lossy(&out.stdout).into_owned()
 }
 
-/// The files with this extension whose folder's name begins so.
+/// The files with this extension whose directory's name starts with `dir`.
 fn files(data: &Path, folder: &str, extension: &str) -> Vec<PathBuf> {
     let paths = contents(data).into_keys().filter(|path| {
         let parent = path.parent().and_then(Path::file_name).unwrap_or_default();
@@ -26,8 +26,9 @@ fn files(data: &Path, folder: &str, extension: &str) -> Vec<PathBuf> {
     paths.collect()
 }
 
-/// A clean stop leaves young records in the journal alone. Partitions that move write them into segments. A topic's
-/// random id says where its partitions are, so numbers of shards are tried until the one of this folder has moved.
+/// Forces a partition's records into segments. A clean shutdown leaves recent records only in the journal, but
+/// resharding writes them out. The topic's random id determines the shard, so shard counts are tried until the
+/// partition has moved.
 fn write_segments(data: &Path, folder: &str) {
     for shards in ["3", "4", "5", "7", "11", "13"] {
         let mut broker = started(dev(data).args(["--shards", shards]));
@@ -68,7 +69,8 @@ fn a_topic_is_altered_as_a_whole_or_not_at_all() {
 fn a_compacted_log_is_read_checked_and_inspected() {
     let data = folder("compacted");
     let mut broker = started(dev_for_groups(&data).args(["--shards", "2"]));
-    // Each is a producer of its own, whose last batch stays as a head. The log ends in a tombstone that goes.
+    // Each line comes from its own producer, whose last batch survives as an empty header. The final tombstone is
+    // removed.
     for (key, value) in [("a", "1"), ("b", "2"), ("a", "3"), ("c", "4")] {
         client_with(
             &broker,

@@ -1,4 +1,5 @@
-//! Kafka's settings and answers where they take real processes: several brokers, old versions, a killed controller.
+//! Tests of Kafka compatibility that need real processes: cluster-wide settings, old API versions and a stalled
+//! controller.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -15,7 +16,7 @@ use crate::cluster::{logged, member, produce};
 use crate::operate::says;
 use crate::process::*;
 
-/// The answer to a request at this version, which is of the request's variant.
+/// Sends a request at this version, and unwraps the response of the same API.
 macro_rules! ask_at {
     ($broker:expr, $version:expr, $api:ident, $request:expr) => {
         match exchange($broker, $version, &Request::$api($request)) {
@@ -152,7 +153,7 @@ fn a_follower_serves_consumers_that_know_of_followers(follower: &Broker) {
     assert_eq!(told.topics[0].partitions[0].error, ErrorCode::None);
 }
 
-/// What becomes of a batch that a producer sends with this first sequence.
+/// Produces a batch with this first sequence number, and returns the error code.
 fn send_from(broker: &Broker, topic: &str, producer: i64, sequence: i32) -> ErrorCode {
     let records = Some(records::build(
         &[Record::default()],

@@ -1,4 +1,4 @@
-//! The operator's table of bounds says what the broker does.
+//! Tests that the table in `docs/limits.md` matches the broker's limits.
 
 use seedlog_core::limits::Limits;
 

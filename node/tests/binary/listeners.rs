@@ -1,4 +1,4 @@
-//! Named listeners, and what a node answers while its cluster is not whole.
+//! Tests of named listeners, and of a node's responses and health checks while part of its cluster is down.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -91,7 +91,7 @@ fn hosts(endpoints: &[Endpoint]) -> Vec<String> {
     )
 }
 
-/// The leader and the addresses that a broker which does not lead this partition tells a producer.
+/// The leader hint and endpoints that a producer gets from a broker that does not lead this partition.
 fn hint(at: &str, index: i32) -> (Option<i32>, Vec<String>) {
     let topics = vec![TopicProduce::new(
         topic(),

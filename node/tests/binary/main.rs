@@ -1,4 +1,6 @@
-//! The binary as its user meets it: one owner per folder, clean stops, refusals that touch nothing.
+//! End-to-end tests of the `seedlog` binary, one module per area.
+//!
+//! This file tests a single broker's process: its directory lock, signals, damaged journals and client connections.
 
 mod bench;
 mod check;
@@ -40,7 +42,7 @@ use process::*;
 fn a_second_process_names_folder_and_owner_and_writes_nothing() {
     let data = folder("owner");
     let broker = start(&data);
-    // The owner itself writes now and then; it keeps the lock while it is held still.
+    // The broker writes periodically, so stop it. It keeps the lock meanwhile.
     hold_still(&broker.process);
     let before = contents(&data);
     let told = refused(&output_of(&mut dev(&data)));
@@ -51,7 +53,7 @@ fn a_second_process_names_folder_and_owner_and_writes_nothing() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// Its open files would take records that no start finds, or a second broker would come in.
+/// Otherwise its open files would take records that no start finds, or a second broker could start.
 #[test]
 fn a_broker_whose_folder_or_lock_or_journal_is_gone_ends() {
     for gone in ["", "lock", "journal", "journal/shard-0.ring"] {
@@ -172,7 +174,7 @@ fn a_line_that_is_typed_is_sent_at_once() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// Short lines: what a record weighs beside its value is most of a batch.
+/// With short lines, the per-record overhead is most of a batch.
 #[test]
 fn many_short_lines_fit_into_their_batches() {
     let data = folder("short");
@@ -193,7 +195,7 @@ fn full_pipe() -> (std::io::PipeReader, std::io::PipeWriter) {
     (reader, writer)
 }
 
-/// `seedlog dev | less`, or a terminal that Ctrl-S holds: nobody takes what the broker tells.
+/// With `seedlog dev | less`, or a terminal held by Ctrl-S, nothing reads the broker's log.
 #[test]
 fn a_full_pipe_that_nobody_reads_stops_nothing() {
     let data = folder("full-pipe");
@@ -201,7 +203,7 @@ fn a_full_pipe_that_nobody_reads_stops_nothing() {
     let mut command = dev(&data);
     let mut broker = started(command.stderr(writer));
     client(&broker, &["topic", "create", "served"]);
-    // Each is told of, at most: no request begins so.
+    // These bytes are an invalid request, which the broker logs.
     let garbage = || {
         let mut stream = TcpStream::connect(&broker.address).expect("connected");
         stream.write_all(&[255; 8]).expect("sent");
@@ -237,8 +239,8 @@ fn a_damaged_journal_stops_the_start_with_its_name_and_is_left_alone() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// What a copy that broke off, a repair or a disk that is not mounted leaves: nothing that a start may take
-/// for a journal which never held more.
+/// An interrupted copy, a file system repair or an unmounted disk must not be mistaken for a journal that was always
+/// short.
 #[test]
 fn a_journal_that_is_cut_short_or_gone_stops_the_start() {
     for gone in [false, true] {
@@ -265,7 +267,7 @@ fn a_journal_that_is_cut_short_or_gone_stops_the_start() {
                 assert_eq!(fs::metadata(&journal).expect("there").len(), 65_536);
             }
         }
-        // It says so for as long as the damage stays.
+        // Every later start is refused too.
         refused(&output_of(&mut dev(&data)));
         fs::remove_dir_all(&data).expect("removed");
     }
@@ -396,7 +398,7 @@ fn a_batch_of_ten_megabytes_goes_in_and_comes_out() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// A request larger than what all of its shard's connections may have waiting together is taken.
+/// The broker accepts a request that is larger than its shard's whole receive budget.
 #[test]
 fn a_request_larger_than_its_shards_room_is_heard() {
     let data = folder("large-request");
@@ -434,7 +436,7 @@ fn a_request_larger_than_its_shards_room_is_heard() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// Requests that are whole wait for room of answers; where the client is gone those never leave.
+/// Complete requests wait for earlier responses to drain, which never happens if the client is gone.
 #[test]
 fn a_client_that_closes_on_its_answers_keeps_no_descriptor() {
     let data = folder("reset");
@@ -493,7 +495,7 @@ fn fetch(topic: &str, max_wait_ms: i32) -> Request {
     })
 }
 
-/// The answers that arrive until there are `count`.
+/// Reads responses until there are at least `count`.
 fn answers(stream: &mut TcpStream, codec: &mut Connection, count: usize) -> Vec<Response> {
     let mut found = Vec::new();
     let mut chunk = vec![0; 64 << 10];
@@ -511,7 +513,8 @@ fn answers(stream: &mut TcpStream, codec: &mut Connection, count: usize) -> Vec<
 fn an_answer_holds_no_more_than_fetch_max_bytes() {
     const LINE: usize = 200_000;
     let data = folder("fetch-max");
-    // An answer ends where the segment does, and 8 of these 36 MB at most stay in the journal. One shard has the whole pool.
+    // A response ends where the segment does, and at most 8 of these 36 MB stay in the journal. One shard has the whole
+    // pool.
     let start = |settings: &str| {
         let mut command = dev_with_journal(&data, "8MiB");
         command.args(words("--journal-max-bytes 8MiB --shards 1"));
@@ -545,7 +548,7 @@ fn a_stop_answers_who_waits() {
     client(&broker, &["topic", "create", "empty"]);
     let mut stream = TcpStream::connect(&broker.address).expect("connected");
     let mut codec = Connection::new("test");
-    // Both in one piece: when the first is answered, the second has been taken too, and waits.
+    // Send both in one write. Once the first has its response, the second has been decoded too, and waits.
     let first = codec
         .request(&Request::Metadata(MetadataRequest::default()))
         .1;
@@ -558,7 +561,7 @@ fn a_stop_answers_who_waits() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// `printf ... | nc -N` does so. One that waits for records is told that there are none.
+/// `printf ... | nc -N` closes its sending side. A waiting fetch then returns empty.
 #[test]
 fn a_client_that_sends_no_more_is_answered_and_then_let_go() {
     let data = folder("half-closed");
@@ -588,7 +591,7 @@ fn a_stop_that_the_disk_holds_up_ends_all_the_same() {
     command.args(["--disk-bytes-per-second", "1", "--stop-max-seconds", "1"]);
     let mut process = command.stderr(Stdio::piped()).spawn().expect("started");
     let watched = watch(&process);
-    // The disk threads have begun, and signals are listened to since before.
+    // The disk threads have started, so the signal handlers are already installed.
     let has_begun = || fs::read_dir(data.join("journal")).is_ok_and(|mut it| it.next().is_some());
     while !has_begun() {
         assert_eq!(process.try_wait().expect("asked"), None, "it has ended");
@@ -625,10 +628,10 @@ fn a_journal_larger_than_memory_stops_the_start() {
 #[test]
 fn a_second_signal_stops_at_once() {
     let data = folder("twice");
-    // So large that nothing is written behind, which begins once a partition has a sixteenth of it: an answer ends
-    // where the segments do.
+    // The journal is so large that write-behind, which starts at a sixteenth of it, does not run. A response would
+    // otherwise end where the segments do.
     let mut command = dev_with_journal(&data, "671088640");
-    // One shard has all the room for fetched records; an answer takes a quarter of it.
+    // One shard has the whole fetch pool, and a response may take a quarter of it.
     command.args(["--shards", "1", "--journal-max-bytes", "671088640"]);
     command.args(["--config", "fetch.max.bytes=57671680"]);
     let mut broker = started(command.stderr(Stdio::piped()));

@@ -1,4 +1,4 @@
-//! What the process keeps of the system's memory.
+//! Tests that an idle broker returns memory to the system.
 
 use std::fs;
 use std::io::Write;

@@ -1,4 +1,4 @@
-//! The metrics port, and what the node adds to DescribeLogDirs.
+//! Tests of the metrics port, and of the file system size in DescribeLogDirs.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -35,7 +35,7 @@ fn health_and_lag_are_served_and_a_scrape_makes_no_topic() {
         )
     });
     let address = &address.expect("an address");
-    // Those who say nothing are let go in the end, also where they are more than there are places.
+    // Silent connections are closed eventually, even if there are more of them than the connection limit.
     let silent = [(); 40].map(|()| TcpStream::connect(address).expect("connected"));
     for (path, status, end) in [
         ("/livez", 200, "\nok\n"),

@@ -1,14 +1,14 @@
-//! A start migrates `../folders/2-killed`, which the released build of format 2 wrote on two shards until kill -9.
+//! Tests the migration of `tests/folders/2-killed`, which a format 2 build wrote on two shards until kill -9.
 //!
-//! Every record's value is its offset, and batches have ten records. The broker started twice. The folder has:
+//! Every record's value is its offset, and batches have ten records. The broker started twice. The directory holds:
 //!
-//! | topic | |
+//! | Topic | Contents |
 //! |---|---|
 //! | `kept` | Partition 0 has offsets 35 to 209 and partition 1 has 0 to 199. Leader epoch 2 begins at offset 100. Producer 0 wrote partition 0 up to there, and producer 1000 from there on. The last batch is only in the journal. |
 //! | `fresh` | Offsets 13 to 19, only in the journal. |
 //! | `emptied` | It starts and ends at offset 5. |
 //! | `large` | No record, and `segment.bytes=5000000000`. |
-//! | 249 times `x` | Ten records, only in the journal: that build could not make its folder. |
+//! | 249 times `x` | Ten records, only in the journal: that build could not create its directory. |
 //! | `gone` | It was deleted. |
 
 use std::fs;
@@ -129,7 +129,7 @@ fn producers_go_on_where_they_were() {
 
 #[test]
 fn a_damaged_batch_is_reported_and_stays_unreadable() {
-    // Kafka's checksum covers the records, and only the seal covers the leader epoch.
+    // Kafka's checksum covers the records, and only the identity checksum covers the leader epoch.
     for at in [100, 15] {
         let data = copy_of("2-killed", "damaged");
         let file = data.join("topics/kept-0.37947e8c/00000000000000000090.log");

@@ -1,5 +1,7 @@
-//! Golden files of shell sessions. Their lines with `$` are run beside a broker at `$B`, and [`places`] has the other
-//! addresses. `SNAPSHOTS=overwrite cargo test mistakes` writes the other lines anew.
+//! Replays shell sessions, and compares their output with the golden `.txt` files in this directory.
+//!
+//! Each line that starts with `$` runs against a broker at `$B`; [`addresses`] defines the other variables.
+//! `SNAPSHOTS=overwrite cargo test mistakes` rewrites the expected output.
 
 use std::fs::File;
 use std::io::Read;
@@ -35,7 +37,7 @@ fn places(broker: &Broker) -> [(&'static str, String); 7] {
         ("SILENT", ports::saying("")),
         ("CLOSING", ports::closing(broker)),
         ("CONTROLLER", ports::limited(broker, &[(METADATA, -1)])),
-        // It takes no topic ids there.
+        // These versions have no topic ids.
         (
             "OLD",
             ports::limited(broker, &[(FETCH, 12), (OFFSET_COMMIT, 9)]),
@@ -76,7 +78,7 @@ fn session(name: &str, run: fn(Command) -> (String, std::process::ExitStatus)) -
     let places = places(&broker);
     let text = std::fs::read_to_string(&golden).expect("it is there");
     for line in text.lines().filter_map(|it| it.strip_prefix("$ ")) {
-        // It ends all that the line has started, which would else keep the output open.
+        // `timeout` kills everything that the line has started, which would otherwise keep the output open.
         let mut shell = Command::new("timeout");
         shell
             .args([

@@ -1,4 +1,5 @@
-//! `seedlog cluster` on real processes: a lone folder grows to three, replicas move slowly, and records are given up.
+//! Tests of `seedlog cluster` on real processes: a standalone broker grows into a cluster, replicas move under a
+//! throttle, and an unclean election loses records.
 
 use std::fs;
 use std::path::Path;
@@ -111,7 +112,7 @@ fn a_cancel_takes_the_throttle_of_an_interrupted_move_away(any: &Broker) {
         .expect("started");
     assert!(says(any, "topic describe t", " isr=").contains("throttled"));
     moving.kill().and_then(|()| moving.wait()).expect("ended");
-    // That of a partition which stays leaves the throttle to the one that moves.
+    // Cancelling for a partition that is not moving must keep the throttle of the one that is.
     run(any, "topic alter t --partitions 2");
     succeeds(any, "cluster reassign t/1 --replicas 1 --wait");
     run(any, "cluster reassign t/1 --cancel");
@@ -145,7 +146,7 @@ fn a_replica_moves_at_its_throttle_and_leaves_nothing_behind() {
             .to_string()
     };
     until(folders, |it| it == "1");
-    // Of 6 MB, a second's worth and the last answer need not wait.
+    // Of the 6 MB, one second's worth and the last response are not throttled.
     let began = Instant::now();
     run(any, "cluster reassign t --replicas 2 --throttle 1500KB");
     assert!(

@@ -1,4 +1,4 @@
-//! What a user may reach in place of a broker of this build. Each listens until the tests end.
+//! Fake servers and proxies that a client may reach instead of a current broker. Each listens until the tests end.
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -16,7 +16,7 @@ pub const FETCH: i16 = FetchRequest::API.key;
 pub const METADATA: i16 = MetadataRequest::API.key;
 pub const OFFSET_COMMIT: i16 = OffsetCommitRequest::API.key;
 
-/// The address at which each connection gets a thread of this.
+/// Listens on a free port, and runs `serve` on a new thread for each connection. Returns the address.
 pub fn serving(serve: impl Fn(TcpStream) -> io::Result<()> + Clone + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("bound");
     let address = listener.local_addr().expect("bound").to_string();
@@ -37,7 +37,7 @@ fn frame(mut from: &TcpStream) -> io::Result<Vec<u8>> {
     Ok(frame)
 }
 
-/// It takes all, and says only this.
+/// A server that sends this text and discards all input.
 pub fn saying(text: &'static str) -> String {
     serving(move |mut client| {
         client.write_all(text.as_bytes())?;
@@ -45,7 +45,7 @@ pub fn saying(text: &'static str) -> String {
     })
 }
 
-/// Pass on a client's first request, ApiVersions 0, and tell these highest versions of some API keys.
+/// Forwards a client's first request, ApiVersions 0, and lowers the highest versions of these API keys in the response.
 fn greet(mut client: &TcpStream, broker: &str, highest: &[(i16, i16)]) -> io::Result<TcpStream> {
     let mut server = TcpStream::connect(broker)?;
     server.write_all(&frame(client)?)?;
@@ -74,7 +74,8 @@ pub fn limited(broker: &Broker, highest: &'static [(i16, i16)]) -> String {
     })
 }
 
-/// The broker, and the key and version of each request behind a connection's first. Every one must be answered.
+/// A proxy that reports the API key and version of every request after a connection's first. Each request must have a
+/// response.
 pub fn watched(broker: &Broker) -> (String, Receiver<(i16, i16)>) {
     let (broker, (tell, asked)) = (broker.address.clone(), channel());
     let address = serving(move |mut client| {
@@ -89,7 +90,7 @@ pub fn watched(broker: &Broker) -> (String, Receiver<(i16, i16)>) {
     (address, asked)
 }
 
-/// It tells the broker's versions, and closes the connection at the next request.
+/// A proxy that forwards ApiVersions, and closes the connection at the next request.
 pub fn closing(broker: &Broker) -> String {
     let broker = broker.address.clone();
     serving(move |client| greet(&client, &broker, &[]).and_then(|_| frame(&client).map(drop)))

@@ -1,4 +1,4 @@
-//! The processes that the tests start, and what they say.
+//! Helpers that start brokers and commands, wait for them, and collect their output.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,10 +14,10 @@ use seedlog_net::client::Connection;
 
 pub const SEEDLOG: &str = env!("CARGO_BIN_EXE_seedlog");
 
-/// No process that a test starts lives longer: whatever waits for it then comes to an end.
+/// The watchdog kills any process that runs longer, which ends every wait for it.
 pub const LIFE_MAX: Duration = Duration::from_secs(120);
 
-/// Ends a process that outlives [`LIFE_MAX`], unless this is dropped before.
+/// Kills a process that outlives [`PROCESS_TIMEOUT`], unless this is dropped first.
 pub struct Watchdog(#[allow(dead_code, reason = "dropping it tells the thread")] Sender<()>);
 
 pub fn watch(process: &Child) -> Watchdog {
@@ -181,7 +181,7 @@ pub fn stop(broker: &mut Broker, signal: &str) -> Option<i32> {
     broker.process.wait().expect("ended").code()
 }
 
-/// Every file below a folder with its bytes.
+/// Reads every file below a directory.
 pub fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(folder).expect("a folder") {
@@ -194,7 +194,7 @@ pub fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     found
 }
 
-/// It ended with 1; returns what it said.
+/// Asserts exit code 1, and returns standard error.
 pub fn failed(out: &Output) -> String {
     assert_eq!(out.status.code(), Some(1), "{out:?}");
     String::from_utf8_lossy(&out.stderr).into_owned()
@@ -215,7 +215,7 @@ pub fn client_refused(broker: &Broker, args: &[&str]) -> String {
     ))
 }
 
-/// Look again and again, until what is seen is as it should be.
+/// Polls until the output satisfies `is_right`, and returns that output.
 pub fn until(mut look: impl FnMut() -> String, is_right: impl Fn(&str) -> bool) -> String {
     let began = Instant::now();
     loop {
@@ -228,7 +228,7 @@ pub fn until(mut look: impl FnMut() -> String, is_right: impl Fn(&str) -> bool) 
     }
 }
 
-/// One request, over a connection of its own.
+/// Sends one request on a new connection.
 pub fn ask(broker: &Broker, request: &Request) -> Response {
     ask_at(&broker.address, request)
 }

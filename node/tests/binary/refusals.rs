@@ -1,4 +1,4 @@
-//! What an operator is told whose command would harm a cluster that is in trouble. Those to a lone broker: `mistakes.rs`.
+//! Tests that commands refuse changes which would harm a degraded cluster. `mistakes.rs` covers a standalone broker.
 
 use std::fs;
 use std::process::{Command, Stdio};

@@ -1,4 +1,4 @@
-//! Damage on the disks of three processes.
+//! Tests that a cluster of three processes repairs damaged segments, and reports damage that it cannot repair.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -39,7 +39,7 @@ fn check(data: &Path) -> Output {
     output_of(Command::new(SEEDLOG).arg("check").arg(data))
 }
 
-/// All lose the same batch, and then one has it back.
+/// All replicas lose the same batch, and then one gets it back.
 fn damage_beyond_repair_is_told(broker: &Broker, folders: &[PathBuf; 3]) {
     let seconds = folders.each_ref().map(|it| segments(it).remove(1));
     seconds.iter().for_each(|it| flip(it, 100));

@@ -1,4 +1,4 @@
-//! `seedlog start` without `--voters`, and what any start does with its journals.
+//! Tests of `seedlog start` without `--voters`, and of how startup treats the journals.
 
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -11,7 +11,7 @@ use crate::cluster::{address, consumed, produce};
 use crate::operate::says;
 use crate::process::*;
 
-/// A start in this working folder.
+/// A `start` command with this working directory.
 fn start_in(cwd: &Path, more: &str) -> Command {
     fs::create_dir_all(cwd).expect("made");
     let mut command = Command::new(SEEDLOG);

@@ -1,4 +1,4 @@
-//! Batches that pass the journal by, on a real disk.
+//! Tests write-through, where large batches bypass the journal, on a real disk.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Reads the file of `--config`, and tells Seedlog's TOML from Kafka's properties.
+//! Reads the file given to `--config`, and detects whether it is Seedlog's TOML or Kafka's properties.
 
 use std::fs::File;
 use std::io::Read;

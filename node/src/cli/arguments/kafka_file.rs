@@ -1,11 +1,14 @@
-//! Kafka's `server.properties`. Takes what has a meaning here, lists what is ignored, and refuses what is unsafe to ignore.
+//! Translates Kafka's `server.properties` into flags and settings.
+//!
+//! Keys that Seedlog does not have produce a warning. A key that would expose or delete data if it were ignored fails
+//! the start.
 
 use super::kafka_listeners::{endpoints, is_loopback, items, Listeners};
 use super::properties::{self, Property};
 use super::source::{settings, Key, Source};
 use crate::config::suggest::closest;
 
-/// Keys by which a file of Kafka's is known, whatever its name.
+/// Keys that identify a Kafka config file, whatever its name.
 const TELLING: [&str; 6] = [
     "node.id",
     "broker.id",
@@ -32,12 +35,12 @@ const SECURITY_WORDS: [&str; 13] = [
     "secret",
 ];
 
-/// Whether this text has keys that only Kafka's files have.
+/// Whether the text has keys that only Kafka's config files have.
 pub fn is_kafkas(text: &str) -> bool {
     properties::parse(text).is_ok_and(|all| all.iter().any(|it| TELLING.contains(&&it.key[..])))
 }
 
-/// Why ignoring this property would expose or delete data.
+/// Returns the reason why ignoring this property would expose or delete data, if it would.
 fn danger(Property { key, value, .. }: &Property) -> Option<&'static str> {
     const SECURITY: &str = "Seedlog has no TLS, authentication or authorization yet, and would serve any client in plaintext";
     let is_above = |default| value.parse().is_ok_and(|it: i64| it > default);
@@ -129,7 +132,7 @@ impl File<'_> {
         self.source.push(Key::Flag(long.into()), value, origin);
     }
 
-    /// Returns the node's id.
+    /// Takes the node id, data directory, rack and roles. Returns the node id.
     fn take_identity(&mut self) -> Result<Option<String>, String> {
         let [node, broker] =
             ["node.id", "broker.id"].map(|it| self.take_set(it).filter(|it| it.value != "-1"));
@@ -178,7 +181,7 @@ impl File<'_> {
         }
         let mut own = (quorum.iter())
             .find_map(|it| Some(it.strip_prefix(node?)?.strip_prefix('@')?.to_string()));
-        // Without voters the node founds a cluster of its own. That is wrong if the file points to another one.
+        // Without voters the node bootstraps a cluster of its own. That is wrong if the file points to another one.
         for key in ["controller.quorum.bootstrap.servers", "zookeeper.connect"] {
             let Some(it) = voters.is_none().then(|| self.take_set(key)).flatten() else {
                 continue;
@@ -201,7 +204,7 @@ impl File<'_> {
         Ok(())
     }
 
-    /// Also returns the property that states them.
+    /// Takes the listeners. Also returns the property that defines them, for error messages.
     fn take_listeners(&mut self) -> Result<(Listeners, Option<Property>), String> {
         let [bound, advertised, names, protocols] = [
             "listeners",

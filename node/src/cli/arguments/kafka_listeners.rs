@@ -1,6 +1,7 @@
-//! Turns `listeners` and `advertised.listeners` of Kafka's file into flags.
+//! Translates `listeners` and `advertised.listeners` of a Kafka config file into flags.
 //!
-//! The controller's listener becomes the peer address, `PLAINTEXT` becomes `--listen`, and each other one a `--listener`.
+//! The controller listener becomes the peer address, `PLAINTEXT` becomes `--listen`, and every other one becomes a
+//! `--listener`.
 
 use crate::config::listeners::HostPort;
 
@@ -17,7 +18,7 @@ pub struct Endpoint {
     port: u16,
 }
 
-/// The items of a list with commas.
+/// Splits a comma-separated list.
 pub fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|it| !it.is_empty())
 }
@@ -52,7 +53,7 @@ impl Endpoint {
         HostPort::parse(&self.bound()).is_ok_and(|it| it.is_unspecified())
     }
 
-    /// Where to bind.
+    /// The address to bind.
     fn bound(&self) -> String {
         match &self.host[..] {
             "" => format!("0.0.0.0:{}", self.port),
@@ -60,7 +61,7 @@ impl Endpoint {
         }
     }
 
-    /// Where others are sent. Kafka takes the machine's name for an empty host.
+    /// The address to advertise. As in Kafka, an empty host stands for the machine's name.
     fn told(&self) -> String {
         let system = rustix::system::uname();
         match &self.host[..] {

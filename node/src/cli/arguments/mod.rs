@@ -1,7 +1,7 @@
-//! Builds the command line from the typed words, the `SEEDLOG_*` variables and the file of `--config`, in this order of
-//! precedence.
+//! Merges the command line, the `SEEDLOG_*` variables and the `--config` file, in that order of precedence.
 //!
-//! Variables and keys become flags before clap parses them. So each value has one parser and one help text.
+//! Variables and file keys are turned into flags before clap parses them, so each value has one parser and one help
+//! text.
 
 mod file;
 mod kafka_file;
@@ -27,7 +27,7 @@ use variables::Environment;
 /// Flags of subcommands that may also stand before them. Each takes a value.
 const ANYWHERE: [&str; 5] = ["-b", "--bootstrap", "--bootstrap-server", "-o", "--format"];
 
-/// One value in three units. Any of them overrides all three of a weaker source.
+/// Retention time in three units. Any one of them overrides all three from a source of lower precedence.
 const RETENTION: [&str; 3] = [
     "log.retention.ms",
     "log.retention.minutes",
@@ -41,13 +41,13 @@ pub struct Arguments {
     head: Vec<OsString>,
     /// The flags and values of the last subcommand.
     words: Vec<OsString>,
-    /// Where each key comes from that was not typed.
+    /// The variable or file position of each key that did not come from the command line.
     origins: BTreeMap<Key, String>,
-    /// What was ignored.
+    /// Warnings about ignored keys and variables.
     pub warnings: Vec<String>,
 }
 
-/// The text of `config default`.
+/// Returns the template that `config default` prints.
 pub fn documented(mut cli: Command) -> String {
     cli.build();
     toml_file::documented(start(&cli))
@@ -66,7 +66,7 @@ fn refuse(why: &str) -> ! {
     .exit()
 }
 
-/// The value that this word joins to the flag, which is empty for the flag alone.
+/// If `word` is the flag `name`, returns the rest of the word: `=value`, or an empty string for the bare flag.
 fn after_flag<'a>(word: &'a OsString, name: &str) -> Option<&'a str> {
     let rest = word.to_str()?.strip_prefix(name)?;
     (rest.is_empty() || rest.starts_with('=') || !name.starts_with("--")).then_some(rest)
@@ -97,7 +97,7 @@ impl Arguments {
         }
     }
 
-    /// Ends the process for a setting that was refused. `why` starts with its name.
+    /// Exits with a usage error for an invalid setting, and names the variable or file that set it.
     pub fn refuse_setting(&self, why: &str) -> ! {
         let name = why.split([' ', ':', '=']).next().unwrap_or_default();
         match self.origins.get(&Key::Setting(name.into())) {
@@ -152,7 +152,7 @@ impl Arguments {
         command
     }
 
-    /// Adds what the variables and the file say.
+    /// Adds the values from the environment and the config file.
     fn complete(
         &mut self,
         cli: &Command,
@@ -183,7 +183,7 @@ impl Arguments {
         self.expand_paths(command, environment)
     }
 
-    /// The words that give this flag a value, and each value.
+    /// Finds each occurrence of a flag. Returns the range of its words, and its value.
     fn values(&self, long: &str) -> Vec<(Range<usize>, String)> {
         let name = format!("--{long}");
         let found =
@@ -279,7 +279,7 @@ impl Arguments {
 
     fn expanded(&mut self, path: &str, environment: &Environment) -> Result<String, String> {
         let expanded = paths::expanded(path, environment);
-        // Earlier builds expanded nothing, so a broker's data may be in a folder that is called `~`.
+        // Earlier builds expanded nothing, so a broker's data may be in a directory that is named `~`.
         if expanded.as_deref() != Ok(path) && Path::new(path).exists() {
             self.warnings.push(format!(
                 "{path} exists under this literal name, so it is used and not expanded"

@@ -1,8 +1,10 @@
-//! Expands `~` and variables in paths. No shell does that in a file, in a variable or after `--data=`.
+//! Expands `~` and environment variables in paths.
+//!
+//! The shell does not do that for paths in a config file, in a variable, or after `--data=`.
 
 use super::variables::Environment;
 
-/// The path with a leading `~`, any `${NAME}` and any folder called `$NAME` replaced.
+/// Expands a leading `~`, every `${NAME}`, and every path component of the form `$NAME`.
 pub fn expanded(path: &str, environment: &Environment) -> Result<String, String> {
     let value = |name: &str| {
         let found = environment.get(name).and_then(|it| it.to_str());

@@ -1,4 +1,4 @@
-//! The syntax of Java's properties files, as `java.util.Properties::load` documents it.
+//! Parses Java properties files, following the documentation of `java.util.Properties::load`.
 
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 

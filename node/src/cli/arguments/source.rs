@@ -1,4 +1,4 @@
-//! What a file or the environment contributes to a command line.
+//! The flags and settings that one source, a config file or the environment, adds to the command line.
 
 use clap::{Arg, Command};
 
@@ -21,7 +21,7 @@ pub enum Key {
 pub struct Entry {
     pub key: Key,
     pub value: String,
-    /// Where the user finds it: a variable, or a place in a file.
+    /// The variable or file position that set the value, for error messages.
     pub origin: String,
 }
 
@@ -30,7 +30,7 @@ pub struct Entry {
 pub struct Source {
     /// Of two entries with the same key, the later one counts.
     pub entries: Vec<Entry>,
-    /// What was ignored.
+    /// Warnings about ignored keys and variables.
     pub warnings: Vec<String>,
     /// Flags that another source must give, each with the error for its absence.
     pub needs: Vec<(&'static str, String)>,

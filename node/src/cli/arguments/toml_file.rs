@@ -1,4 +1,5 @@
-//! Seedlog's own config file: flags as TOML keys, and Kafka's settings under `[settings]`.
+//! Reads Seedlog's own config file, and prints its template. Flags are top-level TOML keys, and settings with Kafka's
+//! names go under `[settings]`.
 
 use clap::Command;
 use toml::{Table, Value};

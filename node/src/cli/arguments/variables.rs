@@ -1,4 +1,6 @@
-//! `SEEDLOG_*` variables. Their names are derived from the flags and the settings, so a new one needs no entry here.
+//! Reads flags and settings from `SEEDLOG_*` environment variables.
+//!
+//! The variable names are derived from the names of the flags and settings, so a new flag needs no entry here.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -38,7 +40,7 @@ pub fn config_file(environment: &Environment) -> Result<Option<&str>, String> {
     found.map(|(name, value)| text(name, value)).transpose()
 }
 
-/// The variable of `-b`.
+/// Reads the variable for `-b`.
 pub fn for_client(environment: &Environment) -> Result<Source, String> {
     let mut source = Source::default();
     for name in BOOTSTRAP {
@@ -49,7 +51,7 @@ pub fn for_client(environment: &Environment) -> Result<Source, String> {
     Ok(source)
 }
 
-/// The variables of these commands' flags and of the settings, and warnings about the others.
+/// Reads the variables for these commands' flags and for the settings, and warns about unknown ones.
 pub fn for_broker(environment: &Environment, commands: [&Command; 2]) -> Result<Source, String> {
     let longs = commands.into_iter().flat_map(flags).map(|it| it.0);
     let mut known = BTreeMap::from_iter(longs.map(|it| (variable(it), Key::Flag(it.into()))));

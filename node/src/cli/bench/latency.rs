@@ -1,5 +1,7 @@
-//! `bench latency`. Each record is due at a fixed time, and its latency counts from then, not from when it could be sent: else a
-//! broker that stands still for a second would show as one slow record (coordinated omission; Tene, 2013).
+//! `seedlog bench latency`: measures acknowledgement and end-to-end latency at a fixed rate.
+//!
+//! Each record is due at a fixed time, and its latency counts from then, not from when it was sent. Otherwise a broker
+//! that stalls for a second would show as a single slow record (coordinated omission).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -15,7 +17,7 @@ use crate::client::connection::{Failure, Line, PATIENCE};
 use crate::client::topics::say;
 use crate::logging::writer::progress;
 
-/// What has become due while a request was under way goes into one batch, of this size at most.
+/// Records that fall due while a request is in flight go into one batch, up to this size.
 const BATCH_BYTES: usize = 512 << 10;
 
 #[derive(Args, Debug)]
@@ -50,7 +52,7 @@ impl Schedule {
     }
 }
 
-/// `bench latency`
+/// Runs `bench latency`.
 pub fn measure(options: &Latency) -> Result<(), Failure> {
     let (writing, rate) = (&options.writing, f64::from(options.rate));
     writing.create_topic()?;
@@ -63,7 +65,7 @@ pub fn measure(options: &Latency) -> Result<(), Failure> {
         found.ok_or_else(|| Failure::failed("the broker returned no offset for partition 0"))?;
     let consumer = Line::connect(producer.address(), PATIENCE)?;
     let schedule = Schedule {
-        // Until then the consumer's first fetch waits at the broker.
+        // This gives the consumer's first fetch time to reach the broker.
         began: Instant::now() + Duration::from_millis(50),
         rate,
         first,

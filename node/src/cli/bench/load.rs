@@ -1,4 +1,4 @@
-//! The topic of a run, and the requests that are made of it.
+//! The flags and requests that all benchmarks share: they create the topic, find its leaders, build batches and fetch.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -47,7 +47,7 @@ pub struct Writing {
     pub replication_factor: Option<i16>,
 }
 
-/// The size of a record or of a batch.
+/// Parses the size of a record or a batch.
 pub fn size(text: &str) -> Result<usize, String> {
     match text.parse()? {
         ByteSize(bytes @ 1..=0x100_0000) => Ok(bytes as usize),
@@ -55,11 +55,11 @@ pub fn size(text: &str) -> Result<usize, String> {
     }
 }
 
-/// A connection to a broker, and the offsets that each partition which it leads had at the beginning.
+/// A connection to a broker, and the initial offset range of each partition that it leads.
 pub type Leader = (Line, BTreeMap<i32, Range<i64>>);
 
 impl Subject {
-    /// Those of the topic, or the one of this partition.
+    /// Connects to the leaders of all partitions of the topic, or of only this one.
     pub fn leaders(&self, partition: Option<i32>) -> Result<Vec<Leader>, Failure> {
         let client = &mut Client::connect(&self.target.bootstrap)?;
         let topic = only(client, &self.topic, partition)?;
@@ -78,7 +78,7 @@ impl Subject {
             .collect()
     }
 
-    /// Wait for the acknowledgement of the oldest produce on this line. Returns its offset.
+    /// Waits for the response to the oldest produce request on this connection. Returns its base offset.
     pub fn acknowledged(&self, line: &mut Line) -> Result<i64, Failure> {
         let (_, response) = line.receive()?;
         let Response::Produce(told) = &response else {
@@ -95,7 +95,7 @@ impl Subject {
         Ok(part.base_offset)
     }
 
-    /// Fetch once, and move the `next` offsets over what has come. Returns the head of each batch.
+    /// Fetches once and advances the `next` offsets. Returns the header of each batch.
     pub fn fetch(
         &self,
         line: &mut Line,
@@ -125,7 +125,8 @@ impl Subject {
 }
 
 impl Writing {
-    /// Make the topic, unless it is there. One of another shape is refused: its figures would pass for those that were asked for.
+    /// Creates the topic unless it exists. An existing topic with another partition count or replication factor is
+    /// refused, because its results would be misleading.
     pub fn create_topic(&self) -> Result<(), Failure> {
         let Subject { topic, target, .. } = &self.subject;
         match create_topic(
@@ -152,14 +153,14 @@ impl Writing {
         Ok(())
     }
 
-    /// So many records fit into a batch of this size, and one in any case.
+    /// The number of records that fit into a batch of this size, but at least one.
     pub fn records_in(&self, batch_bytes: usize) -> u64 {
-        /// Of a record without key and headers, at most.
+        /// The maximum overhead of a record without key and headers.
         const OVERHEAD: usize = 16;
         (batch_bytes / (self.record_size + OVERHEAD)).max(1) as u64
     }
 
-    /// Values for so many records, which no disk and no link can compress.
+    /// Returns incompressible values for this many records.
     pub fn noise(&self, records: u64) -> Result<Bytes, Failure> {
         let mut noise = vec![0; records as usize * self.record_size];
         getrandom::fill(&mut noise)
@@ -167,7 +168,7 @@ impl Writing {
         Ok(noise.into())
     }
 
-    /// A batch of the first so many of these values.
+    /// Builds a batch from the first `records` of these values.
     pub fn batch(&self, noise: &Bytes, records: u64) -> Bytes {
         let timestamp = SystemTime::now()
             .duration_since(UNIX_EPOCH)

@@ -1,6 +1,7 @@
-//! `seedlog bench`: throughput and latency of any broker that speaks Kafka's protocol.
+//! `seedlog bench`: measures the throughput and latency of any Kafka-compatible broker.
 //!
-//! `produce` and `consume` follow a leader that moves, and the pause counts in their figures. `latency` ends at any error.
+//! `produce` and `consume` follow a leader change, and the pause counts toward their results. `latency` stops at any
+//! error.
 
 mod latency;
 mod load;
@@ -23,7 +24,7 @@ pub enum Bench {
     Latency(latency::Latency),
 }
 
-/// `bench`
+/// Runs a `bench` subcommand.
 pub fn run(bench: &Bench) -> Result<(), Failure> {
     match bench {
         Bench::Produce(options) => throughput::produce(options),

@@ -1,4 +1,4 @@
-//! What a run has counted, for people and for programs.
+//! Collects a benchmark's counts and latency histograms, and formats them as text or JSON.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,18 +16,18 @@ const QUANTILES: [(&str, f64); 5] = [
     ("max", 1.0),
 ];
 
-/// Of one connection, or of all.
+/// The results of one connection, or of all connections merged.
 #[derive(Debug, Default)]
 pub struct Report {
     records: u64,
-    /// Of whole batches.
+    /// Bytes of whole batches, including their headers.
     bytes: u64,
-    /// Microseconds, by what has taken them.
+    /// Latencies in microseconds, by the name of the measurement.
     times: BTreeMap<&'static str, Histogram<u64>>,
 }
 
 impl Report {
-    /// A batch has arrived.
+    /// Counts one batch.
     pub fn count(&mut self, records: u64, bytes: usize) {
         self.records += records;
         self.bytes += bytes as u64;
@@ -38,7 +38,7 @@ impl Report {
         self.records
     }
 
-    /// Something of this kind has taken so long.
+    /// Records one latency sample.
     pub fn time(&mut self, what: &'static str, took: Duration) {
         *self.times_of(what) += took.as_micros() as u64;
     }
@@ -49,7 +49,7 @@ impl Report {
             .or_insert_with(|| Histogram::new(3).expect("up to five digits are allowed"))
     }
 
-    /// Both together.
+    /// Merges two reports.
     pub fn with(mut self, other: Report) -> Report {
         self.count(other.records, other.bytes as usize);
         for (what, times) in other.times {
@@ -58,7 +58,7 @@ impl Report {
         self
     }
 
-    /// Of a run that has taken so long.
+    /// Formats the results of a run that took `took`.
     pub fn text(&self, took: Duration, style: Style) -> String {
         let (records, bytes, seconds) = (self.records, self.bytes, took.as_secs_f64());
         let (mb, rate) = (bytes as f64 / 1e6, records as f64 / seconds);

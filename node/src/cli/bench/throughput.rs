@@ -1,4 +1,4 @@
-//! `bench produce` and `bench consume`: one connection and one thread for each leader.
+//! `seedlog bench produce` and `seedlog bench consume`. Each uses one connection and one thread per leader.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::Relaxed};
@@ -33,10 +33,10 @@ pub struct Produce {
     in_flight: u16,
 }
 
-/// Works with all leaders at once, and returns the figures.
+/// Runs `work` against all leaders in parallel, and returns the formatted results.
 ///
-/// The flag of `work` is set when one leader has failed. If that failure may pass, the leaders are looked up again and
-/// `work` continues where it stopped.
+/// The flag passed to `work` is set when one leader has failed. If that error is retriable, the leaders are looked up
+/// again and `work` continues where it stopped.
 fn with_each(
     subject: &Subject,
     mut leaders: Vec<Leader>,
@@ -96,7 +96,7 @@ fn passing(failure: Failure) -> Failure {
     Failure { passes, ..failure }
 }
 
-/// `bench produce`
+/// Runs `bench produce`.
 pub fn produce(options: &Produce) -> Result<(), Failure> {
     let (writing, subject) = (&options.writing, &options.writing.subject);
     writing.create_topic()?;
@@ -105,11 +105,11 @@ pub fn produce(options: &Produce) -> Result<(), Failure> {
         writing.records_in(options.batch_size),
     );
     let (noise, leaders) = (writing.noise(most)?, subject.leaders(None)?);
-    // One batch is sent again and again: making them would cost as much as the broker spends on them.
+    // Reuse one batch: building each would cost as much as the broker spends on it.
     let (full, bar) = (writing.batch(&noise, most), progress(Some(total)));
     let partitions = leaders.iter().map(|it| it.1.len() as u64).sum::<u64>();
     let batches = total.div_ceil(most);
-    // The batches that each partition has acknowledged.
+    // The number of acknowledged batches of each partition.
     let done = Vec::from_iter((0..partitions).map(|_| AtomicU64::new(0)));
     let figures = with_each(subject, leaders, |(mut line, share), has_failed, report| {
         let done_before = Vec::from_iter(done.iter().map(|it| it.load(Relaxed)));
@@ -160,7 +160,7 @@ pub fn produce(options: &Produce) -> Result<(), Failure> {
     say(&figures)
 }
 
-/// `bench consume`
+/// Runs `bench consume`.
 pub fn consume(subject: &Subject) -> Result<(), Failure> {
     let leaders = subject.leaders(None)?;
     let total: i64 = leaders
@@ -176,7 +176,7 @@ pub fn consume(subject: &Subject) -> Result<(), Failure> {
     }
     let bar = progress(Some(total as u64));
     let ranges = leaders.iter().flat_map(|it| &it.1);
-    // Where each partition goes on, and where it ended at first.
+    // The next offset of each partition, and its end offset at the start of the run.
     let places =
         BTreeMap::from_iter(ranges.map(|(index, it)| (*index, (AtomicI64::new(it.start), it.end))));
     let figures = with_each(subject, leaders, |(mut line, share), has_failed, report| {

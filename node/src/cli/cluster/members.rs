@@ -1,4 +1,4 @@
-//! `cluster members`: the voters and observers, and what each holds as a broker.
+//! `seedlog cluster members`: prints the voters and observers, with their metadata lag and replica counts.
 
 use seedlog_core::api::DescribedBroker;
 use serde_json::{json, Value};
@@ -13,7 +13,7 @@ use crate::logging::escape;
 struct Member<'a> {
     id: i32,
     role: &'static str,
-    /// Metadata records that it lacks, if the controller knows.
+    /// The number of metadata records that the node lacks, if the controller knows it.
     lag: Option<i64>,
     /// `None` for a node that is only a controller.
     broker: Option<&'a DescribedBroker>,
@@ -82,7 +82,7 @@ impl Member<'_> {
     }
 }
 
-/// `cluster members`
+/// Runs `cluster members`.
 pub fn members(client: &mut Client, output: Output) -> Result<(), Failure> {
     let quorum = cluster::quorum(client)?;
     let (brokers, all) = (

@@ -1,4 +1,4 @@
-//! `seedlog cluster`: how a cluster is, who is in it, and where its partitions live.
+//! `seedlog cluster`: shows the cluster's state, changes its voters and feature level, and moves partitions.
 
 mod members;
 mod plan;
@@ -78,7 +78,7 @@ enum Command {
     },
 }
 
-/// `cluster`
+/// Runs a `cluster` subcommand.
 pub fn run(options: &Operate) -> Result<(), Failure> {
     let client = &mut Client::connect(&options.target.bootstrap)?;
     let output = options.printing.output();

@@ -1,19 +1,19 @@
-//! Which brokers get a partition that is to have more replicas, fewer, or none on some brokers.
+//! Chooses the target brokers for `cluster reassign --replication-factor` and `--without`.
 
 use std::collections::BTreeMap;
 
 use seedlog_core::api::DescribedBroker;
 use seedlog_core::ids::NodeId;
 
-/// The brokers that may have replicas, and what they hold.
+/// The candidate brokers and their load.
 pub struct Plan {
     brokers: Vec<DescribedBroker>,
-    /// Replicas of each, and of how many it is the preferred leader.
+    /// For each broker, its number of replicas and of preferred leaderships.
     loads: BTreeMap<NodeId, (i64, i64)>,
 }
 
 impl Plan {
-    /// Where all partitions have these replicas.
+    /// Computes the load from the replica lists of all partitions.
     pub fn new<'a>(brokers: Vec<DescribedBroker>, all: impl Iterator<Item = &'a [NodeId]>) -> Plan {
         let loads = brokers.iter().map(|it| (it.node, (0, 0))).collect();
         let mut plan = Plan { brokers, loads };
@@ -29,8 +29,8 @@ impl Plan {
         }
     }
 
-    /// So many replicas for a partition that has these: as few as can be are copied, then racks are spread, then the
-    /// load. `None` if too few brokers are up.
+    /// Chooses `factor` replicas for a partition that has the replicas `before`. It minimises copying first, then
+    /// spreads across racks, then balances load. Returns `None` if too few brokers are up.
     pub fn replicas(&mut self, before: &[NodeId], factor: usize) -> Option<Vec<NodeId>> {
         if before.len() == factor && before.iter().all(|it| self.loads.contains_key(it)) {
             return Some(before.to_vec());

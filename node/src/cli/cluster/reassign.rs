@@ -1,4 +1,6 @@
-//! `cluster reassign` and `cluster elect`.
+//! `seedlog cluster reassign` and `seedlog cluster elect`.
+//!
+//! Both refuse a change that would leave only damaged copies of a partition, which the controller cannot detect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,7 +22,7 @@ use crate::client::routing::Client;
 use crate::client::topics::{ids, say};
 
 const NO_ELECTION: &str = "no election is needed";
-/// How often `--wait` looks.
+/// The interval at which `--wait` polls.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 #[derive(Args, Debug)]
@@ -54,10 +56,10 @@ pub struct Reassign {
     wait: bool,
 }
 
-/// Where partitions are to go; `None` cancels.
+/// The target replicas of each partition. `None` cancels its reassignment.
 type Moves = BTreeMap<Key, Option<Vec<NodeId>>>;
 
-/// `cluster reassign`
+/// Runs `cluster reassign`.
 pub fn reassign(client: &mut Client, options: &Reassign, output: Output) -> Result<(), Failure> {
     let say = |text: &str| output.say(text, json!({"message": text}));
     let all = cluster::partitions(client)?;
@@ -77,7 +79,8 @@ pub fn reassign(client: &mut Client, options: &Reassign, output: Output) -> Resu
         }
         return Err(refusal);
     }
-    // That of an interrupted command would slow down every replica that has to catch up. Kafka's tool takes it away too.
+    // A throttle left by an interrupted command would slow down every replica that catches up. Kafka's tool removes it
+    // too.
     if options.cancel && cluster::targets(client)?.is_empty() {
         throttle(client, &chosen, None)?;
         say("nothing moves, so any throttle of these topics and of all brokers is taken away")?;
@@ -109,7 +112,8 @@ pub fn reassign(client: &mut Client, options: &Reassign, output: Output) -> Resu
     }
 }
 
-/// The controller knows who is in sync, and not who can read its copy. So no move is asked for that leaves only damaged ones.
+/// Refuses a move that would leave only damaged replicas. The controller knows which replicas are in sync, but not
+/// which are readable.
 fn keeps_fit_copies(
     client: &mut Client,
     chosen: &Partitions,
@@ -129,7 +133,7 @@ fn keeps_fit_copies(
                 .iter()
                 .any(|it| it.0 == *node && cluster::is_unreadable(&it.1))
         };
-        // One that is added must read all of it before the move ends.
+        // An added replica must copy the whole log before the move completes.
         let is_sound = |node: &NodeId| {
             !is_damaged(node) && (it.isr.contains(node) || !it.replicas.contains(node))
         };
@@ -183,7 +187,7 @@ fn plan(
     Ok(moves)
 }
 
-/// Prints what has come of one partition. A refusal becomes the command's `outcome`, and the others go on.
+/// Prints the result for one partition. An error becomes the command's `outcome`, and the other partitions continue.
 fn tell(
     outcome: &mut Result<(), Failure>,
     key: &Key,
@@ -236,7 +240,7 @@ fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), Failu
     outcome
 }
 
-/// Set this rate for all brokers and for these partitions' topics, or take it away.
+/// Sets the throttle rate for all brokers and for these partitions' topics, or removes it.
 fn throttle(
     client: &mut Client,
     partitions: &Partitions,
@@ -257,7 +261,7 @@ fn throttle(
         .try_for_each(|some| configure(client, some, &lists))
 }
 
-/// `cluster elect`
+/// Runs `cluster elect`.
 pub fn elect(
     client: &mut Client,
     named: &[Named],
@@ -304,8 +308,10 @@ pub fn elect(
     outcome
 }
 
-/// The controller knows no logs, and elects the first replica that is up: that is to be the one with the latest
-/// epoch, and then the longest log (KIP-966). A former leader's tail may be longer, and was never acknowledged.
+/// Reorders the replicas so that an unclean election picks the best log.
+///
+/// The controller elects the first replica that is up. That should be the one with the latest epoch and then the
+/// longest log (KIP-966). A former leader's log may be longer, but its extra records were never acknowledged.
 fn prefer_longest(
     client: &mut Client,
     partitions: &Partitions,
@@ -326,10 +332,10 @@ fn prefer_longest(
                 told.unfit.filter(|it| cluster::is_unreadable(it)),
             ));
         }
-        // Of equals the first.
+        // In a tie, the first replica wins.
         let Some((longest, _, damage)) = ends.iter().rev().max_by_key(|it| (it.1, it.2.is_none()))
         else {
-            // Else one that comes up meanwhile would lead, whatever it holds.
+            // Otherwise a replica that starts meanwhile would be elected, whatever it holds.
             return Err(Failure::failed(format!(
                 "{key}: no replica is up; start one, or name only the other partitions"
             )));
@@ -345,7 +351,7 @@ fn prefer_longest(
                      longer log; stop broker {first} first")));
             }
         } else if it.replicas[0] != *longest {
-            // Also before those that are down: one of them may be about to come up empty.
+            // It also goes before replicas that are down, because one of them may be about to start with an empty log.
             let mut replicas = it.replicas.clone();
             replicas.sort_by_key(|it| it != longest);
             moves.insert(key.clone(), Some(replicas));

@@ -1,4 +1,6 @@
-//! `cluster status`. Without a controller it tells what the broker that it asks last knew.
+//! `seedlog cluster status`: prints the brokers, the controller and every unhealthy partition.
+//!
+//! Without a controller, it prints the last metadata of the broker that it is connected to.
 
 use std::collections::BTreeMap;
 
@@ -35,11 +37,11 @@ pub fn partition_json(key: &Key, it: &DescribedPartition) -> Value {
     })
 }
 
-/// A partition that is not as it should be.
+/// A partition that is unhealthy or being reassigned.
 struct Trouble {
     kind: &'static str,
     key: Key,
-    /// Where it is being reassigned to.
+    /// The target replicas of its reassignment.
     target: Option<Vec<NodeId>>,
     /// Replicas with a disk fault, and the fault.
     unfit: Vec<(NodeId, String)>,
@@ -61,10 +63,10 @@ struct Status {
     losses: Vec<Loss>,
 }
 
-/// `cluster status`
+/// Runs `cluster status`.
 pub fn status(client: &mut Client, output: Output) -> Result<(), Failure> {
     let (cluster, all) = (cluster::cluster(client)?, cluster::partitions(client)?);
-    // A controller that has only just lost its majority still describes the quorum, and answers nothing else.
+    // A controller that has just lost its majority still describes the quorum, but handles no other request.
     let (quorum, targets, outcome) =
         match cluster::quorum(client).and_then(|it| Ok((it, cluster::targets(client)?))) {
             Ok((quorum, targets)) => (Some(quorum), targets, Ok(())),

@@ -1,4 +1,4 @@
-//! `cluster status --why`: what holds back a partition's high watermark.
+//! `seedlog cluster status --why`: explains what holds back a partition's high watermark.
 
 use seedlog_core::api::DescribedPartition;
 use seedlog_core::ids::NodeId;
@@ -11,10 +11,10 @@ use crate::client::connection::Failure;
 use crate::client::routing::Client;
 use crate::client::topics::{ids, say};
 
-/// Each replica's own account, or why there is none.
+/// The status that each replica's broker reports, or the reason why there is none.
 type Standings = Vec<(NodeId, Result<Standing, String>)>;
 
-/// `cluster status --why`
+/// Runs `cluster status --why`.
 pub fn why(client: &mut Client, named: &Named, output: Output) -> Result<(), Failure> {
     let mut objects = Vec::new();
     for (key, partition) in

@@ -1,7 +1,7 @@
-//! A member of a group of the consumer protocol (KIP-848) that reads one topic.
+//! The group membership of `seedlog consume --group`, using the consumer protocol (KIP-848) for one topic.
 //!
-//! It has no thread of its own. One whose output is held up for a whole session loses its partitions to others, as
-//! it should, and joins again when it goes on.
+//! There is no heartbeat thread. If the output blocks for a whole session timeout, the member loses its partitions to
+//! others, and rejoins when it continues.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,18 +17,18 @@ use crate::client::routing::Client;
 use crate::client::topics::{check_identity, offsets, one_topic, LATEST};
 use crate::logging::writer::tell;
 
-/// How long it may take to give partitions up: Kafka's `max.poll.interval.ms`.
+/// The rebalance timeout: Kafka's default `max.poll.interval.ms`.
 const REBALANCE_MS: i32 = 300_000;
 
-/// A member, and how far it has come.
+/// A group member and its positions.
 #[derive(Debug)]
 pub struct Member {
-    /// The partitions that it has, and the offset after what is printed and flushed of each.
+    /// For each assigned partition, the offset after the last record that was printed and flushed.
     pub next: BTreeMap<i32, i64>,
     group: String,
-    /// What it reads.
+    /// The subscribed topic.
     topic: TopicRef,
-    /// Where a partition begins in which the group has committed nothing.
+    /// Where to start in a partition without a committed offset.
     place: Place,
     id: String,
     /// 0 until it has joined.
@@ -37,7 +37,7 @@ pub struct Member {
     beat_at: Instant,
 }
 
-/// The group has gone on without the member.
+/// Whether the error means that the group no longer includes this member.
 fn is_fenced(failure: &Failure) -> bool {
     matches!(
         failure.error,
@@ -49,7 +49,7 @@ fn is_fenced(failure: &Failure) -> bool {
 }
 
 impl Member {
-    /// One that joins with its first [`Member::keep_up`].
+    /// Creates a member, which joins at its first [`Member::poll`].
     pub fn new(group: &str, topic: TopicRef, place: Place) -> Result<Member, Failure> {
         let mut id = [0; 16];
         getrandom::fill(&mut id)
@@ -66,7 +66,8 @@ impl Member {
         })
     }
 
-    /// Commit, and then send a heartbeat if one is due: so no partition is given up before its commit.
+    /// Commits, and then sends a heartbeat if one is due. This order ensures that no partition is revoked before its
+    /// commit.
     pub fn keep_up(&mut self, client: &mut Client) -> Result<(), Failure> {
         match self.commit(client).and_then(|()| self.beat(client)) {
             Err(failure) if self.epoch > 0 && is_fenced(&failure) => {
@@ -83,7 +84,7 @@ impl Member {
         }
     }
 
-    /// It has all that it is to have: no partition is on its way from another member.
+    /// Whether the member has its whole target assignment.
     pub fn is_settled(&self, client: &mut Client) -> Result<bool, Failure> {
         let group = groups::describe_one(client, &self.group, false)?;
         let me = (group.iter().flat_map(|it| &it.members)).find(|it| it.id == self.id);
@@ -91,7 +92,7 @@ impl Member {
             && me.is_some_and(|me| !me.is_behind && me.owned.len() == self.next.len()))
     }
 
-    /// Commit and leave, so that others need not wait for its session to end.
+    /// Commits and leaves the group, so that the others need not wait for the session timeout.
     pub fn leave(mut self, client: &mut Client) -> Result<(), Failure> {
         if self.epoch == 0 {
             return Ok(());
@@ -130,7 +131,7 @@ impl Member {
                 .flatten()
                 .any(|it| it.topic_id != self.topic.id)
             {
-                // The coordinator may not have heard yet that this one has taken the place of another.
+                // The topic may have been recreated, or the coordinator may not know yet that it was.
                 check_identity(client, &self.topic)?;
             }
             let given = topics.map(|topics| {
@@ -139,7 +140,7 @@ impl Member {
             });
             let is_held = |index| self.next.contains_key(index);
             match &given {
-                // The next heartbeat follows at once: others may be waiting for what it gives up.
+                // Send the next heartbeat at once: other members may be waiting for the revoked partitions.
                 Some(given) if given.len() != self.next.len() || !given.iter().all(is_held) => {
                     self.take(client, given)?;
                 }
@@ -153,7 +154,7 @@ impl Member {
         Ok(())
     }
 
-    /// It has these partitions from now on.
+    /// Applies a new assignment, and looks up where each added partition starts.
     fn take(&mut self, client: &mut Client, given: &[i32]) -> Result<(), Failure> {
         self.next.retain(|index, _| given.contains(index));
         self.committed.retain(|index, _| given.contains(index));
@@ -175,7 +176,7 @@ impl Member {
         Ok(())
     }
 
-    /// Each one says everything, so that it may be sent again when its answer is lost.
+    /// Sends a full heartbeat, which is safe to resend if its response is lost.
     fn heartbeat(&self, client: &mut Client) -> Result<ConsumerGroupHeartbeatResponse, Failure> {
         let owned = (!self.next.is_empty()).then(|| PartitionsById {
             topic_id: self.topic.id,

@@ -1,4 +1,4 @@
-//! `seedlog consume`: a topic's records, printed.
+//! `seedlog consume`: fetches a topic's records and prints them, optionally as a member of a consumer group.
 
 mod member;
 
@@ -29,7 +29,7 @@ use crate::logging::writer::tell;
 use crate::server::signals::asked_to_stop;
 use member::Member;
 
-/// Bytes a batch may grow to when it is decompressed.
+/// The maximum size of a decompressed batch.
 pub(crate) const PLAIN_BYTES_MAX: u64 = 256 << 20;
 
 #[derive(Args, Debug)]
@@ -74,13 +74,13 @@ fn count(text: &str) -> Result<u64, &'static str> {
     count.ok_or("expected a number, 1 or greater")
 }
 
-/// A topic may get more partitions: they are looked for after so long.
+/// The interval at which the consumer checks for added partitions.
 const LOOKED_EVERY: Duration = Duration::from_secs(30);
 
-/// In a cluster, what a leader cannot read is repaired, or another replica leads. That is waited for so long.
+/// How long the consumer waits for an unreadable offset. A cluster repairs the leader's log, or elects another leader.
 const REPAIRED_WITHIN: Duration = Duration::from_secs(10);
 
-/// A member with nothing to read looks so often for what is due.
+/// The pause of a consumer that has nothing to read.
 const IDLE: Duration = Duration::from_millis(100);
 
 /// What a fetch brought of a partition: its index, the offset after it, its records.
@@ -90,12 +90,12 @@ type Fetched = (i32, i64, Vec<Record>);
 /// cannot be read.
 type Brought = (Vec<Fetched>, Vec<i32>, Result<(), Failure>);
 
-/// The offset at which each partition last could not be read, and since when.
+/// For each partition, the offset that could not be read, and the time of the first failure.
 #[derive(Debug, Default)]
 struct Repairs(BTreeMap<i32, (i64, Instant)>);
 
 impl Repairs {
-    /// This failure at an offset of a partition may still pass. Other partitions are read meanwhile.
+    /// Whether the consumer should keep waiting for a repair after this error. Other partitions are read meanwhile.
     fn awaits(&mut self, (index, offset): (i32, i64), failure: &Failure, now: Instant) -> bool {
         if failure.error != ErrorCode::KafkaStorageError {
             return false;
@@ -117,7 +117,7 @@ struct Reader<'a> {
     left: u64,
 }
 
-/// `consume`
+/// Runs `consume`.
 pub fn consume(options: &Consume) -> Result<(), Failure> {
     let client = &mut Client::connect(&options.target.bootstrap)?;
     let topic = only(client, &options.topic, options.partition)?;
@@ -139,10 +139,10 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
         let group = groups::find(client, group)?;
         let mut member = Member::new(&group, read, options.from)?;
         return match take_part(client, &mut reader, &mut member, &ends) {
-            // There is nobody to say good-bye to.
+            // The coordinator cannot be reached, so do not try to leave the group.
             Err(failure) if failure.is_unreachable() => Err(failure),
             Err(failure) if failure.code != 0 => {
-                // The first failure is the one to tell.
+                // Report the first error, not a later one.
                 let _ = member.leave(client);
                 Err(failure)
             }
@@ -166,7 +166,7 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
     }
 }
 
-/// Read as a member until a signal comes, nobody reads the output, enough is printed, or its partitions are at these ends.
+/// Consumes as a group member. Returns at a signal, once enough is printed, or with `--until-end` at these end offsets.
 fn take_part(
     client: &mut Client,
     reader: &mut Reader,
@@ -193,14 +193,14 @@ fn take_part(
     Ok(())
 }
 
-/// With `--until-end`, partitions that are at their end are asked for no more.
+/// With `--until-end`, drops the partitions that have reached their end.
 fn keep_unread(options: &Consume, next: &mut BTreeMap<i32, i64>, ends: &BTreeMap<i32, i64>) {
     if options.until_end {
         next.retain(|index, offset| *offset < ends.get(index).copied().unwrap_or(0));
     }
 }
 
-/// Who reads may have seen enough, and where no more records come no write would tell.
+/// Detects a closed output pipe. Without new records, no write would notice it.
 fn is_still_read() -> Result<(), Failure> {
     match is_ready(&io::stdout(), PollFlags::empty()) {
         Ok(true) => Err(not_written(ErrorKind::BrokenPipe.into())),
@@ -208,7 +208,7 @@ fn is_still_read() -> Result<(), Failure> {
     }
 }
 
-/// Fetch once and print it. `next` moves only over what is flushed, for a group commits it.
+/// Fetches once and prints the records. `next` advances only over flushed output, because a group commits it.
 fn print_more(
     client: &mut Client,
     reader: &mut Reader,
@@ -247,8 +247,7 @@ fn print_more(
     unreadable
 }
 
-/// Partitions that were added since are read from their beginning. Whether the broker can be asked is found out by
-/// the next fetch.
+/// Adds new partitions, to be read from their start. A metadata error is ignored: the next fetch reports it.
 fn read_new_partitions(
     client: &mut Client,
     name: &str,
@@ -263,8 +262,7 @@ fn read_new_partitions(
     Ok(())
 }
 
-/// Retention, or DeleteRecords, was faster than who reads: reading goes on where the log starts now, as Kafka's own
-/// consumers do, and says so.
+/// Skips to the log start after retention or DeleteRecords has overtaken the consumer, and reports the gap.
 fn skip_to(
     next: &mut BTreeMap<i32, i64>,
     (topic, index): (&str, i32),
@@ -284,7 +282,7 @@ fn skip_to(
     Ok(())
 }
 
-/// For what follows these offsets, by partition.
+/// Builds a request that fetches each partition from its offset in `next`.
 pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>) -> Request {
     let partitions = next.iter().map(|(index, offset)| PartitionFetch {
         follower: None,
@@ -314,7 +312,7 @@ fn fetch(
     repairs: &mut Repairs,
 ) -> Result<Brought, Failure> {
     let request = fetch_request(topic.clone(), next);
-    // The offsets are held here: what is asked twice is printed once.
+    // A retry is safe: the offsets advance only when records are printed.
     patiently(|| {
         let response = match client.call_anew(&request)? {
             Response::Fetch(response) => response,
@@ -346,7 +344,7 @@ fn fetch(
                 Err(failure) => unreadable = unreadable.and(Err(failure)),
             }
         }
-        // An answer with an error does not wait for records.
+        // A fetch with an error returns at once, so pause here instead of spinning.
         if fetched.len() < parts.len() && fetched.iter().all(|it| it.2.is_empty()) {
             thread::sleep(IDLE);
         }
@@ -354,7 +352,7 @@ fn fetch(
     })
 }
 
-/// The topic may be gone, or this may be of another that has taken its name.
+/// Whether the response may be about a deleted topic, or a new topic of the same name.
 fn is_in_doubt(response: &FetchResponse) -> bool {
     response.topics.iter().any(|told| {
         let is_by_name = told.topic.id.is_zero();
@@ -363,7 +361,7 @@ fn is_in_doubt(response: &FetchResponse) -> bool {
     })
 }
 
-/// What was read from this offset on.
+/// Decompresses and decodes the records of one partition.
 fn decoded((topic, from): (&str, i64), part: &PartitionFetched) -> Result<Fetched, Failure> {
     let what = format!("fetch of {topic}/{} from offset {from}", part.index);
     ok(part.error, &what, None)?;
@@ -372,7 +370,7 @@ fn decoded((topic, from): (&str, i64), part: &PartitionFetched) -> Result<Fetche
     for (head, batch) in batches.map_err(|e| Failure::failed(e.0))? {
         after = head.next_offset();
         if head.attributes & ATTRIBUTE_CONTROL != 0 || head.record_count == 0 {
-            // The end of a transaction is no record of anybody's, and compaction may leave a head alone.
+            // Skip transaction markers, and batches that compaction has emptied.
             continue;
         }
         let inside = batch.slice(HEAD_LEN..);

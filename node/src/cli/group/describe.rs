@@ -1,4 +1,4 @@
-//! `group describe`: a group's members, and how far it has read.
+//! `seedlog group describe`: prints a group's members, committed offsets and lag.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,7 +44,7 @@ pub fn not_found(name: &str) -> Failure {
     ))
 }
 
-/// `group describe`
+/// Runs `group describe`.
 pub fn describe(target: &Target, typed: &str, why: bool, output: Output) -> Result<(), Failure> {
     let client = &mut Client::connect(&target.bootstrap)?;
     let name = &groups::find(client, typed)?;
@@ -54,7 +54,7 @@ pub fn describe(target: &Target, typed: &str, why: bool, output: Output) -> Resu
         .flat_map(|member| member.owned.iter().map(|it| (it, member.id.as_str())))
         .collect();
     let partitions: BTreeSet<_> = committed.keys().chain(owners.keys().copied()).collect();
-    // Asked after the commits, so that no commit is past its end.
+    // Request the end offsets after the commits, so that no commit appears to be past the end.
     let ends = groups::ends(client, partitions.iter().map(|(topic, _)| topic.as_str()))?;
     let progress = Vec::from_iter(partitions.into_iter().map(|it| Progress {
         topic: &it.0,

@@ -1,4 +1,4 @@
-//! `group`: consumer groups of both protocols, for who looks after them.
+//! `seedlog group`: lists, describes, resets and deletes consumer groups of both protocols.
 
 mod describe;
 mod reset;
@@ -45,7 +45,7 @@ pub enum Group {
     },
 }
 
-/// `group`
+/// Runs a `group` subcommand.
 pub fn run(command: &Group, output: Output) -> Result<(), Failure> {
     match command {
         Group::Ls { target } => list(target, output),

@@ -1,4 +1,4 @@
-//! `group reset`: where a group without members goes on.
+//! `seedlog group reset`: sets the committed offsets of a group that has no members.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ pub struct Reset {
     target: Target,
 }
 
-/// Its members would commit over whatever is changed.
+/// The error for a group with members, which would overwrite the new offsets.
 pub fn has_members(name: &str) -> Failure {
     let name = escape::name(name);
     Failure::failed(format!(
@@ -47,7 +47,7 @@ pub fn has_members(name: &str) -> Failure {
     ))
 }
 
-/// `group reset`
+/// Runs `group reset`.
 pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
     let client = &mut Client::connect(&options.target.bootstrap)?;
     let name = &groups::find(client, &options.name)?;
@@ -72,7 +72,7 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
     if options.execute {
         let done = groups::commit(client, name, ("", -1), &planned, None);
         done.map_err(|failure| match failure.error {
-            // One has joined since it was looked at.
+            // A member has joined since the check above.
             ErrorCode::UnknownMemberId => has_members(name),
             _ => failure,
         })?;
@@ -111,7 +111,7 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
     }
 }
 
-/// The new offsets in a topic, none of them outside its logs. A shift leaves out partitions without a commit.
+/// Computes a topic's new offsets, clamped to its logs. A shift skips partitions without a committed offset.
 fn plan(
     client: &mut Client,
     options: &Reset,

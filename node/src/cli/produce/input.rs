@@ -1,4 +1,4 @@
-//! The lines of standard input.
+//! Reads the lines of standard input for `seedlog produce`.
 //!
 //! A file can be read twice, and so can a pipe that ends soon enough to be held in memory. Any other input is a stream.
 
@@ -28,10 +28,10 @@ fn failed(error: impl Into<io::Error>) -> Failure {
     Failure::failed(format!("standard input: {}", error.into()))
 }
 
-/// Why no further line is sent.
+/// The reason why `produce` stops before the end of its input.
 #[derive(Debug)]
 pub enum Halt {
-    /// The line that was read last is at fault, for this reason.
+    /// The line that was read last is invalid.
     BadLine(String),
     Failed(Failure),
 }
@@ -42,7 +42,7 @@ impl From<Failure> for Halt {
     }
 }
 
-/// What a wait for input ends with.
+/// The outcome of a wait for input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Woken {
     Readable,
@@ -67,7 +67,7 @@ pub struct Input {
     stdin: File,
     /// Readable once a signal asks the command to stop.
     stop: UnixStream,
-    /// Where a file stood at first.
+    /// The initial position, if the input is a file.
     start: Option<u64>,
     /// The first bytes of a pipe.
     held: Vec<u8>,

@@ -1,7 +1,7 @@
-//! `seedlog produce`: lines of standard input become records.
+//! `seedlog produce`: sends the lines of standard input as records.
 //!
-//! Input that can be read twice is checked to its end before the first record is sent, so a mended file can be sent again
-//! without duplicates. A stream is sent up to its first bad line.
+//! Input that can be read twice is validated to its end before the first record is sent, so a corrected file can be
+//! sent again without duplicates. A stream is sent up to its first bad line.
 
 mod input;
 mod rules;
@@ -66,7 +66,7 @@ fn header(text: &str) -> Result<(String, String), &'static str> {
     Ok((name.into(), value.into()))
 }
 
-/// `produce`
+/// Runs `produce`.
 pub fn produce(options: &Produce) -> Result<(), Failure> {
     let mut client = Client::connect(&options.target.bootstrap)?;
     let found = metadata(&mut client, Some(&options.topic))?;
@@ -96,12 +96,12 @@ pub fn produce(options: &Produce) -> Result<(), Failure> {
 }
 
 fn none_sent(failure: Failure) -> Failure {
-    // The first failure is the one to tell.
+    // Report the first error, not a later one.
     let _ = report(0);
     failure
 }
 
-/// Says how many records are safe, however the command ended.
+/// Prints the number of acknowledged records, however the command ended.
 fn report(acknowledged: u64) -> Result<(), Failure> {
     writeln!(io::stderr(), "{acknowledged} records acknowledged").map_err(not_written)
 }
@@ -111,7 +111,7 @@ fn now() -> i64 {
     wall.unwrap_or_default().as_millis() as i64
 }
 
-/// Reads all of an input that can be read again, and sends nothing.
+/// Validates the whole input without sending anything, if it can be read twice.
 fn check(
     input: &Input,
     options: &Produce,
@@ -181,7 +181,7 @@ fn send_lines(sender: &mut Sender, options: &Produce, lines: &mut Lines) -> Resu
     Ok(())
 }
 
-/// The record that a line stands for. With keys or JSON, a blank line stands for none.
+/// Parses a line into a record. With keys or JSON, a blank line yields none.
 fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, String> {
     // Files that were joined have a mark inside. A plain value keeps it, because it may be the value's own.
     let unmarked = line
@@ -217,7 +217,7 @@ fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, String> {
     Ok(Some(parsed))
 }
 
-/// What stands before the first separator and what stands after it. A line is bytes, of any encoding.
+/// Splits a line at the first separator. The line may have any encoding.
 fn split_once<'a>(line: &'a [u8], separator: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
     let mut places = 0..=line.len().checked_sub(separator.len())?;
     let at = places.find(|at| line[*at..].starts_with(separator))?;

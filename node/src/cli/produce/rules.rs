@@ -1,4 +1,6 @@
-//! What a topic would refuse. The broker refuses a whole batch and knows no line numbers, so records are checked here first.
+//! Validates records against a topic's limits before they are sent.
+//!
+//! The broker refuses a whole batch and knows no line numbers, so only the client can name the bad line.
 
 use std::ops::RangeInclusive;
 
@@ -10,7 +12,7 @@ use crate::client::connection::Failure;
 use crate::client::routing::Client;
 use crate::client::topics::{one_topic, topic_configs};
 
-/// A batch of one record is less than this much larger than [`Parsed::weight`].
+/// An upper bound on how much larger a batch of one record is than [`Parsed::size_bound`].
 const BATCH_OVERHEAD: usize = 128;
 
 /// The limits of one topic.
@@ -26,7 +28,7 @@ pub struct Rules {
 }
 
 impl Rules {
-    /// Asks for the rules of a topic that must exist. Configs that the broker does not tell are left to the broker.
+    /// Requests the limits of a topic that must exist. A config that the broker does not return is not checked here.
     pub fn of(client: &mut Client, topic: &str) -> Result<Rules, Failure> {
         let partitions = one_topic(client, topic)?.partitions.len().max(1) as u32;
         let configs = topic_configs(client, topic).unwrap_or_default();
@@ -52,7 +54,7 @@ impl Rules {
         })
     }
 
-    /// Says why the topic would refuse this record at the time `now`.
+    /// Checks that the topic would accept this record at the time `now`.
     pub fn check(&self, parsed: &Parsed, now: i64) -> Result<(), String> {
         let (topic, count, record) = (&self.topic, self.partitions, &parsed.record);
         let refused = |code, why: String| Err(Failure::answered(code, &why, Some("")).text);

@@ -1,4 +1,5 @@
-//! Gathers records into batches and sends them, each exactly once.
+//! The idempotent producer of `seedlog produce`. It partitions records, gathers them into batches and sends each batch
+//! exactly once.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
@@ -18,9 +19,9 @@ use crate::client::routing::Client;
 use crate::client::topics::topic_ref;
 use crate::logging::writer::progress;
 
-/// Bytes of records gathered for a partition before they are sent.
+/// A partition's batch is sent once it has this many bytes.
 const BATCH_BYTES: usize = 512 << 10;
-/// A topic may get more partitions meanwhile: they are counted again after so long.
+/// The interval at which the producer checks for added partitions.
 const COUNTED_EVERY: Duration = Duration::from_secs(60);
 
 /// Kafka's murmur2 (`Utils.java`): keyed records go to the same partition as with every client.
@@ -44,7 +45,7 @@ fn murmur2(data: &[u8]) -> u32 {
     hash ^ (hash >> 15)
 }
 
-/// One batch, to be acknowledged by all in-sync replicas.
+/// Builds a produce request for one batch, with acks=all.
 pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {
     let partitions = vec![PartitionProduce {
         index,
@@ -68,7 +69,7 @@ pub struct Sender<'a> {
     client: Client,
     topic: &'a str,
     rules: Rules,
-    /// When `rules` were last asked for.
+    /// When `rules` was last refreshed.
     asked_at: Instant,
     producer: (i64, i16),
     sequences: BTreeMap<i32, i32>,
@@ -91,7 +92,7 @@ impl Sender<'_> {
             sequences: BTreeMap::new(),
             pending: BTreeMap::new(),
             keyless: 0,
-            // The bar would stand among the typed lines.
+            // A progress bar would mix with the lines that the user types.
             sent: match io::stdin().is_terminal() {
                 true => ProgressBar::hidden(),
                 false => progress(None),
@@ -104,7 +105,7 @@ impl Sender<'_> {
         self.sent.position()
     }
 
-    /// Keeps the old rules if the broker cannot be asked now.
+    /// Refreshes the topic's limits. Keeps the old ones if the request fails.
     fn ask_for_rules(&mut self) {
         if let Ok(rules) = Rules::of(&mut self.client, self.topic) {
             self.rules = rules;
@@ -112,7 +113,8 @@ impl Sender<'_> {
         self.asked_at = Instant::now();
     }
 
-    /// Says why the topic would refuse this record. The topic may have changed, so it is asked again before a refusal.
+    /// Checks that the topic would accept this record. The limits are refreshed before a refusal, because they may have
+    /// changed.
     pub fn check(&mut self, parsed: &Parsed, now: i64) -> Result<(), String> {
         self.rules.check(parsed, now).or_else(|_| {
             self.ask_for_rules();
@@ -139,7 +141,7 @@ impl Sender<'_> {
             (parsed.partition).unwrap_or_else(|| self.partition_for(record.key.as_ref()));
         let waiting = self.pending.get(&partition).map_or(0, |(_, size)| *size);
         if waiting + added > BATCH_BYTES {
-            // A batch is refused as a whole: a record that may be too large takes no other with it.
+            // The broker refuses a batch as a whole, so a record that may be too large goes into a batch of its own.
             self.flush(partition)?;
         }
         let (records, size) = self.pending.entry(partition).or_default();
@@ -151,8 +153,8 @@ impl Sender<'_> {
         }
     }
 
-    /// Send what every partition has; the first error, if there is one, holds none back, unless the broker is
-    /// gone.
+    /// Sends all pending batches, and returns the first error. An error stops the others only if the broker is
+    /// unreachable.
     pub fn flush_all(&mut self) -> Result<(), Failure> {
         let mut first = Ok(());
         while let Some(partition) = self.pending.keys().next().copied() {
@@ -173,8 +175,7 @@ impl Sender<'_> {
         }
     }
 
-    /// Send records as one batch, or as two, where that is more than the topic takes at once or one of them takes the
-    /// others with it.
+    /// Sends records as one batch. If it is too large or has an invalid timestamp, it is split in half and retried.
     fn send(&mut self, partition: i32, records: &[Record]) -> Result<(), Failure> {
         match self.send_batch(partition, records) {
             Err(Failure {
@@ -198,14 +199,14 @@ impl Sender<'_> {
             self.topic,
             produce_request(self.topic, partition, batch),
         );
-        // A batch that is sent again is known by its sequence.
+        // A retry is safe: the broker detects a duplicate by its sequence number.
         patiently(|| match client.call_anew(&request)? {
             Response::Produce(response) => {
                 for part in response.topics.iter().flat_map(|topic| &topic.partitions) {
                     let what = format!("produce to {}/{}", topic, part.index);
                     let taken = ok(part.error, &what, part.error_message.as_deref());
                     taken.map_err(|failure| match failure.error {
-                        // The disk is full: somebody may be making room.
+                        // The disk may be full, and an operator may be freeing space.
                         ErrorCode::KafkaStorageError => Failure {
                             passes: PASSING_MAX,
                             ..failure
@@ -217,14 +218,14 @@ impl Sender<'_> {
             }
             other => unexpected(&other),
         })?;
-        // One that was refused has used up none.
+        // A refused batch uses no sequence numbers.
         *sequence = sequence_after(*sequence, records.len() as i32);
         self.sent.inc(records.len() as u64);
         Ok(())
     }
 }
 
-/// An idempotent producer's id and epoch.
+/// Requests a producer id and epoch.
 fn new_producer(client: &mut Client) -> Result<(i64, i16), Failure> {
     let request = InitProducerIdRequest {
         transactional_id: None,

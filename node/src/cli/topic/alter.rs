@@ -1,4 +1,4 @@
-//! `topic alter`: a topic's configs, and more partitions.
+//! `seedlog topic alter`: changes a topic's configs and adds partitions.
 
 use clap::{ArgGroup, Args};
 use seedlog_core::api::*;
@@ -29,7 +29,7 @@ pub struct Alter {
     target: Target,
 }
 
-/// `topic alter`
+/// Runs `topic alter`.
 pub fn alter(options: &Alter, output: Output) -> Result<(), Failure> {
     let change = |name: &str, operation, value: Option<&str>| ConfigChange {
         name: name.to_string(),
@@ -51,7 +51,7 @@ pub fn alter(options: &Alter, output: Output) -> Result<(), Failure> {
         &mut Client::connect(&options.target.bootstrap)?,
         &options.name,
     );
-    // These are two requests. The second is tried out first, so that a refusal of either has changed nothing.
+    // This takes two requests. Validate the second one first, so that nothing has changed if either is refused.
     if let Some(total) = options.partitions {
         grow(client, name, total, true)?;
     }
@@ -64,7 +64,7 @@ pub fn alter(options: &Alter, output: Output) -> Result<(), Failure> {
     output.say(&format!("altered {name}"), json!({"altered": name}))
 }
 
-/// Make the same changes to the configs of these topics; `None` stands for all brokers.
+/// Applies the same config changes to each of these topics. `None` stands for the cluster-wide broker config.
 pub fn configure(
     client: &mut Client,
     topics: &[Option<&str>],

@@ -1,4 +1,4 @@
-//! `seedlog topic`: list, create, describe and delete topics.
+//! `seedlog topic`: lists, creates, describes and deletes topics.
 
 pub mod alter;
 
@@ -64,7 +64,7 @@ pub enum Topic {
     },
 }
 
-/// `topic`
+/// Runs a `topic` subcommand.
 pub fn run(command: &Topic, output: Output) -> Result<(), Failure> {
     match command {
         Topic::Ls { target } => list(target, output),
@@ -118,7 +118,7 @@ fn list(target: &Target, output: Output) -> Result<(), Failure> {
     say_table(["NAME", "PARTITIONS", "REPLICAS", "SIZE"], rows)
 }
 
-/// The size of each partition's largest replica, on the brokers that answer.
+/// The size of each partition's largest replica, among the brokers that respond.
 fn partition_sizes(client: &mut Client, topics: &[TopicMetadata]) -> BTreeMap<(String, i32), u64> {
     let partitions = topics.iter().flat_map(|it| &it.partitions);
     let up = partitions.flat_map(|it| {

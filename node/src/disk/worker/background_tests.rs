@@ -1,4 +1,4 @@
-//! What a thread does unasked, zeroes and read-ahead, never shows in what a file reads as.
+//! Tests that a worker's background work, journal zeroing and read-ahead, never changes what a read returns.
 
 use std::ops::Range;
 use std::sync::mpsc::channel;
@@ -23,7 +23,8 @@ fn done(worker: &mut Worker, request: DiskRequest) {
 fn zeroes_go_over_no_block_of_this_life_or_an_earlier_one() {
     let path = std::env::temp_dir().join(format!("seedlog-{}.ring", std::process::id()));
     let (file, mut held) = (|| path.to_str().expect("text").into(), Vec::new());
-    // Each life grows the ring to so many pages, and writes blocks: first page, pages, and whether it is synced.
+    // Each incarnation grows the ring to this many pages, and writes blocks: first page, page count, and whether to
+    // sync.
     let lives = [
         (
             700,
@@ -73,7 +74,7 @@ fn zeroes_go_over_no_block_of_this_life_or_an_earlier_one() {
     fs::remove_file(&path).expect("removed");
 }
 
-/// A consumer that has read two pieces of a segment, and for which the third is read ahead. Time stands still.
+/// A consumer that has read two pieces of a segment, so that the third is read ahead. Its clock is frozen.
 struct Consumer {
     worker: Worker,
     segment: Segment,
@@ -101,7 +102,7 @@ impl Consumer {
         it
     }
 
-    /// True if the device was not asked.
+    /// Reads and verifies a range. Returns true if the read did not reach the device.
     fn read(&mut self, range: Range<u64>) -> bool {
         let before = read_from_devices();
         let read = self.worker.reader.read(
@@ -134,7 +135,7 @@ impl Consumer {
     }
 }
 
-/// As long as a consumer's, with other bytes at every place.
+/// A segment as long as a consumer's, with a different byte at every position.
 fn other_segment() -> Segment {
     let mut other = Segment::new("ahead-other");
     other.held = vec![254; 6 * MIB as usize];
@@ -262,7 +263,7 @@ fn a_change_on_another_thread_ends_a_window_even_if_it_fails() {
     let _alone = POOL_USER.lock();
     let mut consumer = Consumer::of(6 * MIB);
     let ((send, jobs), (done, _events)) = (channel(), tokio::sync::mpsc::unbounded_channel());
-    // No file is so long.
+    // This length makes the truncation fail.
     let request = DiskRequest::Truncate {
         file: consumer.segment.name(),
         len: u64::MAX,

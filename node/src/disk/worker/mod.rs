@@ -1,4 +1,6 @@
-//! One thread that carries out disk operations (`executor.rs`). An error is the answer, never retried.
+//! A disk worker: one thread that executes the core's disk requests in order.
+//!
+//! It returns every error to the core and never retries. `executor.rs` decides which worker gets a request.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -29,14 +31,15 @@ use crate::logging::writer::Rarely;
 use crate::server::event::Event;
 use crate::server::memory::check_fits;
 
-/// One line at most in so long about what a thread's operations met.
+/// The minimum time between two log lines about a worker's failed operations.
 const TELL_EVERY: Duration = Duration::from_secs(10);
-/// A shard has six threads that take a huge page for their writes, and a load that has ended needs none of them.
+/// An idle worker frees its write buffer after this time. Otherwise each of a shard's six write-through threads would
+/// keep a huge page.
 const BUFFER_KEPT_FOR: Duration = Duration::from_millis(500);
-/// Zeroes of one write where a file system takes no room otherwise.
+/// The size of one write of zeroes, on a file system without `fallocate`.
 const ZEROES_AT_ONCE: usize = 1 << 20;
 
-/// What an operation is about.
+/// The file or directory that a request refers to.
 pub fn path_of(request: &DiskRequest) -> &str {
     match request {
         DiskRequest::List { dir } | DiskRequest::SyncDir { dir } => dir,
@@ -66,41 +69,42 @@ fn call_of(request: &DiskRequest) -> &'static str {
     }
 }
 
-/// What a thread is given.
+/// An item in a worker's queue.
 #[derive(Debug)]
 pub enum Job {
     Op(DiskOp),
-    /// Another thread is told that all before this is done.
+    /// Signals another worker that all earlier jobs are done.
     Signal(Sender<()>),
-    /// Nothing after this begins before another thread has told that.
+    /// Blocks later jobs until another worker has signalled.
     Await(Receiver<()>),
 }
 
-/// What the threads of all shards share, since they write to one device.
+/// State that the workers of all shards share, because they write to one device.
 #[derive(Clone, Debug, Default)]
 pub struct Device {
     pub throttle: Throttle,
     pub pace: Pace,
 }
 
-/// One thread's part.
+/// The state of one worker thread.
 pub struct Worker {
     root: PathBuf,
     syncs: Syncs,
     open: OpenFiles,
-    /// A failed growth of the journal was told that something written before is lost: nobody else will be.
+    /// The sync after a failed allocation reported a lost write. The kernel reports that only once, so every later
+    /// synced write must fail.
     lost: bool,
     buffer: WriteBuffer,
     device: Device,
     reader: Reader,
     unwritten: Unwritten,
-    /// A disk that fails fails many operations.
+    /// Limits the log, because a failing disk fails many operations.
     told: Rarely,
 }
 
 type Outcome = Result<DiskDone, Failure>;
 
-/// Whether so many bytes of a file can be read into memory. Of a ring of this `size` all is kept, though it is read in pieces.
+/// Checks that a read fits in memory. A journal is read in pieces but kept whole, so its full `size` counts.
 pub fn check_memory(name: &str, size: u64, wanted: usize) -> io::Result<()> {
     check_fits(if name.ends_with(".ring") {
         size as usize
@@ -109,15 +113,15 @@ pub fn check_memory(name: &str, size: u64, wanted: usize) -> io::Result<()> {
     })
 }
 
-/// A new journal would take the link's place, and the old one would be lost.
+/// The error for a dangling link. If it counted as absent, a new journal would replace the link and the old one would
+/// be lost.
 fn leads_nowhere(name: &str) -> io::Error {
     io::Error::other(format!(
         "{name} is a link to a missing file; is its disk mounted?"
     ))
 }
 
-/// Names and sizes of the files directly in a folder of the data folder `root`, sorted; none where there is no
-/// such folder.
+/// Returns the sorted names and sizes of the files directly in `dir`. A missing directory counts as empty.
 pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, Failure> {
     let entries = match fs::read_dir(root.join(dir)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -126,10 +130,11 @@ pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, Failure> {
     let mut files = Vec::new();
     for entry in entries {
         let entry = entry?;
-        // Shards share the journal's folder: another one may rename or unlink its own file between
-        // the entry and the look at it, and then there is nothing to list.
+        // Shards share the journal directory, so another shard may rename or unlink a file between `readdir` and
+        // `stat`.
         let Ok(name) = entry.file_name().into_string() else {
-            // None of ours, and it could not be named to be unlinked: its folder stays, which an operator is told.
+            // The broker never creates a name that is not UTF-8, and cannot unlink it. Removing the directory then
+            // fails, which is logged.
             continue;
         };
         let is_journal = dir == "journal" && name.ends_with(".ring");
@@ -145,8 +150,8 @@ pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, Failure> {
         if meta.is_file() {
             files.push((name, meta.len()));
         } else if is_journal {
-            // Whatever has a journal's name may not be taken for none. A disk's own `lost+found` may stand
-            // beside them.
+            // An entry with a journal's name must never count as absent. Other entries, such as `lost+found`, are
+            // skipped.
             return Err(no_file(&name).into());
         }
     }
@@ -155,7 +160,7 @@ pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, Failure> {
 }
 
 impl Failure {
-    /// What the core is told, and what the operator is told beside it: absence is an answer, no fault.
+    /// Splits the failure into the error for the core and the text for the log. A missing file is not logged.
     pub fn split(self) -> (DiskError, Option<String>) {
         match self {
             Failure::Short(written) => (
@@ -174,7 +179,7 @@ impl Failure {
 }
 
 impl Worker {
-    /// Nothing is open yet; `files` may be.
+    /// Creates a worker that keeps up to `files` files open.
     pub fn new(root: &Path, files: usize) -> io::Result<Worker> {
         Ok(Worker {
             root: root.to_path_buf(),
@@ -189,7 +194,7 @@ impl Worker {
         })
     }
 
-    /// Carry out operations in the order in which they come, until the shard is gone.
+    /// Executes jobs in order, until the shard is gone.
     pub fn run(
         mut self,
         device: Device,
@@ -217,7 +222,7 @@ impl Worker {
         self.wind_down(receive).or_else(|| receive.recv().ok())
     }
 
-    /// Read ahead, and later give the buffer back, unless a job comes first.
+    /// Reads ahead and later frees the write buffer, unless a job arrives first.
     fn wind_down(&mut self, receive: &Receiver<Job>) -> Option<Job> {
         while let Some(wait) = self.reader.idle_after() {
             match receive.recv_timeout(wait) {
@@ -234,7 +239,7 @@ impl Worker {
         None
     }
 
-    /// Carry it out, and tell the operator why it failed.
+    /// Executes one request, and logs the cause of a failure.
     pub fn answer(&mut self, request: &DiskRequest) -> DiskResult {
         let outcome = self.carry_out(request);
         self.unwritten.after(request, outcome.is_ok());
@@ -276,7 +281,7 @@ impl Worker {
                 sync,
             } => {
                 let done = self.write(file, *offset, pieces, *sync);
-                // This thread does not hear when another unlinks the file.
+                // Close the file, because this worker would not notice when another one unlinks it.
                 if request.is_write_through() && !has_bug("through-file-kept") {
                     self.open.remove(file);
                 }
@@ -336,15 +341,15 @@ impl Worker {
         Ok(read_exact(&file, offset, wanted)?.into())
     }
 
-    /// Read past the page cache. `None` where that does not work: the caller reads otherwise, and it
-    /// is that read whose error counts.
+    /// Reads with direct I/O. Returns `None` on any failure: the caller then reads through the page cache, and reports
+    /// that read's error.
     fn read_direct(&self, name: &str, offset: u64, len: u64) -> Option<Bytes> {
         let (file, size) =
             open_to_read(&self.root.join(name), OFlags::DIRECT | OFlags::NONBLOCK).ok()?;
         let wanted = usize::try_from(len.min(size.saturating_sub(offset))).ok()?;
         check_memory(name, size, wanted).ok()?;
-        // A mapping goes back to the system when it is dropped. The allocator would keep the memory of all rings for a
-        // second, which is when a start builds its logs.
+        // Dropping a mapping frees it at once. The allocator would keep the memory of all journals for a second, just
+        // when recovery builds its logs.
         let mut buffer = MmapMut::map_anon(wanted.next_multiple_of(ALIGNED)).ok()?;
         let mut taken = 0;
         while taken < wanted {
@@ -364,7 +369,7 @@ impl Worker {
             let text = "an earlier write was lost";
             return Err(io::Error::other(text).into());
         }
-        // Acknowledgements wait for batches that are written through as they do for blocks.
+        // Acknowledgements wait for write-through as they do for journal blocks, so both count as journal load.
         let is_through = sync && name.ends_with(".log");
         if is_through || name.ends_with(".ring") {
             self.device.pace.note_block(size, Instant::now());
@@ -398,7 +403,7 @@ impl Worker {
     }
 }
 
-/// The open file; `create` makes it, and its folders, when absent.
+/// Returns the open file. With `create`, a missing file and its directories are created.
 fn open<'a>(
     files: &'a mut OpenFiles,
     root: &Path,
@@ -409,7 +414,7 @@ fn open<'a>(
         files.make_room();
         let path = root.join(name);
         let mut options = OpenOptions::new();
-        // Opened this way a pipe makes nobody wait.
+        // Opened this way, a named pipe does not block.
         options
             .read(true)
             .write(true)
@@ -432,8 +437,8 @@ fn open<'a>(
         .ok_or_else(|| io::ErrorKind::NotFound.into())
 }
 
-/// A segment's file is still there, with all that was written before `offset`. Records that went on into one which
-/// somebody has removed would be lost with it, once the journal is freed of them.
+/// Checks that a segment file still exists and reaches `offset`. Records appended to a removed file would be lost once
+/// the journal drops them.
 fn check_continues(file: &File, offset: u64) -> io::Result<()> {
     let meta = file.metadata()?;
     match meta.nlink() > 0 && meta.len() >= offset {
@@ -442,15 +447,15 @@ fn check_continues(file: &File, offset: u64) -> io::Result<()> {
     }
 }
 
-/// Make a file so long, or leave it as it was: ext4 keeps what it found before the disk was full, and nothing else
-/// could be written any more.
+/// Grows a file to `len`, or leaves it as it was. ext4 keeps a partial allocation on a full disk, which would leave no
+/// space for anything else.
 ///
-/// Returns its length before. `lost` is set if it turns out that something else which was written to it is lost.
+/// Returns the previous length. Sets `lost` if the sync reports that an earlier write was lost.
 fn allocate_all(file: &File, len: u64, lost: &mut bool) -> io::Result<u64> {
     let before = file.metadata()?.len();
     allocate(file, len).map(|()| before).inspect_err(|_| {
-        // Where that fails too, the disk is as full as it was. Zeroes that found no room are an error that the next
-        // sync would tell: of the next block of the journal.
+        // If the truncation fails too, the disk merely stays full. The sync consumes the error of zeroes that found no
+        // space, which would otherwise fail the next journal block.
         let _ = file.set_len(before);
         let full = [io::ErrorKind::StorageFull, io::ErrorKind::QuotaExceeded];
         *lost = file
@@ -459,7 +464,7 @@ fn allocate_all(file: &File, len: u64, lost: &mut bool) -> io::Result<u64> {
     })
 }
 
-/// Take the room of a file on the disk, up to `len`.
+/// Reserves disk space for a file up to `len`.
 fn allocate(file: &File, len: u64) -> io::Result<()> {
     match fallocate(file, FallocateFlags::empty(), 0, len) {
         // 9p, and NFS before 4.2.
@@ -469,7 +474,7 @@ fn allocate(file: &File, len: u64) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Write zeroes from the end of a file up to `len`: what a file system without `fallocate` takes room for.
+/// Writes zeroes from the end of a file up to `len`, to reserve space on a file system without `fallocate`.
 fn fill_up(file: &File, len: u64) -> io::Result<()> {
     let zeroes = vec![0; ZEROES_AT_ONCE];
     let mut at = file.metadata()?.len();
@@ -569,7 +574,7 @@ mod tests {
         fs::write(&path, b"held").expect("written");
         let file = OpenOptions::new().write(true).open(&path).expect("open");
         let len = 2 * ZEROES_AT_ONCE + 100;
-        // What is longer than that stays so.
+        // A file that is already longer keeps its length.
         for asked in [len, 10] {
             fill_up(&file, asked as u64).expect("filled");
             let held = fs::read(&path).expect("read");
@@ -638,7 +643,7 @@ mod tests {
         let journal = root.join("journal");
         fs::create_dir_all(&journal).expect("made");
         fs::write(journal.join("shard-0.ring"), b"mine").expect("written");
-        // As many as make it likely that one goes between its entry and the look at it.
+        // Enough files to make it likely that one is renamed between `readdir` and `stat`.
         let theirs: Vec<_> = (1..64)
             .map(|n| journal.join(format!("shard-{n}.ring.new")))
             .collect();

@@ -1,9 +1,9 @@
-//! `check`: a data folder looked through offline, without a change in it.
+//! `seedlog check`: verifies a data directory without changing it.
 //!
-//! The broker's own core starts on it (`offline.rs`) over a disk that keeps changes in memory (`overlay.rs`), so
-//! that what recovery cuts or refuses is what a start would. Then every partition is read from its first record to
-//! its last (`reading.rs`), which compares checksums, seals and the rows that say where batches stand. A cluster's
-//! folder is read by `replicas.rs` instead, and one of format 2 by `old_folder.rs`.
+//! The broker's own core recovers the directory (`offline_broker.rs`) on a disk that keeps all changes in memory
+//! (`overlay.rs`), so the check truncates and refuses exactly what a start would. It then reads every partition, which
+//! verifies batch checksums, identity checksums and the batch index. `partitions.rs` reads a standalone broker's logs,
+//! `replicas.rs` a cluster node's, and `old_format.rs` those of format 2.
 
 mod offline_broker;
 mod old_format;
@@ -25,10 +25,10 @@ use offline_broker::Offline;
 use overlay::Overlay;
 use partitions::{Contents, Partition};
 
-/// First and largest size of a journal. What is there may be of any size that a broker was allowed.
+/// The widest limits that a broker accepts, because the existing journals may have any of these sizes.
 const JOURNAL_BYTES: (u64, u64) = (128 << 10, 64 << 30);
 
-/// What the partitions that were read add up to.
+/// The totals over all partitions that were read.
 #[derive(Default)]
 struct Totals {
     partitions: usize,
@@ -52,7 +52,7 @@ fn refused(reason: String) -> Failure {
     Failure::failed(format!("a broker would refuse to start: {reason}"))
 }
 
-/// `check`
+/// Checks a data directory, and prints the results on standard output.
 pub fn check(data: &Path) -> Result<(), Failure> {
     let (folder, bad_stamp) = Folder::look(data).map_err(Failure::failed)?;
     let (name, mut totals) = (folder.path.display(), Totals::default());
@@ -88,7 +88,7 @@ pub fn check(data: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Reads every partition. Returns what else the operator should know.
+/// Reads every partition. Returns further remarks for the operator.
 fn read_current(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, Failure> {
     let owner = folder.stamp.owner().map(|(_, node)| node);
     let shards = folder.shards_to_run(1).map_err(Failure::failed)?;
@@ -113,7 +113,7 @@ fn read_current(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, Fai
     Ok(told.chain(broker.unlisted()).collect())
 }
 
-/// The same for a folder that is yet to be migrated.
+/// Like [`read_current`], for a data directory that has not been migrated yet.
 fn read_format_2(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, Failure> {
     let old = format2::read(&folder.path, &folder.stamp, 0).map_err(refused)?;
     for (id, log) in &old.logs {
@@ -129,7 +129,7 @@ fn read_format_2(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, Fa
     Ok(remarks)
 }
 
-/// A line on standard output, if anybody reads it still: whether the folder is whole is told by the exit code too.
+/// Prints a line. A closed pipe is not an error, because the exit code must still report the result.
 fn say(text: &str) -> Result<(), Failure> {
     topics::say(text).or_else(|failure| match failure.code {
         0 => Ok(()),

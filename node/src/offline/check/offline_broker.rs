@@ -1,7 +1,6 @@
-//! A broker without threads, sockets or a clock of its own: its shards on a disk that keeps what they change in
-//! memory.
+//! Runs a broker's shards on one thread, with a simulated clock and a disk that keeps changes in memory.
 //!
-//! What a start would do is not described a second time here: the same core does it.
+//! `seedlog check` uses it so that recovery has only one implementation: the core's.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
@@ -17,19 +16,20 @@ use seedlog_core::work;
 use super::overlay::Overlay;
 use crate::logging::events;
 
-/// What takes longer by the broker's clock, which runs on whenever there is nothing to do, never ends.
+/// An operation that takes this long on the simulated clock is stuck. The clock skips ahead whenever the shards are
+/// idle.
 const PATIENCE_MS: u64 = 600_000;
 /// The only client.
 const CLIENT: ConnId = ConnId(1);
 
-/// A broker that only this thread runs.
+/// A broker that runs on the calling thread.
 #[derive(Debug)]
 pub struct Offline {
-    /// The data folder, and what a start changes in it.
+    /// The data directory, with the changes that recovery makes.
     pub disk: Overlay,
-    /// What an operator would be told.
+    /// The lines that a real broker would log.
     pub told: BTreeSet<String>,
-    /// Its shards.
+    /// The data shards, followed by the metadata shard.
     pub shards: Vec<Shard>,
     inputs: VecDeque<(ShardId, Input)>,
     now: Now,
@@ -40,12 +40,8 @@ pub struct Offline {
 }
 
 impl Offline {
-    /// Start the broker and wait until it serves; one of a cluster, until it has recovered.
-    /// `config` is that of a shard, with so many that run and as many
-    /// that are wanted.
-    ///
-    /// # Errors
-    /// Why it does not come up.
+    /// Starts the broker and waits until it serves or, for a cluster node, until it has recovered. `config` builds a
+    /// shard's config from its id and the number of running shards.
     pub fn start(
         disk: Overlay,
         wanted: u16,
@@ -56,7 +52,7 @@ impl Offline {
             told: BTreeSet::new(),
             shards: Vec::new(),
             inputs: VecDeque::new(),
-            // Long before any record, so that nothing has expired: all that is there is looked at.
+            // The clock starts long before any record, so that retention removes nothing before it is checked.
             now: Now::default(),
             ready: 0,
             calls: 0,
@@ -69,7 +65,7 @@ impl Offline {
             let running = shards_to_run(wanted, names);
             this.boot((0..=running).map(|shard| config(ShardId(shard), running)));
             if !config(ShardId(0), running).is_alone() {
-                // The voters are not known here. A start compares them only once it has found nothing lost.
+                // The voters are not known here. Recovery compares them last, after it has found that nothing is lost.
                 return match this.run_until(|it| it.inputs.is_empty() && it.over.is_empty()) {
                     Err(reason) if !reason.ends_with(OTHER_VOTERS) => Err(reason),
                     Ok(()) | Err(_) => Ok(this),
@@ -80,7 +76,7 @@ impl Offline {
             if up(&this) {
                 return Ok(this);
             }
-            // Partitions had been moving to another number of shards when the broker stopped.
+            // The broker had stopped while resharding. That has now finished, so boot again.
         }
     }
 
@@ -91,7 +87,7 @@ impl Offline {
         self.ready = 0;
         for config in configs {
             let (me, mut out) = (config.shard, Effects::default());
-            // Nobody can guess at anything here: no secret is drawn from it.
+            // A fixed seed is safe, because no client can observe this broker.
             let seed = [0; 32];
             self.shards
                 .push(Shard::boot(config, seed, self.now, &mut out));
@@ -99,10 +95,7 @@ impl Offline {
         }
     }
 
-    /// Ask as a client does, and wait for the answer.
-    ///
-    /// # Errors
-    /// If the broker stops, or never answers.
+    /// Sends a client request, and runs the broker until it responds.
     pub fn ask(&mut self, request: Request) -> Result<Response, String> {
         let home = ShardId(0);
         if self.calls == 0 {
@@ -127,7 +120,7 @@ impl Offline {
         Ok(answer)
     }
 
-    /// Files in folders of partitions that no journal lists: a line for each folder with some.
+    /// Returns a line for each partition directory that has files which the journal does not list.
     pub fn unlisted(&self) -> Vec<String> {
         let replicas = self.shards.iter().flat_map(Shard::replicas);
         let lines = replicas.filter_map(|replica| {
@@ -186,7 +179,7 @@ impl Offline {
         Ok(())
     }
 
-    /// A turn of every shard that has something to do; the clock moves on when none has.
+    /// Runs one turn of every shard. If none has work, the clock first skips to the next deadline.
     fn turn(&mut self) {
         let due = |shard: &Shard, now: Now| shard.next_deadline().is_some_and(|at| at <= now.mono);
         if self.inputs.is_empty() && !self.shards.iter().any(|shard| due(shard, self.now)) {

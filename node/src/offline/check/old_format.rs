@@ -1,14 +1,11 @@
-//! Reads the logs of a folder of format 2, as its migration would.
+//! Verifies the logs of a format 2 data directory, by reading them as the migration would.
 
 use std::path::Path;
 
 use super::partitions::Contents;
 use crate::offline::format2::{Damage, Log, SegmentReader};
 
-/// Reads every batch of a log.
-///
-/// # Errors
-/// If the migration would refuse one of its files.
+/// Reads every batch of a log. Fails if the migration would refuse one of its files.
 pub fn read(root: &Path, log: &Log) -> Result<Contents, String> {
     let (mut found, mut damage) = (Contents::default(), Damage::default());
     let mut count = |base: i64, next: i64, size: usize| {

@@ -1,5 +1,4 @@
-//! A disk whose changes stay in memory: files are read from the data folder, and whatever a start would write,
-//! rename or remove is only remembered.
+//! A copy-on-write view of a data directory. Reads come from the real files, and all changes stay in memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -13,31 +12,31 @@ use seedlog_core::disk::{DiskDone, DiskRequest, DiskResult};
 use crate::disk::handle::Failure;
 use crate::disk::worker;
 
-/// Changes are kept in pieces of so many bytes.
+/// Changes are stored in pages of this size.
 const PAGE: usize = 4096;
 
 /// A file that differs from the one on the disk.
 #[derive(Clone, Debug, Default)]
 struct Changed {
-    /// The file whose first `base_len` bytes stand below the pages.
+    /// The real file that supplies the first `base_len` bytes, except for the changed pages.
     base: Option<PathBuf>,
     base_len: u64,
     len: u64,
     pages: BTreeMap<u64, Vec<u8>>,
 }
 
-/// The data folder as it would be.
+/// The data directory as it would be after the executed requests.
 #[derive(Debug)]
 pub struct Overlay {
     root: PathBuf,
     /// Files that were changed, by name; `None` for those that are gone.
     changed: BTreeMap<String, Option<Changed>>,
-    /// What the system said of reads that failed.
+    /// The system's messages for failed operations.
     pub errors: BTreeSet<String>,
 }
 
 impl Overlay {
-    /// Nothing is changed yet.
+    /// Creates a view without changes.
     pub fn new(root: &Path) -> Overlay {
         Overlay {
             root: root.to_path_buf(),
@@ -46,7 +45,7 @@ impl Overlay {
         }
     }
 
-    /// Carry out one operation, as `executor::Executor` would.
+    /// Executes one request, with the same result as a real disk worker.
     pub fn answer(&mut self, request: &DiskRequest) -> DiskResult {
         self.carry_out(request).map_err(|failure| {
             let (error, told) = failure.split();
@@ -77,7 +76,7 @@ impl Overlay {
                     at += piece.len() as u64;
                 }
             }
-            // Nothing of this outlives the process.
+            // Syncs do nothing, because no change outlives the process.
             DiskRequest::Sync { .. }
             | DiskRequest::SyncMany { .. }
             | DiskRequest::SyncDir { .. } => {}
@@ -97,7 +96,7 @@ impl Overlay {
         Ok(DiskDone::Done)
     }
 
-    /// The names of changed files directly in this folder.
+    /// The changed files directly in this directory.
     fn changed_in<'a>(
         &'a self,
         dir: &'a str,
@@ -111,7 +110,7 @@ impl Overlay {
         })
     }
 
-    /// Names and sizes of the files in a folder.
+    /// Returns the names and sizes of the files in a directory.
     pub fn list(&self, dir: &str) -> Result<Vec<(String, u64)>, Failure> {
         let mut files: BTreeMap<String, u64> = worker::list(&self.root, dir)?.into_iter().collect();
         for (name, changed) in self.changed_in(dir) {
@@ -123,7 +122,7 @@ impl Overlay {
         Ok(files.into_iter().collect())
     }
 
-    /// Names of the files that stand in a folder on the disk. What cannot be listed is told by others.
+    /// Returns the names of the real files in a directory. Errors are ignored, because recovery reports them.
     pub fn stored(&self, dir: &str) -> impl Iterator<Item = String> {
         let files = worker::list(&self.root, dir).unwrap_or_default();
         files.into_iter().map(|(name, _)| name)
@@ -154,7 +153,7 @@ impl Overlay {
         }
     }
 
-    /// The file, to be changed; `create` makes one where there is none.
+    /// Returns the file for modification. With `create`, a missing file is created.
     fn change(&mut self, name: &str, create: bool) -> io::Result<&mut Changed> {
         let known = self.changed.entry(name.to_string());
         let changed = match known {
@@ -229,7 +228,7 @@ impl Changed {
     }
 
     fn set_len(&mut self, len: u64) {
-        // What a shorter file no longer has is zeroes when it grows again.
+        // A truncated range must read as zeroes if the file grows again.
         self.pages.retain(|page, _| page * (PAGE as u64) < len);
         if let Some(page) = self.pages.get_mut(&(len / PAGE as u64)) {
             page[(len % PAGE as u64) as usize..].fill(0);
@@ -239,9 +238,9 @@ impl Changed {
     }
 }
 
-/// So many bytes of a file, fewer at its end. It is only read, also where that is all one may do.
+/// Reads up to `len` bytes of a real file. It opens the file read-only, so it works on a read-only mount.
 fn read_file(path: &Path, offset: u64, len: u64) -> io::Result<Vec<u8>> {
-    // Opened this way a pipe makes nobody wait.
+    // Opened this way, a named pipe does not block.
     let nonblocking = rustix::fs::OFlags::NONBLOCK.bits() as i32;
     let file = fs::OpenOptions::new()
         .read(true)
@@ -253,7 +252,7 @@ fn read_file(path: &Path, offset: u64, len: u64) -> io::Result<Vec<u8>> {
     }
     let wanted = len.min(found.len().saturating_sub(offset)) as usize;
     worker::check_memory(&path.to_string_lossy(), found.len(), wanted)?;
-    // From the device, where that is possible: what the page cache holds may not be what is stored.
+    // Read from the device if possible: the page cache may hide damage.
     let _ = rustix::fs::fadvise(&file, offset, None, rustix::fs::Advice::DontNeed);
     let mut bytes = vec![0; wanted];
     file.read_exact_at(&mut bytes, offset)?;
@@ -291,7 +290,7 @@ mod tests {
                     sync: false,
                 }
             ),
-            // No core asks for room of no bytes, which the system refuses.
+            // The core never allocates zero bytes, which the system would refuse.
             (name(), at()).prop_map(|(file, len)| DiskRequest::Allocate {
                 file,
                 len: len.max(1),
@@ -315,7 +314,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-        /// Each answer is the one that a disk gives, and the disk below stays as it was.
+        /// Every result equals that of a real disk, and the underlying files stay unchanged.
         #[test]
         fn it_answers_as_a_disk_does(requests in prop::collection::vec(request(), 1..40)) {
             let (below, real) = (folder("overlay"), folder("overlaid"));

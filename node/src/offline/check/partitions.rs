@@ -1,4 +1,4 @@
-//! Reading a partition from its first record to its last, and finding where that does not go.
+//! Verifies a standalone broker's partition by fetching it from start to end, and locates the unreadable offset ranges.
 
 use bytes::Bytes;
 use seedlog_core::api::{
@@ -10,23 +10,24 @@ use seedlog_core::error_code::ErrorCode;
 
 use super::offline_broker::Offline;
 
-/// Bytes of one read.
+/// The size of one read.
 pub const READ_BYTES: i32 = 8 << 20;
 
-/// What a partition holds.
+/// The result of reading one partition.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Contents {
-    /// First offset, and the one after the last.
+    /// The log start offset and the log end offset.
     pub range: (i64, i64),
     /// Records that were read.
     pub records: u64,
-    /// Their bytes, as they are stored.
+    /// The stored size of those records.
     pub bytes: u64,
-    /// Offsets from and to which nothing can be read, and why.
+    /// The unreadable ranges.
     pub faults: Vec<(i64, i64, String)>,
 }
 
-/// What a read brought: the offset after it, records, bytes; or why it brought nothing.
+/// The result of one fetch: the next offset and the numbers of records and bytes, or the reason why it returned
+/// nothing.
 type Read = Result<(i64, u64, u64), String>;
 
 /// A partition of a topic.
@@ -39,10 +40,7 @@ pub struct Partition {
 }
 
 impl Partition {
-    /// Read all of it.
-    ///
-    /// # Errors
-    /// If the broker stops.
+    /// Reads the whole partition. Fails only if the broker halts.
     pub fn read(&self, broker: &mut Offline) -> Result<Contents, String> {
         let mut found = Contents::default();
         let (start, end) = match (self.offset(broker, -2)?, self.offset(broker, -1)?) {
@@ -130,8 +128,8 @@ impl Partition {
         }
     }
 
-    /// The first offset after `bad` that can be read, or `end`. Damage is looked for in steps that double, and its
-    /// end by halves: what is whole between two places that are not may be counted to them.
+    /// Finds the first readable offset after `bad`, or `end`. It probes in doubling steps and then bisects, so intact
+    /// batches between two damaged ones may be reported as damaged too.
     fn readable_from(&self, broker: &mut Offline, bad: i64, end: i64) -> Result<i64, String> {
         let (mut bad, mut step) = (bad, 1);
         let mut good = loop {
@@ -152,8 +150,7 @@ impl Partition {
     }
 }
 
-/// Go through the batches of an answer: each must hold what its checksum says, and begin behind the last one.
-/// What comes before one that does not is read.
+/// Verifies the checksums and the order of the fetched batches. The batches before the first invalid one count as read.
 fn batches(offset: i64, records: &[Bytes]) -> Read {
     let stored = records.concat();
     let (mut next, mut at, mut count) = (offset, 0, 0);
@@ -166,7 +163,8 @@ fn batches(offset: i64, records: &[Bytes]) -> Read {
                 break;
             }
         };
-        // A read may begin in the middle of a batch. Gaps are legal where rows state them, which the core has checked.
+        // A fetch may start inside a batch. Offset gaps are legal if the batch index has them, which the core has
+        // checked.
         let follows = head.base_offset >= next || at == 0;
         if !follows || head.next_offset() <= next {
             trouble = format!("{} stands there", head.base_offset);

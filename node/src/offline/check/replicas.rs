@@ -1,5 +1,7 @@
-//! The folder of a cluster's broker. Without its peers that serves no client, so its segments are walked as its scrubber
-//! would. Recovery has verified what the journals have whole.
+//! Verifies the replicas of a cluster node.
+//!
+//! Without its peers such a node serves no fetches, so this walks the segments as the scrubber does. Recovery has
+//! already verified the batches in the journals.
 
 use bytes::Bytes;
 use seedlog_core::batch::header_alone;
@@ -8,7 +10,7 @@ use seedlog_core::log::{Found, Log, Walk};
 use super::overlay::Overlay;
 use super::partitions::{Contents, READ_BYTES};
 
-/// Read all of a log, committed or not.
+/// Reads a whole log, including uncommitted batches.
 pub fn read(log: &Log, disk: &mut Overlay) -> Contents {
     let (mut records, mut bytes) = (0, 0);
     let mut count = |batch: &Bytes| {

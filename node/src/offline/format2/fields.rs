@@ -1,10 +1,10 @@
-//! The fields of format 2. The codec of the running broker is not used, so that it is free to change.
+//! Decodes the primitive fields of format 2. It does not use the core's codec, so that the core is free to change.
 
 use bytes::{Buf, Bytes, TryGetError};
 use seedlog_core::ids::Uuid;
 use seedlog_core::log::frame::{is_folder, METADATA_DIR, OFFSET_MAX};
 
-/// Bytes that no broker has written.
+/// Bytes that do not follow format 2.
 #[derive(Debug)]
 pub struct Malformed;
 
@@ -32,20 +32,20 @@ pub fn offset(bytes: &mut Bytes) -> Result<i64, Malformed> {
     }
 }
 
-/// A string behind a length of 32 bits.
+/// Reads a string with a 32-bit length prefix.
 pub fn text(bytes: &mut Bytes) -> Result<String, Malformed> {
     let len = bytes.try_get_u32()? as usize;
     String::from_utf8(take(bytes, len)?.into()).map_err(|_| Malformed)
 }
 
-/// A partition's folder. The migration writes there, so it must lie in `topics/`.
+/// Reads a partition's directory name. The migration writes there, so it must be inside `topics/`.
 pub fn dir(bytes: Bytes) -> Result<String, Malformed> {
     let dir = String::from_utf8(bytes.into()).ok();
     dir.filter(|it| is_folder(it) && it != METADATA_DIR)
         .ok_or(Malformed)
 }
 
-/// Elements behind a count of 32 bits.
+/// Reads an array with a 32-bit count prefix.
 pub fn array<T>(
     bytes: &mut Bytes,
     element: impl Fn(&mut Bytes) -> Result<T, Malformed>,
@@ -53,7 +53,7 @@ pub fn array<T>(
     (0..bytes.try_get_u32()?).map(|_| element(bytes)).collect()
 }
 
-/// The first `len` bytes, if their CRC-32C follows them.
+/// Returns the first `len` bytes, if their CRC-32C follows them.
 pub fn checked(bytes: &[u8], len: usize) -> Option<&[u8]> {
     let (fields, crc) = bytes.split_at_checked(len)?;
     crc.starts_with(&crc32c::crc32c(fields).to_be_bytes())

@@ -1,4 +1,4 @@
-//! Decodes the frames in a block's payload.
+//! Decodes the frames in the payload of a format 2 journal block.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub enum Frame {
     Metadata(MetadataBatch),
 }
 
-/// What has happened to a log.
+/// A change to one partition's log.
 pub enum Change {
     Create {
         seen: Option<i64>,
@@ -29,7 +29,7 @@ pub enum Change {
     },
     LogStart(i64),
     Manifest(Manifest),
-    /// The batches from this offset on follow once more, and then a manifest.
+    /// The batches from this offset on are written again, followed by a manifest.
     Carried(i64),
 }
 
@@ -60,7 +60,7 @@ pub struct Manifest {
 pub struct Segment {
     pub base: i64,
     pub end: i64,
-    /// Bytes that count; the file may be longer.
+    /// The number of valid bytes. The file may be longer.
     pub size: u64,
     pub row_count: u64,
     max_timestamp: i64,
@@ -92,7 +92,7 @@ impl Frame {
             3 => Change::LogStart(offset(&mut body)?),
             4 => Change::Manifest(manifest(&mut body, version)?),
             5 => return Ok(Frame::Drop(id)),
-            // The offset stands where other frames have the topic id.
+            // The offset is stored where other frames have the topic id.
             6 | 7 => {
                 return Ok(Frame::Metadata(MetadataBatch {
                     offset: offset(&mut Bytes::copy_from_slice(&topic.0[8..]))?,
@@ -124,7 +124,7 @@ fn manifest(bytes: &mut Bytes, version: Version) -> Result<Manifest, Malformed> 
     let segments = array(bytes, segment)?;
     let epochs = array(bytes, |it| Ok((it.try_get_i32()?, offset(it)?)))?;
     if version == Version::Eight {
-        // Segments that wait to be unlinked. A listing of the folder finds them too.
+        // Skip the segments that wait to be unlinked. A directory listing finds them too.
         array(bytes, offset)?;
     }
     let mut producers = BTreeMap::from_iter(array(bytes, producer)?);

@@ -1,7 +1,8 @@
-//! Finds the live blocks of a journal ring.
+//! Finds the live blocks of a format 2 journal.
 //!
-//! A ring is two header pages and then blocks, each padded to whole pages. Every block names the newest block that was
-//! durable before it, which it so attests. A bad block that is attested is damage. Any other bad block is a torn write.
+//! A journal is a ring of two header pages and then blocks, each padded to whole pages. Every block attests the newest
+//! block that was durable when it was written. A bad block that is attested is damage, and any other bad block is a
+//! torn write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -16,14 +17,14 @@ use crate::disk::handle::open_to_read;
 use crate::server::memory::check_fits;
 
 const PAGE: usize = 4096;
-/// No ring was made smaller.
+/// The smallest ring that any build created.
 const PAGES_MIN: u64 = 16;
 const FILE_MAGIC: u64 = 0x5345_4544_4c4f_474a;
 const BLOCK_MAGIC: u32 = 0x5ed1_0b10;
 /// Bytes of a file header before its first checksum.
 const PRELUDE_LEN: usize = 54;
 
-/// The version of a ring, which also decides how its frames and the rows of its segments are laid out.
+/// The version of a journal. It also determines the layout of its frames and of its segments' batch indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Version {
     /// The released version.
@@ -116,7 +117,7 @@ impl Journal {
         })
     }
 
-    /// What a crash may have cost.
+    /// Warnings about records that a crash may have lost.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let torn = "the last write is incomplete or damaged, and is ignored";
         let unsynced = "the broker did not stop cleanly; after a loss of power, a topic with \
@@ -159,7 +160,7 @@ fn file_header(page: &[u8], stamp: &Stamp, shard: u16) -> Result<FileHeader, Str
     }
 }
 
-/// The page at this position begins as a block of this ring does, and fails its checksum.
+/// Whether the page at this position starts like a block of this ring, but fails its checksum.
 fn has_bad_header(file: &[u8], position: usize, header: &FileHeader) -> bool {
     let Some(page) = file.get(position..position + PAGE) else {
         return false;
@@ -169,7 +170,7 @@ fn has_bad_header(file: &[u8], position: usize, header: &FileHeader) -> bool {
         && checked(page, header.version.block_header_len() - 4).is_none()
 }
 
-/// Every block of this ring, live or not.
+/// Finds every block of this ring, live or not.
 fn scan(file: &Bytes, header: &FileHeader) -> Result<Blocks, String> {
     let header_len = header.version.block_header_len();
     let mut blocks = Blocks::new();
@@ -209,7 +210,7 @@ fn scan(file: &Bytes, header: &FileHeader) -> Result<Blocks, String> {
     Ok(blocks)
 }
 
-/// The blocks from the tail up to the newest block that has them all, whole and linked.
+/// Finds the newest block whose chain back to its tail is intact, and returns that chain, oldest first.
 fn live_blocks(blocks: &Blocks) -> Result<Vec<&Block>, String> {
     let attested = blocks.values().flatten().map(|it| it.attested).max();
     let attested = attested.unwrap_or(0);
@@ -217,7 +218,7 @@ fn live_blocks(blocks: &Blocks) -> Result<Vec<&Block>, String> {
     let (mut broken, mut missing) = (BTreeSet::new(), attested);
     for (_, twins) in blocks.range(attested.max(1)..).rev() {
         let mut twins = Vec::from_iter(twins);
-        // Of two with one sequence, the later one knew more to be durable.
+        // Of two blocks with the same sequence, the later one attests more.
         twins.sort_by_key(|it| std::cmp::Reverse(it.attested));
         for newest in twins {
             if broken.contains(&newest.position) {

@@ -1,4 +1,4 @@
-//! Folds the frames of one partition into its log.
+//! Rebuilds a partition's log by replaying its format 2 journal frames.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub struct Log {
     pub(super) cluster: Uuid,
     pub id: PartitionId,
     pub(super) version: Version,
-    /// Its folder below the data folder; empty until a frame names it.
+    /// The partition's directory, relative to the data directory. Empty until a frame names it.
     pub dir: String,
     pub start: i64,
     pub end: i64,
@@ -78,7 +78,7 @@ impl Log {
         self.tail.first().map_or(self.end, |it| it.0.base_offset)
     }
 
-    /// The checksum that binds a batch to its partition and offset.
+    /// The identity checksum, which binds a batch to its partition and offset.
     pub(super) fn seal(&self, head: &BatchHeader) -> u32 {
         let mut identity = [self.cluster.0, self.id.topic.0].concat();
         identity.put_u32(self.id.index);
@@ -142,7 +142,7 @@ impl Log {
         self.producers = manifest.producers;
     }
 
-    /// Checks after the last frame that every offset from the start to the end has its place.
+    /// Checks, after the last frame, that the segments and the tail cover every offset from the start to the end.
     pub(super) fn finish(&mut self) -> Result<(), String> {
         if self.dir.is_empty() || self.awaits_manifest.is_some() {
             return Err("no manifest covers the offsets before the records in the journal".into());
@@ -165,7 +165,8 @@ impl Log {
         if let Some((_, first)) = self.epochs.first_mut() {
             *first = self.start.max(*first);
         }
-        // Version 4 gave a long topic name a folder that cannot be made. All records of such a log are in its tail.
+        // Version 4 gave a long topic name a directory that cannot be created. All records of such a log are in its
+        // tail.
         let name = &self.dir[TOPICS.len() + 1..];
         if name.len() > DIR_NAME_MAX {
             self.dir = format!("{TOPICS}/{}", short_dir_name(name, self.id));
@@ -173,7 +174,7 @@ impl Log {
         Ok(())
     }
 
-    /// Both have the same records, all in the same segments.
+    /// Whether both logs have the same records, all in the same segments.
     pub(super) fn is_same_as(&self, other: &Log) -> bool {
         (&self.dir, self.start, self.end) == (&other.dir, other.start, other.end)
             && self.segments() == other.segments()

@@ -1,4 +1,4 @@
-//! Folds the metadata records in the journal of shard 0.
+//! Rebuilds the topics and the broker's state by replaying the metadata records in shard 0's format 2 journal.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use seedlog_core::ids::{PartitionId, Uuid};
 use super::fields::{array, text, uuid, Malformed};
 use super::frame::MetadataBatch;
 
-/// A folder has at most so many characters of its topic's name in version 8.
+/// In version 8, a directory name has at most this many characters of the topic name.
 const NAME_IN_DIR_MAX: usize = 80;
 
 #[derive(Debug)]
@@ -35,12 +35,12 @@ pub struct Metadata {
     awaits_snapshot: bool,
 }
 
-/// A topic id as the names of folders have it.
+/// Formats a topic id as it appears in directory names.
 pub fn hex(id: Uuid) -> String {
     format!("{:032x}", u128::from_be_bytes(id.0))
 }
 
-/// The name of a partition's folder that fits every file system.
+/// A partition's directory name that is short enough for every file system.
 pub fn short_dir_name(topic: &str, id: PartitionId) -> String {
     format!("{topic:.NAME_IN_DIR_MAX$}-{}.{}", id.index, hex(id.topic))
 }
@@ -97,7 +97,7 @@ impl Metadata {
         Ok(())
     }
 
-    /// No record is missing at the beginning.
+    /// Whether the replay has seen the metadata from its beginning, or from a snapshot.
     pub(super) fn is_whole(&self) -> bool {
         !self.awaits_snapshot
     }
@@ -114,7 +114,7 @@ impl Metadata {
         !self.topics.contains_key(&topic) && (self.removed.contains(&topic) || is_newer)
     }
 
-    /// A folder of this name, `NAME-INDEX.ID`, is that of an existing topic. Version 4 has 8 digits of the id.
+    /// Whether a directory named `NAME-INDEX.ID` belongs to an existing topic. Version 4 has only 8 digits of the id.
     pub(super) fn has_partition_named(&self, name: &str) -> bool {
         let digits = name.rsplit_once('.').map_or("", |it| it.1);
         let first = u128::from_str_radix(&format!("{digits:0<32}"), 16).ok();

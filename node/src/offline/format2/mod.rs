@@ -1,11 +1,11 @@
-//! Reads a data folder of format 2, and never writes to it. Only the migration and `check` use this module.
+//! Reads a data directory of format 2, and never writes to it. Only the migration and `seedlog check` use this module.
 //!
 //! In format 2 each shard has one journal ring and no checkpoint log. The ring holds batches, the manifests that list
-//! segments and, in shard 0, the metadata. Two versions of the ring are read: see [`journal::Version`].
+//! segments and, in shard 0, the metadata. Two versions of the ring are supported: see [`journal::Version`].
 //!
-//! - `journal.rs` finds the live blocks of a ring, and `frame.rs` decodes their frames
-//! - `metadata.rs` and `log.rs` fold the frames into topics and logs
-//! - `segments.rs` reads segments against their rows, and judges files that no manifest lists
+//! - `journal.rs` finds the live blocks of a ring, and `frame.rs` decodes their frames.
+//! - `metadata.rs` and `log.rs` replay the frames into topics and logs.
+//! - `segments.rs` verifies segments against their batch indexes, and classifies files that no manifest lists.
 
 mod fields;
 mod frame;
@@ -30,10 +30,10 @@ pub use log::Log;
 pub use metadata::Metadata;
 pub use segments::{list, Damage, SegmentReader, StoredBatch, Unlisted};
 
-/// Either file says that a broker has started here, so that a lost journal does not look like a new one.
+/// Either file shows that a broker has started here, so that a lost journal is not mistaken for a new one.
 pub const FOUNDED: [&str; 2] = ["founded", "journal/founded"];
 
-/// What the journals of a folder say.
+/// The state that the journals of a data directory describe.
 #[derive(Debug, Default)]
 pub struct Contents {
     /// The number of journals.
@@ -41,18 +41,15 @@ pub struct Contents {
     pub metadata: Metadata,
     /// The logs of existing topics, and those that the metadata neither has nor knows to be deleted.
     pub logs: BTreeMap<PartitionId, Log>,
-    /// The folders of deleted partitions that still have files.
+    /// The directories of deleted partitions that still have files.
     pub deleted: BTreeMap<PartitionId, String>,
-    /// Empty folders that belong to no partition.
+    /// Empty directories that belong to no partition.
     pub empty_dirs: Vec<String>,
-    /// What the operator should know.
+    /// Warnings for the operator.
     pub warnings: Vec<String>,
 }
 
 /// Reads and replays all journals. A producer that only the journal knows counts as last seen at `now_ms`.
-///
-/// # Errors
-/// Names the file that is missing or damaged.
 pub fn read(root: &Path, stamp: &Stamp, now_ms: i64) -> Result<Contents, String> {
     let files = list(root, "journal")?;
     let shards = shards_to_run(1, files.iter().map(|(name, _)| name.as_str()));
@@ -69,7 +66,7 @@ pub fn read(root: &Path, stamp: &Stamp, now_ms: i64) -> Result<Contents, String>
     for shard in 0..shards {
         let name = format!("shard-{shard}.ring");
         let named = |why: String| format!("journal/{name}: {why}");
-        // Without the first ring, a folder that was never used looks like one whose journal disk is not mounted.
+        // Without the first ring, an unused directory cannot be told from one whose journal disk is not mounted.
         let journal = match files.iter().any(|(file, _)| *file == name) {
             true => Some(Journal::read(root, stamp, shard).map_err(named)?),
             false if shard == 0 => {
@@ -160,7 +157,7 @@ impl Contents {
             .retain(|id, dir| !self.metadata.has(*id) && !in_use.contains(dir));
     }
 
-    /// Accounts for each folder in `topics/` that no log has.
+    /// Classifies each directory in `topics/` that belongs to no log.
     fn check_dirs(&mut self, root: &Path) -> Result<(), String> {
         let failed = |e| format!("{TOPICS}: {e}");
         let entries = match fs::read_dir(root.join(TOPICS)) {

@@ -1,4 +1,5 @@
-//! Reads the files of a log: each batch of a segment against its row, and the files that no manifest lists.
+//! Reads format 2 segments and verifies each batch against its index entry. Also classifies the segment files that no
+//! manifest lists.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -19,7 +20,7 @@ use crate::disk::worker;
 const ROW_LEN: usize = 44;
 const READ_BYTES: usize = 1 << 20;
 
-/// A batch in a segment, as its row describes it.
+/// A batch in a segment, as its index entry describes it.
 #[derive(Clone, Copy, Debug)]
 pub struct StoredBatch {
     pub base: i64,
@@ -27,9 +28,9 @@ pub struct StoredBatch {
     pub next: i64,
     pub size: u32,
     pub max_timestamp: i64,
-    /// The head in the segment; `None` if that does not match the row's seal.
+    /// The batch header; `None` if it fails the identity checksum in the index entry.
     pub head: Option<BatchHeader>,
-    /// Head and records are as they were written.
+    /// Whether the header and the records are both intact.
     pub is_whole: bool,
 }
 
@@ -41,7 +42,7 @@ pub struct Damage {
 }
 
 impl Damage {
-    /// Notes the batch if it is damaged and the log start has not passed it.
+    /// Adds the batch if it is damaged and not below the log start.
     pub fn note(&mut self, log: &Log, batch: &StoredBatch) {
         match self.ranges.last_mut() {
             _ if batch.is_whole || batch.next <= log.start => {}
@@ -51,7 +52,7 @@ impl Damage {
     }
 }
 
-/// Names and sizes of the files in a folder.
+/// Returns the names and sizes of the files in a directory.
 pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, String> {
     worker::list(root, dir).map_err(|failure| {
         let why = failure.split().1.unwrap_or_default();
@@ -84,16 +85,16 @@ impl Input {
     }
 }
 
-/// Reads one segment, a batch at a time. A damaged batch is returned as such. A damaged row, or a file that is short
-/// or missing, is an error: nothing else says where the batches stand.
+/// Reads one segment, a batch at a time. A damaged batch is returned and marked. A damaged index entry or a short or
+/// missing file is an error, because nothing else locates the batches.
 pub struct SegmentReader<'a> {
     log: &'a Log,
     segment: &'a Segment,
     rows: Input,
     batches: Input,
-    /// What the checksum of each row begins with.
+    /// The initial value of each index entry's checksum.
     owner: u32,
-    /// Offset, position and row of the next batch.
+    /// The offset, file position and index entry number of the next batch.
     next: i64,
     position: u64,
     row: u64,
@@ -168,18 +169,18 @@ impl<'a> SegmentReader<'a> {
     }
 }
 
-/// The files of a segment that the log does not have.
+/// The files of a segment that the manifest does not list.
 #[derive(Debug)]
 pub struct Unlisted {
     pub name: SegmentName,
-    /// Their paths below the data folder.
+    /// Their paths, relative to the data directory.
     pub files: Vec<String>,
     /// The log start has passed its records, or the journal has them too.
     pub is_redundant: bool,
 }
 
 impl Unlisted {
-    /// Finds them among the `files` of the log's folder.
+    /// Finds the unlisted segments among the `files` of the log's directory.
     pub fn find(root: &Path, log: &Log, files: &[(String, u64)]) -> Result<Vec<Unlisted>, String> {
         let segments = log.segments();
         let first = segments.first().map_or(log.tail_start(), |it| it.base);
@@ -211,7 +212,7 @@ impl Unlisted {
     }
 }
 
-/// The file holds nothing but the first of these batches. A loss of power may have left zeroes in it.
+/// Whether the file holds only a prefix of these batches. A power cut may have left zeroes in it.
 fn is_copy<'a>(
     mut file: Input,
     mut size: u64,

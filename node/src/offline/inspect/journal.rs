@@ -1,6 +1,7 @@
-//! A journal: every block that is found in its ring, in the order in which they were written.
+//! `seedlog inspect journal`: prints the blocks of a journal and their frames, in write order.
 //!
-//! Nothing is judged but checksums and gaps. Whether a bad block is a torn tail is for recovery to say (`check`).
+//! It reports only bad checksums and missing blocks. Whether a bad block is a torn write is for recovery to decide: see
+//! `seedlog check`.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -16,7 +17,7 @@ use seedlog_core::log::journal::{
 
 use super::segment::told;
 
-/// Print it. Returns in how many places the blocks that are still needed are damaged.
+/// Prints the journal. Returns the number of damaged places among the blocks that are still needed.
 pub fn show(file: &File, all: bool) -> io::Result<u64> {
     let mut out = io::BufWriter::new(io::stdout().lock());
     let (ring, pages) = (ring_of(file)?, file.metadata()?.len() / PAGE);
@@ -66,7 +67,7 @@ pub fn show(file: &File, all: bool) -> io::Result<u64> {
     out.flush().map(|()| damaged)
 }
 
-/// The ring's id, from the first copy of the file's header that is whole.
+/// Reads the ring's id from the first intact copy of the file header.
 fn ring_of(file: &File) -> io::Result<u64> {
     for page in 0..FIRST_PAGE {
         let mut bytes = [0; FILE_PRELUDE + 4];
@@ -89,7 +90,7 @@ fn ring_of(file: &File) -> io::Result<u64> {
     ))
 }
 
-/// What a block holds, if that is in the file and its checksum holds.
+/// Reads a block's payload. Returns `None` if it extends beyond the file or fails its checksum.
 fn payload_of(
     file: &File,
     head: &BlockHeader,
@@ -103,7 +104,7 @@ fn payload_of(
     Ok((crc32c::crc32c(&bytes) == head.payload_crc).then_some(bytes))
 }
 
-/// Returns whether all of them could be read.
+/// Prints a block's frames. Returns whether all of them could be decoded.
 fn show_frames(out: &mut impl Write, payload: Vec<u8>) -> io::Result<bool> {
     let mut reader = Reader::new(payload.into(), 0, Form::Stored);
     while reader.remaining() > 0 {

@@ -1,4 +1,5 @@
-//! `inspect`: what stands in one file of a data folder. It is only read, and a broker may be running.
+//! `seedlog inspect`: prints the contents of a segment or a journal. It only reads the file, so a broker may be
+//! running.
 
 mod journal;
 mod segment;
@@ -32,7 +33,7 @@ pub enum Inspect {
     },
 }
 
-/// `inspect`
+/// Runs an `inspect` subcommand.
 pub fn run(command: &Inspect) -> Result<(), Failure> {
     let (Inspect::Segment { file: path, .. } | Inspect::Journal { file: path, .. }) = command;
     let file = File::open(path).map_err(|error| unreadable(path, &error))?;

@@ -1,4 +1,4 @@
-//! A segment: Kafka's batches, one after the other.
+//! `seedlog inspect segment`: prints the record batches of a segment file, and verifies their checksums.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -14,7 +14,7 @@ use seedlog_net::records::{self, Record};
 
 use crate::cli::consume::PLAIN_BYTES_MAX;
 
-/// Attribute bits, and what they are called.
+/// Attribute bits and their printed names.
 const FLAGS: [(i16, &str); 4] = [
     (batch::ATTRIBUTE_LOG_APPEND_TIME, " log-append-time"),
     (batch::ATTRIBUTE_TRANSACTIONAL, " transactional"),
@@ -22,7 +22,7 @@ const FLAGS: [(i16, &str); 4] = [
     (batch::ATTRIBUTE_DELETE_HORIZON, " delete-horizon"),
 ];
 
-/// Print it. Returns in how many places it is damaged.
+/// Prints the segment. Returns the number of damaged places.
 pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
     let mut out = io::BufWriter::new(io::stdout().lock());
     let (len, of_groups) = (file.metadata()?.len(), is_of_groups(path));
@@ -31,7 +31,7 @@ pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
         let (head, bytes) = match batch_at(file, at, len - at)? {
             Ok(found) => found,
             Err(why) => {
-                // Only a batch's length leads to the next one.
+                // Without a valid length, the next batch cannot be found.
                 writeln!(
                     out,
                     "at={at}  DAMAGED: no batch in the last {} bytes: {why:?}",
@@ -66,7 +66,7 @@ pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
     out.flush().map(|()| damaged)
 }
 
-/// It stands in a folder of `__consumer_offsets`, which is called NAME-INDEX.ID.
+/// Whether the file is in a partition directory of `__consumer_offsets`. Those are named NAME-INDEX.ID.
 fn is_of_groups(path: &Path) -> bool {
     let path = path.canonicalize().unwrap_or_default();
     let folder = path.parent().and_then(Path::file_name).unwrap_or_default();
@@ -90,7 +90,7 @@ fn batch_at(
     Ok(Ok((head, bytes.into())))
 }
 
-/// A batch's head, for people.
+/// Formats a batch header.
 pub fn told(head: &BatchHeader) -> String {
     let codecs = ["none", "gzip", "snappy", "lz4", "zstd"];
     let codec = codecs.get((head.attributes & batch::ATTRIBUTE_COMPRESSION) as usize);

@@ -1,4 +1,4 @@
-//! Builds each shard's checkpoint log, and a journal ring whose only block vouches for it.
+//! Builds each shard's new checkpoint log, and a journal whose only block holds that log's checksum.
 
 use seedlog_core::codec::{Form, Reader};
 use seedlog_core::ids::PartitionId;
@@ -14,7 +14,7 @@ use crate::disk::data_dir::Stamp;
 
 /// The number of a shard's first checkpoint file.
 const CHECKPOINT_FILE: u32 = 1;
-/// The broker makes no smaller ring.
+/// The smallest ring that the broker creates.
 const PAGES_MIN: u64 = 16;
 
 pub struct Journals {
@@ -33,10 +33,9 @@ impl Journals {
         }
     }
 
-    /// Lists a log in the checkpoints of its shard.
+    /// Adds a log's manifest to the checkpoints of its shard.
     ///
-    /// # Errors
-    /// If a start would refuse the manifest. That must show while the old files are still in place.
+    /// Fails if recovery would refuse the manifest. That must be detected while the old files are still in place.
     pub fn list(&mut self, (id, manifest): (PartitionId, Manifest)) -> Result<(), String> {
         let dir = manifest.dir.clone();
         let mut log = Log::empty(id, self.stamp.cluster, String::new());
@@ -50,7 +49,7 @@ impl Journals {
         Ok(())
     }
 
-    /// Has the broker remove the folder of a deleted partition.
+    /// Adds a tombstone, so that the broker removes the directory of a deleted partition.
     pub fn list_deleted(&mut self, id: PartitionId, dir: &str) {
         let entry = Entry::Tombstone(Tombstone {
             since: FIRST_BLOCK,

@@ -1,4 +1,4 @@
-//! Turns the metadata of a folder of format 2 into the batches of a metadata log.
+//! Converts the metadata of a format 2 data directory into the batches of a metadata log.
 
 use bytes::Bytes;
 use seedlog_core::batch::{build_batch, place, BatchHeader, BatchSpec};
@@ -16,7 +16,7 @@ const RECORDS_PER_BATCH: usize = 256;
 /// Format 2 took 64 bits for these configs, and Kafka takes 32.
 const INT_CONFIGS: [&str; 2] = ["segment.bytes", "max.message.bytes"];
 
-/// The records that a lone broker with these topics would have written.
+/// The records that a standalone broker with these topics would have written.
 pub struct MetadataLog {
     batches: Vec<(BatchHeader, Bytes)>,
     end: i64,
@@ -24,8 +24,7 @@ pub struct MetadataLog {
 }
 
 impl MetadataLog {
-    /// # Errors
-    /// If a start would refuse these records.
+    /// Builds the log. Fails if recovery would refuse its records.
     pub fn of(old: &Contents, stamp: &Stamp, now_ms: i64) -> Result<MetadataLog, String> {
         let led = old.logs.values().filter_map(|it| it.epochs.last());
         let epoch = led.fold(old.metadata.incarnation.max(1), |all, it| all.max(it.0));

@@ -1,15 +1,15 @@
-//! Migrates a data folder from format 2 to the current format, before the broker starts on it.
+//! Migrates a data directory from format 2 to the current format, before the broker starts on it.
 //!
-//! The `.log` files of segments stay as they are. Their `.seal` files and the journals are replaced, and the records
-//! that only a journal has become a new segment. The stamp says how far the migration is, so that a start can resume:
+//! The segments' `.log` files stay unchanged. Their `.seal` files and the journals are replaced, and the records that
+//! only a journal holds become a new segment. The stamp records the progress, so that a start can resume:
 //!
-//! | stamp | the next start |
+//! | Stamp | The next start |
 //! |---|---|
 //! | [`Format::Two`] | writes each new file as `NAME.format-3` (`staging.rs`), and a [`Plan`] that lists them |
 //! | [`Format::Migrating`] | renames each old `NAME` to `NAME.format-2`, and gives its name to the new file |
 //! | [`Format::Current`] | removes the old files, and the plan last |
 //!
-//! Until the stamp changes, the old build still opens the folder. While it says `Migrating`, no older build does.
+//! Until the stamp changes, the old build can still open the directory. While it says `Migrating`, no older build can.
 
 mod journals;
 mod metadata;
@@ -34,17 +34,17 @@ use staging::{dir_of, Disk, Stage, STAGED};
 
 /// The file that holds the [`Plan`].
 const PLAN: &str = "migration";
-/// What the name of a replaced file ends with until it is removed.
+/// The suffix of a replaced file until it is removed.
 const REPLACED: &str = ".format-2";
 /// Files that the migration keeps open.
 const OPEN_FILES: usize = 8;
 
-/// What is left to do once the stamp has changed.
+/// The work that remains once the stamp has changed.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Plan {
-    /// The names that staged files get.
+    /// The final names of the staged files.
     files: Vec<String>,
-    /// The folders of deleted topics.
+    /// The directories of deleted topics.
     empty_dirs: Vec<String>,
 }
 
@@ -54,14 +54,12 @@ struct Migration<'a> {
     /// The size of each new journal.
     journal_bytes: u64,
     now_ms: i64,
-    /// The id of the first new ring. A client that knew it could forge a block in its records.
+    /// The id of the first new ring. It is random, because a client that knew it could forge a block inside its
+    /// records.
     ring_id: u64,
 }
 
-/// Brings the folder to the current format, from whichever step an earlier start has reached.
-///
-/// # Errors
-/// If the old folder is damaged, or the disk fails.
+/// Brings the data directory to the current format, resuming an interrupted migration if there is one.
 pub fn run(folder: &Folder, journal_bytes: u64) -> Result<(), String> {
     let (root, name) = (&folder.path, folder.path.display());
     if !is_due(folder) {
@@ -151,7 +149,7 @@ impl Migration<'_> {
         stage.local_store(&self.stamp, old.shards, metadata.epoch())
     }
 
-    /// Gives every staged file its name. A file that is no longer staged has got it from an earlier start.
+    /// Renames every staged file to its final name. A file that is no longer staged was renamed by an earlier start.
     fn install(&self, plan: &Plan, disk: &mut Disk) -> Result<(), String> {
         let exists = |name: &str| match fs::symlink_metadata(self.root.join(name)) {
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(false),
@@ -180,7 +178,7 @@ impl Migration<'_> {
             disk(DiskRequest::Unlink { file: file.into() })?;
         }
         for dir in &plan.empty_dirs {
-            // One that stays does no harm, and the disk has logged the reason.
+            // A directory that stays does no harm, and the worker has logged the reason.
             let _ = disk(DiskRequest::RemoveDir {
                 dir: dir.as_str().into(),
             });
@@ -190,7 +188,7 @@ impl Migration<'_> {
         disk(DiskRequest::SyncDir { dir: "".into() })
     }
 
-    /// Replaces one copy after the other, so that a crash spares one.
+    /// Replaces the copies one after the other, so that one survives a crash.
     fn write_stamp(&self, format: Format, disk: &mut Disk) -> Result<(), String> {
         for copy in data_dir::COPIES {
             let draft = format!("{copy}.new");
@@ -216,7 +214,7 @@ fn write_file(name: &str, bytes: Vec<u8>, disk: &mut Disk) -> Result<(), String>
     })
 }
 
-/// Makes the names in the folders of the plan's files durable, and those in the folders above them.
+/// Syncs the directories of the plan's files, and their parents.
 fn sync_dirs(plan: &Plan, disk: &mut Disk) -> Result<(), String> {
     let mut dirs = Vec::from_iter(plan.files.iter().map(|it| dir_of(it).into()));
     dirs.dedup();

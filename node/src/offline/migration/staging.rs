@@ -1,4 +1,4 @@
-//! Writes the files of the current format beside those of format 2, under names that no broker reads.
+//! Writes the files of the current format beside those of format 2, under temporary names that no broker reads.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,17 +20,17 @@ use crate::disk::data_dir::Stamp;
 use crate::logging::writer::log;
 use crate::offline::format2::{self, Damage, SegmentReader, StoredBatch, Unlisted};
 
-/// What the name of a new file ends with until it replaces the old one.
+/// The suffix of a new file until it replaces the old one.
 pub const STAGED: &str = ".format-3";
 /// The sequence of a ring's first block.
 pub const FIRST_BLOCK: u64 = 1;
-/// Rows are written once so many bytes of them are in memory.
+/// Index entries are written once this many bytes of them are buffered.
 const WRITE_BYTES: usize = 1 << 20;
 
-/// Makes one change in the data folder. Every change of a migration goes through it.
+/// Executes one change to the data directory. Every change of a migration goes through it, so tests can interrupt it.
 pub type Disk<'a> = dyn FnMut(DiskRequest) -> Result<(), String> + 'a;
 
-/// The folder of a file, below the data folder.
+/// The directory part of a relative path.
 pub fn dir_of(file: &str) -> &str {
     file.rsplit_once('/').map_or("", |it| it.0)
 }
@@ -40,13 +40,13 @@ pub struct Stage<'a, 'b> {
     root: &'a Path,
     cluster: Uuid,
     pub disk: &'a mut Disk<'b>,
-    /// The names that they will get.
+    /// Their final names.
     files: Vec<String>,
     /// Unlisted files that may hold records, each with the name that it is kept under.
     set_aside: Vec<(String, String)>,
 }
 
-/// A segment whose rows are being written.
+/// A segment whose batch index is being written.
 struct Rows {
     id: PartitionId,
     segment: Segment,
@@ -67,7 +67,7 @@ impl<'a, 'b> Stage<'a, 'b> {
         }
     }
 
-    /// Begins the file that will get this name, and returns the name that it has until then.
+    /// Registers a new file with this final name, and returns its temporary name.
     pub fn create(&mut self, name: &str) -> Result<DiskPath, String> {
         self.files.push(name.into());
         let file = DiskPath::from(format!("{name}{STAGED}"));
@@ -114,7 +114,7 @@ impl<'a, 'b> Stage<'a, 'b> {
         Ok((METADATA, manifest))
     }
 
-    /// Stages new rows for the segments of a log, and a segment for its tail. Damaged batches stay, and are reported.
+    /// Stages new batch indexes for a log's segments, and a segment for its tail. Damaged batches are kept and logged.
     pub fn old_log(
         &mut self,
         old: &format2::Log,
@@ -153,12 +153,12 @@ impl<'a, 'b> Stage<'a, 'b> {
         Ok((old.id, manifest))
     }
 
-    /// Returns the segments in the log's folder that the broker may remove, and notes the files to set aside.
+    /// Returns the unlisted segments that the broker may remove, and records those that must be set aside.
     fn sort_out_files(&mut self, old: &format2::Log) -> Result<BTreeSet<SegmentName>, String> {
         let files = format2::list(self.root, &old.dir)?;
         let paths = files.iter().map(|it| format!("{}/{}", old.dir, it.0));
         let paths = BTreeSet::from_iter(paths);
-        // The old build may have run since a migration was interrupted, so that other files are staged now.
+        // Remove the files of an interrupted migration. The old build may have run since, so they may be outdated.
         for file in paths.iter().filter(|it| it.ends_with(STAGED)) {
             let file = file.as_str().into();
             (self.disk)(DiskRequest::Unlink { file })?;
@@ -221,7 +221,7 @@ impl<'a, 'b> Stage<'a, 'b> {
     }
 
     fn add_row(&mut self, rows: &mut Rows, batch: &StoredBatch) -> Result<(), String> {
-        // A head that failed its old seal must not get a valid new one.
+        // A header that failed its old identity checksum must not get a valid new one.
         let sealed = batch.head.map(|it| seal(self.cluster, rows.id, 0, &it));
         let row = Row {
             base: batch.base,
@@ -255,7 +255,7 @@ impl<'a, 'b> Stage<'a, 'b> {
         })
     }
 
-    /// Removes what is staged, so that a full disk gets its room back.
+    /// Removes the staged files, to free their space on a full disk.
     pub fn discard(&mut self) {
         for name in std::mem::take(&mut self.files) {
             let file = format!("{name}{STAGED}").into();

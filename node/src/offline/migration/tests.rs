@@ -1,4 +1,4 @@
-//! The kept folders of format 2, migrated with a crash at every step and with damage in every file.
+//! Migrates the saved format 2 data directories with a crash at every step, and with damage in every file.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt;
@@ -11,7 +11,7 @@ use crate::offline::format2::{Damage, SegmentReader};
 const KEPT: [&str; 2] = ["2", "2-killed"];
 const KEPT_0: &str = "topics/kept-0.37947e8c";
 
-/// Files by their names below the data folder.
+/// File contents by relative path.
 type Files = BTreeMap<String, Vec<u8>>;
 
 fn files_below(root: &Path, dir: &Path) -> Files {
@@ -33,7 +33,7 @@ fn kept(name: &str) -> Files {
     files_below(&root.join(name), &root.join(name))
 }
 
-/// A data folder that goes with the test.
+/// A data directory that is removed when the test ends.
 struct Scratch(PathBuf);
 
 impl Drop for Scratch {
@@ -63,7 +63,7 @@ impl Scratch {
         files_below(&self.0, &self.0)
     }
 
-    /// Carries a request out without its syncs. Renaming a file that a loss of power has taken does nothing.
+    /// Executes a request without syncing. Renaming a file that a power cut has lost does nothing.
     fn apply(&self, request: &DiskRequest) {
         let path = |name: &str| self.0.join(name);
         let done = match request {
@@ -83,7 +83,7 @@ impl Scratch {
         assert!(done.is_ok() || done.is_err_and(|e| e.kind() == ErrorKind::NotFound));
     }
 
-    /// Migrates as a start does, on a disk that has no room for the request of this number. Returns the requests.
+    /// Migrates as a start does, but fails request number `full_at` as a full disk would. Returns the requests.
     fn start_until(&self, full_at: usize) -> Result<Vec<DiskRequest>, String> {
         let folder = Folder::open(&self.0, true, None)?;
         let migration = Migration {
@@ -126,7 +126,7 @@ impl Scratch {
     }
 }
 
-/// One of the `later` requests makes the change of this one durable.
+/// Whether one of the `later` requests makes this request's change durable.
 fn is_synced(request: &DiskRequest, later: &[DiskRequest]) -> bool {
     let (name, needs_data) = match request {
         DiskRequest::Write { file, sync, .. } => (file, !sync),
@@ -134,7 +134,7 @@ fn is_synced(request: &DiskRequest, later: &[DiskRequest]) -> bool {
         DiskRequest::Rename { to, .. } => (to, false),
         _ => return true,
     };
-    // The sync of a folder covers those above it.
+    // The sync of a directory covers its parents.
     let covers = |dir: &str| Path::new(dir).starts_with(dir_of(name));
     later.iter().any(|it| match it {
         DiskRequest::SyncDir { dir } => !needs_data && covers(dir),
@@ -148,7 +148,7 @@ fn is_synced(request: &DiskRequest, later: &[DiskRequest]) -> bool {
 #[test]
 fn a_migration_that_is_interrupted_at_any_step_ends_with_the_same_files() {
     let [older, mut killed] = KEPT.map(kept);
-    // It has the name that the segment for the journal's records gets.
+    // This orphan file has the name that the segment for the journal's records will get.
     let stray = format!("{KEPT_0}/00000000000000000200.log");
     killed.insert(stray, b"other records".into());
     for old in [older, killed] {

@@ -1,4 +1,5 @@
-//! The sending end of a link: it dials until it is through, and writes what shards have queued.
+//! The sending side of a peer link. It connects, reconnects with backoff, and writes the frames that shards have
+//! queued.
 
 use std::convert::Infallible;
 use std::io::{self, ErrorKind, IoSlice};
@@ -17,15 +18,15 @@ use super::links::{Link, LinkId, Peers, Queued};
 use super::resolver::Name;
 use crate::logging::writer::{log, Once};
 
-/// The pause between two tries doubles from the one to the other.
+/// The backoff between connection attempts doubles from the minimum to the maximum.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
-/// A new try is quicker than the system's ever rarer repeats.
+/// A new attempt is quicker than waiting for the kernel's SYN backoff.
 const CONNECTED_WITHIN: Duration = Duration::from_secs(1);
-/// Frames in one write at most.
+/// The maximum number of frames in one write.
 const FRAMES_AT_ONCE: usize = 64;
 
-/// Keep a link up for good.
+/// Keeps a link connected, forever.
 pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceiver<Queued>) {
     let (node, is_bulk) = link.id;
     let (mut pause, mut was_up, mut refusals) = (PAUSE_MIN, false, Once::default());
@@ -38,7 +39,8 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceive
                 (was_up, refusals) = (true, Once::default());
                 let since = Instant::now();
                 let Err(error) = write(stream, &mut queue).await;
-                // A peer that hangs up at once, again and again, is not dialed in a spin.
+                // Reset the backoff only if the connection lasted, so that a peer that keeps hanging up does not cause
+                // a busy loop.
                 if since.elapsed() > PAUSE_MAX {
                     pause = PAUSE_MIN;
                 }
@@ -46,7 +48,7 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceive
             }
             Err(error) => error,
         };
-        // A process that ends may take one more connection with it, so the refusal need not come at the first try.
+        // A dying process may still accept one connection, so the refusal need not come at the first attempt.
         if !is_bulk && was_up && error.kind() == ErrorKind::ConnectionRefused {
             was_up = false;
             peers.lost(node);
@@ -59,14 +61,15 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceive
             );
         }
         link.trouble.send_replace(Some(error.to_string()));
-        // A datagram waits for one try: so the answer to a peer that has only just come up is not lost.
+        // A queued datagram survives until the next attempt has failed, so a response to a peer that has just started
+        // is not lost.
         while queue.try_recv().is_ok() {}
         let _ = timeout(pause, link.called.notified()).await;
         pause = PAUSE_MAX.min(2 * pause);
     }
 }
 
-/// First where `--voters` has the peer, which may be a tunnel; then where it has said that it is.
+/// Tries the peer's address in `--voters` first, which may be a tunnel, and then the address that it advertises.
 async fn dial(
     peers: &Peers,
     link: &Link,
@@ -86,12 +89,12 @@ async fn dial(
     dial_at(peers, link.id, of_peer, &told).await
 }
 
-/// The name is looked up each time: a broker may come back at another address.
+/// Connects and performs the handshake. The name is resolved each time, because a broker may return at another address.
 async fn dial_at(peers: &Peers, id: LinkId, name: &mut Name, text: &str) -> io::Result<TcpStream> {
     let mut connected = Err(io::Error::other("the host name has no address"));
     for address in name.resolve(text).await? {
         connected = match (connected, connect(address).await) {
-            // That says more than an address of a family that this host does not have.
+            // A refusal is more informative than the error for an address family that this host lacks.
             (Err(first), Err(_)) if first.kind() == ErrorKind::ConnectionRefused => Err(first),
             (_, next) => next,
         };
@@ -109,12 +112,13 @@ async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
     };
-    // It may be given the port of a broker on this host that is down, which must be able to come back.
+    // The kernel may pick the port of a stopped broker on this host as the source port. That broker must still be able
+    // to bind it.
     socket.set_reuseaddr(true)?;
     timeout(CONNECTED_WITHIN, socket.connect(address)).await?
 }
 
-/// Until the connection breaks.
+/// Writes queued frames until the connection breaks.
 async fn write(
     mut stream: TcpStream,
     queue: &mut UnboundedReceiver<Queued>,
@@ -122,7 +126,7 @@ async fn write(
     let mut frames = Vec::new();
     loop {
         tokio::select! {
-            // The other end says nothing after the meeting: this is how its end is heard at once.
+            // The peer sends nothing after the handshake, so this read detects a closed connection at once.
             read = stream.read_u8() => return read.and(Err(io::Error::other("the peer sent unexpected data"))),
             _ = queue.recv_many(&mut frames, FRAMES_AT_ONCE) => {}
         }

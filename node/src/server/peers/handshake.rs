@@ -1,7 +1,8 @@
-//! How a connection between brokers begins: each end says who it is, and proves that it has the cluster key.
+//! The handshake between two brokers: each identifies itself and proves that it has the cluster key.
 //!
-//! The dialer's hello, the listener's, the dialer's proof, the listener's. A proof is an HMAC-SHA256 of the prover's
-//! role and both hellos, so it can be neither replayed nor reflected. What follows is neither encrypted nor signed.
+//! The order is the dialer's hello, the listener's hello, the dialer's proof and the listener's proof. A proof is an
+//! HMAC-SHA256 of the sender's role and both hellos, so it cannot be replayed or reflected. Later traffic is neither
+//! encrypted nor signed.
 
 use std::time::Duration;
 use std::{fmt, io};
@@ -16,9 +17,9 @@ use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// How long a meeting may take.
+/// The time limit for a handshake.
 pub const MET_WITHIN: Duration = Duration::from_secs(5);
-/// An idle connection is probed so often.
+/// The TCP keepalive interval.
 const PROBED_EVERY: Duration = Duration::from_secs(1);
 const PROOF_LEN: usize = 32;
 const DIALER: &[u8] = b"seedlog dialer";
@@ -35,37 +36,37 @@ impl fmt::Debug for Key {
     }
 }
 
-/// Who a broker is among its peers.
+/// The identity that a node presents to its peers.
 #[derive(Clone, Debug)]
 pub struct Identity {
-    /// The broker.
+    /// The node id.
     pub node: NodeId,
-    /// Its cluster.
+    /// The cluster id.
     pub cluster: Uuid,
     /// Where other nodes reach it.
     pub address: String,
-    /// Those of `--voters` in rising order, and where each listens for peers.
+    /// The nodes of `--voters`, sorted by id, with their peer addresses.
     pub voters: Vec<(NodeId, String)>,
-    /// What they share.
+    /// The cluster key.
     pub key: Key,
 }
 
-/// The other end is at fault, and not the network: an operator should hear of it.
+/// An error that the peer caused, as opposed to the network. Such errors are logged.
 pub fn refusal(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
 
-/// It is a [`refusal`].
+/// Whether the error came from [`protocol_error`].
 pub fn is_refusal(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::InvalidData
 }
 
-/// The [`refusal`] of bytes.
+/// The [`protocol_error`] for bytes that cannot be decoded.
 pub fn malformed(why: Malformed) -> io::Error {
     refusal(why.0)
 }
 
-/// The next frame, of so many bytes at most.
+/// Reads the next frame, which may have up to `max_bytes`.
 pub async fn read_frame(stream: &mut (impl AsyncRead + Unpin), most: usize) -> io::Result<Bytes> {
     let mut head = [0; HEAD_LEN];
     stream.read_exact(&mut head).await?;
@@ -80,8 +81,8 @@ pub async fn read_frame(stream: &mut (impl AsyncRead + Unpin), most: usize) -> i
     Ok(frame.into_inner().into())
 }
 
-/// Have the system end a connection whose other end takes nothing for three seconds. TCP alone would try for a
-/// quarter of an hour, ever more seldom, and so stay silent long after a network has healed.
+/// Makes the kernel close a connection whose peer acknowledges nothing for three seconds. By default TCP retries for 15
+/// minutes with growing pauses, and so stays silent long after the network has healed.
 fn watch(stream: &TcpStream) -> io::Result<()> {
     sockopt::set_socket_keepalive(stream, true)?;
     sockopt::set_tcp_keepidle(stream, PROBED_EVERY)?;
@@ -119,7 +120,7 @@ impl Identity {
             .chain_update(second)
     }
 
-    /// The dialer's part.
+    /// Performs the dialer's side of the handshake.
     pub async fn call(&self, stream: &mut TcpStream, to: NodeId, is_bulk: bool) -> io::Result<()> {
         watch(stream)?;
         let ours = self.hello(to, is_bulk)?;
@@ -138,14 +139,14 @@ impl Identity {
         proven.map_err(|_| refusal(OTHER_KEY))
     }
 
-    /// The listener's part. Returns what the dialer has said, and proven.
+    /// Performs the listener's side of the handshake. Returns the dialer's authenticated hello.
     pub async fn answer(&self, stream: &mut TcpStream) -> io::Result<Hello> {
         watch(stream)?;
         let first = read_frame(stream, HELLO_BYTES_MAX).await?;
         let theirs = Hello::decode(first.clone()).map_err(malformed)?;
         let ours = self.hello(theirs.from, theirs.is_bulk)?;
         let hellos = [first, ours.encode()];
-        // Also to one that is refused, whose log then says why.
+        // Respond before checking, so that a refused peer can log the reason.
         stream.write_all(&hellos[1]).await?;
         if let Some(why) = ours.mismatch(&theirs) {
             return Err(refusal(why));
@@ -153,7 +154,7 @@ impl Identity {
         let mut proof = [0; PROOF_LEN];
         stream.read_exact(&mut proof).await?;
         if self.proof(DIALER, &hellos).verify_slice(&proof).is_err() {
-            // A true proof would let a stranger try keys at home.
+            // Send no real proof: it would let an attacker guess keys offline.
             stream.write_all(&[0; PROOF_LEN]).await?;
             return Err(refusal(OTHER_KEY));
         }

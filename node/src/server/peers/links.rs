@@ -1,4 +1,6 @@
-//! What shards, dialers and the listener share: two links to each peer, and the way to the shards.
+//! The table of peer links, which shards, dialers and the listener share.
+//!
+//! Each peer has a control link and a bulk link. Their queues to the socket and to the shards are bounded in bytes.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -15,30 +17,30 @@ use tokio::sync::{watch, Notify, OwnedSemaphorePermit, Semaphore};
 use super::handshake::Identity;
 use crate::server::event::Event;
 
-/// What a datagram that waits is charged beside its frame.
+/// The bytes that a queued datagram is charged in addition to its frame.
 const OVERHEAD: usize = 512;
-/// Bytes of one link that wait for the shards. A larger frame waits alone.
+/// The bytes of one link that may wait for the shards. A larger frame takes the whole budget.
 const INCOMING_BYTES: usize = 8 << 20;
-/// A clean stop waits no longer for its last words to be sent.
+/// The maximum time that a clean shutdown waits for queued datagrams to be sent.
 const FLUSHED_WITHIN: Duration = Duration::from_millis(500);
 
 /// A peer, and whether the link is the one for bulk.
 pub type LinkId = (NodeId, bool);
-/// A frame that waits for its socket, and its room in the queue.
+/// A frame that waits for its socket, and its share of the queue's budget.
 pub type Queued = (Vec<Bytes>, OwnedSemaphorePermit);
-/// A new link, and the other end of its queue.
+/// A new link that needs a dialer, and the receiving end of its queue.
 pub type Undialed = (Arc<Link>, UnboundedReceiver<Queued>);
 
 /// Both directions of one kind of traffic with one peer.
 #[derive(Debug)]
 pub struct Link {
-    /// Which.
+    /// The peer and the kind of traffic.
     pub id: LinkId,
     /// Where the peer listens.
     pub address: watch::Sender<String>,
-    /// Why nothing can be sent, while that is so.
+    /// The last error, while the link is down.
     pub trouble: watch::Sender<Option<String>>,
-    /// The peer has called, so it is worth dialing at once.
+    /// Notified when the peer connects to this node, so that the dialer retries at once.
     pub called: Notify,
     queue: UnboundedSender<Queued>,
     outgoing: Arc<Semaphore>,
@@ -50,7 +52,7 @@ pub struct Link {
 pub struct Peers {
     /// This broker.
     pub me: Identity,
-    /// Bytes of a frame at most. An outgoing queue holds twice as many.
+    /// The maximum size of a frame. An outgoing queue holds twice this.
     pub frame_max: usize,
     links: RwLock<BTreeMap<LinkId, Arc<Link>>>,
     to_dial: UnboundedSender<Undialed>,
@@ -58,7 +60,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// With the links as they come to be: first those to the nodes of `--voters`.
+    /// Creates the table with links to the nodes of `--voters`. The receiver yields every link that is added.
     pub(super) fn new(me: Identity, frame_max: usize) -> (Peers, UnboundedReceiver<Undialed>) {
         let (to_dial, undialed) = unbounded_channel();
         let peers = Peers {
@@ -79,8 +81,7 @@ impl Peers {
         (peers, undialed)
     }
 
-    /// This node listens there, by its own word or the metadata's.
-    /// Returns its links for control and for bulk.
+    /// Records a node's address, as the node or the metadata reports it. Returns its control link and its bulk link.
     pub fn locate(&self, node: NodeId, address: &str) -> [Arc<Link>; 2] {
         let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
         [(node, false), (node, true)].map(|id| {
@@ -98,7 +99,7 @@ impl Peers {
                 let _ = self.to_dial.send((link.clone(), queued));
                 link
             });
-            // A build of level 1 names none.
+            // A build of feature level 1 sends no address.
             if !address.is_empty() {
                 link.address.send_replace(address.into());
             }
@@ -110,12 +111,12 @@ impl Peers {
         self.links.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// From now on these shards get what comes. The last one is the quorum's.
+    /// Sets the shards that receive incoming datagrams. The last one is the metadata shard.
     pub fn deliver_to(&self, shards: &[UnboundedSender<Event>]) {
         self.shards.send_replace(shards.to_vec());
     }
 
-    /// Send it, or drop it if there is no room. It never waits.
+    /// Queues a datagram, or drops it if the queue is full. It never blocks.
     pub fn send(&self, datagram: Datagram) {
         let Some(link) = self
             .links()
@@ -133,7 +134,7 @@ impl Peers {
         }
     }
 
-    /// Hand over what came in a frame of so many bytes, once there is room.
+    /// Passes a received datagram of this size to its shard, once the link's budget allows it.
     pub(super) async fn deliver(&self, link: &Link, datagram: Datagram, bytes: usize) {
         let bytes = (bytes + OVERHEAD).min(INCOMING_BYTES) as u32;
         let room = link.incoming.clone().acquire_many_owned(bytes).await;
@@ -141,19 +142,19 @@ impl Peers {
         let quorum = shards.len().checked_sub(1);
         let receiver = quorum.and_then(|last| datagram.receiver(ShardId(last as u16)));
         if let (Some(shard), Ok(room)) = (receiver, room) {
-            // Between two lives of the shards it is lost, as any may be.
+            // While the shards restart the datagram is dropped, which the protocol tolerates.
             let _ = shards[usize::from(shard.0)].send(Event::Peer(Box::new(datagram), room));
         }
     }
 
-    /// This peer's process is most likely gone.
+    /// Reports to the metadata shard that this peer's process has probably ended.
     pub(super) fn lost(&self, node: NodeId) {
         if let Some(quorum) = self.shards.borrow().last() {
             let _ = quorum.send(Event::Input(Input::PeerLost(node)));
         }
     }
 
-    /// Each peer that is not reached, and why.
+    /// Describes each peer that cannot be reached, with the reason.
     pub fn unreached(&self) -> Vec<String> {
         let links = self.links();
         let control = links.iter().filter(|((_, is_bulk), _)| !is_bulk);
@@ -168,7 +169,7 @@ impl Peers {
         lines.collect()
     }
 
-    /// Wait a little for what is queued: peers that hear of a stop need not wait for silence.
+    /// Waits briefly for the queues to drain. Peers that are told of a shutdown need not wait for a timeout.
     pub async fn flush(&self) {
         let links = self.links().clone();
         let emptied = async {

@@ -1,4 +1,5 @@
-//! The receiving end of links: who calls is met, and then read as fast as the shards take it.
+//! The receiving side of peer links. It accepts connections, performs the handshake, and reads datagrams as fast as the
+//! shards take them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -18,14 +19,15 @@ use super::handshake::{is_refusal, malformed, read_frame, refusal, MET_WITHIN};
 use super::links::{Link, Peers};
 use crate::logging::writer::{Once, Rarely};
 
-/// Connections that have proven nothing yet. The oldest gives way, so that silent ones keep no peer out.
+/// The maximum number of unauthenticated connections. The oldest is closed first, so silent ones cannot keep a peer
+/// out.
 pub const STRANGERS_MAX: usize = 64;
-/// After an accept failed the next one waits this long.
+/// The pause after a failed accept.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Bad frames are told of no more often than this.
+/// The minimum time between two log lines about invalid frames.
 const TOLD_EVERY: Duration = Duration::from_secs(60);
 
-/// Accept for good. Links for bulk are read by that runtime.
+/// Accepts peer connections forever. Bulk links are read on the `bulk` runtime.
 pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
     let (mut meetings, mut strangers) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
     let (mut readers, mut current) = (JoinSet::new(), BTreeMap::<_, (AbortHandle, String)>::new());
@@ -37,7 +39,7 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
                 Ok((host, Ok((hello, stream)))) => {
                     let Hello { from, is_bulk, address, .. } = hello;
                     let id = (from, is_bulk);
-                    // The connection of a process that is gone ends within seconds.
+                    // A restarted peer is not refused for long: the connection of a dead process ends within seconds.
                     if let Some((_, first)) = current.get(&id).filter(|(old, at)| !old.is_finished() && *at != address) {
                         refusals.log(Level::ERROR, format!("refused a peer from {host}: broker {} is already connected from {first}, and a second \
                              one claims {address}", from.0));
@@ -47,7 +49,7 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
                     let runtime = if is_bulk { bulk.clone() } else { Handle::current() };
                     let reading = read(peers.clone(), link.clone(), stream);
                     let reader = readers.spawn_on(async move { (id.0, reading.await) }, &runtime);
-                    // A peer dials anew only when it has given the old connection up.
+                    // A peer reconnects only after it has abandoned the old connection.
                     if let Some((old, _)) = current.insert(id, (reader, address)) {
                         old.abort();
                     }
@@ -74,7 +76,7 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
                 strangers.push_back(meetings.spawn(async move { (from.ip(), meeting.await) }));
                 let excess = strangers.len().saturating_sub(STRANGERS_MAX);
                 strangers.drain(..excess).for_each(|oldest| oldest.abort());
-                // That one's socket is closed before another is opened.
+                // Let the aborted task close its socket before another is accepted.
                 yield_now().await;
             }
         }
@@ -89,7 +91,7 @@ async fn meet(
     Ok((hello, stream.into_std()?))
 }
 
-/// Until the connection breaks.
+/// Reads datagrams until the connection breaks.
 async fn read(
     peers: Arc<Peers>,
     link: Arc<Link>,

@@ -1,9 +1,9 @@
-//! The connections between the brokers of a cluster. A lone broker starts none of this.
+//! The connections between the nodes of a cluster. A standalone broker has none.
 //!
-//! A broker dials each peer twice, for control and for bulk, and only sends on those connections (`dialer.rs`); it
-//! receives on the two that the peer dials (`listener.rs`). Control and bulk have a thread each, so that no heartbeat
-//! waits behind records. Queues are bounded in bytes (`links.rs`): a full outgoing one drops, a full incoming one stops
-//! the reading.
+//! A node dials each peer twice, for control and for bulk traffic, and only sends on those connections (`dialer.rs`).
+//! It receives on the two that the peer dials (`listener.rs`). Control and bulk each have a thread, so no heartbeat
+//! waits behind records. Queues are bounded in bytes (`links.rs`): a full outgoing queue drops datagrams, and a full
+//! incoming queue pauses the reading.
 
 mod dialer;
 mod handshake;
@@ -22,12 +22,13 @@ use tokio::runtime::{Builder, Handle};
 pub use handshake::{Identity, Key};
 pub use links::Peers;
 
-/// Descriptors that it takes in a cluster of 16 nodes at most: four connections with each peer, strangers, the listener and two runtimes.
+/// The descriptors to reserve for a cluster of up to 16 nodes: four connections per peer, unauthenticated connections,
+/// the listener and two runtimes.
 pub fn descriptors(me: &Identity) -> u64 {
     (4 * me.voters.len().max(16) + listener::STRANGERS_MAX + 12) as u64
 }
 
-/// Listen and dial until the process ends.
+/// Starts the threads that listen and dial until the process ends.
 pub fn start(
     me: Identity,
     listener: &std::net::TcpListener,

@@ -1,4 +1,4 @@
-//! Looks up a peer's name for each dial, and remembers the answer for the times when DNS gives none.
+//! Resolves a peer's host name for each connection attempt, and falls back on the last result while DNS fails.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -12,7 +12,7 @@ const ANSWERED_WITHIN: Duration = Duration::from_millis(500);
 
 type Addresses = io::Result<Vec<SocketAddr>>;
 
-/// One `HOST:PORT` of a peer.
+/// Resolves the `HOST:PORT` of one peer.
 #[derive(Debug)]
 pub struct Name {
     text: String,
@@ -34,7 +34,7 @@ impl Default for Name {
 }
 
 impl Name {
-    /// The addresses of `text`. Another text than the last forgets what was remembered.
+    /// Resolves `text`. If it differs from the previous call's, the remembered addresses are dropped.
     pub async fn resolve(&mut self, text: &str) -> Addresses {
         if let Ok(address) = text.parse() {
             return Ok(vec![address]);

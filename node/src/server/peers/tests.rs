@@ -1,4 +1,4 @@
-//! Broker 1's side of the links is the real one; the tests play broker 2, and strangers.
+//! Tests of the peer links. Broker 1 runs the real code, and the tests play broker 2 and unauthenticated clients.
 
 use std::future::Future;
 use std::time::Duration;
