@@ -15,6 +15,7 @@ mod disk;
 mod http;
 mod logging;
 mod offline;
+mod random;
 mod server;
 
 use std::process::ExitCode;

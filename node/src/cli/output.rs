@@ -1,13 +1,13 @@
 //! Prints the output of commands: tables on a terminal, stable lines in a pipe, or JSON.
 
-use std::io::{self, IsTerminal};
+use std::io::{self, IsTerminal, Write};
 
 use clap::Args;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use seedlog_core::ids::NodeId;
 use serde_json::Value;
 
-use crate::client::connection::Failure;
-use crate::client::topics::say;
+use crate::cli::error::Failure;
 use crate::logging::escape;
 use crate::logging::writer::Style;
 
@@ -48,9 +48,19 @@ impl Output {
     }
 }
 
+/// Prints a line. Control characters other than tabs and line ends are escaped.
+pub fn say(text: &str) -> Result<(), Failure> {
+    writeln!(io::stdout(), "{}", escape::lines(text)).map_err(Failure::output)
+}
+
 /// Prints a JSON value on one line.
 pub fn say_json(value: &Value) -> Result<(), Failure> {
     say(&escape::json(&value.to_string()))
+}
+
+/// Formats node ids as a comma-separated list.
+pub fn ids(nodes: &[NodeId]) -> String {
+    Vec::from_iter(nodes.iter().map(|it| it.0.to_string())).join(",")
 }
 
 /// Brokers as a JSON array.
@@ -78,4 +88,17 @@ pub fn say_table<const N: usize>(
         };
         say(String::from_iter(row.iter().zip(widths).map(padded)).trim_end())
     })
+}
+
+/// A progress bar that counts records. It is visible only if standard error is a terminal, and is cleared when dropped.
+pub fn progress(total: Option<u64>) -> ProgressBar {
+    let (bar, template) = match total {
+        Some(total) => (
+            ProgressBar::new(total),
+            "{wide_bar} {human_pos} of {human_len} records, {eta} left",
+        ),
+        None => (ProgressBar::no_length(), "{human_pos} records in {elapsed}"),
+    };
+    let style = ProgressStyle::with_template(template).expect("both are well formed");
+    bar.with_style(style).with_finish(ProgressFinish::AndClear)
 }

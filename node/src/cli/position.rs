@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use seedlog_core::api::TopicMetadata;
 
-use crate::client::connection::Failure;
+use crate::client::error::ClientError;
 use crate::client::routing::Client;
 use crate::client::topics::{offsets, EARLIEST};
 
@@ -32,7 +32,7 @@ impl Place {
         client: &mut Client,
         topic: &TopicMetadata,
         ends: &BTreeMap<i32, i64>,
-    ) -> Result<BTreeMap<i32, i64>, Failure> {
+    ) -> Result<BTreeMap<i32, i64>, ClientError> {
         match self {
             Place::Start => offsets(client, topic, EARLIEST),
             Place::End => Ok(ends.clone()),

@@ -14,6 +14,29 @@ use serde_json::value::RawValue;
 
 type Headers = Vec<(String, Option<Bytes>)>;
 
+/// A line is not a record in JSON.
+#[derive(Debug, thiserror::Error)]
+pub enum JsonError {
+    #[error("byte {position} is not UTF-8; save the file as UTF-8")]
+    NotUtf8 { position: usize },
+    #[error("expected a JSON object")]
+    NotAnObject,
+    #[error("expected a JSON object; `jq -c '.[]'` turns an array into lines")]
+    Array,
+    #[error("the JSON object does not end in this line; `jq -c .` puts each object on one line")]
+    Unterminated,
+    #[error("{}", describe_fields_error(.0))]
+    Fields(#[source] serde_json::Error),
+    #[error("{}", cause(.0))]
+    String(#[source] serde_json::Error),
+    #[error("base64: {}", .0.to_string().trim_end_matches('.'))]
+    Base64(#[from] base64::DecodeError),
+    #[error(
+        "headers are {{\"name\": \"value\"}}, [[\"name\", \"value\"]] or [\"name\", \"value\"]"
+    )]
+    Headers,
+}
+
 /// Bytes that are not UTF-8.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -120,32 +143,19 @@ impl Parsed {
 }
 
 /// Parses one line.
-pub fn parse(line: &[u8]) -> Result<Parsed, String> {
-    let line = std::str::from_utf8(line).map_err(|e| {
-        format!(
-            "byte {} is not UTF-8; save the file as UTF-8",
-            e.valid_up_to() + 1
-        )
+pub fn parse(line: &[u8]) -> Result<Parsed, JsonError> {
+    let line = std::str::from_utf8(line).map_err(|e| JsonError::NotUtf8 {
+        position: e.valid_up_to() + 1,
     })?;
     // Serde would take an array too, with its elements as the fields in their order.
     match line.trim_start().chars().next() {
         Some('{') => {}
-        Some('[') => {
-            return Err("expected a JSON object; `jq -c '.[]'` turns an array into lines".into())
-        }
-        _ => return Err("expected a JSON object".into()),
+        Some('[') => return Err(JsonError::Array),
+        _ => return Err(JsonError::NotAnObject),
     }
-    let object: Object = serde_json::from_str(line).map_err(|error| match cause(&error) {
-        _ if error.is_eof() => "the JSON object does not end in this line; `jq -c .` puts each object on one line".into(),
-        cause if cause.starts_with("unknown field") => format!(
-            "{}; a record has key, value, headers, timestamp and partition, and --format lines sends each line as a value",
-            cause.split(", expected").next().unwrap_or_default()
-        ),
-        cause => {
-            let cause = cause.replace("expected i64", "expected a timestamp as an integer");
-            let cause = cause.replace("expected i32", "expected a partition as an integer");
-            format!("{cause} at column {}", error.column())
-        }
+    let object: Object = serde_json::from_str(line).map_err(|error| match error.is_eof() {
+        true => JsonError::Unterminated,
+        false => JsonError::Fields(error),
     })?;
     let record = Record {
         key: object.key.map_or(Ok(None), bytes)?,
@@ -160,6 +170,21 @@ pub fn parse(line: &[u8]) -> Result<Parsed, String> {
     })
 }
 
+/// Rewords serde's message for users. Serde exposes these details only as text.
+fn describe_fields_error(error: &serde_json::Error) -> String {
+    let cause = cause(error);
+    if cause.starts_with("unknown field") {
+        return format!(
+            "{}; a record has key, value, headers, timestamp and partition, and --format lines sends each line as a \
+             value",
+            cause.split(", expected").next().unwrap_or_default()
+        );
+    }
+    let cause = cause.replace("expected i64", "expected a timestamp as an integer");
+    let cause = cause.replace("expected i32", "expected a partition as an integer");
+    format!("{cause} at column {}", error.column())
+}
+
 /// Serde's message without its position, which would always be in line 1.
 fn cause(error: &serde_json::Error) -> String {
     let text = error.to_string();
@@ -169,19 +194,16 @@ fn cause(error: &serde_json::Error) -> String {
 }
 
 /// A string stands for its text and `{"base64": "..."}` for its bytes. Any other JSON is sent exactly as it is written.
-fn bytes(value: &RawValue) -> Result<Option<Bytes>, String> {
+fn bytes(value: &RawValue) -> Result<Option<Bytes>, JsonError> {
     let text = value.get();
     let binary = text
         .starts_with('{')
         .then(|| serde_json::from_str(text).ok());
     Ok(Some(match binary.flatten() {
-        Some(Binary { base64 }) => STANDARD
-            .decode(base64)
-            .map_err(|e| format!("base64: {}", e.to_string().trim_end_matches('.')))?
-            .into(),
+        Some(Binary { base64 }) => STANDARD.decode(base64)?.into(),
         None if text == "null" => return Ok(None),
         None if text.starts_with('"') => serde_json::from_str::<String>(text)
-            .map_err(|e| cause(&e))?
+            .map_err(JsonError::String)?
             .into(),
         None => Bytes::copy_from_slice(text.as_bytes()),
     }))
@@ -202,7 +224,7 @@ impl<'a> Visitor<'a> for Members {
     }
 }
 
-fn headers(value: &RawValue) -> Result<Headers, String> {
+fn headers(value: &RawValue) -> Result<Headers, JsonError> {
     let text = value.get();
     let as_object = || {
         serde_json::Deserializer::from_str(text)
@@ -220,8 +242,7 @@ fn headers(value: &RawValue) -> Result<Headers, String> {
         .ok()
         .or_else(as_object)
         .or_else(as_kcats);
-    let pairs = pairs
-        .ok_or(r#"headers are {"name": "value"}, [["name", "value"]] or ["name", "value"]"#)?;
+    let pairs = pairs.ok_or(JsonError::Headers)?;
     pairs
         .into_iter()
         .map(|(name, value)| Ok((name, bytes(value)?)))
@@ -284,7 +305,9 @@ mod tests {
 
     #[test]
     fn a_name_that_means_nothing_is_refused() {
-        let refused = parse(br#"{"vlaue": "x"}"#).expect_err("unknown");
+        let refused = parse(br#"{"vlaue": "x"}"#)
+            .expect_err("unknown")
+            .to_string();
         assert!(refused.contains("vlaue"), "{refused}");
         assert!(parse(br#"{"value": {"base64": "*"}}"#).is_err());
         for line in [

@@ -8,7 +8,7 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
 
-use crate::client::connection::{ok, Failure};
+use crate::client::error::{check_code, ClientError, ClientErrorKind};
 use crate::client::routing::Client;
 use crate::client::topics::topic_ref;
 
@@ -22,7 +22,7 @@ macro_rules! call {
     ($client:expr, $api:ident, $request:expr) => {
         match $client.call(&Request::$api($request))? {
             Response::$api(it) => it,
-            other => return $crate::client::connection::unexpected(&other),
+            other => return Err($crate::client::error::ClientError::unexpected(&other).into()),
         }
     };
 }
@@ -73,7 +73,7 @@ impl fmt::Display for Key {
 pub type Partitions = BTreeMap<Key, DescribedPartition>;
 
 /// Describes all partitions of all topics.
-pub fn partitions(client: &mut Client) -> Result<Partitions, Failure> {
+pub fn partitions(client: &mut Client) -> Result<Partitions, ClientError> {
     let (mut all, mut cursor) = (Partitions::new(), None);
     loop {
         let page = call!(
@@ -101,7 +101,7 @@ pub fn partitions(client: &mut Client) -> Result<Partitions, Failure> {
 }
 
 /// Keeps the selected partitions, or all of them if there is no selector.
-pub fn chosen(mut all: Partitions, named: &[Named]) -> Result<Partitions, Failure> {
+pub fn chosen(mut all: Partitions, named: &[Named]) -> Result<Partitions, ClientError> {
     let means = |Named(topic, index): &Named, key: &Key| {
         *topic == key.topic && index.is_none_or(|it| it == key.index)
     };
@@ -109,16 +109,17 @@ pub fn chosen(mut all: Partitions, named: &[Named]) -> Result<Partitions, Failur
         .iter()
         .find(|it| !all.keys().any(|key| means(it, key)))
     {
-        return Err(Failure::failed(format!(
-            "{topic}: no such topic or partition; list the topics with `seedlog topic ls`"
-        )));
+        return Err(ClientErrorKind::NothingSelected {
+            topic: topic.clone(),
+        }
+        .into());
     }
     all.retain(|key, _| named.is_empty() || named.iter().any(|it| means(it, key)));
     Ok(all)
 }
 
 /// Requests the cluster's id and brokers, including fenced ones.
-pub fn cluster(client: &mut Client) -> Result<DescribeClusterResponse, Failure> {
+pub fn cluster(client: &mut Client) -> Result<DescribeClusterResponse, ClientError> {
     let told = call!(
         client,
         DescribeCluster,
@@ -127,28 +128,25 @@ pub fn cluster(client: &mut Client) -> Result<DescribeClusterResponse, Failure> 
             ..Default::default()
         }
     );
-    ok(told.error, "the cluster", told.error_message.as_deref())?;
+    check_code(told.error, "the cluster", told.error_message.as_deref())?;
     Ok(told)
 }
 
-const NO_CONTROLLER: &str =
-    "no controller is available; a majority of the voters must be able to reach each other";
-
-fn only_quorum(response: Response, what: &str) -> Result<DescribedQuorum, Failure> {
+fn only_quorum(response: Response, what: &str) -> Result<DescribedQuorum, ClientError> {
     let Response::DescribeQuorum(told) = response else {
-        return crate::client::connection::unexpected(&response);
+        return Err(ClientError::unexpected(&response));
     };
     let quorum = told.topics.into_iter().flat_map(|it| it.partitions).next();
     match quorum.as_ref().map_or(told.error, |it| it.error) {
-        ErrorCode::RequestTimedOut => Err(Failure::failed(NO_CONTROLLER)),
+        ErrorCode::RequestTimedOut => Err(ClientErrorKind::NoController.into()),
         error => quorum
             .filter(|_| error == ErrorCode::None)
-            .ok_or_else(|| Failure::answered(error, what, None)),
+            .ok_or_else(|| ClientError::broker(error, what, None)),
     }
 }
 
 /// The metadata quorum, as the controller sees it.
-pub fn quorum(client: &mut Client) -> Result<DescribedQuorum, Failure> {
+pub fn quorum(client: &mut Client) -> Result<DescribedQuorum, ClientError> {
     only_quorum(
         client.call(&Request::DescribeQuorum(
             DescribeQuorumRequest::of_metadata(),
@@ -230,7 +228,7 @@ pub fn unfit(client: &mut Client, partitions: &Partitions) -> BTreeMap<Key, Vec<
 }
 
 /// Requests the status of one replica from its broker.
-pub fn standing(client: &mut Client, node: NodeId, key: &Key) -> Result<Standing, Failure> {
+pub fn standing(client: &mut Client, node: NodeId, key: &Key) -> Result<Standing, ClientError> {
     let told = only_quorum(
         client.call_at(node, &about([key].into_iter()))?,
         "it has no log",
@@ -259,16 +257,17 @@ pub struct Target {
 }
 
 /// Lists the reassignments that are in progress.
-pub fn targets(client: &mut Client) -> Result<BTreeMap<Key, Target>, Failure> {
+pub fn targets(client: &mut Client) -> Result<BTreeMap<Key, Target>, ClientError> {
     let request = ListPartitionReassignmentsRequest {
         timeout_ms: TIMEOUT_MS,
         topics: None,
     };
     let told = call!(client, ListPartitionReassignments, request);
-    ok(
+    let no_controller = ClientErrorKind::NoController.to_string();
+    check_code(
         told.error,
         "reassignments",
-        (told.error == ErrorCode::RequestTimedOut).then_some(NO_CONTROLLER),
+        (told.error == ErrorCode::RequestTimedOut).then_some(&no_controller),
     )?;
     let target = |it: &Reassignment| Target {
         replicas: it
@@ -296,7 +295,7 @@ pub fn config(
     client: &mut Client,
     partitions: &Partitions,
     name: &str,
-) -> Result<BTreeMap<String, String>, Failure> {
+) -> Result<BTreeMap<String, String>, ClientError> {
     let query = |it: &Key| ConfigQuery {
         resource_type: RESOURCE_TOPIC,
         resource_name: it.topic.clone(),

@@ -8,10 +8,9 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded;
 
-use crate::client::connection::{ok, patiently, unexpected, Failure};
+use crate::client::error::{check_code, patiently, ClientError};
 use crate::client::routing::Client;
 use crate::client::topics::{check_identity, offsets, one_topic, topic_ref, LATEST};
-use crate::logging::escape;
 
 /// An offset for each of some partitions, by topic and index.
 pub type Offsets = BTreeMap<(String, i32), i64>;
@@ -99,18 +98,24 @@ impl From<DescribedGroup> for Described {
 }
 
 /// The groups that one broker coordinates, in the order of their ids.
-pub fn list(client: &mut Client) -> Result<Vec<ListedGroup>, Failure> {
+pub fn list(client: &mut Client) -> Result<Vec<ListedGroup>, ClientError> {
     let request = Request::ListGroups(ListGroupsRequest::default());
     let mut groups = patiently(|| match client.call(&request)? {
-        Response::ListGroups(it) => ok(it.error, "list of groups", None).map(|()| it.groups),
-        other => unexpected(&other),
+        Response::ListGroups(it) => {
+            check_code(it.error, "list of groups", None).map(|()| it.groups)
+        }
+        other => Err(ClientError::unexpected(&other)),
     })?;
     groups.sort_by(|a, b| a.group_id.cmp(&b.group_id));
     Ok(groups)
 }
 
 /// Describes those of the groups that exist.
-pub fn describe(client: &mut Client, ids: &[String], why: bool) -> Result<Vec<Described>, Failure> {
+pub fn describe(
+    client: &mut Client,
+    ids: &[String],
+    why: bool,
+) -> Result<Vec<Described>, ClientError> {
     patiently(|| {
         let mut found = consumer_groups(client, ids, why)?;
         let others = ids.iter().filter(|id| found.iter().all(|it| it.id != **id));
@@ -125,12 +130,12 @@ pub fn describe(client: &mut Client, ids: &[String], why: bool) -> Result<Vec<De
         };
         let groups = match client.call_anew(&Request::DescribeGroups(request))? {
             Response::DescribeGroups(response) => response.groups,
-            other => return unexpected(&other),
+            other => return Err(ClientError::unexpected(&other)),
         };
         for group in groups {
             if group.error != ErrorCode::GroupIdNotFound {
                 let what = format!("group {}", group.group_id);
-                ok(group.error, &what, group.error_message.as_deref())?;
+                check_code(group.error, &what, group.error_message.as_deref())?;
                 found.extend((group.state != "Dead").then(|| group.into()));
             }
         }
@@ -142,7 +147,7 @@ fn consumer_groups(
     client: &mut Client,
     ids: &[String],
     why: bool,
-) -> Result<Vec<Described>, Failure> {
+) -> Result<Vec<Described>, ClientError> {
     let request = Request::ConsumerGroupDescribe(ConsumerGroupDescribeRequest {
         groups: ids.to_vec(),
         operations: false,
@@ -154,31 +159,16 @@ fn consumer_groups(
     }
     let groups = match client.call_anew(&request)? {
         Response::ConsumerGroupDescribe(response) => response.groups,
-        other => return unexpected(&other),
+        other => return Err(ClientError::unexpected(&other)),
     };
     for group in groups {
         if group.error != ErrorCode::GroupIdNotFound {
             let what = format!("group {}", group.group_id);
-            ok(group.error, &what, group.error_message.as_deref())?;
+            check_code(group.error, &what, group.error_message.as_deref())?;
             found.push(group.into());
         }
     }
     Ok(found)
-}
-
-/// Finds the coordinator of the group that the user means, and returns the group's id.
-///
-/// `typed` may be a name as `group ls` prints it. A group whose id is exactly `typed` comes first.
-pub fn find(client: &mut Client, typed: &str) -> Result<String, Failure> {
-    if let Some(unescaped) = escape::unescaped_name(typed).filter(|it| it != typed) {
-        for id in [typed, &unescaped] {
-            client.find_coordinator(id)?;
-            if describe_one(client, id, false)?.is_some() {
-                return Ok(id.into());
-            }
-        }
-    }
-    client.find_coordinator(typed).map(|()| typed.into())
 }
 
 /// The group, if there is one.
@@ -186,7 +176,7 @@ pub fn describe_one(
     client: &mut Client,
     id: &str,
     why: bool,
-) -> Result<Option<Described>, Failure> {
+) -> Result<Option<Described>, ClientError> {
     Ok(describe(client, &[id.to_string()], why)?.pop())
 }
 
@@ -194,7 +184,7 @@ pub fn describe_one(
 pub fn committed(
     client: &mut Client,
     ids: &[String],
-) -> Result<BTreeMap<String, Offsets>, Failure> {
+) -> Result<BTreeMap<String, Offsets>, ClientError> {
     let queries = ids.iter().map(|id| GroupOffsetQuery {
         group_id: id.clone(),
         topics: None,
@@ -207,7 +197,7 @@ pub fn committed(
     patiently(|| {
         let groups = match client.call_anew(&request)? {
             Response::OffsetFetch(response) => response.groups,
-            other => return unexpected(&other),
+            other => return Err(ClientError::unexpected(&other)),
         };
         let mut found = BTreeMap::new();
         // Older versions support only one group, and do not name it.
@@ -215,10 +205,10 @@ pub fn committed(
             let id = Some(group.group_id).filter(|id| !id.is_empty());
             let id = id.unwrap_or_else(|| asked.clone());
             let (what, mut offsets) = (format!("offsets of group {id}"), Offsets::new());
-            ok(group.error, &what, None)?;
+            check_code(group.error, &what, None)?;
             for topic in &group.topics {
                 for part in &topic.partitions {
-                    ok(part.error, &what, None)?;
+                    check_code(part.error, &what, None)?;
                     if part.offset >= 0 {
                         offsets.insert((topic.topic.name.clone(), part.index), part.offset);
                     }
@@ -231,9 +221,18 @@ pub fn committed(
 }
 
 /// Fetches all committed offsets of one group.
-pub fn committed_by(client: &mut Client, id: &str) -> Result<Offsets, Failure> {
+pub fn committed_by(client: &mut Client, id: &str) -> Result<Offsets, ClientError> {
     let mut found = committed(client, &[id.to_string()])?;
     Ok(found.remove(id).unwrap_or_default())
+}
+
+/// The member on whose behalf offsets are committed.
+#[derive(Clone, Copy, Debug)]
+pub struct MemberEpoch<'a> {
+    /// The member id.
+    pub id: &'a str,
+    /// The member epoch.
+    pub epoch: i32,
 }
 
 /// Commits offsets as the given member, or from outside the group with `None`. If `of` is given, all offsets belong to
@@ -241,10 +240,10 @@ pub fn committed_by(client: &mut Client, id: &str) -> Result<Offsets, Failure> {
 pub fn commit(
     client: &mut Client,
     group: &str,
-    (member, epoch): (&str, i32),
+    member: Option<MemberEpoch>,
     offsets: &Offsets,
     of: Option<&TopicRef>,
-) -> Result<(), Failure> {
+) -> Result<(), ClientError> {
     let mut topics: BTreeMap<&str, Vec<PartitionCommit>> = BTreeMap::new();
     for ((topic, index), offset) in offsets {
         topics.entry(topic).or_default().push(PartitionCommit {
@@ -259,8 +258,8 @@ pub fn commit(
     });
     let request = Request::OffsetCommit(OffsetCommitRequest {
         group_id: group.to_string(),
-        epoch,
-        member_id: member.to_string(),
+        epoch: member.map_or(-1, |it| it.epoch),
+        member_id: member.map_or("", |it| it.id).into(),
         topics: topics.collect(),
         ..OffsetCommitRequest::default()
     });
@@ -275,14 +274,14 @@ pub fn commit(
                     check_identity(client, topic)?;
                 }
                 let (name, index) = (&topic.name, part.index);
-                ok(
+                check_code(
                     part.error,
                     &format!("commit of {name}/{index} in group {group}"),
                     None,
                 )
             })
         }),
-        other => unexpected(&other),
+        other => Err(ClientError::unexpected(&other)),
     })
 }
 
@@ -290,7 +289,7 @@ pub fn commit(
 pub fn ends<'a>(
     client: &mut Client,
     topics: impl IntoIterator<Item = &'a str>,
-) -> Result<Offsets, Failure> {
+) -> Result<Offsets, ClientError> {
     let mut found = Offsets::new();
     for name in BTreeSet::from_iter(topics) {
         match one_topic(client, name).and_then(|topic| offsets(client, &topic, LATEST)) {
@@ -300,7 +299,7 @@ pub fn ends<'a>(
                         .map(|(index, end)| ((name.to_string(), index), end)),
                 );
             }
-            Err(failure) if failure.error == ErrorCode::UnknownTopicOrPartition => {}
+            Err(failure) if failure.code() == ErrorCode::UnknownTopicOrPartition => {}
             Err(failure) => return Err(failure),
         }
     }

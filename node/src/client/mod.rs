@@ -1,10 +1,13 @@
 //! A blocking Kafka client, used by the command line.
 //!
 //! `connection.rs` talks to one broker, and `routing.rs` sends each request to the broker that can serve it. `topics.rs`,
-//! `groups.rs` and `cluster.rs` wrap the requests that commands need.
+//! `records.rs`, `groups.rs` and `cluster.rs` wrap the requests that commands need. Errors are typed (`error.rs`), and
+//! carry no exit codes and no advice: the command line adds those.
 
 pub mod cluster;
 pub mod connection;
+pub mod error;
 pub mod groups;
+pub mod records;
 pub mod routing;
 pub mod topics;

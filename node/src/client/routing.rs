@@ -9,9 +9,8 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, Uuid};
 
-use crate::client::connection::{
-    ok, patiently, unexpected, Failure, Line, PASSING_MAX, PATIENCE, PULSE,
-};
+use crate::client::connection::{Line, PATIENCE, PULSE};
+use crate::client::error::{check_code, patiently, ClientError, ClientErrorKind};
 
 /// Leaders are fetched from in turn, and all their fetch waits together take at most this long.
 const ROUND_MS: i32 = 100;
@@ -33,19 +32,8 @@ pub struct Client {
     is_busy: bool,
 }
 
-/// In a cluster another broker takes the place of one that is gone.
-fn passing(failure: Failure) -> Failure {
-    match failure.is_unreachable() {
-        true => Failure {
-            passes: PASSING_MAX,
-            ..failure
-        },
-        false => failure,
-    }
-}
-
-fn first_that_answers<'a>(addresses: impl Iterator<Item = &'a str>) -> Result<Line, Failure> {
-    let mut line = Err(Failure::unreachable("no broker is known"));
+fn first_that_answers<'a>(addresses: impl Iterator<Item = &'a str>) -> Result<Line, ClientError> {
+    let mut line = Err(ClientErrorKind::NoBroker.into());
     for address in addresses {
         line = line.or_else(|_| Line::connect(address, PULSE));
     }
@@ -72,7 +60,7 @@ fn has_error(response: &Response) -> bool {
 
 impl Client {
     /// Connects to the first reachable broker in a comma-separated list.
-    pub fn connect(addresses: &str) -> Result<Client, Failure> {
+    pub fn connect(addresses: &str) -> Result<Client, ClientError> {
         Ok(Client {
             home: match addresses.contains(',') {
                 true => first_that_answers(addresses.split(','))?,
@@ -108,25 +96,25 @@ impl Client {
     }
 
     /// The addresses of the cluster's brokers. Empty if there is only one.
-    pub fn brokers(&mut self) -> Result<Vec<String>, Failure> {
+    pub fn brokers(&mut self) -> Result<Vec<String>, ClientError> {
         self.look_up(None)?;
         Ok(self.brokers.values().cloned().collect())
     }
 
     /// Waits until the group has a coordinator, and routes all later group requests to it. The first lookup in a
     /// cluster creates `__consumer_offsets`.
-    pub fn find_coordinator(&mut self, group: &str) -> Result<(), Failure> {
+    pub fn find_coordinator(&mut self, group: &str) -> Result<(), ClientError> {
         (self.group, self.coordinator) = (Some(group.into()), None);
         patiently(|| self.coordinator().map(drop))
     }
 
     /// Routes a request and waits for its response. A request about partitions must name only one topic.
-    pub fn call(&mut self, request: &Request) -> Result<Response, Failure> {
+    pub fn call(&mut self, request: &Request) -> Result<Response, ClientError> {
         self.route(request, Line::call)
     }
 
     /// Sends a request to this broker, which must not be fenced.
-    pub fn call_at(&mut self, node: NodeId, request: &Request) -> Result<Response, Failure> {
+    pub fn call_at(&mut self, node: NodeId, request: &Request) -> Result<Response, ClientError> {
         match self.brokers.is_empty() {
             true => self.home.call(request),
             false => self.ask(node, request),
@@ -134,7 +122,7 @@ impl Client {
     }
 
     /// The address of this partition's leader.
-    pub fn leader_address(&mut self, topic: &str, index: i32) -> Result<String, Failure> {
+    pub fn leader_address(&mut self, topic: &str, index: i32) -> Result<String, ClientError> {
         let leader = self.leader(topic, index)?;
         Ok(self
             .brokers
@@ -149,15 +137,15 @@ impl Client {
     }
 
     /// Like [`Client::call`], for idempotent requests: see [`BrokerConnection::call_with_reconnect`].
-    pub fn call_anew(&mut self, request: &Request) -> Result<Response, Failure> {
+    pub fn call_anew(&mut self, request: &Request) -> Result<Response, ClientError> {
         self.route(request, Line::call_anew)
     }
 
     fn route(
         &mut self,
         request: &Request,
-        call: fn(&mut Line, &Request) -> Result<Response, Failure>,
-    ) -> Result<Response, Failure> {
+        call: fn(&mut Line, &Request) -> Result<Response, ClientError>,
+    ) -> Result<Response, ClientError> {
         let response = match request {
             _ if self.brokers.is_empty() => call(&mut self.home, request),
             Request::Produce(it) => {
@@ -211,7 +199,7 @@ impl Client {
         }
     }
 
-    fn look_up(&mut self, topic: Option<&str>) -> Result<(), Failure> {
+    fn look_up(&mut self, topic: Option<&str>) -> Result<(), ClientError> {
         let topic = topic.map(|name| TopicRef {
             name: name.into(),
             id: Uuid::ZERO,
@@ -224,7 +212,7 @@ impl Client {
         self.call_anew(&request).map(drop)
     }
 
-    fn leader(&mut self, topic: &str, index: i32) -> Result<NodeId, Failure> {
+    fn leader(&mut self, topic: &str, index: i32) -> Result<NodeId, ClientError> {
         if !self.leaders.contains_key(topic) {
             self.look_up(Some(topic))?;
         }
@@ -234,10 +222,14 @@ impl Client {
             None => ErrorCode::UnknownTopicOrPartition,
         };
         self.leaders.remove(topic);
-        Err(Failure::answered(error, &format!("{topic}/{index}"), None))
+        Err(ClientError::broker(
+            error,
+            &format!("{topic}/{index}"),
+            None,
+        ))
     }
 
-    fn coordinator(&mut self) -> Result<NodeId, Failure> {
+    fn coordinator(&mut self) -> Result<NodeId, ClientError> {
         if let Some(known) = self.coordinator {
             return Ok(known);
         }
@@ -251,18 +243,20 @@ impl Client {
             Response::FindCoordinator(mut it) if it.coordinators.len() == 1 => {
                 it.coordinators.remove(0)
             }
-            other => return unexpected(&other),
+            other => return Err(ClientError::unexpected(&other)),
         };
-        ok(found.error, &what, found.error_message.as_deref())?;
+        check_code(found.error, &what, found.error_message.as_deref())?;
         self.look_up(None)?;
         Ok(*self.coordinator.insert(found.node))
     }
 
-    fn ask_any(&mut self, request: &Request) -> Result<Response, Failure> {
+    fn ask_any(&mut self, request: &Request) -> Result<Response, ClientError> {
         match self.home.call(request) {
             Err(failure) if failure.is_unreachable() => {
                 self.move_home()?;
-                self.home.call(request).map_err(passing)
+                self.home
+                    .call(request)
+                    .map_err(ClientError::retriable_if_unreachable)
             }
             answered => answered,
         }
@@ -270,18 +264,19 @@ impl Client {
 
     /// Moves the bootstrap connection to any reachable broker. The current one is tried last, because a stalled broker
     /// takes long to fail.
-    fn move_home(&mut self) -> Result<(), Failure> {
+    fn move_home(&mut self) -> Result<(), ClientError> {
         let home = self.home.address();
         let others = self
             .brokers
             .values()
             .map(String::as_str)
             .filter(|it| *it != home);
-        self.home = first_that_answers(others.chain([home])).map_err(passing)?;
+        self.home = first_that_answers(others.chain([home]))
+            .map_err(ClientError::retriable_if_unreachable)?;
         Ok(())
     }
 
-    fn ask(&mut self, node: NodeId, request: &Request) -> Result<Response, Failure> {
+    fn ask(&mut self, node: NodeId, request: &Request) -> Result<Response, ClientError> {
         let address = self.brokers.get(&node);
         let answer = match self.lines.entry(node) {
             Entry::Occupied(line) => line.into_mut().call(request),
@@ -298,7 +293,7 @@ impl Client {
                 self.move_home()?;
             }
         }
-        answer.map_err(passing)
+        answer.map_err(ClientError::retriable_if_unreachable)
     }
 
     fn by_leader<P: Clone>(
@@ -306,7 +301,7 @@ impl Client {
         topic: &TopicRef,
         partitions: &[P],
         index: fn(&P) -> i32,
-    ) -> Result<BTreeMap<NodeId, Vec<P>>, Failure> {
+    ) -> Result<BTreeMap<NodeId, Vec<P>>, ClientError> {
         let mut shares = BTreeMap::<_, Vec<P>>::new();
         for partition in partitions {
             let leader = self.leader(&topic.name, index(partition))?;
@@ -315,7 +310,7 @@ impl Client {
         Ok(shares)
     }
 
-    fn list_offsets(&mut self, request: &ListOffsetsRequest) -> Result<Response, Failure> {
+    fn list_offsets(&mut self, request: &ListOffsetsRequest) -> Result<Response, ClientError> {
         let (topic, mut all) = (&request.topics[0], ListOffsetsResponse::default());
         for (leader, share) in self.by_leader(&topic.topic, &topic.partitions, |it| it.index)? {
             let mut part = request.clone();
@@ -328,7 +323,7 @@ impl Client {
         Ok(Response::ListOffsets(all))
     }
 
-    fn fetch(&mut self, request: &FetchRequest) -> Result<Response, Failure> {
+    fn fetch(&mut self, request: &FetchRequest) -> Result<Response, ClientError> {
         let (topic, mut all) = (&request.topics[0], FetchResponse::default());
         let shares = self.by_leader(&topic.topic, &topic.partitions, |it| it.index)?;
         let max_wait_ms = match shares.len() {

@@ -1,8 +1,8 @@
 //! Reads `--cluster-key-file`, the shared secret that authenticates nodes to each other.
 
 use std::fs::File;
-use std::io::Read;
-use std::path::Path;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
 
 use tracing::Level;
 
@@ -14,14 +14,29 @@ use crate::server::peers::Key;
 const KEY_MIN: usize = 16;
 const KEY_MAX: usize = 4096;
 
+/// The cluster key file cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyError {
+    #[error("{path}: {source}")]
+    Read { path: PathBuf, source: io::Error },
+    #[error(
+        "{0}: a cluster key must have {KEY_MIN} to {KEY_MAX} bytes; generate one with `head -c 32 /dev/urandom | \
+         base64`"
+    )]
+    Length(PathBuf),
+}
+
 /// Reads the key without the white space that editors and `echo` add around it.
 ///
 /// A byte order mark stays part of the key. Dropping it would split a running cluster during an upgrade.
-pub fn read_key(path: &Path) -> Result<Key, String> {
+pub fn read_key(path: &Path) -> Result<Key, KeyError> {
     let (name, mut bytes) = (path.display(), Vec::new());
     File::open(path)
         .and_then(|file| file.take(KEY_MAX as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|e| format!("{name}: {e}"))?;
+        .map_err(|source| KeyError::Read {
+            path: path.into(),
+            source,
+        })?;
     if let Some((encoding, _)) = Encoding::marked(&bytes) {
         let warning = format!(
             "{name}: the file starts with a {encoding} byte order mark, which counts as part of the cluster key; \
@@ -31,10 +46,7 @@ pub fn read_key(path: &Path) -> Result<Key, String> {
     }
     match bytes.trim_ascii() {
         key if key.len() >= KEY_MIN && bytes.len() <= KEY_MAX => Ok(Key(key.into())),
-        _ => Err(format!(
-            "{name}: a cluster key must have {KEY_MIN} to {KEY_MAX} bytes; generate one with `head -c 32 \
-             /dev/urandom | base64`"
-        )),
+        _ => Err(KeyError::Length(path.into())),
     }
 }
 

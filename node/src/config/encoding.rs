@@ -64,6 +64,25 @@ impl Encoding {
     }
 }
 
+/// The input cannot be converted to UTF-8.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DecodeError {
+    #[error("the text is UTF-32; save it as UTF-8")]
+    Utf32,
+    #[error("the text starts as UTF-16, but ends in the middle of a character")]
+    TruncatedUtf16,
+    #[error("the text starts as UTF-16, but this line is not UTF-16")]
+    InvalidUtf16,
+}
+
+/// A [`DecodeError`] and the line of the file where it occurred.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {source}")]
+pub struct FileDecodeError {
+    line: usize,
+    source: DecodeError,
+}
+
 /// Drops a leading byte order mark and turns UTF-16 into UTF-8, a piece at a time.
 #[derive(Debug, Default)]
 pub struct Decoder {
@@ -84,7 +103,7 @@ impl Decoder {
 
     /// Appends the text of `piece` to `out`. An empty piece ends the input. After an error, `out` holds all text before
     /// it.
-    pub fn push(&mut self, piece: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
+    pub fn push(&mut self, piece: &[u8], out: &mut Vec<u8>) -> Result<(), DecodeError> {
         self.held.extend_from_slice(piece);
         let is_end = piece.is_empty();
         if self.encoding.is_none() {
@@ -98,11 +117,11 @@ impl Decoder {
             self.encoding = Some(encoding);
         }
         match self.encoding {
-            Some(Encoding::Utf32) => Err("the text is UTF-32; save it as UTF-8"),
+            Some(Encoding::Utf32) => Err(DecodeError::Utf32),
             Some(order @ (Encoding::Utf16Le | Encoding::Utf16Be)) => {
                 self.push_utf16(order, out)?;
                 match is_end && !self.held.is_empty() {
-                    true => Err("the text starts as UTF-16, but ends in the middle of a character"),
+                    true => Err(DecodeError::TruncatedUtf16),
                     false => Ok(()),
                 }
             }
@@ -113,16 +132,14 @@ impl Decoder {
         }
     }
 
-    fn push_utf16(&mut self, order: Encoding, out: &mut Vec<u8>) -> Result<(), &'static str> {
+    fn push_utf16(&mut self, order: Encoding, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         let mut whole = self.held.len() & !1;
         let last = order.units(&self.held[whole.saturating_sub(2)..]).next();
         if matches!(last, Some(0xd800..=0xdbff)) {
             whole -= 2;
         }
         for decoded in char::decode_utf16(order.units(&self.held[..whole])) {
-            let found = decoded.or(Err(
-                "the text starts as UTF-16, but this line is not UTF-16",
-            ))?;
+            let found = decoded.or(Err(DecodeError::InvalidUtf16))?;
             out.extend_from_slice(found.encode_utf8(&mut [0; 4]).as_bytes());
         }
         self.held.drain(..whole);
@@ -131,12 +148,15 @@ impl Decoder {
 }
 
 /// Decodes a whole file. The error names the line and the cause.
-pub fn decode(bytes: &[u8]) -> Result<Vec<u8>, String> {
+pub fn decode(bytes: &[u8]) -> Result<Vec<u8>, FileDecodeError> {
     let (mut decoder, mut text) = (Decoder::default(), Vec::new());
     let decoded = (decoder.push(bytes, &mut text)).and_then(|()| decoder.push(&[], &mut text));
     match decoded {
         Ok(()) => Ok(text),
-        Err(why) => Err(format!("line {}: {why}", line_after(&text))),
+        Err(source) => Err(FileDecodeError {
+            line: line_after(&text),
+            source,
+        }),
     }
 }
 
@@ -198,10 +218,14 @@ mod tests {
             (b"\x3d\xd8", "ends in the middle"),
             (b"\x3d\xd8b\0", "is not UTF-16"),
         ] {
-            let told = decode(&[&start, rest].concat()).expect_err("a fault");
+            let told = decode(&[&start, rest].concat())
+                .expect_err("a fault")
+                .to_string();
             assert!(told.starts_with("line 2: ") && told.contains(why), "{told}");
         }
-        let told = decode(b"\xff\xfe\0\0a\0\0\0").expect_err("refused");
+        let told = decode(b"\xff\xfe\0\0a\0\0\0")
+            .expect_err("refused")
+            .to_string();
         assert_eq!(told, "line 1: the text is UTF-32; save it as UTF-8");
     }
 }

@@ -1,5 +1,6 @@
 //! Parses and validates network addresses and client listeners.
 
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs};
 
 use seedlog_core::config::DEFAULT_LISTENER;
@@ -9,6 +10,30 @@ const LISTENERS_MAX: usize = 8;
 const NAME_BYTES_MAX: usize = 64;
 /// The longest name in DNS.
 const HOST_BYTES_MAX: usize = 253;
+
+/// An address cannot be resolved, or a broker's listeners do not fit together.
+#[derive(Debug, thiserror::Error)]
+pub enum ListenerError {
+    #[error("{address}: {source}")]
+    Resolve {
+        address: HostPort,
+        source: io::Error,
+    },
+    #[error("{0}: the host name has no address")]
+    NoAddress(HostPort),
+    #[error("a broker can have at most {LISTENERS_MAX} listeners")]
+    TooMany,
+    #[error("two listeners are named {0}")]
+    DuplicateName(String),
+    #[error("the listeners {first} and {second} are both at {address}")]
+    DuplicateAddress {
+        first: String,
+        second: String,
+        address: HostPort,
+    },
+    #[error("cannot advertise {host} to clients; give a reachable address with {option}")]
+    Unroutable { host: String, option: String },
+}
 
 /// A host name or an IP address, and a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,13 +79,16 @@ impl HostPort {
 
     /// Resolves the host to one or more addresses. IPv4 comes first, because Java clients try only that if a name has
     /// both.
-    pub fn resolve(&self) -> Result<Vec<SocketAddr>, String> {
+    pub fn resolve(&self) -> Result<Vec<SocketAddr>, ListenerError> {
         let found = (&self.host[..], self.port).to_socket_addrs();
-        let mut found = Vec::from_iter(found.map_err(|e| format!("{self}: {e}"))?);
+        let mut found = Vec::from_iter(found.map_err(|source| ListenerError::Resolve {
+            address: self.clone(),
+            source,
+        })?);
         found.sort();
         found.dedup();
         match found.is_empty() {
-            true => Err(format!("{self}: the host name has no address")),
+            true => Err(ListenerError::NoAddress(self.clone())),
             false => Ok(found),
         }
     }
@@ -163,34 +191,34 @@ impl Listener {
 }
 
 /// Checks a broker's listeners together, and puts the default listener first.
-pub fn checked(mut listeners: Vec<Listener>) -> Result<Vec<Listener>, String> {
+pub fn checked(mut listeners: Vec<Listener>) -> Result<Vec<Listener>, ListenerError> {
     if listeners.len() > LISTENERS_MAX {
-        return Err(format!(
-            "a broker can have at most {LISTENERS_MAX} listeners"
-        ));
+        return Err(ListenerError::TooMany);
     }
     for (at, it) in listeners.iter().enumerate() {
         let (name, host) = (&it.name, &it.advertised().host);
         if listeners[..at].iter().any(|other| other.name == *name) {
-            return Err(format!("two listeners are named {name}"));
+            return Err(ListenerError::DuplicateName(name.clone()));
         }
         if let Some(other) = listeners[..at]
             .iter()
             .find(|other| other.listen == it.listen && it.listen.port != 0)
         {
-            return Err(format!(
-                "the listeners {} and {name} are both at {}",
-                other.name, it.listen
-            ));
+            return Err(ListenerError::DuplicateAddress {
+                first: other.name.clone(),
+                second: name.clone(),
+                address: it.listen.clone(),
+            });
         }
         if it.advertised().is_unspecified() {
             let option = match name == DEFAULT_LISTENER {
                 true => "--advertise HOST:PORT".into(),
                 false => format!("?advertise=HOST:PORT on the listener {name}"),
             };
-            return Err(format!(
-                "cannot advertise {host} to clients; give a reachable address with {option}"
-            ));
+            return Err(ListenerError::Unroutable {
+                host: host.clone(),
+                option,
+            });
         }
     }
     listeners.sort_by_key(|it| it.name != DEFAULT_LISTENER);
@@ -242,7 +270,7 @@ mod tests {
                 "?advertise=HOST:PORT on the listener b",
             ),
         ] {
-            let refusal = check(texts).expect_err(cause);
+            let refusal = check(texts).expect_err(cause).to_string();
             assert!(refusal.contains(cause), "{refusal}");
         }
     }

@@ -9,7 +9,7 @@ use seedlog_core::limits::Limits;
 use seedlog_core::metadata::{broker_name_of, ADDED_MAX};
 
 use crate::config::suggest::closest;
-use crate::config::units::name_and_value;
+use crate::config::units::{name_and_value, NotNameValue};
 use crate::logging::escape;
 
 const AUTO_CREATE: &str = "auto.create.topics.enable";
@@ -28,6 +28,37 @@ const FETCH_MAX_DEFAULT: usize = 8 << 20;
 const FETCH_MAX_PER_SHARD: usize = 2 << 20;
 /// From Kafka's minimum (`ServerConfigs.java`) to its default, for which the core's pools are sized.
 const FETCH_MAX_RANGE: RangeInclusive<u64> = 1024..=Limits::DEFAULT.fetch_max_bytes as u64;
+
+/// A setting is refused.
+#[derive(Debug, thiserror::Error)]
+pub enum SettingError {
+    #[error(transparent)]
+    Syntax(#[from] NotNameValue),
+    #[error(
+        "{name} is not a broker setting{}; `seedlog dev --help` lists all settings",
+        suggestion(name)
+    )]
+    Unknown { name: String },
+    #[error("{reason}")]
+    Invalid { name: String, reason: String },
+}
+
+impl SettingError {
+    fn invalid(name: &str, reason: impl Into<String>) -> SettingError {
+        SettingError::Invalid {
+            name: name.into(),
+            reason: reason.into(),
+        }
+    }
+
+    /// The name of the refused setting, if the text had one.
+    pub fn name(&self) -> Option<&str> {
+        match self {
+            SettingError::Syntax(_) => None,
+            SettingError::Unknown { name } | SettingError::Invalid { name, .. } => Some(name),
+        }
+    }
+}
 
 /// A validated set of broker settings.
 #[derive(Clone, Debug)]
@@ -60,10 +91,10 @@ pub fn overridden(name: &str, wanted: &str, in_force: &str) -> String {
 }
 
 /// Suggests what to do about an unknown setting name. Returns an empty string if there is no suggestion.
-fn unknown(name: &str) -> String {
+fn suggestion(name: &str) -> String {
     let names = Vec::from_iter(Chosen::list().into_iter().map(|it| it.0));
     let nearest = closest(name.trim(), &names);
-    let hint = match (broker_name_of(name), nearest) {
+    match (broker_name_of(name), nearest) {
         (Some(it), _) if names.contains(&it) => format!("; the default for all topics is {it}"),
         (Some(it), _) => format!(
             "; set it for all topics with {}",
@@ -71,24 +102,24 @@ fn unknown(name: &str) -> String {
         ),
         (None, Some(it)) => format!("; the closest match is {it}"),
         (None, None) => String::new(),
-    };
-    format!("{name} is not a broker setting{hint}; `seedlog dev --help` lists all settings")
+    }
 }
 
 /// Kafka reads booleans in any case.
-fn boolean(name: &str, value: &str) -> Result<bool, String> {
+fn boolean(name: &str, value: &str) -> Result<bool, SettingError> {
     let parsed = value.trim().to_ascii_lowercase().parse();
-    parsed.map_err(|_| {
+    let reason = || {
         format!(
             "{name} must be true or false, not '{}'",
             escape::line(value)
         )
-    })
+    };
+    parsed.map_err(|_| SettingError::invalid(name, reason()))
 }
 
 impl Chosen {
     /// Parses and validates a list of `name=value` strings.
-    pub fn parse(texts: &[String]) -> Result<Chosen, String> {
+    pub fn parse(texts: &[String]) -> Result<Chosen, SettingError> {
         let mut chosen = Chosen {
             auto_create_topics: true,
             default_partitions: 1,
@@ -96,18 +127,22 @@ impl Chosen {
             limits: Limits::DEFAULT,
             settings: Settings::DEFAULT,
         };
+        // A later setting may resolve a conflict. One that remains is blamed on the setting that introduced it.
+        let mut conflict: Option<(&str, &str)> = None;
         for text in texts {
             let (name, value) = name_and_value(text)?;
             chosen.set(name, &value)?;
+            let blamed = conflict.map_or(name, |it| it.0);
+            conflict = chosen.settings.fault().map(|reason| (blamed, reason));
         }
-        chosen
-            .settings
-            .fault()
-            .map_or(Ok(chosen), |why| Err(why.into()))
+        conflict.map_or(Ok(chosen), |(name, reason)| {
+            Err(SettingError::invalid(name, reason))
+        })
     }
 
-    fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
-        let within = |range| number(name, value, range);
+    fn set(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
+        let invalid = |reason: String| SettingError::invalid(name, reason);
+        let within = |range| number(name, value, range).map_err(invalid);
         match name {
             AUTO_CREATE => self.auto_create_topics = boolean(name, value)?,
             PARTITIONS => self.default_partitions = within(1..=ADDED_MAX)? as u32,
@@ -117,8 +152,10 @@ impl Chosen {
             IDLE => self.limits.idle_ms = within(1..=i64::MAX as u64)?,
             JOURNAL_MEMORY => self.limits.tail_bytes = within(1 << 20..=1 << 40)?,
             JOURNAL_BYPASS => self.limits.through_bytes = within(0..=1 << 30)?,
-            _ if Self::list().iter().all(|it| it.0 != name) => return Err(unknown(name)),
-            _ => self.settings = self.settings.with(name, value)?,
+            _ if Self::list().iter().all(|it| it.0 != name) => {
+                return Err(SettingError::Unknown { name: name.into() })
+            }
+            _ => self.settings = self.settings.with(name, value).map_err(invalid)?,
         }
         Ok(())
     }
@@ -129,10 +166,12 @@ impl Chosen {
     }
 
     /// Checks that a journal of this largest size holds the batches that `message.max.bytes` allows.
-    pub fn check_journal(&self, max_bytes: u64) -> Result<(), String> {
+    pub fn check_journal(&self, max_bytes: u64) -> Result<(), SettingError> {
         let bytes = self.settings.topic_defaults.message_max_bytes();
         bytes.map_or(Ok(()), |it| {
-            check_batch_size("message.max.bytes", it, max_bytes)
+            let name = "message.max.bytes";
+            check_batch_size(name, it, max_bytes)
+                .map_err(|reason| SettingError::invalid(name, reason))
         })
     }
 
@@ -219,7 +258,7 @@ impl Chosen {
 mod tests {
     use super::*;
 
-    fn parse(text: &str) -> Result<Chosen, String> {
+    fn parse(text: &str) -> Result<Chosen, SettingError> {
         Chosen::parse(&[text.into()])
     }
 
@@ -267,7 +306,7 @@ mod tests {
             ),
             ("metrics-port", "setting; `seedlog dev --help`"),
         ] {
-            let why = parse(&format!("{name}=1")).expect_err(name);
+            let why = parse(&format!("{name}=1")).expect_err(name).to_string();
             assert!(why.contains(hint), "{why}");
         }
     }
@@ -275,8 +314,11 @@ mod tests {
     #[test]
     fn a_batch_limit_beyond_the_journal_names_the_flag() {
         let chosen = parse("message.max.bytes=25MiB").expect("taken");
-        let why = chosen.check_journal(128 << 20).expect_err("too small");
+        let why = chosen
+            .check_journal(128 << 20)
+            .expect_err("too small")
+            .to_string();
         assert!(why.contains("`--journal-max-bytes 200MiB`"), "{why}");
-        assert_eq!(chosen.check_journal(200 << 20), Ok(()));
+        chosen.check_journal(200 << 20).expect("large enough");
     }
 }

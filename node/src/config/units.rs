@@ -3,11 +3,16 @@
 
 use bytesize::ByteSize;
 
+/// A value of `--config` has no `=`.
+#[derive(Debug, thiserror::Error)]
+#[error("--config {0}: expected name=value")]
+pub struct NotNameValue(String);
+
 /// Splits `name=value`, and converts a value with a unit to a plain number.
-pub fn name_and_value(config: &str) -> Result<(&str, String), String> {
+pub fn name_and_value(config: &str) -> Result<(&str, String), NotNameValue> {
     let (name, value) = config
         .split_once('=')
-        .ok_or_else(|| format!("--config {config}: expected name=value"))?;
+        .ok_or_else(|| NotNameValue(config.into()))?;
     Ok((name, plain(name, value)))
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
@@ -17,6 +17,7 @@ use seedlog_core::shard::{shards_to_run, LOCAL_STORE};
 use tracing::Level;
 
 use crate::logging::writer::log;
+use crate::random::{self, RandomError};
 
 const MAGIC: &[u8; 8] = b"SEEDLOG\x01";
 const LEN: usize = 8 + 4 + 16 + 16 + 4 + 4;
@@ -29,6 +30,97 @@ const LOST_FOUND: &str = "lost+found";
 const LONE: NodeId = NodeId(0);
 /// The maximum number of shards. Each takes at least five threads.
 pub const SHARDS_MAX: u16 = 256;
+
+/// A cluster id and a node id.
+pub type Owner = (Uuid, NodeId);
+
+/// A data directory cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{path}: {source}")]
+pub struct DataDirError {
+    /// The directory, or the file in it that is at fault.
+    path: PathBuf,
+    source: Problem,
+}
+
+/// What is wrong with a data directory.
+#[derive(Debug, thiserror::Error)]
+enum Problem {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Random(#[from] RandomError),
+    #[error("cannot create the data directory: {0}")]
+    Create(#[source] io::Error),
+    #[error("cannot lock the data directory: {0}")]
+    Lock(#[source] Errno),
+    #[error(
+        "the data directory is in use by another process (its last broker had pid {pid}); stop that process, or \
+         choose another directory"
+    )]
+    InUse { pid: String },
+    #[error("not a Seedlog data directory")]
+    NoStamp,
+    #[error(
+        "the directory holds no broker data; is its disk mounted? To start a new broker here, omit --must-exist"
+    )]
+    MustExist,
+    #[error(
+        "the directory is not empty (it contains {0}) and is not a Seedlog data directory; nothing was changed. \
+         Choose an empty directory, or one with a broker's data"
+    )]
+    NotEmpty(String),
+    #[error(
+        "the data directory belongs to {}, not to {}; nothing was changed", named(*found), named(*wanted)
+    )]
+    OtherOwner {
+        found: Option<Owner>,
+        wanted: Option<Owner>,
+    },
+    #[error("{0}; nothing was changed")]
+    Stamp(#[from] StampError),
+    #[error("stamp.a and stamp.b disagree, so neither can be trusted")]
+    StampsDisagree,
+    #[error(
+        "no journal found, although {evidence} shows that one existed; it is lost, or its disk is not mounted. The \
+         broker does not create a new one"
+    )]
+    JournalsLost { evidence: &'static str },
+    #[error("shard-{last}.ring exceeds the limit of {SHARDS_MAX} shards")]
+    TooManyShards { last: u16 },
+    #[error(
+        "this path was removed, moved or unmounted while the broker ran; stopping, because further acknowledged \
+         records would be lost"
+    )]
+    Removed,
+    #[error(
+        "the data directory or its lock file was removed while the broker ran; stopping, because further \
+         acknowledged records would be lost"
+    )]
+    LockRemoved,
+}
+
+/// One copy of the stamp cannot be used.
+#[derive(Debug, thiserror::Error)]
+enum StampError {
+    #[error("cannot read the stamp: {0}")]
+    Read(#[from] io::Error),
+    #[error("the stamp is not a file")]
+    NotAFile,
+    #[error("the stamp is damaged or was not written by Seedlog")]
+    Foreign,
+    #[error("format version {0} is unknown to this build")]
+    UnknownVersion(u32),
+    #[error("the stamp is damaged")]
+    Damaged,
+}
+
+fn error_at(path: &Path, problem: impl Into<Problem>) -> DataDirError {
+    DataDirError {
+        path: path.into(),
+        source: problem.into(),
+    }
+}
 
 /// The format version of the data directory as a whole: see `docs/formats.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,27 +153,20 @@ pub struct Stamp {
 
 impl Stamp {
     /// The cluster id and node id, or `None` for a standalone broker.
-    pub fn owner(&self) -> Option<(Uuid, NodeId)> {
+    pub fn owner(&self) -> Option<Owner> {
         (self.node != LONE).then_some((self.cluster, self.node))
     }
 }
 
-fn named(owner: Option<(Uuid, NodeId)>) -> String {
+fn named(owner: Option<Owner>) -> String {
     match owner {
         Some((cluster, node)) => format!("broker {} of cluster {}", node.0, cluster.to_base64()),
         None => "a standalone broker".into(),
     }
 }
 
-/// Draws a random id.
-pub fn draw_id() -> Result<Uuid, String> {
-    let mut id = [0; 16];
-    getrandom::fill(&mut id).map_err(|e| format!("cannot get random bytes: {e}"))?;
-    Ok(Uuid(id))
-}
-
 /// Reads the stamp of a directory, if it has one, without taking the lock.
-pub fn stamp_of(path: &Path) -> Result<Option<Stamp>, String> {
+pub fn stamp_of(path: &Path) -> Result<Option<Stamp>, DataDirError> {
     Ok(read_stamp(path)?.map(|it| it.stamp))
 }
 
@@ -117,7 +202,7 @@ impl Folder {
     ///
     /// An open file outlives its name. The broker would acknowledge records that no later start finds, and without the
     /// lock file a second broker could start.
-    pub fn is_still_there(&self, seen: &mut Seen, shards: u16) -> Result<(), String> {
+    pub fn is_still_there(&self, seen: &mut Seen, shards: u16) -> Result<(), DataDirError> {
         self.is_still_locked()?;
         let quorum = (shards > 0).then(|| "metadata".to_string());
         let owners = (0..shards)
@@ -134,11 +219,7 @@ impl Folder {
             let path = self.path.join(&name);
             match seen.0.get(&name) {
                 Some(held) if !leads_to(&path, held) => {
-                    return Err(format!(
-                        "{}: this path was removed, moved or unmounted while the broker ran; stopping, because \
-                         further acknowledged records would be lost",
-                        path.display()
-                    ));
+                    return Err(error_at(&path, Problem::Removed));
                 }
                 Some(_) => {}
                 None => seen
@@ -149,30 +230,25 @@ impl Folder {
         Ok(())
     }
 
-    fn is_still_locked(&self) -> Result<(), String> {
+    fn is_still_locked(&self) -> Result<(), DataDirError> {
         match leads_to(&self.path.join(LOCK), &self.lock) {
             true => Ok(()),
-            false => Err(format!(
-                "{}: the data directory or its lock file was removed while the broker ran; stopping, because \
-                 further acknowledged records would be lost",
-                self.path.display()
-            )),
+            false => Err(error_at(&self.path, Problem::LockRemoved)),
         }
     }
 
     /// Checks that a directory without journals never had any. The shards check the local store too, but only after
     /// they have created new journals. Those would hide the old ones of a disk that is merely not mounted.
-    fn has_had_none(&self) -> Result<(), String> {
+    fn has_had_none(&self) -> Result<(), DataDirError> {
         for name in [LOCAL_STORE, "topics"] {
             let path = self.path.join(name);
             match fs::symlink_metadata(&path) {
                 Err(e) if e.kind() == ErrorKind::NotFound => {}
-                Err(e) => return Err(format!("{}: {e}", path.display())),
+                Err(e) => return Err(error_at(&path, e)),
                 Ok(_) => {
-                    return Err(format!(
-                        "{}: no journal found, although {name} shows that one existed; it is lost, or its disk is \
-                         not mounted. The broker does not create a new one",
-                        self.path.join("journal").display()
+                    return Err(error_at(
+                        &self.path.join("journal"),
+                        Problem::JournalsLost { evidence: name },
                     ))
                 }
             }
@@ -181,15 +257,15 @@ impl Folder {
     }
 
     /// The number of shards that must run when `wanted` are configured. It is higher if more journals exist.
-    pub fn shards_to_run(&self, wanted: u16) -> Result<u16, String> {
+    pub fn shards_to_run(&self, wanted: u16) -> Result<u16, DataDirError> {
         let path = self.path.join("journal");
         let names: Vec<String> = match fs::read_dir(&path) {
             Ok(entries) => entries
                 .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
-                .collect::<std::io::Result<_>>()
-                .map_err(|e| format!("{}: {e}", path.display()))?,
+                .collect::<io::Result<_>>()
+                .map_err(|e| error_at(&path, e))?,
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => Vec::new(),
-            Err(e) => return Err(format!("{}: {e}", path.display())),
+            Err(e) => return Err(error_at(&path, e)),
         };
         if !names.iter().any(|name| name.ends_with(".ring")) {
             self.has_had_none()?;
@@ -197,25 +273,23 @@ impl Folder {
         let running = shards_to_run(wanted, names.iter().map(String::as_str));
         match running {
             0..=SHARDS_MAX => Ok(running),
-            _ => Err(format!(
-                "{}: shard-{}.ring exceeds the limit of {SHARDS_MAX} shards",
-                path.display(),
-                running - 1
+            _ => Err(error_at(
+                &path,
+                Problem::TooManyShards { last: running - 1 },
             )),
         }
     }
 
     /// Takes a shared lock and reads the stamp, without writing anything. Also returns the name of a bad stamp copy.
-    pub fn look(path: &Path) -> Result<(Folder, Option<&'static str>), String> {
-        let name = path.display();
+    pub fn look(path: &Path) -> Result<(Folder, Option<&'static str>), DataDirError> {
         let Stamped { stamp, format, bad } =
-            read_stamp(path)?.ok_or_else(|| format!("{name}: not a Seedlog data directory"))?;
+            read_stamp(path)?.ok_or_else(|| error_at(path, Problem::NoStamp))?;
         let lock = match File::open(path.join(LOCK)) {
             // A copy of the directory may lack the lock file.
             Err(e) if e.kind() == ErrorKind::NotFound => File::open(path),
             other => other,
         };
-        let mut lock = lock.map_err(|e| format!("{name}: {e}"))?;
+        let mut lock = lock.map_err(|e| error_at(path, e))?;
         // On NFS, a file that is open read-only can take only a shared lock.
         take(&mut lock, path, FlockOperation::NonBlockingLockShared)?;
         let path = path.to_path_buf();
@@ -235,31 +309,26 @@ impl Folder {
     pub fn open(
         path: &Path,
         must_exist: bool,
-        owner: Option<(Uuid, NodeId)>,
-    ) -> Result<Folder, String> {
-        let name = path.display();
+        owner: Option<Owner>,
+    ) -> Result<Folder, DataDirError> {
         if must_exist && read_stamp(path)?.is_none() {
-            return Err(format!(
-                "{name}: the directory holds no broker data; is its disk mounted? To start a new broker here, omit \
-                 --must-exist"
-            ));
+            return Err(error_at(path, Problem::MustExist));
         }
-        make(path).map_err(|e| format!("{name}: cannot create the data directory: {e}"))?;
+        make(path).map_err(|e| error_at(path, Problem::Create(e)))?;
         let lock = lock(path)?;
         let (stamp, format) = match read_stamp(path)? {
             Some(Stamped { stamp, format, bad }) => {
                 // A standalone broker may continue as node 0 of a cluster.
                 if stamp.owner() != owner && owner != Some((stamp.cluster, stamp.node)) {
-                    let (found, wanted) = (named(stamp.owner()), named(owner));
-                    return Err(format!(
-                        "{name}: the data directory belongs to {found}, not to {wanted}; nothing was changed"
-                    ));
+                    let (found, wanted) = (stamp.owner(), owner);
+                    return Err(error_at(path, Problem::OtherOwner { found, wanted }));
                 }
                 if let Some(bad) = bad {
                     log(
                         Level::WARN,
                         &format!(
-                            "{name}: one copy of the stamp is bad; rewriting it from the other"
+                            "{}: one copy of the stamp is bad; rewriting it from the other",
+                            path.display()
                         ),
                     );
                     write_stamp(path, &encode(&stamp, format), &[bad])?;
@@ -278,7 +347,7 @@ impl Folder {
 }
 
 /// Creates the directory if it is missing, accessible only to its owner.
-fn make(path: &Path) -> std::io::Result<()> {
+fn make(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
@@ -299,7 +368,7 @@ fn make(path: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-fn lock(path: &Path) -> Result<File, String> {
+fn lock(path: &Path) -> Result<File, DataDirError> {
     let file = path.join(LOCK);
     let open = OpenOptions::new()
         .read(true)
@@ -307,7 +376,7 @@ fn lock(path: &Path) -> Result<File, String> {
         .create(true)
         .truncate(false)
         .open(&file);
-    let mut lock = open.map_err(|e| format!("{}: {e}", file.display()))?;
+    let mut lock = open.map_err(|e| error_at(&file, e))?;
     take(&mut lock, path, FlockOperation::NonBlockingLockExclusive)?;
     // The pid is only informational. Writing it may fail on a full disk, and the broker may be needed to free space.
     let _ = lock
@@ -317,32 +386,25 @@ fn lock(path: &Path) -> Result<File, String> {
 }
 
 /// Locks the file without blocking. The lock is held until the file is closed.
-fn take(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(), String> {
-    let name = path.display();
+fn take(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(), DataDirError> {
     match flock(&*lock, operation) {
         Ok(()) => Ok(()),
         Err(Errno::WOULDBLOCK) => {
             let mut owner = String::new();
             let _ = lock.read_to_string(&mut owner);
-            let owner = owner.trim();
+            let pid = owner.trim().into();
             // `seedlog check` does not write its pid, so this is the pid of the last broker.
-            Err(format!(
-                "{name}: the data directory is in use by another process (its last broker had pid {owner}); stop \
-                 that process, or choose another directory"
-            ))
+            Err(error_at(path, Problem::InUse { pid }))
         }
-        Err(error) => Err(format!("{name}: cannot lock the data directory: {error}")),
+        Err(error) => Err(error_at(path, Problem::Lock(error))),
     }
 }
 
 /// Reads the stamp. Returns `None` if neither copy exists.
-fn read_stamp(path: &Path) -> Result<Option<Stamped>, String> {
-    let name = path.display();
+fn read_stamp(path: &Path) -> Result<Option<Stamped>, DataDirError> {
     let found = |(stamp, format), bad| Ok(Some(Stamped { stamp, format, bad }));
     match COPIES.map(|copy| read_copy(&path.join(copy))) {
-        [Ok(Some(a)), Ok(Some(b))] if a.0 != b.0 => Err(format!(
-            "{name}: stamp.a and stamp.b disagree, so neither can be trusted"
-        )),
+        [Ok(Some(a)), Ok(Some(b))] if a.0 != b.0 => Err(error_at(path, Problem::StampsDisagree)),
         [Ok(Some(a)), Ok(Some(b))] if a == b => found(a, None),
         // A migration replaces no file before both copies say `Migrating`, and every file before one says `Current`.
         [Ok(Some(a)), Ok(Some(b))] if a.1 == Format::Migrating || b.1 == Format::Current => {
@@ -351,39 +413,32 @@ fn read_stamp(path: &Path) -> Result<Option<Stamped>, String> {
         [Ok(Some(a)), _] => found(a, Some(COPIES[1])),
         [_, Ok(Some(b))] => found(b, Some(COPIES[0])),
         [Ok(None), Ok(None)] => Ok(None),
-        [Err(reason), _] | [_, Err(reason)] => {
-            Err(format!("{name}: {reason}; nothing was changed"))
-        }
+        [Err(reason), _] | [_, Err(reason)] => Err(error_at(path, reason)),
     }
 }
 
-fn read_copy(path: &Path) -> Result<Option<(Stamp, Format)>, String> {
+fn read_copy(path: &Path) -> Result<Option<(Stamp, Format)>, StampError> {
     // A pipe or a device could block the read, or never end.
     let kind = match fs::metadata(path) {
         Ok(metadata) => metadata.file_type(),
         Err(e) if e.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(e) => return Err(format!("cannot read the stamp: {e}")),
+        Err(e) => return Err(e.into()),
     };
     if !kind.is_file() {
-        return Err("the stamp is not a file".into());
+        return Err(StampError::NotAFile);
     }
     let mut bytes = Vec::with_capacity(LEN + 1);
-    File::open(path)
-        .and_then(|file| file.take(LEN as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|e| format!("cannot read the stamp: {e}"))?;
+    File::open(path).and_then(|file| file.take(LEN as u64 + 1).read_to_end(&mut bytes))?;
     if bytes.len() < 12 || &bytes[..8] != MAGIC {
-        return Err("the stamp is damaged or was not written by Seedlog".into());
+        return Err(StampError::Foreign);
     }
     let word =
         |at: usize| u32::from_be_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
     let known = [Format::Two, Format::Current, Format::Migrating];
     let format = known.into_iter().find(|it| *it as u32 == word(8));
-    let format = format.ok_or(format!(
-        "format version {} is unknown to this build",
-        word(8)
-    ))?;
+    let format = format.ok_or(StampError::UnknownVersion(word(8)))?;
     if bytes.len() != LEN || word(LEN - 4) != crc32c::crc32c(&bytes[..LEN - 4]) {
-        return Err("the stamp is damaged".into());
+        return Err(StampError::Damaged);
     }
     let id = |at: usize| {
         let mut id = [0; 16];
@@ -413,16 +468,15 @@ pub fn encode(stamp: &Stamp, format: Format) -> Vec<u8> {
 /// Whether the entry is an empty `journal` directory. An operator may create it before the first start, to set
 /// attributes (`chattr +C`) or to mount a separate disk.
 fn is_blank_journal(entry: &fs::DirEntry) -> bool {
-    let is_own = |inside: std::io::Result<fs::DirEntry>| {
+    let is_own = |inside: io::Result<fs::DirEntry>| {
         inside.is_ok_and(|inside| inside.file_name() == LOST_FOUND)
     };
     entry.file_name() == "journal"
         && fs::read_dir(entry.path()).is_ok_and(|mut entries| entries.all(is_own))
 }
 
-fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
-    let name = path.display();
-    let entries = fs::read_dir(path).map_err(|e| format!("{name}: {e}"))?;
+fn format(path: &Path, owner: Option<Owner>) -> Result<Stamp, DataDirError> {
+    let entries = fs::read_dir(path).map_err(|e| error_at(path, e))?;
     let strangers = entries.flatten().filter(|entry| {
         // A crash while formatting leaves half-written stamps, and nothing else.
         let file = entry.file_name();
@@ -431,12 +485,8 @@ fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
         !is_known && !is_blank_journal(entry)
     });
     if let Some(stranger) = strangers.into_iter().next() {
-        let file = stranger.file_name();
-        return Err(format!(
-            "{name}: the directory is not empty (it contains {}) and is not a Seedlog data directory; nothing was \
-             changed. Choose an empty directory, or one with a broker's data",
-            file.to_string_lossy()
-        ));
+        let name = stranger.file_name().to_string_lossy().into_owned();
+        return Err(error_at(path, Problem::NotEmpty(name)));
     }
     // Restrict the permissions, as for a new directory. A volume that another user owns stays unchanged.
     if let Some(own) = fs::metadata(path)
@@ -446,6 +496,7 @@ fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
         // Some file systems have no modes.
         let _ = fs::set_permissions(path, fs::Permissions::from_mode(own.mode() & !0o077));
     }
+    let draw_id = || random::uuid().map_err(|e| error_at(path, e));
     let (cluster, node) = match owner {
         Some(owner) => owner,
         None => (draw_id()?, LONE),
@@ -461,10 +512,10 @@ fn format(path: &Path, owner: Option<(Uuid, NodeId)>) -> Result<Stamp, String> {
 
 /// Writes these copies of the stamp. Each is renamed into place only once it is durable, so a power cut leaves either
 /// the old or the new copy.
-fn write_stamp(path: &Path, stamp: &[u8], copies: &[&str]) -> Result<(), String> {
+fn write_stamp(path: &Path, stamp: &[u8], copies: &[&str]) -> Result<(), DataDirError> {
     for copy in copies {
         let (file, fresh) = (path.join(copy), path.join(format!("{copy}.new")));
-        let write = || -> std::io::Result<()> {
+        let write = || -> io::Result<()> {
             // An existing entry of that name may be a link to somewhere else, or a pipe.
             match fs::remove_file(&fresh) {
                 Err(e) if e.kind() != ErrorKind::NotFound => return Err(e),
@@ -475,10 +526,10 @@ fn write_stamp(path: &Path, stamp: &[u8], copies: &[&str]) -> Result<(), String>
             out.sync_all()?;
             fs::rename(&fresh, &file)
         };
-        write().map_err(|e| format!("{}: {e}", file.display()))?;
+        write().map_err(|e| error_at(&file, e))?;
     }
     let synced = File::open(path).and_then(|folder| folder.sync_all());
-    synced.map_err(|e| format!("{}: {e}", path.display()))
+    synced.map_err(|e| error_at(path, e))
 }
 
 #[cfg(test)]
@@ -531,14 +582,18 @@ mod tests {
         for copy in COPIES {
             fs::write(path.join(copy), &newer).expect("written");
         }
-        let refusal = Folder::open(&path, false, None).expect_err("unknown version");
+        let refusal = Folder::open(&path, false, None)
+            .expect_err("unknown version")
+            .to_string();
         assert!(refusal.contains("version 9"), "{refusal}");
         for copy in COPIES {
             assert_eq!(fs::read(path.join(copy)).expect("read"), newer);
             fs::remove_file(path.join(copy)).expect("removed");
         }
         fs::write(path.join("precious"), b"data").expect("written");
-        let refusal = Folder::open(&path, false, None).expect_err("not empty");
+        let refusal = Folder::open(&path, false, None)
+            .expect_err("not empty")
+            .to_string();
         assert!(refusal.contains("precious"), "{refusal}");
         fs::remove_dir_all(&path).expect("removed");
     }
@@ -546,7 +601,9 @@ mod tests {
     #[test]
     fn what_must_exist_is_not_made() {
         let path = folder("exists");
-        let refusal = Folder::open(&path, true, None).expect_err("nothing is there");
+        let refusal = Folder::open(&path, true, None)
+            .expect_err("nothing is there")
+            .to_string();
         assert!(refusal.contains("--must-exist"), "{refusal}");
         assert!(!path.exists());
         fs::create_dir_all(path.join("lost+found")).expect("made");
@@ -563,11 +620,13 @@ mod tests {
         fs::create_dir_all(journal.join("lost+found")).expect("made");
         let ring = journal.join("shard-0.ring");
         fs::write(&ring, b"").expect("written");
-        let refusal = Folder::open(&path, false, None).expect_err("a journal without a stamp");
+        let refusal = Folder::open(&path, false, None)
+            .expect_err("a journal without a stamp")
+            .to_string();
         assert!(refusal.contains("(it contains journal)"), "{refusal}");
         fs::remove_file(&ring).expect("removed");
         let opened = Folder::open(&path, false, None).expect("formatted");
-        assert_eq!(opened.shards_to_run(2), Ok(2));
+        assert_eq!(opened.shards_to_run(2).ok(), Some(2));
         fs::remove_dir_all(&path).expect("removed");
     }
 
@@ -575,7 +634,9 @@ mod tests {
     fn a_folder_has_one_owner() {
         let path = folder("owner");
         let first = Folder::open(&path, false, None).expect("formatted");
-        let refusal = Folder::open(&path, false, None).expect_err("locked");
+        let refusal = Folder::open(&path, false, None)
+            .expect_err("locked")
+            .to_string();
         assert!(
             refusal.contains(&std::process::id().to_string()),
             "{refusal}"
@@ -589,15 +650,15 @@ mod tests {
     fn a_journal_that_is_gone_is_not_taken_for_one_that_never_was() {
         let path = folder("gone");
         let opened = Folder::open(&path, false, None).expect("formatted");
-        assert_eq!(opened.shards_to_run(2), Ok(2), "a first start");
+        assert_eq!(opened.shards_to_run(2).ok(), Some(2), "a first start");
         for witness in [LOCAL_STORE, "topics"] {
             fs::write(path.join(witness), b"").expect("written");
-            let refusal = opened.shards_to_run(2).expect_err("lost");
+            let refusal = opened.shards_to_run(2).expect_err("lost").to_string();
             assert!(refusal.contains("journal: no journal found"), "{refusal}");
             fs::create_dir_all(path.join("journal")).expect("made");
             assert!(opened.shards_to_run(2).is_err(), "nor an empty folder");
             fs::write(path.join("journal/shard-2.ring"), b"").expect("written");
-            assert_eq!(opened.shards_to_run(2), Ok(3));
+            assert_eq!(opened.shards_to_run(2).ok(), Some(3));
             fs::remove_dir_all(path.join("journal")).expect("removed");
             fs::remove_file(path.join(witness)).expect("removed");
         }

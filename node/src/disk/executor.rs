@@ -74,7 +74,8 @@ impl Executor {
     /// Starts the threads, which send completions to `done`. Each background thread keeps up to `files` files open.
     pub fn start(
         root: &Path,
-        (shard, is_quorum): (u16, bool),
+        shard: u16,
+        is_quorum: bool,
         files: usize,
         done: &UnboundedSender<Event>,
         device: &Device,
@@ -196,7 +197,8 @@ mod tests {
         let (done, mut events) = tokio::sync::mpsc::unbounded_channel();
         let executor = Executor::start(
             &root,
-            (0, false),
+            0,
+            false,
             1,
             &done,
             &Device {
@@ -254,7 +256,7 @@ mod tests {
         std::fs::create_dir_all(&root).expect("made");
         let (done, mut events) = tokio::sync::mpsc::unbounded_channel();
         let executor =
-            Executor::start(&root, (0, false), 1, &done, &Device::default()).expect("started");
+            Executor::start(&root, 0, false, 1, &done, &Device::default()).expect("started");
         // These threads stay blocked until the end of the test.
         let others = executor.background.iter().chain([&executor.syncs]);
         let held = Vec::from_iter(others.map(|lane| {

@@ -29,6 +29,23 @@ const LOADING_PAUSE: Duration = Duration::from_millis(50);
 
 type Gauges = Family<Vec<(&'static str, String)>, Gauge>;
 
+/// The group metrics cannot be collected.
+#[derive(Debug, thiserror::Error)]
+pub enum ScrapeError {
+    #[error("no shard is running")]
+    NoShard,
+    #[error("the broker did not respond to a group request in time")]
+    Timeout,
+    #[error("cannot read the consumer groups: {}", .0.name())]
+    Broker(ErrorCode),
+    #[error("unexpected response to {0}")]
+    UnexpectedResponse(&'static str),
+    #[error("cannot encode the metrics: {0}")]
+    Encode(#[from] std::fmt::Error),
+    #[error(transparent)]
+    Aborted(#[from] tokio::task::JoinError),
+}
+
 /// The group metrics of one scrape.
 pub struct Scraped {
     /// In the OpenMetrics format, including the final `# EOF`.
@@ -47,10 +64,10 @@ fn set(gauges: &Gauges, labels: &[(&'static str, &str)], value: i64) {
     gauges.get_or_create(&labels.collect()).set(value);
 }
 
-fn check(error: ErrorCode) -> Result<(), String> {
+fn check(error: ErrorCode) -> Result<(), ScrapeError> {
     match error {
         ErrorCode::None => Ok(()),
-        error => Err(format!("cannot read the consumer groups: {}", error.name())),
+        error => Err(ScrapeError::Broker(error)),
     }
 }
 
@@ -68,19 +85,19 @@ impl Broker<'_> {
         answers
     }
 
-    fn call(&self, request: Request) -> Result<Response, String> {
+    fn call(&self, request: Request) -> Result<Response, ScrapeError> {
         let answers = self.inquire(|answer| Inquiry::Call(Box::new(request), answer));
         let answer = answers.recv_timeout(ANSWERED_WITHIN);
-        answer.map_err(|_| "the broker did not respond to a group request in time".into())
+        answer.map_err(|_| ScrapeError::Timeout)
     }
 
-    fn groups(&self) -> Result<Vec<ListedGroup>, String> {
+    fn groups(&self) -> Result<Vec<ListedGroup>, ScrapeError> {
         let began = Instant::now();
         loop {
             let Response::ListGroups(listed) =
                 self.call(Request::ListGroups(Default::default()))?
             else {
-                return Err("ListGroups got another answer".into());
+                return Err(ScrapeError::UnexpectedResponse("ListGroups"));
             };
             if listed.error != ErrorCode::CoordinatorLoadInProgress
                 || began.elapsed() > ANSWERED_WITHIN
@@ -92,7 +109,7 @@ impl Broker<'_> {
     }
 
     /// Counts the members of each group. A group that was deleted meanwhile is omitted.
-    fn members(&self, groups: &[ListedGroup]) -> Result<BTreeMap<String, usize>, String> {
+    fn members(&self, groups: &[ListedGroup]) -> Result<BTreeMap<String, usize>, ScrapeError> {
         let ids = |kind| {
             let of_kind = groups.iter().filter(|it| it.group_type == kind);
             Vec::from_iter(of_kind.map(|it| it.group_id.clone()))
@@ -108,7 +125,9 @@ impl Broker<'_> {
         let (Response::DescribeGroups(classic), Response::ConsumerGroupDescribe(consumer)) =
             (self.call(classic)?, self.call(consumer)?)
         else {
-            return Err("a description of groups got another answer".into());
+            return Err(ScrapeError::UnexpectedResponse(
+                "a request to describe groups",
+            ));
         };
         let classic = classic
             .groups
@@ -127,7 +146,10 @@ impl Broker<'_> {
     }
 
     /// Returns the group, partition and offset of every commit of these groups.
-    fn committed(&self, groups: &[ListedGroup]) -> Result<Vec<(String, Partition, i64)>, String> {
+    fn committed(
+        &self,
+        groups: &[ListedGroup],
+    ) -> Result<Vec<(String, Partition, i64)>, ScrapeError> {
         let queries = groups.iter().map(|it| GroupOffsetQuery {
             group_id: it.group_id.clone(),
             topics: None,
@@ -138,7 +160,7 @@ impl Broker<'_> {
             ..Default::default()
         });
         let Response::OffsetFetch(fetched) = self.call(request)? else {
-            return Err("OffsetFetch got another answer".into());
+            return Err(ScrapeError::UnexpectedResponse("OffsetFetch"));
         };
         let mut found = Vec::new();
         for group in fetched.groups {
@@ -163,7 +185,7 @@ impl Broker<'_> {
 }
 
 /// Collects the group metrics through this shard.
-pub fn scrape(shard: &UnboundedSender<Event>) -> Result<Scraped, String> {
+pub fn scrape(shard: &UnboundedSender<Event>) -> Result<Scraped, ScrapeError> {
     let mut registry = Registry::with_prefix("seedlog_group");
     let [members, states, offsets, lags] = [
         ("members", "Number of members in the group"),
@@ -217,7 +239,7 @@ pub fn scrape(shard: &UnboundedSender<Event>) -> Result<Scraped, String> {
         }
     }
     let mut text = String::new();
-    encode(&mut text, &registry).map_err(|e| format!("metrics: {e}"))?;
+    encode(&mut text, &registry)?;
     let is_complete = committed.iter().all(|it| ends.contains_key(&it.1));
     Ok(Scraped { text, is_complete })
 }

@@ -27,6 +27,7 @@ use tracing::Level;
 
 use crate::logging::writer::log;
 use crate::server::event::Event;
+use group_metrics::ScrapeError;
 
 /// The maximum number of open connections. Further ones wait in the kernel's queue.
 const CONNECTIONS_MAX: usize = 16;
@@ -41,7 +42,7 @@ const PRESSED_WITHIN: Duration = Duration::from_millis(100);
 const HEAD_BYTES_MAX: usize = 16 << 10;
 /// The pause after a failed accept.
 const PAUSE: Duration = Duration::from_millis(100);
-/// So long a cluster's metrics wait for those of its group_metrics; Prometheus gives up after 10 s.
+/// How long a cluster node's scrape waits for the group metrics. Prometheus gives up after 10 s.
 const GROUPS_WITHIN: Duration = Duration::from_secs(5);
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -80,7 +81,7 @@ pub fn start(listen: SocketAddr, health: Arc<Health>) -> io::Result<()> {
         health,
         scraping: Arc::default(),
     });
-    let run = move || runtime.block_on(accept(listener, port, (REQUEST_WITHIN, OVER_WITHIN)));
+    let run = move || runtime.block_on(accept(listener, port, REQUEST_WITHIN, OVER_WITHIN));
     thread::Builder::new().name("metrics".into()).spawn(run)?;
     log(
         Level::INFO,
@@ -89,8 +90,12 @@ pub fn start(listen: SocketAddr, health: Arc<Health>) -> io::Result<()> {
     Ok(())
 }
 
-async fn accept(listener: TcpListener, port: Arc<Port>, within: (Duration, Duration)) {
-    let (request_within, over_within) = within;
+async fn accept(
+    listener: TcpListener,
+    port: Arc<Port>,
+    request_within: Duration,
+    over_within: Duration,
+) {
     let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     while let Ok(place) = places.clone().acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
@@ -213,20 +218,20 @@ impl Port {
         )
     }
 
-    async fn groups(&self) -> Result<group_metrics::Scraped, String> {
+    async fn groups(&self) -> Result<group_metrics::Scraped, ScrapeError> {
         let turn = self.scraping.clone().lock_owned().await;
         let shard = self
             .health
             .shard
             .borrow()
             .clone()
-            .ok_or("no shard is running")?;
+            .ok_or(ScrapeError::NoShard)?;
         let scraped = tokio::task::spawn_blocking(move || {
             // Hold the lock until the scrape ends, even if the HTTP client has disconnected.
             let _turn = turn;
             group_metrics::scrape(&shard)
         });
-        scraped.await.unwrap_or_else(|error| Err(error.to_string()))
+        scraped.await?
     }
 
     async fn scrape(&self) -> Response<String> {
@@ -249,7 +254,7 @@ impl Port {
                 response.headers_mut().insert(CONTENT_TYPE, kind);
                 response
             }
-            Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, why + "\n"),
+            Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")),
         }
     }
 }
@@ -271,7 +276,7 @@ mod tests {
             scraping: Arc::default(),
         });
         let day = Duration::from_secs(86_400);
-        tokio::spawn(accept(listener, port, (day, day)));
+        tokio::spawn(accept(listener, port, day, day));
         let probe = tokio::task::spawn_blocking(move || {
             let connect = |()| TcpStream::connect(address).expect("connected");
             let _silent = [(); 3 * CONNECTIONS_MAX].map(connect);

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use seedlog_core::config::Config;
-use seedlog_core::contract::{Aside, Note};
-use seedlog_core::disk::DiskError;
+use seedlog_core::contract::{Aside, HaltCause, Note};
 use seedlog_core::ids::NodeId;
 use tokio::task::JoinHandle;
 use tracing::Level;
@@ -92,17 +91,21 @@ pub fn needs_peer_port(other: NodeId) -> String {
     )
 }
 
-/// Adds advice to the reason for a halt. `may_be_replaced` means that the data is damaged and peers can refill a new
-/// directory.
-pub fn refusal(config: &Config, reason: String, may_be_replaced: bool) -> String {
-    if reason.ends_with(&format!("{:?}", DiskError::NoSpace)) {
+/// Adds advice to the reason for a halt. A node with peers can replace a damaged data directory, as they refill it.
+pub fn refusal(
+    config: &Config,
+    reason: String,
+    cause: Option<&HaltCause>,
+    has_peers: bool,
+) -> String {
+    if cause.is_some_and(HaltCause::is_out_of_space) {
         let (count, each) = (config.shards + 1, ByteSize(config.journal_initial_bytes));
         return format!(
             "{reason}. Free space on the disk: a new broker needs {count} journals of {each} each \
              (--journal-initial-bytes)"
         );
     }
-    match may_be_replaced {
+    match has_peers && cause.is_some_and(HaltCause::is_unrepairable) {
         false => reason,
         true => format!(
             "{reason}. Other brokers cannot repair this file. If the disk works and the next start also fails: \

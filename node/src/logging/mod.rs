@@ -3,4 +3,5 @@
 pub mod escape;
 pub mod events;
 pub mod nonblocking;
+pub mod rate_limit;
 pub mod writer;

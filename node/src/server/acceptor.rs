@@ -19,7 +19,8 @@ use tokio::sync::Notify;
 use tracing::Level;
 
 use crate::config::listeners::Listener;
-use crate::logging::writer::Rarely;
+use crate::logging::rate_limit::Rarely;
+use crate::server::error::ServerError;
 
 /// The listen backlog. The kernel caps it at `net.core.somaxconn`.
 const BACKLOG: u32 = 4096;
@@ -83,15 +84,6 @@ pub struct Acceptor {
     lines: Rarely,
 }
 
-fn not_bound(address: SocketAddr, error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::AddrInUse => {
-            format!("cannot listen on {address}: {error}; stop the process that uses the port, or choose another port")
-        }
-        _ => format!("cannot listen on {address}: {error}"),
-    }
-}
-
 fn bind_one(listener: usize, address: SocketAddr) -> io::Result<Port<TcpSocket>> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
@@ -108,7 +100,10 @@ fn bind_one(listener: usize, address: SocketAddr) -> io::Result<Port<TcpSocket>>
 }
 
 /// Binds every address of a name to one port, and at least one. A hosts file may list `::1` on a host without IPv6.
-fn bind_all(listener: usize, addresses: Vec<SocketAddr>) -> Result<Vec<Port<TcpSocket>>, String> {
+fn bind_all(
+    listener: usize,
+    addresses: Vec<SocketAddr>,
+) -> Result<Vec<Port<TcpSocket>>, ServerError> {
     let (mut ports, mut lacking) = (Vec::<Port<_>>::new(), None);
     let is_lacking = |error: &io::Error| {
         matches!(
@@ -120,21 +115,18 @@ fn bind_all(listener: usize, addresses: Vec<SocketAddr>) -> Result<Vec<Port<TcpS
         address.set_port(ports.first().map_or(address, |it| it.address).port());
         match bind_one(listener, address) {
             Ok(port) => ports.push(port),
-            Err(error) if is_lacking(&error) => {
-                lacking = lacking.or(Some(not_bound(address, &error)))
+            Err(source) if is_lacking(&source) => {
+                lacking = lacking.or(Some(ServerError::Listen { address, source }))
             }
-            Err(error) => return Err(not_bound(address, &error)),
+            Err(source) => return Err(ServerError::Listen { address, source }),
         }
     }
-    match ports.is_empty() {
-        true => Err(lacking.unwrap_or_default()),
-        false => Ok(ports),
-    }
+    lacking.filter(|_| ports.is_empty()).map_or(Ok(ports), Err)
 }
 
 impl Acceptor {
     /// Binds the listeners, so that a port in use fails the start early. They refuse clients until [`Acceptor::open`].
-    pub fn bind(listeners: &[Listener]) -> Result<Acceptor, String> {
+    pub fn bind(listeners: &[Listener]) -> Result<Acceptor, ServerError> {
         let (mut closed, mut addresses) = (Vec::new(), Vec::new());
         for (index, listener) in listeners.iter().enumerate() {
             let ports = bind_all(index, listener.listen.resolve()?)?;
@@ -158,7 +150,7 @@ impl Acceptor {
     }
 
     /// Starts listening, with a limit of `max_connections` open connections.
-    pub fn open(&mut self, most: usize) -> Result<(), String> {
+    pub fn open(&mut self, most: usize) -> Result<(), ServerError> {
         self.most = most;
         for Port {
             listener,
@@ -166,7 +158,9 @@ impl Acceptor {
             socket,
         } in self.closed.drain(..)
         {
-            let socket = socket.listen(BACKLOG).map_err(|e| not_bound(address, &e))?;
+            let socket = socket
+                .listen(BACKLOG)
+                .map_err(|source| ServerError::Listen { address, source })?;
             self.open.push(Port {
                 listener,
                 address,

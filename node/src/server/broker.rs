@@ -5,18 +5,17 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::mem::ManuallyDrop;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use seedlog_core::config::{ClientListener, Config, Knobs, Settings};
+use seedlog_core::config::{ClientListener, Config};
 use seedlog_core::contract::{Halt, Input, Note};
 use seedlog_core::ids::ShardId;
-use seedlog_core::limits::Limits;
 use seedlog_net::peer::frame_bytes_max;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{unbounded_channel, UnboundedReceiver, UnboundedSender};
@@ -24,21 +23,22 @@ use tokio::task::{JoinSet, LocalSet};
 use tokio::time::Instant;
 use tracing::Level;
 
-use crate::config::listeners::Listener;
-use crate::config::settings::Chosen;
 use crate::disk::data_dir::{Folder, Seen};
 use crate::disk::executor::Executor;
 use crate::disk::slow_disk::Throttle;
 use crate::disk::space::Space;
 use crate::disk::worker::Device;
 use crate::http::{self, Health};
-use crate::logging::writer::{log, Once};
+use crate::logging::rate_limit::Once;
+use crate::logging::writer::log;
+use crate::random;
 use crate::server::acceptor::{Acceptor, Place};
-use crate::server::descriptors::{raise_open_files, Descriptors};
+use crate::server::error::ServerError;
 use crate::server::event::Event;
 use crate::server::journal_startup::Rings;
 use crate::server::memory;
-use crate::server::peers::{self, Identity, Peers};
+use crate::server::options::{shard_config, Options};
+use crate::server::peers::{self, Peers};
 use crate::server::shard_loop::{self, Lanes};
 use crate::server::signals::{survive_file_size_limit, Signals};
 
@@ -50,144 +50,54 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Closing their connections first would send them into their reconnect backoff.
 const LINGER: Duration = Duration::from_millis(200);
 
-/// Everything that a broker is started with.
-#[derive(Clone, Debug)]
-pub struct Options {
-    /// Where to listen for clients: at least one.
-    pub listeners: Vec<Listener>,
-    /// Where to serve metrics and health, if anywhere.
-    pub metrics: Option<SocketAddr>,
-    /// The data directory.
-    pub data: PathBuf,
-    /// Whether the data directory must already hold a broker's data.
-    pub must_exist: bool,
-    /// The number of shards; 0 for one per core. If it differs from the last start, partitions are resharded first.
-    pub shards: u16,
-    /// The size limits of each shard's journal.
-    pub journal_bytes: (u64, u64),
-    /// The settings from `--config`.
-    pub chosen: Chosen,
-    /// How long a clean stop may take.
-    pub stop_max: Duration,
-    /// For tests: the write rate of the disk, for all shards together.
-    pub disk_bytes_per_second: Option<u64>,
-    /// `None` for a standalone broker.
-    pub cluster: Option<Membership>,
-}
-
-/// A broker's membership in a cluster.
-#[derive(Clone, Debug)]
-pub struct Membership {
-    /// This node's identity, and the initial voters.
-    pub me: Identity,
-    /// The peer port. A sole voter needs none.
-    pub listener: Option<Arc<std::net::TcpListener>>,
-    /// `broker.rack`.
-    pub rack: Option<String>,
-    /// Whether the node may host replicas.
-    pub is_broker: bool,
-    /// The number of brokers in this process. They share its file descriptors and its log.
-    pub in_process: u16,
-}
-
-impl Options {
-    fn open_folder(&self) -> Result<Folder, String> {
-        let owner = self.cluster.as_ref().map(|it| (it.me.cluster, it.me.node));
-        let folder = Folder::open(&self.data, self.must_exist, owner)?;
-        crate::offline::migration::run(&folder, self.journal_bytes.0)?;
-        Ok(folder)
-    }
-
-    /// The prefix of this broker's log lines, if the process runs several brokers.
-    fn label(&self) -> String {
-        let shares = self.cluster.as_ref().filter(|it| it.in_process > 1);
-        shares.map_or(String::new(), |it| format!("broker {}: ", it.me.node.0))
-    }
-
-    /// Applies these options and the bound listeners to a shard's config.
-    fn applied_to(&self, mut config: Config, listeners: &[ClientListener]) -> Config {
-        if let Some(cluster) = &self.cluster {
-            config.voters = cluster.me.ids();
-            config.peer_address = cluster.me.address.clone();
-            (config.rack, config.is_broker) = (cluster.rack.clone(), cluster.is_broker);
-            config.advertised = listeners.first().map(|it| it.advertised.clone());
-        }
-        self.chosen.applied_to(config)
-    }
-
-    fn descriptors(&self, running: u16) -> Result<Descriptors, String> {
-        let (limit, cluster) = (raise_open_files(), self.cluster.as_ref());
-        let share = limit / cluster.map_or(1, |it| u64::from(it.in_process));
-        let with_peers = cluster.filter(|it| it.listener.is_some());
-        let apart = self.metrics.map_or(0, |_| http::DESCRIPTORS)
-            + with_peers.map_or(0, |it| peers::descriptors(&it.me));
-        let files = Descriptors::divide(share.saturating_sub(apart), running + 1);
-        match files.sockets {
-            0 => Err(format!(
-                "the open file limit of {limit} is too low for {running} shards and one client; raise it with \
-                 ulimit -n"
-            )),
-            _ => Ok(files),
-        }
-    }
-}
-
-fn runtime() -> Result<Runtime, String> {
-    let built = tokio::runtime::Builder::new_current_thread()
+fn runtime() -> io::Result<Runtime> {
+    tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .build();
-    built.map_err(|e| format!("cannot start the async runtime: {e}"))
+        .build()
 }
 
-/// Run brokers until they are told to stop, or one fails. `greet` gets their addresses once all are ready.
-pub fn run_all(all: Vec<Options>, greet: impl Fn(&[SocketAddr]) + 'static) -> Result<u8, String> {
-    let shared = Rc::new((RefCell::new(vec![None; all.len()]), greet));
-    LocalSet::new().block_on(&runtime()?, async {
+/// Runs brokers until a signal stops them or one fails. `on_ready` gets their addresses once all of them serve.
+pub fn run(
+    all: Vec<Options>,
+    on_ready: impl Fn(&[SocketAddr]) + 'static,
+) -> Result<(), ServerError> {
+    // The locks are released only when the process exits. After a failure a write may still be in flight, and another
+    // broker must not start before it has completed.
+    let folders = all.iter().map(|it| it.open_folder().map(ManuallyDrop::new));
+    let folders = folders.collect::<Result<Vec<_>, _>>()?;
+    let shared = Rc::new((RefCell::new(vec![None; all.len()]), on_ready));
+    let runtime = runtime().map_err(ServerError::cannot("start the async runtime"))?;
+    LocalSet::new().block_on(&runtime, async {
         let mut brokers = JoinSet::new();
-        // All listen before any starts, or a signal would stop only some.
+        // All brokers listen for signals before any starts. Otherwise a signal would stop only some of them.
         let signals: io::Result<Vec<_>> = all.iter().map(|_| Signals::listen()).collect();
-        let signals = signals.map_err(|e| e.to_string())?;
-        for (at, (options, signals)) in all.into_iter().zip(signals).enumerate() {
-            // Its lock goes with the process, as in `run`.
-            let folder = std::mem::ManuallyDrop::new(options.open_folder()?);
+        let signals = signals.map_err(ServerError::cannot("install signal handlers"))?;
+        for (index, ((options, folder), signals)) in
+            all.into_iter().zip(folders).zip(signals).enumerate()
+        {
             let shared = shared.clone();
             let ready = move |address| {
-                let (addresses, greet) = &*shared;
-                addresses.borrow_mut()[at] = Some(address);
-                if let Some(all) = addresses
-                    .borrow()
-                    .iter()
-                    .copied()
-                    .collect::<Option<Vec<_>>>()
-                {
-                    greet(&all);
-                };
+                let (addresses, on_ready) = &*shared;
+                addresses.borrow_mut()[index] = Some(address);
+                let all: Option<Vec<_>> = addresses.borrow().iter().copied().collect();
+                all.inspect(|all| on_ready(all));
             };
             brokers.spawn_local(async move {
-                let over = serve(&options, &folder, signals, ready).await;
-                over.map_err(|why| options.label() + &why)
+                let result = serve(&options, &folder, signals, ready).await;
+                result.map_err(|error| match options.label() {
+                    Some(node) => ServerError::OfBroker {
+                        node,
+                        source: Box::new(error),
+                    },
+                    None => error,
+                })
             });
         }
-        while let Some(over) = brokers.join_next().await {
-            over.map_err(|e| e.to_string())??;
+        while let Some(joined) = brokers.join_next().await {
+            joined.map_err(|error| ServerError::cannot("run a broker")(error.into()))??;
         }
-        Ok(0)
+        Ok(())
     })
-}
-
-/// Run a broker until it is told to stop. Returns the process' exit code.
-pub fn run(options: &Options, greet: impl Fn(SocketAddr)) -> Result<u8, String> {
-    let folder = options.open_folder()?;
-    let over = runtime()?.block_on(async {
-        let signals = Signals::listen().map_err(|e| e.to_string())?;
-        serve(options, &folder, signals, greet).await
-    });
-    if over.is_err() {
-        // A write may be on its way to the disk still. The lock goes with the process, which ends once the system
-        // is done with that: another broker must not begin before.
-        std::mem::forget(folder);
-    }
-    over
 }
 
 /// One shard per core, limited by the available memory.
@@ -195,12 +105,13 @@ fn default_shards(cores: usize, memory: u64) -> u16 {
     (cores as u64).min(memory / SHARD_MEMORY).clamp(1, 64) as u16
 }
 
+/// Runs one broker. It restarts the shards after resharding, and returns after a clean shutdown.
 async fn serve(
     options: &Options,
     folder: &Folder,
     mut signals: Signals,
-    greet: impl Fn(SocketAddr),
-) -> Result<u8, String> {
+    on_ready: impl Fn(SocketAddr),
+) -> Result<(), ServerError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let cores = default_shards(cores, memory::limit());
     let wanted = match options.shards {
@@ -211,7 +122,7 @@ async fn serve(
         shards => shards,
     };
     let mut acceptor = Acceptor::bind(&options.listeners)?;
-    survive_file_size_limit().map_err(|e| e.to_string())?;
+    survive_file_size_limit().map_err(ServerError::cannot("install signal handlers"))?;
     let health = Arc::new(Health {
         cluster: options
             .cluster
@@ -220,14 +131,12 @@ async fn serve(
             .map(|_| Default::default()),
         ..Health::default()
     });
-    if let Some(at) = options.metrics {
-        let started = http::start(at, health.clone());
-        started.map_err(|e| {
-            format!("cannot serve metrics on {at}: {e}; choose another port with --metrics-port")
-        })?;
+    if let Some(address) = options.metrics {
+        let started = http::start(address, health.clone());
+        started.map_err(|source| ServerError::Metrics { address, source })?;
     }
     let peers = options.cluster.as_ref().and_then(|it| {
-        let config = config(folder, 0, (wanted, wanted), options.journal_bytes);
+        let config = shard_config(folder, 0, wanted, wanted, options.journal_bytes);
         Some(peers::start(
             it.me.clone(),
             it.listener.as_ref()?,
@@ -236,26 +145,29 @@ async fn serve(
     });
     let peers = peers
         .transpose()
-        .map_err(|e| format!("cannot start the peer connections: {e}"))?;
+        .map_err(ServerError::cannot("start the peer connections"))?;
     loop {
+        let listeners = acceptor.listeners();
         let shards = Shards::start(
             options,
             folder,
-            (wanted, &acceptor.listeners()),
+            wanted,
+            &listeners,
             health.clone(),
             peers.clone(),
         )?;
-        let live = shards.live(
+        let supervised = shards.live(
             folder,
             &mut acceptor,
-            (&mut signals, options.stop_max),
-            &greet,
+            &mut signals,
+            options.stop_max,
+            &on_ready,
         );
-        if live.await? == Halt::Clean {
+        if supervised.await? == Halt::Clean {
             if let Some(peers) = peers {
                 peers.flush().await;
             }
-            return Ok(0);
+            return Ok(());
         }
     }
 }
@@ -277,10 +189,11 @@ impl Shards {
     fn start(
         options: &Options,
         folder: &Folder,
-        (wanted, listeners): (u16, &[ClientListener]),
+        wanted: u16,
+        listeners: &[ClientListener],
         health: Arc<Health>,
         peers: Option<Arc<Peers>>,
-    ) -> Result<Shards, String> {
+    ) -> Result<Shards, ServerError> {
         let space = Arc::<Space>::default();
         space.refresh(&folder.path);
         let running = folder.shards_to_run(wanted)?;
@@ -300,24 +213,27 @@ impl Shards {
         let rings = Rings::within(memory::limit());
         health.shard.send_replace(Some(sends[0].clone()));
         let work = crate::server::cpu_pool::start(&sends)
-            .map_err(|e| format!("cannot start a thread: {e}"))?;
+            .map_err(ServerError::cannot("start a thread"))?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
-            let config = config(folder, shard, (wanted, running), options.journal_bytes);
+            let config = shard_config(folder, shard, wanted, running, options.journal_bytes);
             let config = options.applied_to(config, listeners);
             let disk = Executor::start(
                 &folder.path,
-                (shard, config.is_quorum()),
+                shard,
+                config.is_quorum(),
                 files.per_thread,
                 &sends[usize::from(shard)],
                 &device,
             )
-            .map_err(|e| format!("cannot start a thread: {e}"))?;
+            .map_err(ServerError::cannot("start a thread"))?;
             let lanes = Lanes {
                 events,
                 shards: sends.clone(),
                 peers: peers.clone(),
-                label: options.label(),
+                label: options
+                    .label()
+                    .map_or(String::new(), |it| format!("broker {}: ", it.0)),
                 disk,
                 work: work.clone(),
                 halted: halted.clone(),
@@ -368,9 +284,10 @@ impl Shards {
         mut self,
         folder: &Folder,
         acceptor: &mut Acceptor,
-        (signals, stop_max): (&mut Signals, Duration),
-        greet: &impl Fn(SocketAddr),
-    ) -> Result<Halt, String> {
+        signals: &mut Signals,
+        stop_max: Duration,
+        on_ready: &impl Fn(SocketAddr),
+    ) -> Result<Halt, ServerError> {
         let wanted = usize::from(self.wanted);
         let (mut stopping, mut shutdown_at) = (None, None);
         let mut last = Halt::Clean;
@@ -381,9 +298,9 @@ impl Shards {
             tokio::select! {
                 biased;
                 halt = self.halts.recv() => match halt {
-                    Some((shard, Halt::Fatal(reason))) => return Err(format!("{} stopped: {reason}", self.name_of(shard))),
+                    Some((shard, Halt::Fatal(reason))) => return Err(ServerError::Halted { shard: self.name_of(shard), reason }),
                     Some((_, halt)) => (over, last) = (over + 1, halt),
-                    None => return Err("the shard threads ended unexpectedly".into()),
+                    None => return Err(ServerError::ShardsGone),
                 },
                 Some(stage) = self.stages.recv() => if stage == Note::HandedOver {
                     shutdown_at = Some(Instant::now() + LINGER);
@@ -393,7 +310,7 @@ impl Shards {
                         folder.is_still_there(&mut seen, self.wanted)?;
                         acceptor.open(self.sockets)?;
                         self.health.serves.store(true, Relaxed);
-                        greet(acceptor.address());
+                        on_ready(acceptor.address());
                     }
                 },
                 () = over_at(shutdown_at) => {
@@ -417,11 +334,7 @@ impl Shards {
                         waits.log(Level::INFO, awaited(peers));
                     }
                 }
-                () = over_at(stopping) => return Err(format!(
-                    "the clean shutdown did not finish within {} s, because the disk or pending client requests \
-                     blocked it; acknowledged records are kept",
-                    stop_max.as_secs()
-                )),
+                () = over_at(stopping) => return Err(ServerError::ShutdownTimeout(stop_max)),
                 (stream, place) = acceptor.accept() => {
                     hand_over(stream, place, &self.lanes[next % wanted]);
                     next += 1;
@@ -469,60 +382,25 @@ fn shut_down(shards: &[UnboundedSender<Event>]) {
     }
 }
 
-fn start_shard(config: Config, listeners: Vec<ClientListener>, lanes: Lanes) -> Result<(), String> {
+fn start_shard(
+    config: Config,
+    listeners: Vec<ClientListener>,
+    lanes: Lanes,
+) -> Result<(), ServerError> {
     let name = config.shard_name();
     let mut seed = [0; 32];
-    getrandom::fill(&mut seed).map_err(|e| format!("cannot get random bytes: {e}"))?;
+    random::fill(&mut seed)?;
     let run = move || {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        match runtime {
-            Ok(runtime) => {
-                let local = LocalSet::new();
-                runtime.block_on(local.run_until(shard_loop::run(config, listeners, seed, lanes)));
-            }
-            Err(error) => panic!("cannot start the async runtime: {error}"),
-        }
+        let runtime =
+            runtime().unwrap_or_else(|error| panic!("cannot start the async runtime: {error}"));
+        let local = LocalSet::new();
+        runtime.block_on(local.run_until(shard_loop::run(config, listeners, seed, lanes)));
     };
     thread::Builder::new()
         .name(name)
         .spawn(run)
-        .map_err(|e| format!("cannot start a thread: {e}"))?;
+        .map_err(ServerError::cannot("start a thread"))?;
     Ok(())
-}
-
-/// Builds a shard's config from the data directory and the defaults. `running` exceeds `wanted` while resharding.
-pub fn config(
-    folder: &Folder,
-    shard: u16,
-    (wanted, running): (u16, u16),
-    journal_bytes: (u64, u64),
-) -> Config {
-    Config {
-        node: folder.stamp.node,
-        cluster_id: folder.stamp.cluster,
-        directory_id: folder.stamp.directory,
-        shard: ShardId(shard),
-        shards: wanted,
-        running,
-        advertised: None,
-        auto_create_topics: true,
-        default_partitions: 1,
-        settings: Settings::DEFAULT,
-        data_dir: std::path::absolute(&folder.path)
-            .unwrap_or_default()
-            .display()
-            .to_string(),
-        limits: Limits::default().for_shards(wanted),
-        voters: Vec::new(),
-        peer_address: String::new(),
-        rack: None,
-        is_broker: true,
-        journal_initial_bytes: journal_bytes.0,
-        journal_max_bytes: journal_bytes.1,
-        knobs: Knobs::default(),
-    }
 }
 
 #[cfg(test)]

@@ -26,7 +26,8 @@ use crate::disk::executor::Executor;
 use crate::disk::space::Space;
 use crate::http::Inquiries;
 use crate::logging::events;
-use crate::logging::writer::{log, Folded, Rarely};
+use crate::logging::rate_limit::{Folded, Rarely};
+use crate::logging::writer::log;
 use crate::server::acceptor::Place;
 use crate::server::event::{Event, Inquiry};
 use crate::server::journal_startup::Rings;
@@ -316,7 +317,7 @@ impl Loop {
         let host = local.ip().to_string();
         let codec = Connection::new(host, local.port(), self.config.limits)
             .with_peer(&peer.ip().to_string());
-        let (link, tasks) = sockets::serve(conn, (stream, place), codec, &self.intake);
+        let (link, tasks) = sockets::serve(conn, stream, place, codec, &self.intake);
         self.clients.insert(conn, Client { link, tasks, peer });
         self.shard
             .handle(now, Input::ConnectTo { conn, listener }, out);
@@ -499,7 +500,6 @@ impl Loop {
                 out.halt = Some(Halt::Fatal(events::needs_peer_port(datagram.to.node)));
             }
         }
-        let is_unrepairable = out.notes.contains(&Note::Unrepairable);
         self.answer(out);
         if let (Some(seen), true) = (&self.lanes.health.cluster, self.config.is_quorum()) {
             seen.look(self.config.node, self.shard.image(), &out.notes);
@@ -529,7 +529,8 @@ impl Loop {
             Halt::Fatal(reason) => Halt::Fatal(events::refusal(
                 &self.config,
                 reason,
-                is_unrepairable && self.lanes.peers.is_some(),
+                self.shard.halt_cause(),
+                self.lanes.peers.is_some(),
             )),
             other => other,
         })

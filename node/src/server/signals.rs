@@ -1,18 +1,8 @@
 //! Handles the signals that stop the process (SIGINT, SIGTERM and SIGHUP), and keeps SIGXFSZ from stopping it.
 
-use std::io::IsTerminal;
-use std::os::unix::net::UnixStream;
-use std::process::exit;
-use std::time::Duration;
-use std::{fs, io, thread};
+use std::{fs, io};
 
-use tokio::runtime::Builder;
 use tokio::signal::unix::{signal, Signal, SignalKind};
-
-use crate::logging::writer::tell;
-
-/// The exit code that a shell reports for a process ended by SIGINT.
-const INTERRUPTED: i32 = 130;
 
 /// The signals that request a shutdown.
 pub struct Signals {
@@ -60,27 +50,4 @@ impl Signals {
 /// called inside a runtime, and the handler stays installed.
 pub fn survive_file_size_limit() -> io::Result<()> {
     signal(SignalKind::from_raw(libc::SIGXFSZ)).map(drop)
-}
-
-/// Returns a socket that becomes readable at the first stop signal, so that a command can poll it. A second signal
-/// exits the process.
-pub fn asked_to_stop() -> io::Result<UnixStream> {
-    let (told, tells) = UnixStream::pair()?;
-    let runtime = Builder::new_current_thread().enable_io().build()?;
-    let mut signals = runtime.block_on(async { Signals::listen() })?;
-    thread::spawn(move || {
-        runtime.block_on(async {
-            signals.recv().await;
-            drop(tells);
-            if io::stderr().is_terminal() {
-                thread::spawn(|| {
-                    thread::sleep(Duration::from_secs(1));
-                    tell("still finishing; press Ctrl-C again to exit immediately");
-                });
-            }
-            signals.recv().await;
-            exit(INTERRUPTED)
-        })
-    });
-    Ok(told)
 }

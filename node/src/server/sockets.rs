@@ -268,7 +268,8 @@ impl Tasks {
 /// Starts the tasks of a new connection.
 pub fn serve(
     conn: ConnId,
-    (stream, place): (TcpStream, Place),
+    stream: TcpStream,
+    place: Place,
     codec: Connection,
     intake: &Rc<Intake>,
 ) -> (Rc<Link>, Tasks) {

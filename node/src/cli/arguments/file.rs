@@ -5,6 +5,7 @@ use std::io::Read;
 
 use clap::Command;
 
+use super::error::ArgumentError;
 use super::source::Source;
 use super::{kafka_file, toml_file};
 use crate::config::encoding::{decode, line_after};
@@ -12,15 +13,21 @@ use crate::config::encoding::{decode, line_after};
 const BYTES_MAX: usize = 1 << 20;
 
 /// Reads a file whose keys may be the flags of these commands.
-pub fn read(path: &str, commands: [&Command; 2]) -> Result<Source, String> {
+pub fn read(path: &str, commands: [&Command; 2]) -> Result<Source, ArgumentError> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|e| format!("{path}: {e}"))?;
+        .map_err(|source| ArgumentError::Read {
+            path: path.into(),
+            source,
+        })?;
     if bytes.len() > BYTES_MAX {
-        return Err(format!("{path}: the config file is larger than 1 MiB"));
+        return Err(ArgumentError::TooLarge { path: path.into() });
     }
-    let bytes = decode(&bytes).map_err(|why| format!("{path}, {why}"))?;
+    let bytes = decode(&bytes).map_err(|source| ArgumentError::Decode {
+        path: path.into(),
+        source,
+    })?;
     let utf8 = std::str::from_utf8(&bytes);
     // Java writes properties in Latin-1.
     let text = utf8.map_or_else(
@@ -33,15 +40,13 @@ pub fn read(path: &str, commands: [&Command; 2]) -> Result<Source, String> {
     }
     if let Err(error) = utf8 {
         let line = line_after(&bytes[..error.valid_up_to()]);
-        return Err(format!(
-            "{path}, line {line}: the text is not UTF-8; save the file as UTF-8"
-        ));
+        return Err(ArgumentError::NotUtf8 {
+            path: path.into(),
+            line,
+        });
     }
-    toml_file::read(path, &text, commands).map_err(|why| match is_kafkas {
-        true => format!(
-            "{}\nThe file contains Kafka keys. To read it as a Kafka config, name it *.properties.",
-            why.trim_end()
-        ),
-        false => why,
+    toml_file::read(path, &text, commands).map_err(|error| match is_kafkas {
+        true => ArgumentError::LooksLikeKafka(Box::new(error)),
+        false => error,
     })
 }

@@ -3,6 +3,7 @@
 //! Keys that Seedlog does not have produce a warning. A key that would expose or delete data if it were ignored fails
 //! the start.
 
+use super::error::ArgumentError;
 use super::kafka_listeners::{endpoints, is_loopback, items, Listeners};
 use super::properties::{self, Property};
 use super::source::{settings, Key, Source};
@@ -81,18 +82,18 @@ struct File<'a> {
 }
 
 /// Reads the file at `path`, which has this text.
-pub fn read(path: &str, text: &str) -> Result<Source, String> {
-    let rest = properties::parse(text).map_err(|why| format!("{path}, {why}"))?;
+pub fn read(path: &str, text: &str) -> Result<Source, ArgumentError> {
+    let rest = properties::parse(text).map_err(|source| ArgumentError::Properties {
+        path: path.into(),
+        source,
+    })?;
     let source = Source::default();
     let mut file = File { path, rest, source };
     let (count, is_clients) = (file.rest.len(), file.has("bootstrap.servers"));
     let node = file.take_identity()?;
     file.take_network(node.as_deref())?;
     if is_clients && file.rest.len() == count {
-        return Err(format!(
-            "{path}: this is a client config (it has bootstrap.servers); --config takes a broker's \
-             server.properties, or the TOML file that `seedlog config default` prints"
-        ));
+        return Err(ArgumentError::ClientConfig { path: path.into() });
     }
     for name in settings() {
         if let Some(it) = file.take(name) {
@@ -123,8 +124,8 @@ impl File<'_> {
         format!("{}, line {}", self.path, property.line)
     }
 
-    fn fault(&self, property: &Property, why: &str) -> String {
-        format!("{}: {}: {why}", self.origin(property), property.key)
+    fn fault(&self, property: &Property, why: &str) -> ArgumentError {
+        ArgumentError::invalid(self.origin(property), format!("{}: {why}", property.key))
     }
 
     fn flag(&mut self, long: &str, value: &str, property: &Property) {
@@ -133,7 +134,7 @@ impl File<'_> {
     }
 
     /// Takes the node id, data directory, rack and roles. Returns the node id.
-    fn take_identity(&mut self) -> Result<Option<String>, String> {
+    fn take_identity(&mut self) -> Result<Option<String>, ArgumentError> {
         let [node, broker] =
             ["node.id", "broker.id"].map(|it| self.take_set(it).filter(|it| it.value != "-1"));
         if let Some((_, broker)) = node
@@ -167,7 +168,7 @@ impl File<'_> {
     }
 
     /// Takes the listeners and the quorum.
-    fn take_network(&mut self, node: Option<&str>) -> Result<(), String> {
+    fn take_network(&mut self, node: Option<&str>) -> Result<(), ArgumentError> {
         let (listeners, stated) = self.take_listeners()?;
         let voters = self.take_set("controller.quorum.voters");
         let mut quorum = Vec::new();
@@ -205,7 +206,7 @@ impl File<'_> {
     }
 
     /// Takes the listeners. Also returns the property that defines them, for error messages.
-    fn take_listeners(&mut self) -> Result<(Listeners, Option<Property>), String> {
+    fn take_listeners(&mut self) -> Result<(Listeners, Option<Property>), ArgumentError> {
         let [bound, advertised, names, protocols] = [
             "listeners",
             "advertised.listeners",
@@ -214,8 +215,8 @@ impl File<'_> {
         ]
         .map(|it| self.take_set(it));
         let parsed = |property: &Option<Property>, default| match property {
-            Some(it) => endpoints(&it.value).map_err(|why| self.fault(it, &why)),
-            None => endpoints(default),
+            Some(it) => endpoints(&it.value).map_err(|error| self.fault(it, &error.to_string())),
+            None => Ok(endpoints(default).expect("the default is well formed")),
         };
         let names = names.map_or("CONTROLLER".into(), |it| it.value.to_uppercase());
         let listeners = Listeners {
@@ -250,14 +251,11 @@ impl File<'_> {
     }
 
     /// Refuses the keys that are unsafe to ignore, and lists the others. Values may be secrets, and are never shown.
-    fn list_the_rest(&mut self) -> Result<(), String> {
+    fn list_the_rest(&mut self) -> Result<(), ArgumentError> {
         let refused = (self.rest.iter()).filter_map(|it| Some(self.fault(it, danger(it)?)));
         let refused = Vec::from_iter(refused);
         if !refused.is_empty() {
-            let lines = refused.join("\n  ");
-            return Err(format!(
-                "Seedlog does not support these keys and cannot safely ignore them; remove them to start:\n  {lines}"
-            ));
+            return Err(ArgumentError::UnsafeKeys(refused));
         }
         let known = settings();
         let names =
@@ -354,7 +352,9 @@ mod tests {
             "log.dirs=",
             "broker.id=2",
         ] {
-            let told = read("f", &format!("node.id=1\n{text}")).expect_err(text);
+            let told = read("f", &format!("node.id=1\n{text}"))
+                .expect_err(text)
+                .to_string();
             assert!(
                 told.contains("f, line 2: ") && !told.contains("hunter2"),
                 "{told}"

@@ -18,13 +18,22 @@ pub struct Endpoint {
     port: u16,
 }
 
+/// A list of listeners is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum EndpointError {
+    #[error("'{0}' is not NAME://HOST:PORT")]
+    Malformed(String),
+    #[error("the listener {0} is named twice")]
+    DuplicateName(String),
+}
+
 /// Splits a comma-separated list.
 pub fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|it| !it.is_empty())
 }
 
 /// Parses a list of listeners.
-pub fn endpoints(list: &str) -> Result<Vec<Endpoint>, String> {
+pub fn endpoints(list: &str) -> Result<Vec<Endpoint>, EndpointError> {
     let endpoint = |text: &str| {
         let (name, address) = text.split_once("://")?;
         let (host, port) = address.rsplit_once(':')?;
@@ -33,9 +42,9 @@ pub fn endpoints(list: &str) -> Result<Vec<Endpoint>, String> {
     };
     let mut found = Vec::<Endpoint>::new();
     for text in items(list) {
-        let it = endpoint(text).ok_or_else(|| format!("'{text}' is not NAME://HOST:PORT"))?;
+        let it = endpoint(text).ok_or_else(|| EndpointError::Malformed(text.into()))?;
         if found.iter().any(|other| other.name == it.name) {
-            return Err(format!("the listener {} is named twice", it.name));
+            return Err(EndpointError::DuplicateName(it.name));
         }
         found.push(it);
     }

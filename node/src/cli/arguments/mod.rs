@@ -3,6 +3,7 @@
 //! Variables and file keys are turned into flags before clap parses them, so each value has one parser and one help
 //! text.
 
+mod error;
 mod file;
 mod kafka_file;
 mod kafka_listeners;
@@ -20,7 +21,9 @@ use std::path::Path;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint};
 
+use crate::config::settings::SettingError;
 use crate::logging::escape;
+use error::{ArgumentError, PathError};
 use source::{flag, flags, Entry, Key, Source, CONFIG};
 use variables::Environment;
 
@@ -89,7 +92,7 @@ impl Arguments {
             .any(|it| it == "-h" || it == "--help");
         if !asks_help {
             let completed = arguments.complete(&built, command, &variables::environment());
-            completed.unwrap_or_else(|why| refuse(&why));
+            completed.unwrap_or_else(|error| refuse(&error.to_string()));
         }
         match cli().try_get_matches_from(arguments.head.iter().chain(&arguments.words)) {
             Ok(matches) => (arguments, matches),
@@ -98,11 +101,11 @@ impl Arguments {
     }
 
     /// Exits with a usage error for an invalid setting, and names the variable or file that set it.
-    pub fn refuse_setting(&self, why: &str) -> ! {
-        let name = why.split([' ', ':', '=']).next().unwrap_or_default();
-        match self.origins.get(&Key::Setting(name.into())) {
-            Some(origin) => refuse(&format!("{origin}: {why}")),
-            None => refuse(why),
+    pub fn refuse_setting(&self, error: &SettingError) -> ! {
+        let key = error.name().map(|name| Key::Setting(name.into()));
+        match key.and_then(|key| self.origins.get(&key)) {
+            Some(origin) => refuse(&format!("{origin}: {error}")),
+            None => refuse(&error.to_string()),
         }
     }
 
@@ -158,7 +161,7 @@ impl Arguments {
         cli: &Command,
         command: &Command,
         environment: &Environment,
-    ) -> Result<(), String> {
+    ) -> Result<(), ArgumentError> {
         if flag(command, "bootstrap").is_some() && !command.has_subcommands() {
             return self.add(command, variables::for_client(environment)?);
         }
@@ -194,12 +197,10 @@ impl Arguments {
         found.collect()
     }
 
-    fn take_file(&mut self) -> Result<Option<String>, String> {
+    fn take_file(&mut self) -> Result<Option<String>, ArgumentError> {
         let mut files = self.values(CONFIG).into_iter().filter(|it| is_file(&it.1));
         match (files.next(), files.next()) {
-            (Some((_, first)), Some((_, second))) => Err(format!(
-                "--{CONFIG} takes one file and any number of name=value, but {first} and {second} both have no '='"
-            )),
+            (Some((_, first)), Some((_, second))) => Err(ArgumentError::TwoFiles(first, second)),
             (first, _) => Ok(first.map(|(words, path)| {
                 self.words.drain(words);
                 path
@@ -219,7 +220,7 @@ impl Arguments {
     }
 
     /// Adds the entries of a source whose keys are not set yet.
-    fn add(&mut self, command: &Command, source: Source) -> Result<(), String> {
+    fn add(&mut self, command: &Command, source: Source) -> Result<(), ArgumentError> {
         let takes_settings = command
             .get_arguments()
             .any(|it| it.get_long() == Some(CONFIG));
@@ -236,7 +237,7 @@ impl Arguments {
                 Key::Setting(_) => continue,
                 Key::Flag(long) => match flag(command, long) {
                     Some(it) if self.has(it) => continue,
-                    Some(it) => words_for(it, &value).map_err(|why| format!("{origin}: {why}"))?,
+                    Some(it) => words_for(it, &value, &origin)?,
                     None => {
                         foreign.insert(0, long.clone());
                         continue;
@@ -261,13 +262,18 @@ impl Arguments {
         missing.map_or(Ok(()), |it| Err(it.1))
     }
 
-    fn expand_paths(&mut self, command: &Command, environment: &Environment) -> Result<(), String> {
+    fn expand_paths(
+        &mut self,
+        command: &Command,
+        environment: &Environment,
+    ) -> Result<(), ArgumentError> {
         for (long, _) in flags(command).filter(|it| it.1.get_value_hint() == ValueHint::AnyPath) {
             for (words, path) in self.values(long).into_iter().rev() {
                 let origin = self.origins.get(&Key::Flag(long.into())).cloned();
                 let origin = origin.unwrap_or_else(|| format!("--{long}"));
                 let expanded = self.expanded(&path, environment);
-                let expanded = expanded.map_err(|why| format!("{origin}: {why}"))?;
+                let expanded =
+                    expanded.map_err(|source| ArgumentError::PathOf { origin, source })?;
                 if expanded != path {
                     self.words
                         .splice(words, [format!("--{long}={expanded}").into()]);
@@ -277,10 +283,10 @@ impl Arguments {
         Ok(())
     }
 
-    fn expanded(&mut self, path: &str, environment: &Environment) -> Result<String, String> {
+    fn expanded(&mut self, path: &str, environment: &Environment) -> Result<String, PathError> {
         let expanded = paths::expanded(path, environment);
         // Earlier builds expanded nothing, so a broker's data may be in a directory that is named `~`.
-        if expanded.as_deref() != Ok(path) && Path::new(path).exists() {
+        if expanded.as_deref().ok() != Some(path) && Path::new(path).exists() {
             self.warnings.push(format!(
                 "{path} exists under this literal name, so it is used and not expanded"
             ));
@@ -291,7 +297,7 @@ impl Arguments {
 }
 
 /// The words that give a flag this value.
-fn words_for(flag: &Arg, value: &str) -> Result<Vec<String>, String> {
+fn words_for(flag: &Arg, value: &str, origin: &str) -> Result<Vec<String>, ArgumentError> {
     let long = flag.get_long().unwrap_or_default();
     let with = |value| format!("--{long}={value}");
     match flag.get_action() {
@@ -299,7 +305,10 @@ fn words_for(flag: &Arg, value: &str) -> Result<Vec<String>, String> {
         ArgAction::SetTrue => match &value.to_lowercase()[..] {
             "true" | "yes" | "on" | "1" => Ok(vec![format!("--{long}")]),
             "false" | "no" | "off" | "0" => Ok(Vec::new()),
-            _ => Err(format!("{long} must be true or false, not '{value}'")),
+            _ => Err(ArgumentError::invalid(
+                origin,
+                format!("{long} must be true or false, not '{value}'"),
+            )),
         },
         _ => Ok(vec![with(value)]),
     }

@@ -2,13 +2,17 @@
 //!
 //! The shell does not do that for paths in a config file, in a variable, or after `--data=`.
 
+use super::error::PathError;
 use super::variables::Environment;
 
 /// Expands a leading `~`, every `${NAME}`, and every path component of the form `$NAME`.
-pub fn expanded(path: &str, environment: &Environment) -> Result<String, String> {
+pub fn expanded(path: &str, environment: &Environment) -> Result<String, PathError> {
     let value = |name: &str| {
         let found = environment.get(name).and_then(|it| it.to_str());
-        found.ok_or_else(|| format!("the path {path} needs the variable {name}, which is not set"))
+        found.ok_or_else(|| PathError::UnsetVariable {
+            path: path.into(),
+            name: name.into(),
+        })
     };
     let is_name = |it: &str| {
         it.starts_with(|it: char| !it.is_ascii_digit())
@@ -20,15 +24,14 @@ pub fn expanded(path: &str, environment: &Environment) -> Result<String, String>
         if index == 0 && part == "~" {
             (done, part) = (value("HOME")?.into(), "");
         } else if index == 0 && part.starts_with('~') {
-            return Err(format!("cannot expand {part}; write the full path"));
+            return Err(PathError::OtherHome(part.into()));
         } else if let Some(name) = part.strip_prefix('$').filter(|it| is_name(it)) {
             (done, part) = (value(name)?.into(), "");
         }
         while let Some((before, after)) = part.split_once("${") {
             let named = after.split_once('}').filter(|it| is_name(it.0));
-            let (name, after) = named.ok_or_else(|| {
-                format!("the path {path} has a malformed variable; write it as ${{NAME}}")
-            })?;
+            let (name, after) =
+                named.ok_or_else(|| PathError::MalformedVariable { path: path.into() })?;
             done += before;
             done += value(name)?;
             part = after;

@@ -1,5 +1,7 @@
 //! Parses Java properties files, following the documentation of `java.util.Properties::load`.
 
+use super::error::BadEscape;
+
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 
 /// A key and its value.
@@ -13,7 +15,7 @@ pub struct Property {
 }
 
 /// The properties in their order. Only the last one of each key is kept.
-pub fn parse(text: &str) -> Result<Vec<Property>, String> {
+pub fn parse(text: &str) -> Result<Vec<Property>, BadEscape> {
     let text = text.replace("\r\n", "\n");
     let mut lines = (1..).zip(text.split(['\n', '\r']));
     let mut found = Vec::<Property>::new();
@@ -33,7 +35,7 @@ pub fn parse(text: &str) -> Result<Vec<Property>, String> {
         let value = rest.strip_prefix(['=', ':']).unwrap_or(rest);
         let (key, value) = unescaped(key)
             .zip(unescaped(value))
-            .ok_or_else(|| format!("line {line}: \\u must be followed by four hex digits"))?;
+            .ok_or(BadEscape { line })?;
         found.retain(|it| it.key != key);
         let value = value.trim().to_string();
         found.push(Property { line, key, value });
@@ -91,6 +93,6 @@ mod tests {
             (11, "a", "1 # kept"),
         ];
         assert_eq!(found, wanted);
-        assert!(parse("\na=C:\\users").is_err_and(|it| it.starts_with("line 2")));
+        assert!(parse("\na=C:\\users").is_err_and(|it| it.line == 2));
     }
 }

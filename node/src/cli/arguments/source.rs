@@ -2,6 +2,7 @@
 
 use clap::{Arg, Command};
 
+use super::error::ArgumentError;
 use crate::config::settings::Chosen;
 
 /// The flag that takes a file, or a setting as `name=value`.
@@ -33,7 +34,7 @@ pub struct Source {
     /// Warnings about ignored keys and variables.
     pub warnings: Vec<String>,
     /// Flags that another source must give, each with the error for its absence.
-    pub needs: Vec<(&'static str, String)>,
+    pub needs: Vec<(&'static str, ArgumentError)>,
 }
 
 impl Source {

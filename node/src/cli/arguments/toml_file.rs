@@ -4,6 +4,7 @@
 use clap::Command;
 use toml::{Table, Value};
 
+use super::error::ArgumentError;
 use super::source::{flags, settings, Key, Source};
 use crate::config::settings::Chosen;
 use crate::config::suggest::closest;
@@ -11,8 +12,11 @@ use crate::config::suggest::closest;
 const SETTINGS: &str = "settings";
 
 /// Reads the file at `path`, which has this text. Its keys are the flags of these commands.
-pub fn read(path: &str, text: &str, commands: [&Command; 2]) -> Result<Source, String> {
-    let table: Table = text.parse().map_err(|e| format!("{path}: {e}"))?;
+pub fn read(path: &str, text: &str, commands: [&Command; 2]) -> Result<Source, ArgumentError> {
+    let table: Table = text.parse().map_err(|source| ArgumentError::Toml {
+        path: path.into(),
+        source: Box::new(source),
+    })?;
     let longs = Vec::from_iter(commands.into_iter().flat_map(flags).map(|it| it.0));
     let (mut source, mut pairs, settings) = (Source::default(), Vec::new(), settings());
     flatten("", &table, &mut pairs);
@@ -39,7 +43,7 @@ pub fn read(path: &str, text: &str, commands: [&Command; 2]) -> Result<Source, S
             }
             (None, flag, None) => unknown(name, flag),
         };
-        return Err(format!("{path}: {why}"));
+        return Err(ArgumentError::invalid(path, why));
     }
     Ok(source)
 }

@@ -7,6 +7,7 @@ use std::ffi::OsString;
 
 use clap::Command;
 
+use super::error::ArgumentError;
 use super::source::{flags, settings, Key, Source, CONFIG};
 use crate::config::suggest::closest;
 
@@ -28,20 +29,20 @@ fn variable(name: &str) -> String {
     format!("{PREFIX}{}", name.to_uppercase().replace(['-', '.'], "_"))
 }
 
-fn text<'a>(name: &str, value: &'a OsString) -> Result<&'a str, String> {
+fn text<'a>(name: &str, value: &'a OsString) -> Result<&'a str, ArgumentError> {
     // A file of variables that was saved on Windows leaves a CR at each end.
     let text = value.to_str().map(str::trim);
-    text.ok_or_else(|| format!("{name}: the value is not UTF-8"))
+    text.ok_or_else(|| ArgumentError::invalid(name, "the value is not UTF-8"))
 }
 
 /// The file that `SEEDLOG_CONFIG` names.
-pub fn config_file(environment: &Environment) -> Result<Option<&str>, String> {
+pub fn config_file(environment: &Environment) -> Result<Option<&str>, ArgumentError> {
     let found = environment.get_key_value(&variable(CONFIG));
     found.map(|(name, value)| text(name, value)).transpose()
 }
 
 /// Reads the variable for `-b`.
-pub fn for_client(environment: &Environment) -> Result<Source, String> {
+pub fn for_client(environment: &Environment) -> Result<Source, ArgumentError> {
     let mut source = Source::default();
     for name in BOOTSTRAP {
         if let Some(value) = environment.get(name) {
@@ -52,7 +53,10 @@ pub fn for_client(environment: &Environment) -> Result<Source, String> {
 }
 
 /// Reads the variables for these commands' flags and for the settings, and warns about unknown ones.
-pub fn for_broker(environment: &Environment, commands: [&Command; 2]) -> Result<Source, String> {
+pub fn for_broker(
+    environment: &Environment,
+    commands: [&Command; 2],
+) -> Result<Source, ArgumentError> {
     let longs = commands.into_iter().flat_map(flags).map(|it| it.0);
     let mut known = BTreeMap::from_iter(longs.map(|it| (variable(it), Key::Flag(it.into()))));
     known.extend((settings().into_iter()).map(|it| (variable(it), Key::Setting(it.into()))));

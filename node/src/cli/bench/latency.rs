@@ -12,10 +12,10 @@ use clap::Args;
 
 use super::load::Writing;
 use super::report::Report;
-use crate::cli::produce::produce_request;
-use crate::client::connection::{Failure, Line, PATIENCE};
-use crate::client::topics::say;
-use crate::logging::writer::progress;
+use crate::cli::error::Failure;
+use crate::cli::output::{progress, say};
+use crate::client::connection::{Line, PATIENCE};
+use crate::client::records::produce_request;
 
 /// Records that fall due while a request is in flight go into one batch, up to this size.
 const BATCH_BYTES: usize = 512 << 10;

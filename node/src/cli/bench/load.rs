@@ -12,11 +12,15 @@ use seedlog_core::batch::{verify, BatchHeader};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 
-use crate::cli::consume::fetch_request;
-use crate::client::connection::{ok, patiently, unexpected, Failure, Line, Target, PATIENCE};
+use crate::cli::error::Failure;
+use crate::cli::target::Target;
+use crate::client::connection::{Line, PATIENCE};
+use crate::client::error::{check_code, patiently, ClientError, ClientErrorKind};
+use crate::client::records::fetch_request;
 use crate::client::routing::Client;
 use crate::client::topics::{create_topic, offsets, one_topic, only, topic_ref, EARLIEST, LATEST};
 use crate::logging::writer::Style;
+use crate::random::{self, RandomError};
 
 // The flags of every run.
 #[derive(Args, Debug)]
@@ -60,7 +64,7 @@ pub type Leader = (Line, BTreeMap<i32, Range<i64>>);
 
 impl Subject {
     /// Connects to the leaders of all partitions of the topic, or of only this one.
-    pub fn leaders(&self, partition: Option<i32>) -> Result<Vec<Leader>, Failure> {
+    pub fn leaders(&self, partition: Option<i32>) -> Result<Vec<Leader>, ClientError> {
         let client = &mut Client::connect(&self.target.bootstrap)?;
         let topic = only(client, &self.topic, partition)?;
         let (starts, ends) = (
@@ -79,15 +83,15 @@ impl Subject {
     }
 
     /// Waits for the response to the oldest produce request on this connection. Returns its base offset.
-    pub fn acknowledged(&self, line: &mut Line) -> Result<i64, Failure> {
+    pub fn acknowledged(&self, line: &mut Line) -> Result<i64, ClientError> {
         let (_, response) = line.receive()?;
         let Response::Produce(told) = &response else {
-            return unexpected(&response);
+            return Err(ClientError::unexpected(&response));
         };
         let Some(part) = told.topics.first().and_then(|it| it.partitions.first()) else {
-            return unexpected(&response);
+            return Err(ClientError::unexpected(&response));
         };
-        ok(
+        check_code(
             part.error,
             &format!("produce to {}/{}", self.topic, part.index),
             part.error_message.as_deref(),
@@ -100,17 +104,17 @@ impl Subject {
         &self,
         line: &mut Line,
         next: &mut BTreeMap<i32, i64>,
-    ) -> Result<Vec<BatchHeader>, Failure> {
+    ) -> Result<Vec<BatchHeader>, ClientError> {
         let told = match line.call(&fetch_request(topic_ref(&self.topic), next))? {
             Response::Fetch(told) => told,
-            other => return unexpected(&other),
+            other => return Err(ClientError::unexpected(&other)),
         };
-        ok(told.error, "fetch", None)?;
+        check_code(told.error, "fetch", None)?;
         let mut heads = Vec::new();
         for part in told.topics.into_iter().flat_map(|it| it.partitions) {
             let what = format!("fetch of {}/{}", self.topic, part.index);
-            ok(part.error, &what, None)?;
-            let damaged = || Failure::failed(format!("{what}: a batch is damaged"));
+            check_code(part.error, &what, None)?;
+            let damaged = || ClientErrorKind::Malformed(format!("{what}: a batch is damaged"));
             for piece in part.records {
                 for (_, batch) in records::batches(piece).map_err(|_| damaged())? {
                     let head = verify(&batch).map_err(|_| damaged())?;
@@ -129,17 +133,18 @@ impl Writing {
     /// refused, because its results would be misleading.
     pub fn create_topic(&self) -> Result<(), Failure> {
         let Subject { topic, target, .. } = &self.subject;
+        let client = &mut Client::connect(&target.bootstrap)?;
         match create_topic(
-            target,
+            client,
             topic,
             self.partitions.unwrap_or(6),
             self.replication_factor,
-            &[],
+            Vec::new(),
         ) {
-            Err(failure) if failure.error == ErrorCode::TopicAlreadyExists => {}
-            other => return other.map(drop),
+            Err(failure) if failure.code() == ErrorCode::TopicAlreadyExists => {}
+            other => return Ok(other.map(drop)?),
         }
-        let found = one_topic(&mut Client::connect(&target.bootstrap)?, topic)?.partitions;
+        let found = one_topic(client, topic)?.partitions;
         let (count, factor) = (
             found.len() as i32,
             found.first().map_or(0, |it| it.replicas.len() as i16),
@@ -161,10 +166,9 @@ impl Writing {
     }
 
     /// Returns incompressible values for this many records.
-    pub fn noise(&self, records: u64) -> Result<Bytes, Failure> {
+    pub fn noise(&self, records: u64) -> Result<Bytes, RandomError> {
         let mut noise = vec![0; records as usize * self.record_size];
-        getrandom::fill(&mut noise)
-            .map_err(|e| Failure::failed(format!("cannot get random bytes: {e}")))?;
+        random::fill(&mut noise)?;
         Ok(noise.into())
     }
 

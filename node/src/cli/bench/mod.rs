@@ -10,7 +10,7 @@ mod throughput;
 
 use clap::Subcommand;
 
-use crate::client::connection::Failure;
+use crate::cli::error::Failure;
 
 #[derive(Debug, Subcommand)]
 pub enum Bench {

@@ -10,10 +10,12 @@ use clap::Args;
 
 use super::load::{size, Leader, Subject, Writing};
 use super::report::Report;
-use crate::cli::produce::produce_request;
-use crate::client::connection::{patiently, Failure, PASSING_MAX};
-use crate::client::topics::say;
-use crate::logging::writer::{progress, tell};
+use crate::cli::advice::with_advice;
+use crate::cli::error::Failure;
+use crate::cli::output::{progress, say};
+use crate::client::error::{patiently, ClientError};
+use crate::client::records::produce_request;
+use crate::logging::writer::tell;
 
 /// The pause before the leaders are looked up again.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -40,8 +42,8 @@ pub struct Produce {
 fn with_each(
     subject: &Subject,
     mut leaders: Vec<Leader>,
-    work: impl Fn(Leader, &AtomicBool, &mut Report) -> Result<(), Failure> + Sync,
-) -> Result<String, Failure> {
+    work: impl Fn(Leader, &AtomicBool, &mut Report) -> Result<(), ClientError> + Sync,
+) -> Result<String, ClientError> {
     let (began, mut all) = (Instant::now(), Report::default());
     let mut progressed_at = began;
     loop {
@@ -63,37 +65,31 @@ fn with_each(
         let (before, mut failures) = (all.records(), Vec::new());
         for (report, failure) in ended {
             all = all.with(report);
-            failures.extend(failure.map(passing));
+            failures.extend(failure.map(ClientError::retriable_if_unreachable));
         }
-        let Some(failure) = failures.into_iter().min_by_key(|it| it.passes) else {
+        let Some(failure) = failures.into_iter().min_by_key(|it| it.retry_for) else {
             return Ok(all.text(began.elapsed(), subject.format));
         };
         let has_progressed = all.records() > before;
         if has_progressed {
             progressed_at = Instant::now();
         }
-        if progressed_at.elapsed() >= failure.passes {
+        if progressed_at.elapsed() >= failure.retry_for {
             return Err(failure);
         }
         if has_progressed {
             tell(&format!(
                 "{}; trying again, and the pause counts toward the results",
-                failure.text
+                with_advice(&failure)
             ));
         }
         thread::sleep(PAUSE);
-        leaders = patiently(|| subject.leaders(None).map_err(passing))?;
+        leaders = patiently(|| {
+            subject
+                .leaders(None)
+                .map_err(ClientError::retriable_if_unreachable)
+        })?;
     }
-}
-
-/// Another broker may take the place of one that is gone.
-fn passing(failure: Failure) -> Failure {
-    let passes = if failure.is_unreachable() {
-        PASSING_MAX
-    } else {
-        failure.passes
-    };
-    Failure { passes, ..failure }
 }
 
 /// Runs `bench produce`.
@@ -146,7 +142,7 @@ pub fn produce(options: &Produce) -> Result<(), Failure> {
                     bar.inc(records);
                     done[index].fetch_add(1, Relaxed);
                 }
-                Err(failure) if failure.is_unreachable() || failure.passes.is_zero() => {
+                Err(failure) if failure.is_unreachable() || failure.retry_for.is_zero() => {
                     return Err(failure)
                 }
                 Err(failure) => {

@@ -3,11 +3,10 @@
 use seedlog_core::api::DescribedBroker;
 use serde_json::{json, Value};
 
-use crate::cli::output::{or_dash, say_json, say_table, Output};
+use crate::cli::error::Failure;
+use crate::cli::output::{or_dash, say, say_json, say_table, Output};
 use crate::client::cluster;
-use crate::client::connection::Failure;
 use crate::client::routing::Client;
-use crate::client::topics::say;
 use crate::logging::escape;
 
 struct Member<'a> {

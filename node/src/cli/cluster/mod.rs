@@ -12,9 +12,11 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::{FEATURE, LEVEL};
 use serde_json::json;
 
+use crate::cli::error::Failure;
 use crate::cli::output::Printing;
+use crate::cli::target::Target;
 use crate::client::cluster::{self, Named, TIMEOUT_MS};
-use crate::client::connection::{ok, unexpected, Failure, Target};
+use crate::client::error::{check_code, ClientError};
 use crate::client::routing::Client;
 
 #[derive(Args, Debug)]
@@ -151,15 +153,15 @@ fn level(level: i16, upgrade_type: i8) -> (Request, String, String) {
     (request, FEATURE.to_string(), format!("is {level}"))
 }
 
-fn change(client: &mut Client, request: &Request, what: &str) -> Result<(), Failure> {
+fn change(client: &mut Client, request: &Request, what: &str) -> Result<(), ClientError> {
     let (error, why) = match client.call(request)? {
         Response::AddRaftVoter(it) => (it.error, it.error_message),
         Response::RemoveRaftVoter(it) => (it.error, it.error_message),
         Response::UnregisterBroker(it) => (it.error, it.error_message),
         Response::UpdateFeatures(it) => (it.error, it.error_message),
-        other => return unexpected(&other),
+        other => return Err(ClientError::unexpected(&other)),
     };
-    ok(error, what, why.as_deref())
+    check_code(error, what, why.as_deref())
 }
 
 fn member(client: &mut Client, id: i32) -> Result<QuorumReplica, Failure> {

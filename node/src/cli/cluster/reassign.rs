@@ -14,12 +14,12 @@ use seedlog_core::metadata::ThrottleKeys;
 use serde_json::json;
 
 use super::plan::Plan;
-use crate::cli::output::{say_json, Output};
-use crate::cli::topic::alter::configure;
+use crate::cli::error::Failure;
+use crate::cli::output::{ids, say, say_json, Output};
 use crate::client::cluster::{self, call, Key, Named, Partitions, AT_ONCE, TIMEOUT_MS};
-use crate::client::connection::{ok, patiently, Failure};
+use crate::client::error::{check_code, patiently, ClientError};
 use crate::client::routing::Client;
-use crate::client::topics::{ids, say};
+use crate::client::topics::configure;
 
 const NO_ELECTION: &str = "no election is needed";
 /// The interval at which `--wait` polls.
@@ -191,20 +191,20 @@ fn plan(
 fn tell(
     outcome: &mut Result<(), Failure>,
     key: &Key,
-    result: Result<&str, Failure>,
+    result: Result<&str, ClientError>,
     output: Output,
 ) -> Result<(), Failure> {
     let json =
         |field: &str, text: &str| json!({"topic": key.topic, "partition": key.index, field: text});
-    match result {
+    match result.map_err(Failure::from) {
         Ok(done) => output.say(&format!("{key}: {done}"), json("message", done)),
         Err(failure) if output == Output::Json => {
-            let told = say_json(&json("error", &failure.text));
+            let told = say_json(&json("error", &failure.to_string()));
             *outcome = Err(failure);
             told
         }
         Err(failure) => {
-            std::mem::replace(outcome, Err(failure)).or_else(|earlier| say(&earlier.text))
+            std::mem::replace(outcome, Err(failure)).or_else(|earlier| say(&earlier.to_string()))
         }
     }
 }
@@ -225,7 +225,7 @@ fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), Failu
             ..Default::default()
         };
         let told = call!(client, AlterPartitionReassignments, request);
-        ok(told.error, "reassignments", told.error_message.as_deref())?;
+        check_code(told.error, "reassignments", told.error_message.as_deref())?;
         for ((key, target), it) in some
             .iter()
             .zip(told.topics.into_iter().flat_map(|it| it.partitions))
@@ -233,7 +233,7 @@ fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), Failu
             let done = target
                 .as_ref()
                 .map_or("cancelled".into(), |it| format!("to {}", ids(it)));
-            let result = ok(it.error, &key.to_string(), it.error_message.as_deref());
+            let result = check_code(it.error, &key.to_string(), it.error_message.as_deref());
             tell(&mut outcome, key, result.map(|()| &done[..]), output)?;
         }
     }
@@ -245,7 +245,7 @@ fn throttle(
     client: &mut Client,
     partitions: &Partitions,
     rate: Option<u64>,
-) -> Result<(), Failure> {
+) -> Result<(), ClientError> {
     let operation = rate.map_or(OPERATION_DELETE, |_| OPERATION_SET);
     let change = |name: &str, value| ConfigChange {
         name: name.into(),
@@ -293,14 +293,16 @@ pub fn elect(
             timeout_ms: TIMEOUT_MS,
         };
         let told = call!(client, ElectLeaders, request);
-        ok(told.error, "elections", None)?;
+        check_code(told.error, "elections", None)?;
         for (key, it) in some
             .iter()
             .zip(told.topics.into_iter().flat_map(|it| it.partitions))
         {
             let result = match it.error {
                 ErrorCode::ElectionNotNeeded => Ok(NO_ELECTION),
-                error => ok(error, &key.to_string(), it.error_message.as_deref()).map(|()| done),
+                error => {
+                    check_code(error, &key.to_string(), it.error_message.as_deref()).map(|()| done)
+                }
             };
             tell(&mut outcome, key, result, output)?;
         }

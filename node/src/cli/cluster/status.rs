@@ -9,11 +9,10 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::{DATA_LOSS, FEATURE};
 use serde_json::{json, Value};
 
-use crate::cli::output::{json_ids, say_json, Output};
+use crate::cli::error::Failure;
+use crate::cli::output::{ids, json_ids, say, say_json, Output};
 use crate::client::cluster::{self, Key, Partitions, Target};
-use crate::client::connection::Failure;
 use crate::client::routing::Client;
-use crate::client::topics::{ids, say};
 
 /// A partition's leader and replicas, as text.
 pub fn partition_line(key: &Key, it: &DescribedPartition) -> String {
@@ -70,7 +69,7 @@ pub fn status(client: &mut Client, output: Output) -> Result<(), Failure> {
     let (quorum, targets, outcome) =
         match cluster::quorum(client).and_then(|it| Ok((it, cluster::targets(client)?))) {
             Ok((quorum, targets)) => (Some(quorum), targets, Ok(())),
-            Err(failure) => (None, BTreeMap::new(), Err(failure)),
+            Err(error) => (None, BTreeMap::new(), Err(error.into())),
         };
     let status = Status {
         cluster,

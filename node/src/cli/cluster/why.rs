@@ -5,14 +5,24 @@ use seedlog_core::ids::NodeId;
 use serde_json::{json, Value};
 
 use super::status::{partition_json, partition_line};
-use crate::cli::output::{say_json, Output};
+use crate::cli::advice::with_advice;
+use crate::cli::error::Failure;
+use crate::cli::output::{ids, say, say_json, Output};
 use crate::client::cluster::{self, Key, Named, Standing};
-use crate::client::connection::Failure;
+use crate::client::error::ClientError;
 use crate::client::routing::Client;
-use crate::client::topics::{ids, say};
+
+/// The reason why a replica's status is unknown.
+#[derive(Debug, thiserror::Error)]
+enum NoStatus {
+    #[error("fenced")]
+    Fenced,
+    #[error("{}", with_advice(.0))]
+    Failed(#[from] ClientError),
+}
 
 /// The status that each replica's broker reports, or the reason why there is none.
-type Standings = Vec<(NodeId, Result<Standing, String>)>;
+type Standings = Vec<(NodeId, Result<Standing, NoStatus>)>;
 
 /// Runs `cluster status --why`.
 pub fn why(client: &mut Client, named: &Named, output: Output) -> Result<(), Failure> {
@@ -31,13 +41,16 @@ pub fn why(client: &mut Client, named: &Named, output: Output) -> Result<(), Fai
         }
         say(&partition_line(key, partition))?;
         for (node, standing) in standings {
-            let told = standing.map_or_else(std::convert::identity, |it| {
-                let unfit = it.unfit.map_or(String::new(), |why| format!(", and {why}"));
-                format!(
-                    "high-watermark={} synced={} end={}{unfit}",
-                    it.high_watermark, it.synced, it.end
-                )
-            });
+            let told = standing.map_or_else(
+                |error| error.to_string(),
+                |it| {
+                    let unfit = it.unfit.map_or(String::new(), |why| format!(", and {why}"));
+                    format!(
+                        "high-watermark={} synced={} end={}{unfit}",
+                        it.high_watermark, it.synced, it.end
+                    )
+                },
+            );
             say(&format!("  broker {}  {told}", node.0))?;
         }
         if reasons.is_empty() {
@@ -57,10 +70,10 @@ fn standings(client: &mut Client, key: &Key, partition: &DescribedPartition) -> 
             .replicas
             .iter()
             .map(|node| match partition.offline_replicas.contains(node) {
-                true => (*node, Err("fenced".into())),
+                true => (*node, Err(NoStatus::Fenced)),
                 false => (
                     *node,
-                    cluster::standing(client, *node, key).map_err(|it| it.text),
+                    cluster::standing(client, *node, key).map_err(NoStatus::from),
                 ),
             });
     each.collect()
@@ -77,7 +90,7 @@ fn reasons(partition: &DescribedPartition, standings: &Standings) -> String {
     })
 }
 
-fn standing_json((node, standing): &(NodeId, Result<Standing, String>)) -> Value {
+fn standing_json((node, standing): &(NodeId, Result<Standing, NoStatus>)) -> Value {
     match standing {
         Ok(it) => json!({
             "id": node.0,
@@ -86,6 +99,6 @@ fn standing_json((node, standing): &(NodeId, Result<Standing, String>)) -> Value
             "end": it.end,
             "disk_trouble": it.unfit,
         }),
-        Err(why) => json!({"id": node.0, "error": why}),
+        Err(error) => json!({"id": node.0, "error": error.to_string()}),
     }
 }

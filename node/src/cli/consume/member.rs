@@ -8,14 +8,15 @@ use std::time::{Duration, Instant};
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::Uuid;
 
+use crate::cli::advice::with_advice;
 use crate::cli::position::Place;
-use crate::client::connection::{ok, patiently, unexpected, Failure};
-use crate::client::groups::{self, Offsets};
+use crate::client::error::{check_code, patiently, ClientError};
+use crate::client::groups::{self, MemberEpoch, Offsets};
 use crate::client::routing::Client;
 use crate::client::topics::{check_identity, offsets, one_topic, LATEST};
 use crate::logging::writer::tell;
+use crate::random::{self, RandomError};
 
 /// The rebalance timeout: Kafka's default `max.poll.interval.ms`.
 const REBALANCE_MS: i32 = 300_000;
@@ -38,9 +39,9 @@ pub struct Member {
 }
 
 /// Whether the error means that the group no longer includes this member.
-fn is_fenced(failure: &Failure) -> bool {
+fn is_fenced(failure: &ClientError) -> bool {
     matches!(
-        failure.error,
+        failure.code(),
         ErrorCode::UnknownMemberId
             | ErrorCode::FencedMemberEpoch
             | ErrorCode::StaleMemberEpoch
@@ -50,16 +51,13 @@ fn is_fenced(failure: &Failure) -> bool {
 
 impl Member {
     /// Creates a member, which joins at its first [`Member::poll`].
-    pub fn new(group: &str, topic: TopicRef, place: Place) -> Result<Member, Failure> {
-        let mut id = [0; 16];
-        getrandom::fill(&mut id)
-            .map_err(|e| Failure::failed(format!("cannot get random bytes: {e}")))?;
+    pub fn new(group: &str, topic: TopicRef, place: Place) -> Result<Member, RandomError> {
         Ok(Member {
             next: BTreeMap::new(),
             group: group.to_string(),
             topic,
             place,
-            id: Uuid(id).to_base64(),
+            id: random::uuid()?.to_base64(),
             epoch: 0,
             committed: BTreeMap::new(),
             beat_at: Instant::now(),
@@ -68,10 +66,10 @@ impl Member {
 
     /// Commits, and then sends a heartbeat if one is due. This order ensures that no partition is revoked before its
     /// commit.
-    pub fn keep_up(&mut self, client: &mut Client) -> Result<(), Failure> {
+    pub fn keep_up(&mut self, client: &mut Client) -> Result<(), ClientError> {
         match self.commit(client).and_then(|()| self.beat(client)) {
             Err(failure) if self.epoch > 0 && is_fenced(&failure) => {
-                let text = failure.text;
+                let text = with_advice(&failure);
                 tell(&format!(
                     "{text}; rejoining the group, so uncommitted records will be read again"
                 ));
@@ -85,7 +83,7 @@ impl Member {
     }
 
     /// Whether the member has its whole target assignment.
-    pub fn is_settled(&self, client: &mut Client) -> Result<bool, Failure> {
+    pub fn is_settled(&self, client: &mut Client) -> Result<bool, ClientError> {
         let group = groups::describe_one(client, &self.group, false)?;
         let me = (group.iter().flat_map(|it| &it.members)).find(|it| it.id == self.id);
         Ok(self.epoch > 0
@@ -93,12 +91,12 @@ impl Member {
     }
 
     /// Commits and leaves the group, so that the others need not wait for the session timeout.
-    pub fn leave(mut self, client: &mut Client) -> Result<(), Failure> {
+    pub fn leave(mut self, client: &mut Client) -> Result<(), ClientError> {
         if self.epoch == 0 {
             return Ok(());
         }
         let committed = self.commit(client);
-        if committed.as_ref().is_err_and(Failure::is_unreachable) {
+        if committed.as_ref().is_err_and(ClientError::is_unreachable) {
             return committed;
         }
         self.epoch = LEAVES;
@@ -108,20 +106,23 @@ impl Member {
         }
     }
 
-    fn commit(&mut self, client: &mut Client) -> Result<(), Failure> {
+    fn commit(&mut self, client: &mut Client) -> Result<(), ClientError> {
         let moved = (self.next.iter()).filter(|(index, at)| self.committed.get(index) != Some(at));
         let moved: Offsets = moved
             .map(|(index, at)| ((self.topic.name.clone(), *index), *at))
             .collect();
         if !moved.is_empty() {
-            let me = (&self.id[..], self.epoch);
+            let me = Some(MemberEpoch {
+                id: &self.id,
+                epoch: self.epoch,
+            });
             groups::commit(client, &self.group, me, &moved, Some(&self.topic))?;
             self.committed.clone_from(&self.next);
         }
         Ok(())
     }
 
-    fn beat(&mut self, client: &mut Client) -> Result<(), Failure> {
+    fn beat(&mut self, client: &mut Client) -> Result<(), ClientError> {
         while self.beat_at <= Instant::now() {
             let told = self.heartbeat(client)?;
             self.epoch = told.member_epoch;
@@ -155,7 +156,7 @@ impl Member {
     }
 
     /// Applies a new assignment, and looks up where each added partition starts.
-    fn take(&mut self, client: &mut Client, given: &[i32]) -> Result<(), Failure> {
+    fn take(&mut self, client: &mut Client, given: &[i32]) -> Result<(), ClientError> {
         self.next.retain(|index, _| given.contains(index));
         self.committed.retain(|index, _| given.contains(index));
         if self.next.len() == given.len() {
@@ -177,7 +178,10 @@ impl Member {
     }
 
     /// Sends a full heartbeat, which is safe to resend if its response is lost.
-    fn heartbeat(&self, client: &mut Client) -> Result<ConsumerGroupHeartbeatResponse, Failure> {
+    fn heartbeat(
+        &self,
+        client: &mut Client,
+    ) -> Result<ConsumerGroupHeartbeatResponse, ClientError> {
         let owned = (!self.next.is_empty()).then(|| PartitionsById {
             topic_id: self.topic.id,
             partitions: self.next.keys().copied().collect(),
@@ -194,9 +198,9 @@ impl Member {
         let what = format!("member of group {}", self.group);
         patiently(|| match client.call_anew(&request)? {
             Response::ConsumerGroupHeartbeat(told) => {
-                ok(told.error, &what, told.error_message.as_deref()).map(|()| told)
+                check_code(told.error, &what, told.error_message.as_deref()).map(|()| told)
             }
-            other => unexpected(&other),
+            other => Err(ClientError::unexpected(&other)),
         })
     }
 }

@@ -16,21 +16,22 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
+use crate::cli::advice::with_advice;
+use crate::cli::error::Failure;
+use crate::cli::group::name::find_group;
 use crate::cli::position::Place;
 use crate::cli::record_text::{Format, Printer};
-use crate::client::connection::{ok, patiently, unexpected, Failure, Target};
-use crate::client::groups;
+use crate::cli::target::Target;
+use crate::client::error::{check_code, patiently, ClientError, ClientErrorKind};
+use crate::client::records::{fetch_request, PLAIN_BYTES_MAX};
+
+use crate::cli::interrupt::asked_to_stop;
+use crate::cli::output::say;
 use crate::client::routing::Client;
-use crate::client::topics::{
-    check_identity, not_written, offsets, one_topic, only, say, EARLIEST, LATEST,
-};
+use crate::client::topics::{check_identity, offsets, one_topic, only, EARLIEST, LATEST};
 use crate::logging::nonblocking::is_ready;
 use crate::logging::writer::tell;
-use crate::server::signals::asked_to_stop;
 use member::Member;
-
-/// The maximum size of a decompressed batch.
-pub(crate) const PLAIN_BYTES_MAX: u64 = 256 << 20;
 
 #[derive(Args, Debug)]
 pub struct Consume {
@@ -83,12 +84,22 @@ const REPAIRED_WITHIN: Duration = Duration::from_secs(10);
 /// The pause of a consumer that has nothing to read.
 const IDLE: Duration = Duration::from_millis(100);
 
-/// What a fetch brought of a partition: its index, the offset after it, its records.
-type Fetched = (i32, i64, Vec<Record>);
+/// The records that a fetch has returned for one partition.
+struct Fetched {
+    index: i32,
+    /// The offset after the last batch.
+    next_offset: i64,
+    records: Vec<Record>,
+}
 
-/// What a fetch brought: of partitions that can be read, those that do not have the offset any more, and why one
-/// cannot be read.
-type Brought = (Vec<Fetched>, Vec<i32>, Result<(), Failure>);
+/// The result of one fetch.
+struct FetchResult {
+    partitions: Vec<Fetched>,
+    /// The partitions that no longer have the requested offset.
+    out_of_range: Vec<i32>,
+    /// The first permanent error of a partition. It is reported after the other partitions are printed.
+    error: Option<ClientError>,
+}
 
 /// For each partition, the offset that could not be read, and the time of the first failure.
 #[derive(Debug, Default)]
@@ -96,12 +107,12 @@ struct Repairs(BTreeMap<i32, (i64, Instant)>);
 
 impl Repairs {
     /// Whether the consumer should keep waiting for a repair after this error. Other partitions are read meanwhile.
-    fn awaits(&mut self, (index, offset): (i32, i64), failure: &Failure, now: Instant) -> bool {
-        if failure.error != ErrorCode::KafkaStorageError {
+    fn awaits(&mut self, index: i32, offset: i64, failure: &ClientError, now: Instant) -> bool {
+        if failure.code() != ErrorCode::KafkaStorageError {
             return false;
         }
         if self.0.get(&index).is_none_or(|it| it.0 != offset) {
-            tell(&format!("{}; waiting for its repair", failure.text));
+            tell(&format!("{}; waiting for its repair", with_advice(failure)));
             self.0.insert(index, (offset, now));
         }
         now < self.0[&index].1 + REPAIRED_WITHIN
@@ -136,17 +147,17 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
         say("PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE")?;
     }
     if let Some(group) = &options.group {
-        let group = groups::find(client, group)?;
+        let group = find_group(client, group)?;
         let mut member = Member::new(&group, read, options.from)?;
         return match take_part(client, &mut reader, &mut member, &ends) {
             // The coordinator cannot be reached, so do not try to leave the group.
             Err(failure) if failure.is_unreachable() => Err(failure),
-            Err(failure) if failure.code != 0 => {
+            Err(failure) if failure.exit_code() != 0 => {
                 // Report the first error, not a later one.
                 let _ = member.leave(client);
                 Err(failure)
             }
-            _ => member.leave(client),
+            _ => Ok(member.leave(client)?),
         };
     }
     let mut next = options.from.offsets(client, &topic, &ends)?;
@@ -173,7 +184,7 @@ fn take_part(
     member: &mut Member,
     ends: &BTreeMap<i32, i64>,
 ) -> Result<(), Failure> {
-    let deaf = |e: io::Error| Failure::failed(format!("cannot install signal handlers: {e}"));
+    let deaf = |e: io::Error| Failure::io("cannot install signal handlers", e);
     let (stop, options) = (asked_to_stop().map_err(deaf)?, reader.options);
     while reader.left > 0 && !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
         is_still_read()?;
@@ -203,7 +214,7 @@ fn keep_unread(options: &Consume, next: &mut BTreeMap<i32, i64>, ends: &BTreeMap
 /// Detects a closed output pipe. Without new records, no write would notice it.
 fn is_still_read() -> Result<(), Failure> {
     match is_ready(&io::stdout(), PollFlags::empty()) {
-        Ok(true) => Err(not_written(ErrorKind::BrokenPipe.into())),
+        Ok(true) => Err(Failure::output(ErrorKind::BrokenPipe.into())),
         _ => Ok(()),
     }
 }
@@ -215,12 +226,12 @@ fn print_more(
     next: &mut BTreeMap<i32, i64>,
 ) -> Result<(), Failure> {
     let options = reader.options;
-    let (fetched, gone, unreadable) = fetch(client, &reader.topic, next, &mut reader.repairs)?;
-    if !gone.is_empty() {
+    let fetched = fetch(client, &reader.topic, next, &mut reader.repairs)?;
+    if !fetched.out_of_range.is_empty() {
         let topic = only(client, &options.topic, options.partition)?;
         let starts = offsets(client, &topic, EARLIEST)?;
-        for index in gone {
-            skip_to(next, (&options.topic, index), starts.get(&index).copied())?;
+        for index in fetched.out_of_range {
+            skip_to(next, &options.topic, index, starts.get(&index).copied())?;
         }
     }
     let printer = Printer {
@@ -230,7 +241,12 @@ fn print_more(
         is_terminal: io::stdout().is_terminal(),
     };
     let mut out = io::BufWriter::new(io::stdout().lock());
-    for (index, mut after, records) in fetched {
+    for Fetched {
+        index,
+        next_offset: mut after,
+        records,
+    } in fetched.partitions
+    {
         for record in records.iter().filter(|it| it.offset >= next[&index]) {
             if reader.left == 0 {
                 after = record.offset;
@@ -239,12 +255,12 @@ fn print_more(
             reader.left -= 1;
             printer
                 .print(&mut out, index, record)
-                .map_err(not_written)?;
+                .map_err(Failure::output)?;
         }
-        out.flush().map_err(not_written)?;
+        out.flush().map_err(Failure::output)?;
         next.insert(index, after.max(next[&index]));
     }
-    unreadable
+    fetched.error.map_or(Ok(()), |error| Err(error.into()))
 }
 
 /// Adds new partitions, to be read from their start. A metadata error is ignored: the next fetch reports it.
@@ -265,7 +281,8 @@ fn read_new_partitions(
 /// Skips to the log start after retention or DeleteRecords has overtaken the consumer, and reports the gap.
 fn skip_to(
     next: &mut BTreeMap<i32, i64>,
-    (topic, index): (&str, i32),
+    topic: &str,
+    index: i32,
     start: Option<i64>,
 ) -> Result<(), Failure> {
     let wanted = next.get(&index).copied().unwrap_or(0);
@@ -282,43 +299,20 @@ fn skip_to(
     Ok(())
 }
 
-/// Builds a request that fetches each partition from its offset in `next`.
-pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>) -> Request {
-    let partitions = next.iter().map(|(index, offset)| PartitionFetch {
-        follower: None,
-        index: *index,
-        current_leader_epoch: -1,
-        fetch_offset: *offset,
-        last_fetched_epoch: -1,
-        max_bytes: 4 << 20,
-    });
-    Request::Fetch(FetchRequest {
-        max_wait_ms: 500,
-        min_bytes: 1,
-        max_bytes: 16 << 20,
-        session_epoch: -1,
-        topics: vec![TopicFetch {
-            topic,
-            partitions: partitions.collect(),
-        }],
-        ..FetchRequest::default()
-    })
-}
-
 fn fetch(
     client: &mut Client,
     topic: &TopicRef,
     next: &BTreeMap<i32, i64>,
     repairs: &mut Repairs,
-) -> Result<Brought, Failure> {
+) -> Result<FetchResult, ClientError> {
     let request = fetch_request(topic.clone(), next);
     // A retry is safe: the offsets advance only when records are printed.
     patiently(|| {
         let response = match client.call_anew(&request)? {
             Response::Fetch(response) => response,
-            other => return unexpected(&other),
+            other => return Err(ClientError::unexpected(&other)),
         };
-        ok(response.error, "fetch", None)?;
+        check_code(response.error, "fetch", None)?;
         if is_in_doubt(&response) {
             check_identity(client, topic)?;
         }
@@ -328,27 +322,31 @@ fn fetch(
             .flat_map(|topic| topic.partitions);
         let (gone, parts): (Vec<_>, Vec<_>) =
             parts.partition(|part| part.error == ErrorCode::OffsetOutOfRange);
-        let gone = gone.into_iter().map(|part| part.index).collect();
-        let (mut fetched, mut unreadable) = (Vec::<Fetched>::new(), Ok(()));
+        let out_of_range = gone.into_iter().map(|part| part.index).collect();
+        let (mut fetched, mut error) = (Vec::<Fetched>::new(), None);
         for part in &parts {
-            let place = (part.index, next[&part.index]);
-            match decoded((&topic.name, place.1), part) {
+            let offset = next[&part.index];
+            match decoded(&topic.name, offset, part) {
                 Ok(part) => {
-                    repairs.0.remove(&part.0);
+                    repairs.0.remove(&part.index);
                     fetched.push(part)
                 }
                 Err(failure)
                     if client.is_of_cluster()
-                        && repairs.awaits(place, &failure, Instant::now()) => {}
-                Err(failure) if failure.passes > Duration::ZERO => return Err(failure),
-                Err(failure) => unreadable = unreadable.and(Err(failure)),
+                        && repairs.awaits(part.index, offset, &failure, Instant::now()) => {}
+                Err(failure) if failure.retry_for > Duration::ZERO => return Err(failure),
+                Err(failure) => _ = error.get_or_insert(failure),
             }
         }
         // A fetch with an error returns at once, so pause here instead of spinning.
-        if fetched.len() < parts.len() && fetched.iter().all(|it| it.2.is_empty()) {
+        if fetched.len() < parts.len() && fetched.iter().all(|it| it.records.is_empty()) {
             thread::sleep(IDLE);
         }
-        Ok((fetched, gone, unreadable))
+        Ok(FetchResult {
+            partitions: fetched,
+            out_of_range,
+            error,
+        })
     })
 }
 
@@ -362,12 +360,12 @@ fn is_in_doubt(response: &FetchResponse) -> bool {
 }
 
 /// Decompresses and decodes the records of one partition.
-fn decoded((topic, from): (&str, i64), part: &PartitionFetched) -> Result<Fetched, Failure> {
+fn decoded(topic: &str, from: i64, part: &PartitionFetched) -> Result<Fetched, ClientError> {
     let what = format!("fetch of {topic}/{} from offset {from}", part.index);
-    ok(part.error, &what, None)?;
+    check_code(part.error, &what, None)?;
     let (mut after, mut found) = (0, Vec::new());
     let batches = records::batches(Bytes::from(part.records.concat()));
-    for (head, batch) in batches.map_err(|e| Failure::failed(e.0))? {
+    for (head, batch) in batches.map_err(|e| ClientErrorKind::Malformed(e.0.into()))? {
         after = head.next_offset();
         if head.attributes & ATTRIBUTE_CONTROL != 0 || head.record_count == 0 {
             // Skip transaction markers, and batches that compaction has emptied.
@@ -376,13 +374,19 @@ fn decoded((topic, from): (&str, i64), part: &PartitionFetched) -> Result<Fetche
         let inside = batch.slice(HEAD_LEN..);
         let plain = plain(head.attributes, &inside, PLAIN_BYTES_MAX).map_err(|_| {
             let at = head.base_offset;
-            Failure::failed(format!(
+            ClientErrorKind::Malformed(format!(
                 "{what}: cannot decompress the batch at offset {at}"
             ))
         })?;
-        found.extend(records::read(&head, plain).map_err(|e| Failure::failed(e.0))?);
+        found.extend(
+            records::read(&head, plain).map_err(|e| ClientErrorKind::Malformed(e.0.into()))?,
+        );
     }
-    Ok((part.index, after, found))
+    Ok(Fetched {
+        index: part.index,
+        next_offset: after,
+        records: found,
+    })
 }
 
 #[cfg(test)]
@@ -393,20 +397,20 @@ mod tests {
     fn each_damaged_place_is_waited_for_so_long_whatever_else_is_read() {
         let (mut repairs, now) = (Repairs::default(), Instant::now());
         let [damaged, other] = [ErrorCode::KafkaStorageError, ErrorCode::CorruptMessage]
-            .map(|it| Failure::answered(it, "", None));
-        assert!(!repairs.awaits((0, 5), &other, now));
-        assert!(repairs.awaits((0, 5), &damaged, now));
-        let later =
-            [(1, 5), (0, 5), (0, 6)].map(|it| repairs.awaits(it, &damaged, now + REPAIRED_WITHIN));
+            .map(|it| ClientError::broker(it, "", None));
+        assert!(!repairs.awaits(0, 5, &other, now));
+        assert!(repairs.awaits(0, 5, &damaged, now));
+        let later = [(1, 5), (0, 5), (0, 6)]
+            .map(|it| repairs.awaits(it.0, it.1, &damaged, now + REPAIRED_WITHIN));
         assert_eq!(later, [true, false, true]);
     }
 
     #[test]
     fn reading_goes_on_behind_what_was_deleted_and_never_back() {
         let mut next = BTreeMap::from([(3, 10)]);
-        assert!(skip_to(&mut next, ("a", 3), Some(10)).is_err());
-        assert!(skip_to(&mut next, ("a", 3), None).is_err());
-        assert!(skip_to(&mut next, ("a", 3), Some(12)).is_ok());
+        assert!(skip_to(&mut next, "a", 3, Some(10)).is_err());
+        assert!(skip_to(&mut next, "a", 3, None).is_err());
+        assert!(skip_to(&mut next, "a", 3, Some(12)).is_ok());
         assert_eq!(next[&3], 12);
     }
 }

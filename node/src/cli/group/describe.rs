@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{json, Value};
 
-use crate::cli::output::{or_dash, say_json, say_table, Output};
-use crate::client::connection::{Failure, Target};
+use crate::cli::error::Failure;
+use crate::cli::group::name::find_group;
+use crate::cli::output::{or_dash, say, say_json, say_table, Output};
+use crate::cli::target::Target;
 use crate::client::groups::{self, Described};
 use crate::client::routing::Client;
-use crate::client::topics::say;
 use crate::logging::escape;
 
 /// How far the group is in one partition.
@@ -47,7 +48,7 @@ pub fn not_found(name: &str) -> Failure {
 /// Runs `group describe`.
 pub fn describe(target: &Target, typed: &str, why: bool, output: Output) -> Result<(), Failure> {
     let client = &mut Client::connect(&target.bootstrap)?;
-    let name = &groups::find(client, typed)?;
+    let name = &find_group(client, typed)?;
     let group = groups::describe_one(client, name, why)?.ok_or_else(|| not_found(name))?;
     let committed = groups::committed_by(client, name)?;
     let owners: BTreeMap<_, _> = (group.members.iter())

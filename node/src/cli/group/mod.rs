@@ -1,6 +1,7 @@
 //! `seedlog group`: lists, describes, resets and deletes consumer groups of both protocols.
 
 mod describe;
+pub mod name;
 mod reset;
 
 use clap::Subcommand;
@@ -8,11 +9,13 @@ use seedlog_core::api::{DeleteGroupsRequest, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 use serde_json::json;
 
-use crate::cli::output::{say_json, say_table, Output};
-use crate::client::connection::{ok, patiently, unexpected, Failure, Target};
+use crate::cli::error::Failure;
+use crate::cli::group::name::find_group;
+use crate::cli::output::{say, say_json, say_table, Output};
+use crate::cli::target::Target;
+use crate::client::error::{check_code, patiently, ClientError};
 use crate::client::groups;
 use crate::client::routing::Client;
-use crate::client::topics::say;
 use crate::logging::escape;
 
 #[derive(Debug, Subcommand)]
@@ -78,19 +81,21 @@ fn list(target: &Target, output: Output) -> Result<(), Failure> {
 
 fn remove(target: &Target, typed: &str, output: Output) -> Result<(), Failure> {
     let client = &mut Client::connect(&target.bootstrap)?;
-    let name = &groups::find(client, typed)?;
+    let name = &find_group(client, typed)?;
     let request = Request::DeleteGroups(DeleteGroupsRequest {
         groups: vec![name.to_string()],
     });
-    patiently(|| match client.call(&request)? {
+    let subject = format!("group {name}");
+    let deleted = patiently(|| match client.call(&request)? {
         Response::DeleteGroups(response) => {
-            response.groups.iter().try_for_each(|it| match it.error {
-                ErrorCode::GroupIdNotFound => Err(describe::not_found(name)),
-                ErrorCode::NonEmptyGroup => Err(reset::has_members(name)),
-                error => ok(error, &format!("group {name}"), None),
-            })
+            (response.groups.iter()).try_for_each(|it| check_code(it.error, &subject, None))
         }
-        other => unexpected(&other),
+        other => Err(ClientError::unexpected(&other)),
+    });
+    deleted.map_err(|error| match error.code() {
+        ErrorCode::GroupIdNotFound => describe::not_found(name),
+        ErrorCode::NonEmptyGroup => reset::has_members(name),
+        _ => error.into(),
     })?;
     output.say(
         &format!("deleted {}", escape::name(name)),

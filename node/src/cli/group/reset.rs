@@ -6,12 +6,15 @@ use clap::{ArgGroup, Args};
 use seedlog_core::error_code::ErrorCode;
 use serde_json::{json, Value};
 
-use crate::cli::output::{or_dash, say_json, say_table, Output};
+use crate::cli::error::Failure;
+use crate::cli::group::name::find_group;
+use crate::cli::output::{or_dash, say, say_json, say_table, Output};
 use crate::cli::position::Place;
-use crate::client::connection::{Failure, Target};
+use crate::cli::target::Target;
+use crate::client::error::ClientError;
 use crate::client::groups::{self, Offsets};
 use crate::client::routing::Client;
-use crate::client::topics::{offsets, only, say, EARLIEST, LATEST};
+use crate::client::topics::{offsets, only, EARLIEST, LATEST};
 use crate::logging::escape;
 
 #[derive(Args, Debug)]
@@ -50,7 +53,7 @@ pub fn has_members(name: &str) -> Failure {
 /// Runs `group reset`.
 pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
     let client = &mut Client::connect(&options.target.bootstrap)?;
-    let name = &groups::find(client, &options.name)?;
+    let name = &find_group(client, &options.name)?;
     if groups::describe_one(client, name, false)?.is_some_and(|it| !it.members.is_empty()) {
         return Err(has_members(name));
     }
@@ -70,11 +73,11 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
         )));
     }
     if options.execute {
-        let done = groups::commit(client, name, ("", -1), &planned, None);
-        done.map_err(|failure| match failure.error {
+        let done = groups::commit(client, name, None, &planned, None);
+        done.map_err(|failure| match failure.code() {
             // A member has joined since the check above.
             ErrorCode::UnknownMemberId => has_members(name),
-            _ => failure,
+            _ => failure.into(),
         })?;
     }
     let rows = (planned.iter()).map(|(it, after)| (&it.0, it.1, committed.get(it), after));
@@ -117,7 +120,7 @@ fn plan(
     options: &Reset,
     name: &str,
     committed: &Offsets,
-) -> Result<BTreeMap<i32, i64>, Failure> {
+) -> Result<BTreeMap<i32, i64>, ClientError> {
     let topic = only(client, name, options.partition)?;
     let ends = offsets(client, &topic, LATEST)?;
     if let Some(place) = options.to {

@@ -12,9 +12,10 @@ use rustix::event::{poll, PollFd, PollFlags, Timespec};
 use rustix::io::Errno;
 use seedlog_core::limits::Limits;
 
-use crate::client::connection::Failure;
-use crate::config::encoding::Decoder;
-use crate::server::signals::asked_to_stop;
+use super::line_error::LineError;
+use crate::cli::error::Failure;
+use crate::cli::interrupt::asked_to_stop;
+use crate::config::encoding::{DecodeError, Decoder};
 
 /// Bytes that are read at a time.
 const PIECE_BYTES: usize = 64 << 10;
@@ -25,14 +26,14 @@ const HOLD_FOR: Duration = Duration::from_secs(1);
 const HELD_BYTES_MAX: usize = 32 << 20;
 
 fn failed(error: impl Into<io::Error>) -> Failure {
-    Failure::failed(format!("standard input: {}", error.into()))
+    Failure::io("standard input", error.into())
 }
 
 /// The reason why `produce` stops before the end of its input.
 #[derive(Debug)]
 pub enum Halt {
     /// The line that was read last is invalid.
-    BadLine(String),
+    BadLine(LineError),
     Failed(Failure),
 }
 
@@ -84,8 +85,7 @@ impl Input {
         let mut input = Input {
             start: is_file.then(|| stdin.stream_position().ok()).flatten(),
             stdin,
-            stop: asked_to_stop()
-                .map_err(|e| Failure::failed(format!("cannot install signal handlers: {e}")))?,
+            stop: asked_to_stop().map_err(|e| Failure::io("cannot install signal handlers", e))?,
             held: Vec::new(),
             is_all_held: false,
             content,
@@ -167,7 +167,7 @@ pub struct Lines<'a> {
     text: Vec<u8>,
     taken: usize,
     /// Nothing follows `text`: the input has ended, or cannot be decoded.
-    end: Option<Result<(), &'static str>>,
+    end: Option<Result<(), DecodeError>>,
     /// The number of the line that was read last.
     pub number: u64,
 }
@@ -185,10 +185,9 @@ impl Lines<'_> {
             let found = unseen.iter().position(|it| *it == b'\n');
             length += found.unwrap_or(unseen.len());
             if length > LINE_BYTES_MAX {
-                return Err(Halt::BadLine(format!(
-                    "the line is longer than {} MiB",
-                    LINE_BYTES_MAX >> 20
-                )));
+                return Err(Halt::BadLine(LineError::TooLong {
+                    max_bytes: LINE_BYTES_MAX,
+                }));
             }
             let line = self.taken..self.taken + length;
             match (found, self.end) {
@@ -197,20 +196,14 @@ impl Lines<'_> {
                     let line = &self.text[line];
                     return Ok(Some(line.strip_suffix(b"\r").unwrap_or(line)));
                 }
-                (None, Some(Err(why))) => {
-                    return Err(Halt::BadLine(format!(
-                        "{why}; --raw sends bytes as they are"
-                    )))
-                }
+                (None, Some(Err(why))) => return Err(Halt::BadLine(why.into())),
                 (None, Some(Ok(()))) => {
                     self.taken = line.end;
                     let line = &self.text[line];
                     // Such a file would become one record.
                     let is_all = self.number == 1 && self.input.content == Content::Fields;
                     if is_all && line.trim_ascii().contains(&b'\r') {
-                        return Err(Halt::BadLine(
-                            r"the lines end in CR alone; `tr '\r' '\n'` converts them".into(),
-                        ));
+                        return Err(Halt::BadLine(LineError::CarriageReturns));
                     }
                     return Ok((length > 0).then_some(line));
                 }
@@ -231,7 +224,7 @@ impl Lines<'_> {
                 woken = self.input.wait(None)?;
             }
             if woken == Woken::Stopped {
-                return Err(Failure::stopped("stopped before the end of the input"));
+                return Err(Failure::Interrupted);
             }
             let size = (&self.input.stdin).read(&mut self.piece).map_err(failed)?;
             piece = &self.piece[..size];

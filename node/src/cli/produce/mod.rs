@@ -4,6 +4,7 @@
 //! sent again without duplicates. A stream is sent up to its first bad line.
 
 mod input;
+pub mod line_error;
 mod rules;
 mod sender;
 
@@ -15,14 +16,15 @@ use clap::Args;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
+use crate::cli::error::Failure;
 use crate::cli::record_json::{self, Parsed};
 use crate::cli::record_text::{self, Format};
-use crate::client::connection::{Failure, Target};
+use crate::cli::target::Target;
 use crate::client::routing::Client;
-use crate::client::topics::{metadata, not_written, topic_ref};
+use crate::client::topics::{metadata, topic_ref};
 use crate::config::encoding::UTF8_MARK;
 use input::{Content, Halt, Input, Lines};
-pub use sender::produce_request;
+use line_error::LineError;
 use sender::Sender;
 
 #[derive(Args, Debug)]
@@ -103,7 +105,7 @@ fn none_sent(failure: Failure) -> Failure {
 
 /// Prints the number of acknowledged records, however the command ended.
 fn report(acknowledged: u64) -> Result<(), Failure> {
-    writeln!(io::stderr(), "{acknowledged} records acknowledged").map_err(not_written)
+    writeln!(io::stderr(), "{acknowledged} records acknowledged").map_err(Failure::output)
 }
 
 fn now() -> i64 {
@@ -115,7 +117,7 @@ fn now() -> i64 {
 fn check(
     input: &Input,
     options: &Produce,
-    mut admit: impl FnMut(&Parsed) -> Result<(), String>,
+    mut admit: impl FnMut(&Parsed) -> Result<(), LineError>,
 ) -> Result<(), Failure> {
     if !input.is_repeatable() {
         return Ok(());
@@ -134,11 +136,13 @@ fn check(
     check_all().map_err(|halt| failure(halt, lines.number, "; nothing was sent"))
 }
 
-fn failure(halt: Halt, line: u64, consequence: &str) -> Failure {
+fn failure(halt: Halt, line: u64, consequence: &'static str) -> Failure {
     match halt {
-        Halt::BadLine(why) => {
-            Failure::failed(format!("line {line} of the input: {why}{consequence}"))
-        }
+        Halt::BadLine(source) => Failure::Line {
+            number: line,
+            source,
+            consequence,
+        },
         Halt::Failed(failure) => failure,
     }
 }
@@ -146,7 +150,7 @@ fn failure(halt: Halt, line: u64, consequence: &str) -> Failure {
 fn send(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), Failure> {
     let mut lines = input.lines()?;
     let halt = match send_lines(sender, options, &mut lines) {
-        Ok(()) => return sender.flush_all(),
+        Ok(()) => return Ok(sender.flush_all()?),
         Err(Halt::Failed(failure)) if failure.is_unreachable() => return Err(failure),
         Err(halt) => halt,
     };
@@ -154,11 +158,10 @@ fn send(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), Fai
     Err(match sender.flush_all() {
         Ok(()) if lines.number == 1 => failure(halt, 1, "; nothing was sent"),
         Ok(()) => failure(halt, lines.number, "; the lines before it were sent"),
-        Err(then) => {
-            let first = failure(halt, lines.number, "");
-            let text = format!("{}; and then {}", first.text, then.text);
-            Failure { text, ..first }
-        }
+        Err(then) => Failure::Both {
+            first: Box::new(failure(halt, lines.number, "")),
+            then: Box::new(then.into()),
+        },
     })
 }
 
@@ -168,21 +171,21 @@ fn send_lines(sender: &mut Sender, options: &Produce, lines: &mut Lines) -> Resu
         if options.batch {
             Ok(())
         } else {
-            sender.flush_all()
+            Ok(sender.flush_all()?)
         }
     })? {
         if let Some(mut parsed) = parse(line, options).map_err(Halt::BadLine)? {
             let now = now();
             sender.check(&parsed, now).map_err(Halt::BadLine)?;
             parsed.record.timestamp = parsed.timestamp.unwrap_or(now);
-            sender.add(parsed)?;
+            sender.add(parsed).map_err(Failure::from)?;
         }
     }
     Ok(())
 }
 
 /// Parses a line into a record. With keys or JSON, a blank line yields none.
-fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, String> {
+fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, LineError> {
     // Files that were joined have a mark inside. A plain value keeps it, because it may be the value's own.
     let unmarked = line
         .strip_prefix(UTF8_MARK)
@@ -203,11 +206,7 @@ fn parse(line: &[u8], options: &Produce) -> Result<Option<Parsed>, String> {
             Some((key, value)) => of(Some(key), value),
             None if is_blank => return Ok(None),
             None if options.allow_keyless => of(None, line),
-            None => {
-                return Err(format!(
-                    "the key separator '{separator}' is missing; --allow-keyless sends such a line without a key"
-                ))
-            }
+            None => return Err(LineError::NoSeparator(separator.clone())),
         },
     };
     parsed.partition = options.partition.or(parsed.partition);

@@ -7,8 +7,9 @@ use std::ops::RangeInclusive;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records;
 
+use super::line_error::LineError;
 use crate::cli::record_json::Parsed;
-use crate::client::connection::Failure;
+use crate::client::error::ClientError;
 use crate::client::routing::Client;
 use crate::client::topics::{one_topic, topic_configs};
 
@@ -29,7 +30,7 @@ pub struct Rules {
 
 impl Rules {
     /// Requests the limits of a topic that must exist. A config that the broker does not return is not checked here.
-    pub fn of(client: &mut Client, topic: &str) -> Result<Rules, Failure> {
+    pub fn of(client: &mut Client, topic: &str) -> Result<Rules, ClientError> {
         let partitions = one_topic(client, topic)?.partitions.len().max(1) as u32;
         let configs = topic_configs(client, topic).unwrap_or_default();
         let text = |name: &str| configs.iter().find(|it| it.name == name)?.value.as_deref();
@@ -55,17 +56,18 @@ impl Rules {
     }
 
     /// Checks that the topic would accept this record at the time `now`.
-    pub fn check(&self, parsed: &Parsed, now: i64) -> Result<(), String> {
+    pub fn check(&self, parsed: &Parsed, now: i64) -> Result<(), LineError> {
         let (topic, count, record) = (&self.topic, self.partitions, &parsed.record);
-        let refused = |code, why: String| Err(Failure::answered(code, &why, Some("")).text);
+        let refused = |code, reason| Err(LineError::Refused { code, reason });
         if let Some(index) = parsed
             .partition
             .filter(|it| u32::try_from(*it).map_or(true, |it| it >= count))
         {
-            return Err(format!(
-                "{topic} has no partition {index} (it has {count}, numbered from 0); add partitions with `seedlog \
-                 topic alter {topic} --partitions N`"
-            ));
+            return Err(LineError::NoSuchPartition {
+                topic: topic.clone(),
+                index,
+                count,
+            });
         }
         if self.is_compacted && record.key.is_none() {
             let why =

@@ -12,12 +12,13 @@ use seedlog_core::batch::sequence_after;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 
+use super::line_error::LineError;
 use super::rules::Rules;
+use crate::cli::output::progress;
 use crate::cli::record_json::Parsed;
-use crate::client::connection::{ok, patiently, unexpected, Failure, PASSING_MAX};
+use crate::client::error::{check_code, patiently, ClientError};
+use crate::client::records::produce_request;
 use crate::client::routing::Client;
-use crate::client::topics::topic_ref;
-use crate::logging::writer::progress;
 
 /// A partition's batch is sent once it has this many bytes.
 const BATCH_BYTES: usize = 512 << 10;
@@ -45,25 +46,6 @@ fn murmur2(data: &[u8]) -> u32 {
     hash ^ (hash >> 15)
 }
 
-/// Builds a produce request for one batch, with acks=all.
-pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {
-    let partitions = vec![PartitionProduce {
-        index,
-        records: Some(batch),
-    }];
-    Request::Produce(ProduceRequest {
-        transactional_id: None,
-        acks: -1,
-        timeout_ms: 30_000,
-        zstd_allowed: true,
-        by_id: false,
-        topics: vec![TopicProduce {
-            topic: topic_ref(topic),
-            partitions,
-        }],
-    })
-}
-
 /// An idempotent producer for one topic.
 pub struct Sender<'a> {
     client: Client,
@@ -82,7 +64,7 @@ pub struct Sender<'a> {
 
 impl Sender<'_> {
     /// A producer for a topic that must exist.
-    pub fn new(mut client: Client, topic: &str) -> Result<Sender<'_>, Failure> {
+    pub fn new(mut client: Client, topic: &str) -> Result<Sender<'_>, ClientError> {
         Ok(Sender {
             rules: Rules::of(&mut client, topic)?,
             asked_at: Instant::now(),
@@ -115,7 +97,7 @@ impl Sender<'_> {
 
     /// Checks that the topic would accept this record. The limits are refreshed before a refusal, because they may have
     /// changed.
-    pub fn check(&mut self, parsed: &Parsed, now: i64) -> Result<(), String> {
+    pub fn check(&mut self, parsed: &Parsed, now: i64) -> Result<(), LineError> {
         self.rules.check(parsed, now).or_else(|_| {
             self.ask_for_rules();
             self.rules.check(parsed, now)
@@ -135,7 +117,7 @@ impl Sender<'_> {
     }
 
     /// Adds a record to its partition's batch, and sends the batch if it is full.
-    pub fn add(&mut self, parsed: Parsed) -> Result<(), Failure> {
+    pub fn add(&mut self, parsed: Parsed) -> Result<(), ClientError> {
         let (added, record) = (parsed.weight(), parsed.record);
         let partition =
             (parsed.partition).unwrap_or_else(|| self.partition_for(record.key.as_ref()));
@@ -155,11 +137,11 @@ impl Sender<'_> {
 
     /// Sends all pending batches, and returns the first error. An error stops the others only if the broker is
     /// unreachable.
-    pub fn flush_all(&mut self) -> Result<(), Failure> {
+    pub fn flush_all(&mut self) -> Result<(), ClientError> {
         let mut first = Ok(());
         while let Some(partition) = self.pending.keys().next().copied() {
             let flushed = self.flush(partition);
-            let gone = flushed.as_ref().is_err_and(Failure::is_unreachable);
+            let gone = flushed.as_ref().is_err_and(ClientError::is_unreachable);
             first = first.and(flushed);
             if gone {
                 break;
@@ -168,7 +150,7 @@ impl Sender<'_> {
         first
     }
 
-    fn flush(&mut self, partition: i32) -> Result<(), Failure> {
+    fn flush(&mut self, partition: i32) -> Result<(), ClientError> {
         match self.pending.remove(&partition) {
             Some((records, _)) => self.send(partition, &records),
             None => Ok(()),
@@ -176,12 +158,15 @@ impl Sender<'_> {
     }
 
     /// Sends records as one batch. If it is too large or has an invalid timestamp, it is split in half and retried.
-    fn send(&mut self, partition: i32, records: &[Record]) -> Result<(), Failure> {
+    fn send(&mut self, partition: i32, records: &[Record]) -> Result<(), ClientError> {
         match self.send_batch(partition, records) {
-            Err(Failure {
-                error: ErrorCode::MessageTooLarge | ErrorCode::InvalidTimestamp,
-                ..
-            }) if records.len() > 1 => {
+            Err(error)
+                if records.len() > 1
+                    && matches!(
+                        error.code(),
+                        ErrorCode::MessageTooLarge | ErrorCode::InvalidTimestamp
+                    ) =>
+            {
                 let (first, second) = records.split_at(records.len() / 2);
                 self.send(partition, first)?;
                 self.send(partition, second)
@@ -190,7 +175,7 @@ impl Sender<'_> {
         }
     }
 
-    fn send_batch(&mut self, partition: i32, records: &[Record]) -> Result<(), Failure> {
+    fn send_batch(&mut self, partition: i32, records: &[Record]) -> Result<(), ClientError> {
         let sequence = self.sequences.entry(partition).or_default();
         let (id, epoch) = self.producer;
         let batch = records::build(records, Some((id, epoch, *sequence)));
@@ -204,19 +189,16 @@ impl Sender<'_> {
             Response::Produce(response) => {
                 for part in response.topics.iter().flat_map(|topic| &topic.partitions) {
                     let what = format!("produce to {}/{}", topic, part.index);
-                    let taken = ok(part.error, &what, part.error_message.as_deref());
-                    taken.map_err(|failure| match failure.error {
+                    let taken = check_code(part.error, &what, part.error_message.as_deref());
+                    taken.map_err(|failure| match failure.code() {
                         // The disk may be full, and an operator may be freeing space.
-                        ErrorCode::KafkaStorageError => Failure {
-                            passes: PASSING_MAX,
-                            ..failure
-                        },
+                        ErrorCode::KafkaStorageError => failure.retriable(),
                         _ => failure,
                     })?;
                 }
                 Ok(())
             }
-            other => unexpected(&other),
+            other => Err(ClientError::unexpected(&other)),
         })?;
         // A refused batch uses no sequence numbers.
         *sequence = sequence_after(*sequence, records.len() as i32);
@@ -226,7 +208,7 @@ impl Sender<'_> {
 }
 
 /// Requests a producer id and epoch.
-fn new_producer(client: &mut Client) -> Result<(i64, i16), Failure> {
+fn new_producer(client: &mut Client) -> Result<(i64, i16), ClientError> {
     let request = InitProducerIdRequest {
         transactional_id: None,
         producer_id: -1,
@@ -235,10 +217,10 @@ fn new_producer(client: &mut Client) -> Result<(i64, i16), Failure> {
     let request = Request::InitProducerId(request);
     patiently(|| match client.call(&request)? {
         Response::InitProducerId(response) => {
-            ok(response.error, "a producer id", None)?;
+            check_code(response.error, "a producer id", None)?;
             Ok((response.producer_id, response.producer_epoch))
         }
-        other => unexpected(&other),
+        other => Err(ClientError::unexpected(&other)),
     })
 }
 

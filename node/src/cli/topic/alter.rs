@@ -4,10 +4,12 @@ use clap::{ArgGroup, Args};
 use seedlog_core::api::*;
 use serde_json::json;
 
+use crate::cli::error::Failure;
 use crate::cli::output::Output;
-use crate::client::connection::{ok, unexpected, Failure, Target};
+use crate::cli::target::Target;
 use crate::client::routing::Client;
-use crate::client::topics::name_and_value;
+use crate::client::topics::{configure, grow};
+use crate::config::units::name_and_value;
 
 #[derive(Args, Debug)]
 #[command(group(
@@ -62,53 +64,4 @@ pub fn alter(options: &Alter, output: Output) -> Result<(), Failure> {
         grow(client, name, total, false)?;
     }
     output.say(&format!("altered {name}"), json!({"altered": name}))
-}
-
-/// Applies the same config changes to each of these topics. `None` stands for the cluster-wide broker config.
-pub fn configure(
-    client: &mut Client,
-    topics: &[Option<&str>],
-    configs: &[ConfigChange],
-) -> Result<(), Failure> {
-    let resources = topics.iter().map(|topic| ConfigChanges {
-        resource_type: topic.map_or(RESOURCE_BROKER, |_| RESOURCE_TOPIC),
-        resource_name: topic.unwrap_or_default().into(),
-        configs: configs.to_vec(),
-    });
-    let request = IncrementalAlterConfigsRequest {
-        resources: resources.collect(),
-        validate_only: false,
-    };
-    match client.call(&Request::IncrementalAlterConfigs(request))? {
-        Response::IncrementalAlterConfigs(response) => response.results.iter().try_for_each(|it| {
-            let what = match it.resource_type {
-                RESOURCE_TOPIC => &format!("topic {}", it.resource_name),
-                _ => "all brokers",
-            };
-            ok(it.error, what, it.error_message.as_deref())
-        }),
-        other => unexpected(&other),
-    }
-}
-
-fn grow(client: &mut Client, name: &str, total: i32, validate_only: bool) -> Result<(), Failure> {
-    let request = CreatePartitionsRequest {
-        topics: vec![TopicGrowth {
-            name: name.to_string(),
-            total,
-            assignments: None,
-        }],
-        timeout_ms: 30_000,
-        validate_only,
-    };
-    match client.call(&Request::CreatePartitions(request))? {
-        Response::CreatePartitions(response) => (response.topics.iter()).try_for_each(|it| {
-            ok(
-                it.error,
-                &format!("topic {name}"),
-                it.error_message.as_deref(),
-            )
-        }),
-        other => unexpected(&other),
-    }
 }

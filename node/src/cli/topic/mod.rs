@@ -1,6 +1,6 @@
 //! `seedlog topic`: lists, creates, describes and deletes topics.
 
-pub mod alter;
+mod alter;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,13 +9,15 @@ use clap::Subcommand;
 use seedlog_core::api::*;
 use serde_json::{json, Value};
 
-use crate::cli::output::{json_ids, or_dash, say_json, say_table, Output};
-use crate::client::connection::{ok, unexpected, Failure, Target};
+use crate::cli::error::Failure;
+use crate::cli::output::{ids, json_ids, or_dash, say, say_json, say_table, Output};
+use crate::cli::target::Target;
+use crate::client::error::{check_code, ClientError};
 use crate::client::routing::Client;
 use crate::client::topics::{
-    create_topic, ids, metadata, offsets, one_topic, say, topic_configs, topic_ref, EARLIEST,
-    LATEST,
+    create_topic, metadata, offsets, one_topic, topic_configs, topic_ref, EARLIEST, LATEST,
 };
+use crate::config::units::name_and_value;
 use alter::Alter;
 
 #[derive(Debug, Subcommand)]
@@ -75,7 +77,12 @@ pub fn run(command: &Topic, output: Output) -> Result<(), Failure> {
             configs,
             target,
         } => {
-            let made = create_topic(target, name, *partitions, *replication_factor, configs)?;
+            let client = &mut Client::connect(&target.bootstrap)?;
+            let parse = |text: &String| {
+                name_and_value(text).map(|(key, value)| NewConfig::new(key, &value))
+            };
+            let configs = configs.iter().map(parse).collect::<Result<_, _>>()?;
+            let made = create_topic(client, name, *partitions, *replication_factor, configs)?;
             let json = json!({"created": name, "partitions": made});
             output.say(&format!("created {name} with {made} partitions"), json)
         }
@@ -152,14 +159,14 @@ fn remove(target: &Target, name: &str, output: Output) -> Result<(), Failure> {
     };
     match Client::connect(&target.bootstrap)?.call(&Request::DeleteTopics(request))? {
         Response::DeleteTopics(response) => response.topics.iter().try_for_each(|told| {
-            ok(
+            check_code(
                 told.error,
                 &format!("topic {name}"),
                 told.error_message.as_deref(),
             )?;
             output.say(&format!("deleted {name}"), json!({"deleted": name}))
         }),
-        other => unexpected(&other),
+        other => Err(ClientError::unexpected(&other).into()),
     }
 }
 

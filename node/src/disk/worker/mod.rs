@@ -27,7 +27,7 @@ use crate::disk::planted::has_bug;
 use crate::disk::reads::{Reader, Recent};
 use crate::disk::slow_disk::Throttle;
 use crate::disk::syncs::Syncs;
-use crate::logging::writer::Rarely;
+use crate::logging::rate_limit::Rarely;
 use crate::server::event::Event;
 use crate::server::memory::check_fits;
 
@@ -683,7 +683,7 @@ mod tests {
         fs::create_dir_all(&root).expect("made");
         let (send, mut receive) = tokio::sync::mpsc::unbounded_channel();
         let executor =
-            crate::disk::executor::Executor::start(&root, (0, false), 1, &send, &Device::default())
+            crate::disk::executor::Executor::start(&root, 0, false, 1, &send, &Device::default())
                 .expect("started");
         let file: seedlog_core::disk::Path = "topics/a-0/x".into();
         let pieces = vec![Bytes::from_static(b"hello "), Bytes::from_static(b"world")];

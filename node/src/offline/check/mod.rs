@@ -5,28 +5,34 @@
 //! verifies batch checksums, identity checksums and the batch index. `partitions.rs` reads a standalone broker's logs,
 //! `replicas.rs` a cluster node's, and `old_format.rs` those of format 2.
 
+mod error;
 mod offline_broker;
 mod old_format;
 mod overlay;
 mod partitions;
 mod replicas;
 
+use std::io::{self, Write};
 use std::path::Path;
 
 use seedlog_core::api::{MetadataRequest, Request, Response, TopicRef};
 use seedlog_core::config::Config;
 
-use crate::client::connection::Failure;
-use crate::client::topics;
 use crate::disk::data_dir::{Folder, Format};
+use crate::logging::escape;
 use crate::offline::format2;
-use crate::server::broker;
+use crate::server::options::{shard_config, JournalSize};
+pub use error::CheckError;
+use error::Refusal;
 use offline_broker::Offline;
 use overlay::Overlay;
-use partitions::{Contents, Partition};
+use partitions::{Contents, Fault, Partition};
 
 /// The widest limits that a broker accepts, because the existing journals may have any of these sizes.
-const JOURNAL_BYTES: (u64, u64) = (128 << 10, 64 << 30);
+const JOURNAL_BYTES: JournalSize = JournalSize {
+    initial: 128 << 10,
+    max: 64 << 30,
+};
 
 /// The totals over all partitions that were read.
 #[derive(Default)]
@@ -39,7 +45,7 @@ struct Totals {
 
 impl Totals {
     /// Prints a partition's lines, and counts it.
-    fn tell(&mut self, name: &str, found: &Contents) -> Result<(), Failure> {
+    fn tell(&mut self, name: &str, found: &Contents) -> Result<(), CheckError> {
         self.partitions += 1;
         self.damaged += usize::from(!found.faults.is_empty());
         self.records += found.records;
@@ -48,22 +54,14 @@ impl Totals {
     }
 }
 
-fn refused(reason: String) -> Failure {
-    Failure::failed(format!("a broker would refuse to start: {reason}"))
-}
-
 /// Checks a data directory, and prints the results on standard output.
-pub fn check(data: &Path) -> Result<(), Failure> {
-    let (folder, bad_stamp) = Folder::look(data).map_err(Failure::failed)?;
-    let (name, mut totals) = (folder.path.display(), Totals::default());
+pub fn check(data: &Path) -> Result<(), CheckError> {
+    let (folder, bad_stamp) = Folder::look(data)?;
+    let mut totals = Totals::default();
     let remarks = match folder.format {
         Format::Current => read_current(&folder, &mut totals)?,
         Format::Two => read_format_2(&folder, &mut totals)?,
-        Format::Migrating => {
-            return Err(Failure::failed(format!(
-                "{name}: the migration from format 2 was interrupted; start the broker to finish it"
-            )))
-        }
+        Format::Migrating => return Err(CheckError::Migrating(folder.path)),
     };
     if let Some(copy) = bad_stamp {
         say(&format!(
@@ -82,21 +80,23 @@ pub fn check(data: &Path) -> Result<(), Failure> {
     ))?;
     match damaged {
         0 => Ok(()),
-        _ => Err(Failure::failed(format!(
-            "{name}: {damaged} of {partitions} partitions are damaged"
-        ))),
+        _ => Err(CheckError::Damaged {
+            path: folder.path,
+            damaged,
+            partitions,
+        }),
     }
 }
 
 /// Reads every partition. Returns further remarks for the operator.
-fn read_current(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, Failure> {
+fn read_current(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, CheckError> {
     let owner = folder.stamp.owner().map(|(_, node)| node);
-    let shards = folder.shards_to_run(1).map_err(Failure::failed)?;
+    let shards = folder.shards_to_run(1)?;
     let config = |shard: seedlog_core::ids::ShardId, running| Config {
         voters: Vec::from_iter(owner),
-        ..broker::config(folder, shard.0, (shards, running), JOURNAL_BYTES)
+        ..shard_config(folder, shard.0, shards, running, JOURNAL_BYTES)
     };
-    let mut broker = Offline::start(Overlay::new(&folder.path), shards, config).map_err(refused)?;
+    let mut broker = Offline::start(Overlay::new(&folder.path), shards, config)?;
     if owner.is_some() {
         let shards = broker.shards.iter();
         for replica in shards.flat_map(|it| it.replicas().chain(it.metadata_replica())) {
@@ -104,8 +104,8 @@ fn read_current(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, Fai
             totals.tell(replica.log().dir(), &found)?;
         }
     } else {
-        for it in partitions(&mut broker).map_err(refused)? {
-            let found = it.read(&mut broker).map_err(refused)?;
+        for it in partitions(&mut broker)? {
+            let found = it.read(&mut broker)?;
             totals.tell(&format!("{}/{}", it.topic.name, it.index), &found)?;
         }
     }
@@ -114,14 +114,14 @@ fn read_current(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, Fai
 }
 
 /// Like [`read_current`], for a data directory that has not been migrated yet.
-fn read_format_2(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, Failure> {
-    let old = format2::read(&folder.path, &folder.stamp, 0).map_err(refused)?;
+fn read_format_2(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, CheckError> {
+    let old = format2::read(&folder.path, &folder.stamp, 0).map_err(Refusal::from)?;
     for (id, log) in &old.logs {
         let name = match old.metadata.topics.get(&id.topic) {
             Some(topic) => format!("{}/{}", topic.name, id.index),
             None => log.dir.clone(),
         };
-        let found = old_format::read(&folder.path, log).map_err(refused)?;
+        let found = old_format::read(&folder.path, log).map_err(Refusal::from)?;
         totals.tell(&name, &found)?;
     }
     let mut remarks = old.warnings;
@@ -130,14 +130,14 @@ fn read_format_2(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, Fa
 }
 
 /// Prints a line. A closed pipe is not an error, because the exit code must still report the result.
-fn say(text: &str) -> Result<(), Failure> {
-    topics::say(text).or_else(|failure| match failure.code {
-        0 => Ok(()),
-        _ => Err(failure),
-    })
+fn say(text: &str) -> Result<(), CheckError> {
+    match writeln!(io::stdout(), "{}", escape::lines(text)) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(CheckError::Output(error)),
+        _ => Ok(()),
+    }
 }
 
-fn partitions(broker: &mut Offline) -> Result<Vec<Partition>, String> {
+fn partitions(broker: &mut Offline) -> Result<Vec<Partition>, Refusal> {
     match broker.ask(Request::Metadata(MetadataRequest::default()))? {
         Response::Metadata(answer) => {
             let each = answer.topics.into_iter().flat_map(|topic| {
@@ -150,15 +150,15 @@ fn partitions(broker: &mut Offline) -> Result<Vec<Partition>, String> {
             });
             Ok(each.collect())
         }
-        other => Err(format!("{other:?}")),
+        other => Err(Refusal::UnexpectedResponse(Box::new(other))),
     }
 }
 
-fn tell_of(name: &str, found: &Contents) -> Result<(), Failure> {
+fn tell_of(name: &str, found: &Contents) -> Result<(), CheckError> {
     let ((start, end), bytes) = (found.range, found.bytes);
     say(&format!("{name}\tstart={start} end={end}\t{bytes} bytes"))?;
-    for (from, to, why) in &found.faults {
-        say(&format!("{name}\tDAMAGED {from} to {to}: {why}"))?;
+    for Fault { from, to, reason } in &found.faults {
+        say(&format!("{name}\tDAMAGED {from} to {to}: {reason}"))?;
     }
     Ok(())
 }

@@ -7,12 +7,13 @@ use std::mem;
 
 use seedlog_core::api::{Request, Response};
 use seedlog_core::config::Config;
-use seedlog_core::contract::{Effects, Halt, Input, Note};
+use seedlog_core::contract::{Effects, Halt, HaltCause, Input, Note};
 use seedlog_core::ids::{CallId, ConnId, ShardId};
-use seedlog_core::shard::{shards_to_run, Shard, OTHER_VOTERS};
+use seedlog_core::shard::{shards_to_run, Shard};
 use seedlog_core::time::{Instant, Now};
 use seedlog_core::work;
 
+use super::error::Refusal;
 use super::overlay::Overlay;
 use crate::logging::events;
 
@@ -36,7 +37,7 @@ pub struct Offline {
     ready: usize,
     calls: u64,
     answer: Option<Response>,
-    over: Vec<Halt>,
+    over: Vec<(ShardId, Halt)>,
 }
 
 impl Offline {
@@ -46,7 +47,7 @@ impl Offline {
         disk: Overlay,
         wanted: u16,
         config: impl Fn(ShardId, u16) -> Config,
-    ) -> Result<Offline, String> {
+    ) -> Result<Offline, Refusal> {
         let mut this = Offline {
             disk,
             told: BTreeSet::new(),
@@ -60,15 +61,15 @@ impl Offline {
             over: Vec::new(),
         };
         loop {
-            let journals = this.disk.list("journal").map_err(|e| format!("{e:?}"))?;
+            let journals = this.disk.list("journal").map_err(Refusal::ListJournals)?;
             let names = journals.iter().map(|(name, _)| name.as_str());
             let running = shards_to_run(wanted, names);
             this.boot((0..=running).map(|shard| config(ShardId(shard), running)));
             if !config(ShardId(0), running).is_alone() {
                 // The voters are not known here. Recovery compares them last, after it has found that nothing is lost.
                 return match this.run_until(|it| it.inputs.is_empty() && it.over.is_empty()) {
-                    Err(reason) if !reason.ends_with(OTHER_VOTERS) => Err(reason),
-                    Ok(()) | Err(_) => Ok(this),
+                    Ok(()) | Err(Refusal::Halted(HaltCause::OtherVoters)) => Ok(this),
+                    Err(refusal) => Err(refusal),
                 };
             }
             let up = |it: &Offline| it.ready >= usize::from(wanted);
@@ -96,7 +97,7 @@ impl Offline {
     }
 
     /// Sends a client request, and runs the broker until it responds.
-    pub fn ask(&mut self, request: Request) -> Result<Response, String> {
+    pub fn ask(&mut self, request: Request) -> Result<Response, Refusal> {
         let home = ShardId(0);
         if self.calls == 0 {
             self.inputs
@@ -111,7 +112,7 @@ impl Offline {
         };
         self.inputs.push_back((home, asked));
         self.run_until(|it| it.answer.is_some())?;
-        let answer = self.answer.take().ok_or("no answer")?;
+        let answer = self.answer.take().ok_or(Refusal::EmptyResponse)?;
         let taken = Input::Sent {
             conn: CLIENT,
             bytes: answer.held_bytes(),
@@ -159,20 +160,23 @@ impl Offline {
         lines.collect()
     }
 
-    fn run_until(&mut self, done: impl Fn(&Offline) -> bool) -> Result<(), String> {
+    fn run_until(&mut self, done: impl Fn(&Offline) -> bool) -> Result<(), Refusal> {
         let patience = self.now.mono.plus_millis(PATIENCE_MS);
         while !done(self) {
-            let stopped = self.over.iter().find_map(|halt| match halt {
-                Halt::Fatal(reason) => Some(reason.clone()),
+            let stopped = self.over.iter().find_map(|(shard, halt)| match halt {
+                Halt::Fatal(reason) => {
+                    let cause = self.shards[usize::from(shard.0)].halt_cause().cloned();
+                    Some(cause.unwrap_or_else(|| HaltCause::Other(reason.clone())))
+                }
                 Halt::Clean | Halt::Again => None,
             });
-            if let Some(reason) = stopped {
-                return Err(reason);
+            if let Some(cause) = stopped {
+                return Err(cause.into());
             }
             if self.now.mono > patience {
                 let stages = self.shards.iter().map(Shard::stage_name);
                 let stages = stages.collect::<Vec<_>>().join("; ");
-                return Err(format!("recovery makes no progress: {stages}"));
+                return Err(Refusal::Stuck { stages });
             }
             self.turn();
         }
@@ -222,6 +226,6 @@ impl Offline {
             self.told
                 .extend(events::text(self.shards[usize::from(me.0)].config(), &note));
         }
-        self.over.extend(out.halt);
+        self.over.extend(out.halt.map(|halt| (me, halt)));
     }
 }

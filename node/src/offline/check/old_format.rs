@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use super::partitions::Contents;
-use crate::offline::format2::{Damage, Log, SegmentReader};
+use super::partitions::{Contents, Fault};
+use crate::offline::format2::{Damage, Log, ReadError, SegmentReader};
 
 /// Reads every batch of a log. Fails if the migration would refuse one of its files.
-pub fn read(root: &Path, log: &Log) -> Result<Contents, String> {
+pub fn read(root: &Path, log: &Log) -> Result<Contents, ReadError> {
     let (mut found, mut damage) = (Contents::default(), Damage::default());
     let mut count = |base: i64, next: i64, size: usize| {
         if next > log.start {
@@ -30,7 +30,13 @@ pub fn read(root: &Path, log: &Log) -> Result<Contents, String> {
     let faults = damage.ranges.into_iter();
     Ok(Contents {
         range: (log.start, log.end),
-        faults: faults.map(|(from, to)| (from, to, why.into())).collect(),
+        faults: faults
+            .map(|(from, to)| Fault {
+                from,
+                to,
+                reason: why.into(),
+            })
+            .collect(),
         ..found
     })
 }

@@ -8,6 +8,7 @@ use seedlog_core::api::{
 use seedlog_core::batch;
 use seedlog_core::error_code::ErrorCode;
 
+use super::error::Refusal;
 use super::offline_broker::Offline;
 
 /// The size of one read.
@@ -23,12 +24,25 @@ pub struct Contents {
     /// The stored size of those records.
     pub bytes: u64,
     /// The unreadable ranges.
-    pub faults: Vec<(i64, i64, String)>,
+    pub faults: Vec<Fault>,
 }
 
-/// The result of one fetch: the next offset and the numbers of records and bytes, or the reason why it returned
-/// nothing.
-type Read = Result<(i64, u64, u64), String>;
+/// An offset range that cannot be read.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Fault {
+    /// The first unreadable offset.
+    pub from: i64,
+    /// The next readable offset.
+    pub to: i64,
+    /// An error code, a checksum failure or a file name, for the report.
+    pub reason: String,
+}
+
+/// The result of one fetch.
+enum Read {
+    Batches { next: i64, records: u64, bytes: u64 },
+    Unreadable { reason: String },
+}
 
 /// A partition of a topic.
 #[derive(Clone, Debug)]
@@ -41,12 +55,16 @@ pub struct Partition {
 
 impl Partition {
     /// Reads the whole partition. Fails only if the broker halts.
-    pub fn read(&self, broker: &mut Offline) -> Result<Contents, String> {
+    pub fn read(&self, broker: &mut Offline) -> Result<Contents, Refusal> {
         let mut found = Contents::default();
         let (start, end) = match (self.offset(broker, -2)?, self.offset(broker, -1)?) {
             (Ok(start), Ok(end)) => (start, end),
             (Err(error), _) | (_, Err(error)) => {
-                found.faults.push((0, 0, error.name().into()));
+                found.faults.push(Fault {
+                    from: 0,
+                    to: 0,
+                    reason: error.name().into(),
+                });
                 return Ok(found);
             }
         };
@@ -54,14 +72,22 @@ impl Partition {
         let mut next = start;
         while next < end {
             match self.read_from(broker, next)? {
-                Ok((after, records, bytes)) => {
+                Read::Batches {
+                    next: after,
+                    records,
+                    bytes,
+                } => {
                     next = after;
                     found.records += records;
                     found.bytes += bytes;
                 }
-                Err(why) => {
+                Read::Unreadable { reason } => {
                     let again = self.readable_from(broker, next, end)?;
-                    found.faults.push((next, again, why));
+                    found.faults.push(Fault {
+                        from: next,
+                        to: again,
+                        reason,
+                    });
                     next = again;
                 }
             }
@@ -73,7 +99,7 @@ impl Partition {
         &self,
         broker: &mut Offline,
         timestamp: i64,
-    ) -> Result<Result<i64, ErrorCode>, String> {
+    ) -> Result<Result<i64, ErrorCode>, Refusal> {
         let query = PartitionOffsetQuery {
             index: self.index,
             current_leader_epoch: -1,
@@ -87,17 +113,17 @@ impl Partition {
         match broker.ask(Request::ListOffsets(request))? {
             Response::ListOffsets(answer) => {
                 let parts = answer.topics.into_iter().flat_map(|topic| topic.partitions);
-                let part = parts.last().ok_or("no offset was told")?;
+                let part = parts.last().ok_or(Refusal::EmptyResponse)?;
                 Ok(match part.error {
                     ErrorCode::None => Ok(part.offset),
                     error => Err(error),
                 })
             }
-            other => Err(format!("{other:?}")),
+            other => Err(Refusal::UnexpectedResponse(Box::new(other))),
         }
     }
 
-    fn read_from(&self, broker: &mut Offline, offset: i64) -> Result<Read, String> {
+    fn read_from(&self, broker: &mut Offline, offset: i64) -> Result<Read, Refusal> {
         let wanted = PartitionFetch {
             follower: None,
             index: self.index,
@@ -118,23 +144,25 @@ impl Partition {
         match broker.ask(Request::Fetch(request))? {
             Response::Fetch(answer) => {
                 let parts = answer.topics.into_iter().flat_map(|topic| topic.partitions);
-                let part = parts.last().ok_or("nothing was fetched")?;
+                let part = parts.last().ok_or(Refusal::EmptyResponse)?;
                 Ok(match part.error {
                     ErrorCode::None => batches(offset, &part.records),
-                    error => Err(error.name().into()),
+                    error => Read::Unreadable {
+                        reason: error.name().into(),
+                    },
                 })
             }
-            other => Err(format!("{other:?}")),
+            other => Err(Refusal::UnexpectedResponse(Box::new(other))),
         }
     }
 
     /// Finds the first readable offset after `bad`, or `end`. It probes in doubling steps and then bisects, so intact
     /// batches between two damaged ones may be reported as damaged too.
-    fn readable_from(&self, broker: &mut Offline, bad: i64, end: i64) -> Result<i64, String> {
+    fn readable_from(&self, broker: &mut Offline, bad: i64, end: i64) -> Result<i64, Refusal> {
         let (mut bad, mut step) = (bad, 1);
         let mut good = loop {
             let at = bad.saturating_add(step).min(end);
-            if at == end || self.read_from(broker, at)?.is_ok() {
+            if at == end || matches!(self.read_from(broker, at)?, Read::Batches { .. }) {
                 break at;
             }
             (bad, step) = (at, step * 2);
@@ -142,8 +170,8 @@ impl Partition {
         while good - bad > 1 {
             let middle = bad + (good - bad) / 2;
             match self.read_from(broker, middle)? {
-                Ok(_) => good = middle,
-                Err(_) => bad = middle,
+                Read::Batches { .. } => good = middle,
+                Read::Unreadable { .. } => bad = middle,
             }
         }
         Ok(good)
@@ -176,7 +204,11 @@ fn batches(offset: i64, records: &[Bytes]) -> Read {
         at += head.size;
     }
     match next > offset {
-        true => Ok((next, count as u64, at as u64)),
-        false => Err(trouble),
+        true => Read::Batches {
+            next,
+            records: count as u64,
+            bytes: at as u64,
+        },
+        false => Read::Unreadable { reason: trouble },
     }
 }

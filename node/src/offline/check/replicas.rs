@@ -8,7 +8,7 @@ use seedlog_core::batch::header_alone;
 use seedlog_core::log::{Found, Log, Walk};
 
 use super::overlay::Overlay;
-use super::partitions::{Contents, READ_BYTES};
+use super::partitions::{Contents, Fault, READ_BYTES};
 
 /// Reads a whole log, including uncommitted batches.
 pub fn read(log: &Log, disk: &mut Overlay) -> Contents {
@@ -19,7 +19,7 @@ pub fn read(log: &Log, disk: &mut Overlay) -> Contents {
             bytes += head.size as u64;
         }
     };
-    let mut faults: Vec<(i64, i64, String)> = Vec::new();
+    let mut faults: Vec<Fault> = Vec::new();
     let mut walk = Walk::new(log.start(), READ_BYTES as u64);
     while let Some(read) = walk.next_read(log) {
         match walk.read_done(log, &read, disk.answer(&read.request())) {
@@ -28,10 +28,14 @@ pub fn read(log: &Log, disk: &mut Overlay) -> Contents {
             Found::Faulty(range) => {
                 walk.skip_to(range.to);
                 match faults.last_mut() {
-                    Some((_, to, file)) if *to == range.from && **file == **read.file() => {
-                        *to = range.to
+                    Some(last) if last.to == range.from && *last.reason == **read.file() => {
+                        last.to = range.to
                     }
-                    _ => faults.push((range.from, range.to, read.file().to_string())),
+                    _ => faults.push(Fault {
+                        from: range.from,
+                        to: range.to,
+                        reason: read.file().to_string(),
+                    }),
                 }
             }
         }

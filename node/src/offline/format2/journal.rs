@@ -11,6 +11,7 @@ use std::path::Path;
 use bytes::{Buf, Bytes};
 use rustix::fs::OFlags;
 
+use super::error::JournalError;
 use super::fields::checked;
 use crate::disk::data_dir::Stamp;
 use crate::disk::handle::open_to_read;
@@ -84,23 +85,20 @@ type Blocks = BTreeMap<u64, Vec<Block>>;
 
 impl Journal {
     /// Reads the ring of this shard.
-    pub fn read(root: &Path, stamp: &Stamp, shard: u16) -> Result<Journal, String> {
+    pub fn read(root: &Path, stamp: &Stamp, shard: u16) -> Result<Journal, JournalError> {
         let path = root.join(format!("journal/shard-{shard}.ring"));
         let read = open_to_read(&path, OFlags::NONBLOCK).and_then(|(mut file, size)| {
             check_fits(size as usize)?;
             let mut bytes = Vec::with_capacity(size as usize);
             file.read_to_end(&mut bytes).map(|_| Bytes::from(bytes))
         });
-        let file = read.map_err(|e| format!("cannot be read: {e}"))?;
+        let file = read?;
         let copies = [0, PAGE].map(|at| file_header(file.get(at..).unwrap_or(&[]), stamp, shard));
         let pages = copies.iter().flatten().map(|it| it.pages).max();
         let [first, second] = copies;
         let header = first.or_else(|why| second.map_err(|_| why))?;
         if !file.len().is_multiple_of(PAGE) || Some((file.len() / PAGE) as u64) < pages {
-            return Err(format!(
-                "the file has only {} bytes: its end is missing",
-                file.len()
-            ));
+            return Err(JournalError::Truncated { bytes: file.len() });
         }
         let blocks = scan(&file, &header)?;
         let live = live_blocks(&blocks)?;
@@ -127,28 +125,23 @@ impl Journal {
     }
 }
 
-fn file_header(page: &[u8], stamp: &Stamp, shard: u16) -> Result<FileHeader, String> {
-    let damaged = "both header pages are damaged";
-    let mut fields = checked(page, PRELUDE_LEN).ok_or(damaged)?;
+fn file_header(page: &[u8], stamp: &Stamp, shard: u16) -> Result<FileHeader, JournalError> {
+    let mut fields = checked(page, PRELUDE_LEN).ok_or(JournalError::HeaderDamaged)?;
     if fields.get_u64() != FILE_MAGIC {
-        return Err("the file is not a journal".into());
+        return Err(JournalError::NotAJournal);
     }
     let (version, pages) = match fields.get_u32() {
         4 => (Version::Four, PAGES_MIN),
         8 => {
-            let longer = checked(page, PRELUDE_LEN + 12).ok_or(damaged)?;
+            let longer = checked(page, PRELUDE_LEN + 12).ok_or(JournalError::HeaderDamaged)?;
             (Version::Eight, (&longer[PRELUDE_LEN + 4..]).get_u64())
         }
-        other => {
-            return Err(format!(
-                "the journal has version {other}, but format 2 has only versions 4 and 8"
-            ))
-        }
+        other => return Err(JournalError::UnknownVersion(other)),
     };
     let ring = fields.get_u64();
     let ids = [fields.get_u128(), fields.get_u128()].map(u128::to_be_bytes);
     if ids != [stamp.cluster.0, stamp.directory.0] {
-        return Err("the journal belongs to another data directory".into());
+        return Err(JournalError::OtherDirectory);
     }
     match fields.get_u16() {
         own if own == shard => Ok(FileHeader {
@@ -156,7 +149,7 @@ fn file_header(page: &[u8], stamp: &Stamp, shard: u16) -> Result<FileHeader, Str
             ring,
             pages,
         }),
-        other => Err(format!("the journal belongs to shard {other}")),
+        other => Err(JournalError::OtherShard(other)),
     }
 }
 
@@ -171,7 +164,7 @@ fn has_bad_header(file: &[u8], position: usize, header: &FileHeader) -> bool {
 }
 
 /// Finds every block of this ring, live or not.
-fn scan(file: &Bytes, header: &FileHeader) -> Result<Blocks, String> {
+fn scan(file: &Bytes, header: &FileHeader) -> Result<Blocks, JournalError> {
     let header_len = header.version.block_header_len();
     let mut blocks = Blocks::new();
     for position in (2 * PAGE..file.len()).step_by(PAGE) {
@@ -186,9 +179,7 @@ fn scan(file: &Bytes, header: &FileHeader) -> Result<Blocks, String> {
         let from = position + header_len;
         // A ring durably grew before its new pages were used.
         if from + len as usize > file.len() {
-            return Err(format!(
-                "the file stops inside block {seq}: its end is missing"
-            ));
+            return Err(JournalError::BlockTruncated { seq });
         }
         let payload = file.slice(from..from + len as usize);
         let (previous, _incarnation) = (fields.get_u32(), fields.get_u64());
@@ -211,7 +202,7 @@ fn scan(file: &Bytes, header: &FileHeader) -> Result<Blocks, String> {
 }
 
 /// Finds the newest block whose chain back to its tail is intact, and returns that chain, oldest first.
-fn live_blocks(blocks: &Blocks) -> Result<Vec<&Block>, String> {
+fn live_blocks(blocks: &Blocks) -> Result<Vec<&Block>, JournalError> {
     let attested = blocks.values().flatten().map(|it| it.attested).max();
     let attested = attested.unwrap_or(0);
     // A block on a broken chain needs the same missing block, so no chain is walked twice.
@@ -234,9 +225,7 @@ fn live_blocks(blocks: &Blocks) -> Result<Vec<&Block>, String> {
     }
     match attested {
         0 => Ok(Vec::new()),
-        _ => Err(format!(
-            "block {missing} is damaged or missing, though it was durable"
-        )),
+        _ => Err(JournalError::BlockDamaged { seq: missing }),
     }
 }
 

@@ -8,6 +8,7 @@ use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::log::frame::TOPICS;
 use seedlog_core::log::Producer;
 
+use super::error::ReplayError;
 use super::frame::{Change, Manifest, Segment};
 use super::journal::Version;
 use super::metadata::short_dir_name;
@@ -88,7 +89,7 @@ impl Log {
         crc32c::crc32c(&identity)
     }
 
-    pub(super) fn replay(&mut self, change: Change, now_ms: i64) -> Result<(), String> {
+    pub(super) fn replay(&mut self, change: Change, now_ms: i64) -> Result<(), ReplayError> {
         match change {
             Change::Create { seen, dir } => {
                 *self = Log::new(self.cluster, self.id, self.version);
@@ -107,14 +108,17 @@ impl Log {
         (self.end, self.awaits_manifest) = (base, Some(base));
     }
 
-    fn append(&mut self, seal: u32, batch: Bytes, now_ms: i64) -> Result<(), String> {
-        let head = verify(&batch).map_err(|error| format!("a batch is invalid: {error:?}"))?;
+    fn append(&mut self, seal: u32, batch: Bytes, now_ms: i64) -> Result<(), ReplayError> {
+        let head = verify(&batch).map_err(ReplayError::InvalidBatch)?;
         let base = head.base_offset;
         if self.seal(&head) != seal || head.size != batch.len() {
-            return Err("a batch fails its identity checksum".into());
+            return Err(ReplayError::IdentityChecksum);
         }
         if base < self.end {
-            return Err(format!("offset {base} follows {}", self.end));
+            return Err(ReplayError::OffsetOrder {
+                base,
+                end: self.end,
+            });
         }
         if base > self.end {
             self.skip_to(base);
@@ -143,9 +147,9 @@ impl Log {
     }
 
     /// Checks, after the last frame, that the segments and the tail cover every offset from the start to the end.
-    pub(super) fn finish(&mut self) -> Result<(), String> {
+    pub(super) fn finish(&mut self) -> Result<(), ReplayError> {
         if self.dir.is_empty() || self.awaits_manifest.is_some() {
-            return Err("no manifest covers the offsets before the records in the journal".into());
+            return Err(ReplayError::NoManifest);
         }
         let stored = self.segments().iter().map(|it| it.base..it.end);
         let tail = self.tail().iter();
@@ -158,7 +162,7 @@ impl Log {
         let end = ranges.try_fold(first, |next, it| (it.start == next).then_some(it.end));
         if end != Some(self.end) {
             let (start, end) = (self.start, self.end);
-            return Err(format!("offsets between {start} and {end} are missing"));
+            return Err(ReplayError::MissingOffsets { start, end });
         }
         let passed = self.epochs.iter().rposition(|it| it.1 <= self.start);
         self.epochs.drain(..passed.unwrap_or(0));

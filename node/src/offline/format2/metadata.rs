@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::{Buf, Bytes};
 use seedlog_core::ids::{PartitionId, Uuid};
 
+use super::error::ReplayError;
 use super::fields::{array, text, uuid, Malformed};
 use super::frame::MetadataBatch;
 
@@ -46,7 +47,7 @@ pub fn short_dir_name(topic: &str, id: PartitionId) -> String {
 }
 
 impl Metadata {
-    pub(super) fn replay(&mut self, batch: MetadataBatch) -> Result<(), String> {
+    pub(super) fn replay(&mut self, batch: MetadataBatch) -> Result<(), ReplayError> {
         let MetadataBatch {
             offset,
             is_snapshot,
@@ -56,12 +57,12 @@ impl Metadata {
             _ if is_snapshot => (self.topics, self.awaits_snapshot) = (BTreeMap::new(), false),
             None => self.awaits_snapshot = offset > 0,
             Some(next) if next == offset => {}
-            Some(next) => return Err(format!("metadata offset {offset} follows {next}")),
+            Some(next) => return Err(ReplayError::MetadataOrder { offset, next }),
         }
         self.offset = Some(offset + i64::from(!is_snapshot));
         while !records.is_empty() {
             self.apply(&mut records)
-                .map_err(|_| "a metadata record is malformed")?;
+                .map_err(|_| ReplayError::MalformedRecord)?;
         }
         Ok(())
     }

@@ -7,6 +7,7 @@
 //! - `metadata.rs` and `log.rs` replay the frames into topics and logs.
 //! - `segments.rs` verifies segments against their batch indexes, and classifies files that no manifest lists.
 
+mod error;
 mod fields;
 mod frame;
 mod journal;
@@ -24,6 +25,8 @@ use seedlog_core::log::frame::TOPICS;
 use seedlog_core::shard::shards_to_run;
 
 use crate::disk::data_dir::{Stamp, SHARDS_MAX};
+pub use error::ReadError;
+use error::{JournalError, ReplayError};
 use frame::Frame;
 use journal::Journal;
 pub use log::Log;
@@ -50,13 +53,11 @@ pub struct Contents {
 }
 
 /// Reads and replays all journals. A producer that only the journal knows counts as last seen at `now_ms`.
-pub fn read(root: &Path, stamp: &Stamp, now_ms: i64) -> Result<Contents, String> {
+pub fn read(root: &Path, stamp: &Stamp, now_ms: i64) -> Result<Contents, ReadError> {
     let files = list(root, "journal")?;
     let shards = shards_to_run(1, files.iter().map(|(name, _)| name.as_str()));
     if shards > SHARDS_MAX {
-        return Err(format!(
-            "journal: the directory has journals of more than {SHARDS_MAX} shards"
-        ));
+        return Err(ReadError::TooManyShards);
     }
     let mut contents = Contents {
         shards,
@@ -65,18 +66,16 @@ pub fn read(root: &Path, stamp: &Stamp, now_ms: i64) -> Result<Contents, String>
     let mut blank = BTreeSet::new();
     for shard in 0..shards {
         let name = format!("shard-{shard}.ring");
-        let named = |why: String| format!("journal/{name}: {why}");
+        let named = |source| ReadError::Journal { shard, source };
         // Without the first ring, an unused directory cannot be told from one whose journal disk is not mounted.
         let journal = match files.iter().any(|(file, _)| *file == name) {
             true => Some(Journal::read(root, stamp, shard).map_err(named)?),
-            false if shard == 0 => {
-                return Err(named("the journal is missing; is its disk mounted?".into()))
-            }
+            false if shard == 0 => return Err(named(JournalError::Missing)),
             false => None,
         };
         match journal.filter(|it| !it.blocks.is_empty()) {
             Some(journal) => {
-                let warnings = journal.warnings().map(named);
+                let warnings = journal.warnings().map(|it| format!("journal/{name}: {it}"));
                 contents.warnings.extend(warnings);
                 contents.replay(&journal, stamp, now_ms).map_err(named)?;
             }
@@ -90,14 +89,19 @@ pub fn read(root: &Path, stamp: &Stamp, now_ms: i64) -> Result<Contents, String>
 }
 
 impl Contents {
-    fn replay(&mut self, journal: &Journal, stamp: &Stamp, now_ms: i64) -> Result<(), String> {
+    fn replay(
+        &mut self,
+        journal: &Journal,
+        stamp: &Stamp,
+        now_ms: i64,
+    ) -> Result<(), JournalError> {
         let mut logs: BTreeMap<PartitionId, Log> = BTreeMap::new();
         for (seq, payload) in &journal.blocks {
-            let named = |why: String| format!("block {seq}: {why}");
+            let named = |source| JournalError::Block { seq: *seq, source };
             let mut rest = payload.clone();
             while !rest.is_empty() {
                 let frame = Frame::read(&mut rest, journal.version);
-                match frame.map_err(|_| named("a frame is malformed".into()))? {
+                match frame.map_err(|_| named(ReplayError::MalformedFrame))? {
                     Frame::Metadata(batch) => self.metadata.replay(batch).map_err(named)?,
                     Frame::Drop(id) => {
                         let dropped = logs.remove(&id).filter(|it| !it.dir.is_empty());
@@ -112,10 +116,11 @@ impl Contents {
             }
         }
         for (id, mut log) in logs {
-            log.finish().map_err(|why| format!("{id:?}: {why}"))?;
+            log.finish()
+                .map_err(|source| JournalError::Partition { id, source })?;
             // A partition that was moving to another shard is in two journals, and both list the same segments.
             if self.logs.get(&id).is_some_and(|it| !it.is_same_as(&log)) {
-                return Err(format!("another journal has a different {}", log.dir));
+                return Err(JournalError::ConflictingCopies { dir: log.dir });
             }
             self.logs.insert(id, log);
         }
@@ -123,22 +128,27 @@ impl Contents {
     }
 
     /// Refuses a blank journal that once held something.
-    fn check_journals(&self, root: &Path, blank: &BTreeSet<u16>) -> Result<(), String> {
+    fn check_journals(&self, root: &Path, blank: &BTreeSet<u16>) -> Result<(), ReadError> {
         let mut is_used = !self.logs.is_empty();
         for name in FOUNDED.into_iter().chain([TOPICS]) {
             let exists = root.join(name).try_exists();
-            is_used |= exists.map_err(|e| format!("{name}: {e}"))?;
+            is_used |= exists.map_err(|source| ReadError::Io {
+                path: name.into(),
+                source,
+            })?;
         }
         let needed = self.metadata.journals.max(u16::from(is_used));
         if let Some(shard) = (0..needed).find(|it| *it >= self.shards || blank.contains(it)) {
-            return Err(format!(
-                "journal/shard-{shard}.ring: the journal is missing or blank"
-            ));
+            return Err(ReadError::Journal {
+                shard,
+                source: JournalError::Blank,
+            });
         }
         if !self.metadata.is_whole() || (self.metadata.journals == 0 && !self.logs.is_empty()) {
-            return Err(
-                "journal/shard-0.ring: the first records of the metadata are missing".into(),
-            );
+            return Err(ReadError::Journal {
+                shard: 0,
+                source: JournalError::MetadataIncomplete,
+            });
         }
         Ok(())
     }
@@ -158,8 +168,11 @@ impl Contents {
     }
 
     /// Classifies each directory in `topics/` that belongs to no log.
-    fn check_dirs(&mut self, root: &Path) -> Result<(), String> {
-        let failed = |e| format!("{TOPICS}: {e}");
+    fn check_dirs(&mut self, root: &Path) -> Result<(), ReadError> {
+        let failed = |source| ReadError::Io {
+            path: TOPICS.into(),
+            source,
+        };
         let entries = match fs::read_dir(root.join(TOPICS)) {
             Err(e) if e.kind() == ErrorKind::NotFound => Vec::new(),
             other => other.and_then(Iterator::collect).map_err(failed)?,
@@ -178,9 +191,7 @@ impl Contents {
             } else if let Some(id) = deleted.get(&dir) {
                 self.deleted.insert(*id, dir);
             } else if self.metadata.has_partition_named(&name) {
-                return Err(format!(
-                    "{dir}: the directory has segments, but no journal lists its partition"
-                ));
+                return Err(ReadError::UnlistedPartition { dir });
             } else {
                 self.warnings.push(format!(
                     "{dir}: the directory belongs to no topic, and is left unchanged"

@@ -11,6 +11,7 @@ use rustix::fs::OFlags;
 use seedlog_core::batch::{crc_holds, header_alone, BatchHeader, HEAD_LEN};
 use seedlog_core::log::SegmentName;
 
+use super::error::ReadError;
 use super::frame::Segment;
 use super::journal::Version;
 use super::log::Log;
@@ -53,10 +54,10 @@ impl Damage {
 }
 
 /// Returns the names and sizes of the files in a directory.
-pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, String> {
-    worker::list(root, dir).map_err(|failure| {
-        let why = failure.split().1.unwrap_or_default();
-        format!("{dir}: cannot be listed: {why}")
+pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, ReadError> {
+    worker::list(root, dir).map_err(|failure| ReadError::List {
+        dir: dir.into(),
+        reason: failure.split().1.unwrap_or_default(),
     })
 }
 
@@ -67,21 +68,29 @@ struct Input {
 }
 
 impl Input {
-    fn open(root: &Path, name: String, needed: u64) -> Result<Input, String> {
+    fn open(root: &Path, name: String, needed: u64) -> Result<Input, ReadError> {
         let opened = open_to_read(&root.join(&name), OFlags::NONBLOCK);
-        let (file, size) = opened.map_err(|e| format!("{name}: {e}"))?;
+        let (file, size) = opened.map_err(|source| ReadError::Io {
+            path: name.clone(),
+            source,
+        })?;
         if size < needed {
-            return Err(format!(
-                "{name}: the file has only {size} of its {needed} bytes"
-            ));
+            return Err(ReadError::Truncated {
+                path: name,
+                size,
+                needed,
+            });
         }
         let reader = BufReader::with_capacity(READ_BYTES.min(needed as usize), file);
         Ok(Input { name, reader })
     }
 
-    fn fill(&mut self, bytes: &mut [u8]) -> Result<(), String> {
+    fn fill(&mut self, bytes: &mut [u8]) -> Result<(), ReadError> {
         let read = self.reader.read_exact(bytes);
-        read.map_err(|e| format!("{}: cannot be read: {e}", self.name))
+        read.map_err(|source| ReadError::Read {
+            path: self.name.clone(),
+            source,
+        })
     }
 }
 
@@ -102,7 +111,7 @@ pub struct SegmentReader<'a> {
 }
 
 impl<'a> SegmentReader<'a> {
-    pub fn open(root: &Path, log: &'a Log, segment: &'a Segment) -> Result<Self, String> {
+    pub fn open(root: &Path, log: &'a Log, segment: &'a Segment) -> Result<Self, ReadError> {
         let stem = format!("{}/{}", log.dir, SegmentName::at(segment.base));
         let row_bytes = segment.row_count.saturating_mul(ROW_LEN as u64);
         let index = log.id.index.to_be_bytes();
@@ -124,7 +133,7 @@ impl<'a> SegmentReader<'a> {
     }
 
     /// The next batch; `None` after the last.
-    pub fn next_batch(&mut self) -> Result<Option<StoredBatch>, String> {
+    pub fn next_batch(&mut self) -> Result<Option<StoredBatch>, ReadError> {
         let segment = self.segment;
         if self.row == segment.row_count {
             return match (self.next, self.position) == (segment.end, segment.size) {
@@ -161,11 +170,11 @@ impl<'a> SegmentReader<'a> {
         }))
     }
 
-    fn bad_row(&self) -> String {
-        format!(
-            "{}: the index entry for offset {} is damaged",
-            self.rows.name, self.next
-        )
+    fn bad_row(&self) -> ReadError {
+        ReadError::IndexDamaged {
+            path: self.rows.name.clone(),
+            offset: self.next,
+        }
     }
 }
 
@@ -181,7 +190,11 @@ pub struct Unlisted {
 
 impl Unlisted {
     /// Finds the unlisted segments among the `files` of the log's directory.
-    pub fn find(root: &Path, log: &Log, files: &[(String, u64)]) -> Result<Vec<Unlisted>, String> {
+    pub fn find(
+        root: &Path,
+        log: &Log,
+        files: &[(String, u64)],
+    ) -> Result<Vec<Unlisted>, ReadError> {
         let segments = log.segments();
         let first = segments.first().map_or(log.tail_start(), |it| it.base);
         let mut found = BTreeMap::new();
@@ -217,7 +230,7 @@ fn is_copy<'a>(
     mut file: Input,
     mut size: u64,
     batches: impl Iterator<Item = &'a [u8]>,
-) -> Result<bool, String> {
+) -> Result<bool, ReadError> {
     for batch in batches {
         let mut found = vec![0; size.min(batch.len() as u64) as usize];
         file.fill(&mut found)?;

@@ -49,7 +49,7 @@ pub fn show(file: &File, all: bool) -> io::Result<u64> {
             damaged += 1;
         }
         next = next.max(seq.saturating_add(1));
-        let bytes = payload_of(file, head, (*page, pages))?;
+        let bytes = payload_of(file, head, *page, pages)?;
         let verdict = if bytes.is_some() { "ok" } else { "BAD" };
         let standing = if seq >= tail { "needed" } else { "free" };
         writeln!(
@@ -94,7 +94,8 @@ fn ring_of(file: &File) -> io::Result<u64> {
 fn payload_of(
     file: &File,
     head: &BlockHeader,
-    (page, pages): (u64, u64),
+    page: u64,
+    pages: u64,
 ) -> io::Result<Option<Vec<u8>>> {
     if page + head.pages() > pages {
         return Ok(None);

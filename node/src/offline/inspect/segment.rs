@@ -12,7 +12,7 @@ use seedlog_core::metadata::OFFSETS_TOPIC;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
-use crate::cli::consume::PLAIN_BYTES_MAX;
+use crate::client::records::PLAIN_BYTES_MAX;
 
 /// Attribute bits and their printed names.
 const FLAGS: [(i16, &str); 4] = [

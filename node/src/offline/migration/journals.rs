@@ -9,6 +9,7 @@ use seedlog_core::log::journal::{
 use seedlog_core::log::Log;
 use seedlog_core::metadata::{shard_of, METADATA};
 
+use super::error::MigrationError;
 use super::staging::{Stage, FIRST_BLOCK};
 use crate::disk::data_dir::Stamp;
 
@@ -36,14 +37,17 @@ impl Journals {
     /// Adds a log's manifest to the checkpoints of its shard.
     ///
     /// Fails if recovery would refuse the manifest. That must be detected while the old files are still in place.
-    pub fn list(&mut self, (id, manifest): (PartitionId, Manifest)) -> Result<(), String> {
+    pub fn list(&mut self, id: PartitionId, manifest: Manifest) -> Result<(), MigrationError> {
         let dir = manifest.dir.clone();
         let mut log = Log::empty(id, self.stamp.cluster, String::new());
         log.adopt_manifest(manifest.clone(), CHECKPOINT_FILE);
         let entry = Entry::Manifest(Box::new(manifest)).encode(id);
         let read = Entry::read(&mut Reader::new(entry.clone(), 0, Form::Stored));
         if let Some(fault) = read.err().map(|it| it.0.to_string()).or(log.fault()) {
-            return Err(format!("{dir}: {fault}"));
+            return Err(MigrationError::Invalid {
+                path: dir.to_string(),
+                fault,
+            });
         }
         self.checkpoints_of(id).extend_from_slice(&entry);
         Ok(())
@@ -73,7 +77,7 @@ impl Journals {
         ring_bytes: u64,
         ring_id: u64,
         now_ms: i64,
-    ) -> Result<(), String> {
+    ) -> Result<(), MigrationError> {
         let pages = (ring_bytes / PAGE).max(PAGES_MIN);
         for (mut checkpoints, shard) in self.checkpoints.into_iter().zip(0..) {
             let (name, shard) = match shard == self.shards {

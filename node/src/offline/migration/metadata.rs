@@ -8,6 +8,7 @@ use seedlog_core::metadata::{
 };
 use tracing::Level;
 
+use super::error::MigrationError;
 use crate::disk::data_dir::Stamp;
 use crate::logging::writer::log;
 use crate::offline::format2::Contents;
@@ -25,14 +26,17 @@ pub struct MetadataLog {
 
 impl MetadataLog {
     /// Builds the log. Fails if recovery would refuse its records.
-    pub fn of(old: &Contents, stamp: &Stamp, now_ms: i64) -> Result<MetadataLog, String> {
+    pub fn of(old: &Contents, stamp: &Stamp, now_ms: i64) -> Result<MetadataLog, MigrationError> {
         let led = old.logs.values().filter_map(|it| it.epochs.last());
         let epoch = led.fold(old.metadata.incarnation.max(1), |all, it| all.max(it.0));
         let records = records(old, stamp, epoch);
         let (mut image, end) = (Image::default(), records.len() as i64);
         image.apply(&records, end);
         if let Some(fault) = image.fault() {
-            return Err(format!("journal/shard-0.ring: {fault}"));
+            return Err(MigrationError::Invalid {
+                path: "journal/shard-0.ring".into(),
+                fault: fault.to_string(),
+            });
         }
         let bases = (0..).step_by(RECORDS_PER_BATCH);
         let batches = records.chunks(RECORDS_PER_BATCH).zip(bases);

@@ -11,6 +11,7 @@
 //!
 //! Until the stamp changes, the old build can still open the directory. While it says `Migrating`, no older build can.
 
+mod error;
 mod journals;
 mod metadata;
 mod staging;
@@ -23,13 +24,16 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use seedlog_core::disk::DiskRequest;
+use seedlog_core::metadata::METADATA;
 use serde::{Deserialize, Serialize};
 use tracing::Level;
 
-use crate::disk::data_dir::{self, draw_id, Folder, Format, Stamp};
+use crate::disk::data_dir::{self, Folder, Format, Stamp};
 use crate::disk::worker::{path_of, Worker};
 use crate::logging::writer::log;
 use crate::offline::format2;
+use crate::random;
+pub use error::MigrationError;
 use staging::{dir_of, Disk, Stage, STAGED};
 
 /// The file that holds the [`Plan`].
@@ -60,7 +64,7 @@ struct Migration<'a> {
 }
 
 /// Brings the data directory to the current format, resuming an interrupted migration if there is one.
-pub fn run(folder: &Folder, journal_bytes: u64) -> Result<(), String> {
+pub fn run(folder: &Folder, journal_bytes: u64) -> Result<(), MigrationError> {
     let (root, name) = (&folder.path, folder.path.display());
     if !is_due(folder) {
         return Ok(());
@@ -77,18 +81,21 @@ pub fn run(folder: &Folder, journal_bytes: u64) -> Result<(), String> {
         stamp: folder.stamp,
         journal_bytes,
         now_ms: since_1970.as_millis() as i64,
-        ring_id: u128::from_be_bytes(draw_id()?.0) as u64,
+        ring_id: u128::from_be_bytes(random::uuid()?.0) as u64,
     };
-    let mut worker = Worker::new(root, OPEN_FILES).map_err(|e| format!("{name}: {e}"))?;
+    let mut worker = Worker::new(root, OPEN_FILES).map_err(|e| MigrationError::io(root, e))?;
     let mut disk = |request: DiskRequest| match worker.answer(&request) {
         Ok(_) => Ok(()),
-        Err(error) => Err(format!(
-            "{}: the disk operation failed: {error:?}",
-            path_of(&request)
-        )),
+        Err(error) => Err(MigrationError::Disk {
+            path: path_of(&request).into(),
+            error,
+        }),
     };
     let resumed = migration.resume(folder.format, &mut disk);
-    resumed.map_err(|why| format!("{name}: the migration from format 2 failed: {why}"))?;
+    resumed.map_err(|source| MigrationError::InDirectory {
+        path: root.clone(),
+        source: Box::new(source),
+    })?;
     log(Level::INFO, &format!("{name}: the migration is complete"));
     Ok(())
 }
@@ -98,18 +105,17 @@ fn is_due(folder: &Folder) -> bool {
 }
 
 impl Migration<'_> {
-    fn resume(&self, format: Format, disk: &mut Disk) -> Result<(), String> {
+    fn resume(&self, format: Format, disk: &mut Disk) -> Result<(), MigrationError> {
         if format == Format::Two {
-            self.prepare(disk).map_err(|why| {
-                format!("{why}; the data directory stays at format 2, so the build that wrote it can still open it")
-            })?;
+            self.prepare(disk)
+                .map_err(|error| MigrationError::Staging(Box::new(error)))?;
             self.write_stamp(Format::Migrating, disk)?;
         } else {
             // The last start may have been killed before its stamp was durable.
             disk(DiskRequest::SyncDir { dir: "".into() })?;
         }
-        let plan = fs::read(self.root.join(PLAN)).map_err(|e| format!("{PLAN}: {e}"))?;
-        let plan = serde_json::from_slice(&plan).map_err(|e| format!("{PLAN}: {e}"))?;
+        let plan = fs::read(self.root.join(PLAN)).map_err(|e| MigrationError::io(PLAN, e))?;
+        let plan = serde_json::from_slice(&plan).map_err(|e| MigrationError::io(PLAN, e))?;
         if format != Format::Current {
             self.install(&plan, disk)?;
             self.write_stamp(Format::Current, disk)?;
@@ -118,7 +124,7 @@ impl Migration<'_> {
     }
 
     /// Makes the new files and the plan durable. After a failure it removes the new files again.
-    fn prepare(&self, disk: &mut Disk) -> Result<(), String> {
+    fn prepare(&self, disk: &mut Disk) -> Result<(), MigrationError> {
         let old = format2::read(self.root, &self.stamp, self.now_ms)?;
         old.warnings.iter().for_each(|it| log(Level::WARN, it));
         let mut stage = Stage::new(self.root, self.stamp.cluster, disk);
@@ -127,20 +133,20 @@ impl Migration<'_> {
                 files: stage.finish()?,
                 empty_dirs: old.empty_dirs,
             };
-            let bytes = serde_json::to_vec(&plan).map_err(|e| format!("{PLAN}: {e}"))?;
+            let bytes = serde_json::to_vec(&plan).map_err(|e| MigrationError::io(PLAN, e))?;
             write_file(PLAN, bytes, stage.disk)?;
             (stage.disk)(DiskRequest::SyncDir { dir: "".into() })
         });
         staged.inspect_err(|_| stage.discard())
     }
 
-    fn stage_all(&self, old: &format2::Contents, stage: &mut Stage) -> Result<(), String> {
+    fn stage_all(&self, old: &format2::Contents, stage: &mut Stage) -> Result<(), MigrationError> {
         let metadata = metadata::MetadataLog::of(old, &self.stamp, self.now_ms)?;
         let mut journals = journals::Journals::new(self.stamp, old.shards);
-        journals.list(stage.new_log(metadata.batches(), self.now_ms)?)?;
+        journals.list(METADATA, stage.new_log(metadata.batches(), self.now_ms)?)?;
         for log in old.logs.values() {
             let seen = metadata.seen(old.metadata.has(log.id));
-            journals.list(stage.old_log(log, seen, self.now_ms)?)?;
+            journals.list(log.id, stage.old_log(log, seen, self.now_ms)?)?;
         }
         for (id, dir) in &old.deleted {
             journals.list_deleted(*id, dir);
@@ -150,10 +156,10 @@ impl Migration<'_> {
     }
 
     /// Renames every staged file to its final name. A file that is no longer staged was renamed by an earlier start.
-    fn install(&self, plan: &Plan, disk: &mut Disk) -> Result<(), String> {
+    fn install(&self, plan: &Plan, disk: &mut Disk) -> Result<(), MigrationError> {
         let exists = |name: &str| match fs::symlink_metadata(self.root.join(name)) {
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(false),
-            other => other.map(|_| true).map_err(|e| format!("{name}: {e}")),
+            other => other.map(|_| true).map_err(|e| MigrationError::io(name, e)),
         };
         let rename = |from: &str, to: &str| DiskRequest::Rename {
             from: from.into(),
@@ -162,7 +168,7 @@ impl Migration<'_> {
         for name in &plan.files {
             let staged = format!("{name}{STAGED}");
             match (exists(&staged)?, exists(name)?) {
-                (false, false) => return Err(format!("{name} is missing; is its disk mounted?")),
+                (false, false) => return Err(MigrationError::Missing { path: name.clone() }),
                 (false, true) => continue,
                 (true, true) => disk(rename(name, &format!("{name}{REPLACED}")))?,
                 (true, false) => {}
@@ -172,7 +178,7 @@ impl Migration<'_> {
         sync_dirs(plan, disk)
     }
 
-    fn remove_old_files(&self, plan: &Plan, disk: &mut Disk) -> Result<(), String> {
+    fn remove_old_files(&self, plan: &Plan, disk: &mut Disk) -> Result<(), MigrationError> {
         let replaced = plan.files.iter().map(|name| format!("{name}{REPLACED}"));
         for file in replaced.chain(format2::FOUNDED.map(String::from)) {
             disk(DiskRequest::Unlink { file: file.into() })?;
@@ -189,7 +195,7 @@ impl Migration<'_> {
     }
 
     /// Replaces the copies one after the other, so that one survives a crash.
-    fn write_stamp(&self, format: Format, disk: &mut Disk) -> Result<(), String> {
+    fn write_stamp(&self, format: Format, disk: &mut Disk) -> Result<(), MigrationError> {
         for copy in data_dir::COPIES {
             let draft = format!("{copy}.new");
             write_file(&draft, data_dir::encode(&self.stamp, format), disk)?;
@@ -204,7 +210,7 @@ impl Migration<'_> {
 }
 
 /// Replaces a file's contents durably.
-fn write_file(name: &str, bytes: Vec<u8>, disk: &mut Disk) -> Result<(), String> {
+fn write_file(name: &str, bytes: Vec<u8>, disk: &mut Disk) -> Result<(), MigrationError> {
     disk(DiskRequest::Unlink { file: name.into() })?;
     disk(DiskRequest::Write {
         file: name.into(),
@@ -215,7 +221,7 @@ fn write_file(name: &str, bytes: Vec<u8>, disk: &mut Disk) -> Result<(), String>
 }
 
 /// Syncs the directories of the plan's files, and their parents.
-fn sync_dirs(plan: &Plan, disk: &mut Disk) -> Result<(), String> {
+fn sync_dirs(plan: &Plan, disk: &mut Disk) -> Result<(), MigrationError> {
     let mut dirs = Vec::from_iter(plan.files.iter().map(|it| dir_of(it).into()));
     dirs.dedup();
     let files = Vec::new();

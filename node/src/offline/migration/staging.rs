@@ -16,6 +16,7 @@ use seedlog_core::metadata::METADATA;
 use seedlog_core::shard::{lone_local_store, LOCAL_STORE};
 use tracing::Level;
 
+use super::error::MigrationError;
 use crate::disk::data_dir::Stamp;
 use crate::logging::writer::log;
 use crate::offline::format2::{self, Damage, SegmentReader, StoredBatch, Unlisted};
@@ -28,7 +29,7 @@ pub const FIRST_BLOCK: u64 = 1;
 const WRITE_BYTES: usize = 1 << 20;
 
 /// Executes one change to the data directory. Every change of a migration goes through it, so tests can interrupt it.
-pub type Disk<'a> = dyn FnMut(DiskRequest) -> Result<(), String> + 'a;
+pub type Disk<'a> = dyn FnMut(DiskRequest) -> Result<(), MigrationError> + 'a;
 
 /// The directory part of a relative path.
 pub fn dir_of(file: &str) -> &str {
@@ -68,7 +69,7 @@ impl<'a, 'b> Stage<'a, 'b> {
     }
 
     /// Registers a new file with this final name, and returns its temporary name.
-    pub fn create(&mut self, name: &str) -> Result<DiskPath, String> {
+    pub fn create(&mut self, name: &str) -> Result<DiskPath, MigrationError> {
         self.files.push(name.into());
         let file = DiskPath::from(format!("{name}{STAGED}"));
         // An interrupted migration may have left a longer one.
@@ -76,7 +77,12 @@ impl<'a, 'b> Stage<'a, 'b> {
         Ok(file)
     }
 
-    pub fn write(&mut self, file: &DiskPath, at: u64, pieces: Vec<Bytes>) -> Result<(), String> {
+    pub fn write(
+        &mut self,
+        file: &DiskPath,
+        at: u64,
+        pieces: Vec<Bytes>,
+    ) -> Result<(), MigrationError> {
         (self.disk)(DiskRequest::Write {
             file: file.clone(),
             offset: at,
@@ -85,12 +91,17 @@ impl<'a, 'b> Stage<'a, 'b> {
         })
     }
 
-    pub fn allocate(&mut self, file: &DiskPath, len: u64) -> Result<(), String> {
+    pub fn allocate(&mut self, file: &DiskPath, len: u64) -> Result<(), MigrationError> {
         let file = file.clone();
         (self.disk)(DiskRequest::Allocate { file, len })
     }
 
-    pub fn local_store(&mut self, stamp: &Stamp, shards: u16, starts: i32) -> Result<(), String> {
+    pub fn local_store(
+        &mut self,
+        stamp: &Stamp,
+        shards: u16,
+        starts: i32,
+    ) -> Result<(), MigrationError> {
         let file = self.create(LOCAL_STORE)?;
         let bytes = lone_local_store(stamp.node, stamp.directory, shards, starts);
         self.write(&file, 0, vec![bytes])
@@ -101,17 +112,16 @@ impl<'a, 'b> Stage<'a, 'b> {
         &mut self,
         batches: &[(BatchHeader, Bytes)],
         now_ms: i64,
-    ) -> Result<(PartitionId, Manifest), String> {
+    ) -> Result<Manifest, MigrationError> {
         let segment = self.new_segment(METADATA, METADATA_DIR, batches, now_ms)?;
         let end = segment.as_ref().map_or(0, |it| it.end);
         let first = batches.first().map(|(head, _)| (head.leader_epoch, 0));
-        let manifest = Manifest {
+        Ok(Manifest {
             seen: -1,
             segments: Vec::from_iter(segment),
             epochs: first.into_iter().collect(),
             ..manifest(METADATA_DIR, end)
-        };
-        Ok((METADATA, manifest))
+        })
     }
 
     /// Stages new batch indexes for a log's segments, and a segment for its tail. Damaged batches are kept and logged.
@@ -120,7 +130,7 @@ impl<'a, 'b> Stage<'a, 'b> {
         old: &format2::Log,
         seen: i64,
         now_ms: i64,
-    ) -> Result<(PartitionId, Manifest), String> {
+    ) -> Result<Manifest, MigrationError> {
         let mut dropped = self.sort_out_files(old)?;
         let (mut segments, mut damage) = (Vec::new(), Damage::default());
         for segment in old.segments() {
@@ -141,7 +151,7 @@ impl<'a, 'b> Stage<'a, 'b> {
             dropped.remove(&tail.name());
             segments.push(tail);
         }
-        let manifest = Manifest {
+        Ok(Manifest {
             log_start: old.start,
             seen,
             segments,
@@ -149,12 +159,14 @@ impl<'a, 'b> Stage<'a, 'b> {
             epochs: old.epochs.iter().copied().collect(),
             producers: old.producers.clone(),
             ..manifest(&old.dir, old.end)
-        };
-        Ok((old.id, manifest))
+        })
     }
 
     /// Returns the unlisted segments that the broker may remove, and records those that must be set aside.
-    fn sort_out_files(&mut self, old: &format2::Log) -> Result<BTreeSet<SegmentName>, String> {
+    fn sort_out_files(
+        &mut self,
+        old: &format2::Log,
+    ) -> Result<BTreeSet<SegmentName>, MigrationError> {
         let files = format2::list(self.root, &old.dir)?;
         let paths = files.iter().map(|it| format!("{}/{}", old.dir, it.0));
         let paths = BTreeSet::from_iter(paths);
@@ -188,7 +200,7 @@ impl<'a, 'b> Stage<'a, 'b> {
         dir: &str,
         batches: &[(BatchHeader, Bytes)],
         now_ms: i64,
-    ) -> Result<Option<Segment>, String> {
+    ) -> Result<Option<Segment>, MigrationError> {
         let Some(base) = batches.first().map(|(head, _)| head.base_offset) else {
             return Ok(None);
         };
@@ -209,7 +221,12 @@ impl<'a, 'b> Stage<'a, 'b> {
         self.end_rows(rows, now_ms, now_ms).map(Some)
     }
 
-    fn begin_rows(&mut self, id: PartitionId, dir: &str, base: i64) -> Result<Rows, String> {
+    fn begin_rows(
+        &mut self,
+        id: PartitionId,
+        dir: &str,
+        base: i64,
+    ) -> Result<Rows, MigrationError> {
         Ok(Rows {
             id,
             segment: Segment::empty(base, 0),
@@ -220,7 +237,7 @@ impl<'a, 'b> Stage<'a, 'b> {
         })
     }
 
-    fn add_row(&mut self, rows: &mut Rows, batch: &StoredBatch) -> Result<(), String> {
+    fn add_row(&mut self, rows: &mut Rows, batch: &StoredBatch) -> Result<(), MigrationError> {
         // A header that failed its old identity checksum must not get a valid new one.
         let sealed = batch.head.map(|it| seal(self.cluster, rows.id, 0, &it));
         let row = Row {
@@ -240,13 +257,18 @@ impl<'a, 'b> Stage<'a, 'b> {
         }
     }
 
-    fn write_rows(&mut self, rows: &mut Rows) -> Result<(), String> {
+    fn write_rows(&mut self, rows: &mut Rows) -> Result<(), MigrationError> {
         let (at, bytes) = (rows.written, rows.pending.split().freeze());
         rows.written += bytes.len() as u64;
         self.write(&rows.file, at, vec![bytes])
     }
 
-    fn end_rows(&mut self, mut rows: Rows, begun_ms: i64, last_ms: i64) -> Result<Segment, String> {
+    fn end_rows(
+        &mut self,
+        mut rows: Rows,
+        begun_ms: i64,
+        last_ms: i64,
+    ) -> Result<Segment, MigrationError> {
         self.write_rows(&mut rows)?;
         Ok(Segment {
             begun_ms,
@@ -265,7 +287,7 @@ impl<'a, 'b> Stage<'a, 'b> {
     }
 
     /// Sets the unlisted files aside and makes everything durable. Returns the names that the staged files will get.
-    pub fn finish(&mut self) -> Result<Vec<String>, String> {
+    pub fn finish(&mut self) -> Result<Vec<String>, MigrationError> {
         for (file, aside) in &self.set_aside {
             let text = format!("{file}: no journal lists this file, so it is kept as {aside}");
             log(Level::WARN, &text);

@@ -1,8 +1,11 @@
 //! Migrates the saved format 2 data directories with a crash at every step, and with damage in every file.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
+
+use seedlog_core::disk::DiskError;
 
 use super::*;
 use crate::offline::format2::{Damage, SegmentReader};
@@ -44,7 +47,7 @@ impl Drop for Scratch {
 
 impl Scratch {
     fn with(files: &Files) -> Scratch {
-        let name = format!("seedlog-migration-{:?}", draw_id().expect("drawn").0);
+        let name = format!("seedlog-migration-{:?}", random::uuid().expect("drawn").0);
         let folder = Scratch(std::env::temp_dir().join(name));
         for (name, bytes) in files {
             folder.file(name).write_all_at(bytes, 0).expect("written");
@@ -84,7 +87,7 @@ impl Scratch {
     }
 
     /// Migrates as a start does, but fails request number `full_at` as a full disk would. Returns the requests.
-    fn start_until(&self, full_at: usize) -> Result<Vec<DiskRequest>, String> {
+    fn start_until(&self, full_at: usize) -> Result<Vec<DiskRequest>, Box<dyn Error>> {
         let folder = Folder::open(&self.0, true, None)?;
         let migration = Migration {
             root: &self.0,
@@ -98,18 +101,22 @@ impl Scratch {
             migration.resume(folder.format, &mut |request| {
                 requests.push(request.clone());
                 let has_room = requests.len() - 1 != full_at;
-                has_room.then(|| self.apply(&request)).ok_or("full".into())
+                let full = MigrationError::Disk {
+                    path: path_of(&request).into(),
+                    error: DiskError::NoSpace,
+                };
+                has_room.then(|| self.apply(&request)).ok_or(full)
             })?;
         }
         Ok(requests)
     }
 
-    fn start(&self) -> Result<Vec<DiskRequest>, String> {
+    fn start(&self) -> Result<Vec<DiskRequest>, Box<dyn Error>> {
         self.start_until(usize::MAX)
     }
 
     /// Everything that the reader finds, and whether it has reported something.
-    fn read(&self) -> Result<(String, bool), String> {
+    fn read(&self) -> Result<(String, bool), Box<dyn Error>> {
         let stamp = data_dir::stamp_of(&self.0)?.expect("a stamp");
         let old = format2::read(&self.0, &stamp, 0)?;
         let mut damage = Damage::default();
@@ -154,7 +161,11 @@ fn a_migration_that_is_interrupted_at_any_step_ends_with_the_same_files() {
     for old in [older, killed] {
         let whole = Scratch::with(&old);
         let (steps, wanted) = (whole.start().expect("migrated"), whole.files());
-        assert_eq!(whole.start(), Ok(Vec::new()), "nothing is left to do");
+        assert_eq!(
+            whole.start().ok(),
+            Some(Vec::new()),
+            "nothing is left to do"
+        );
         let is_left_over = |name: &&String| name.contains(".format-") || name.contains("founded");
         assert_eq!(wanted.keys().find(is_left_over), None);
         for done in 0..=steps.len() {
@@ -207,7 +218,10 @@ fn a_disk_that_fills_while_files_are_staged_gets_its_room_back() {
         |it: &DiskRequest| matches!(it, DiskRequest::Write { file, .. } if &**file == PLAN);
     for full_at in 0..=steps.iter().position(is_plan).expect("a plan") {
         let folder = Scratch::with(&old);
-        let refusal = folder.start_until(full_at).expect_err("it is full");
+        let refusal = folder
+            .start_until(full_at)
+            .expect_err("it is full")
+            .to_string();
         assert!(refusal.contains("stays at format 2"), "{refusal}");
         assert!(folder.files() == old, "full at {full_at}");
     }
@@ -234,7 +248,7 @@ fn a_flipped_bit_is_refused_or_reported_unless_nothing_needs_that_place() {
                         assert!(found == whole || is_reported, "{name} {at}")
                     }
                     Err(why) => {
-                        assert!(why.contains(name), "{why}");
+                        assert!(why.to_string().contains(name), "{why}");
                         refused += 1;
                     }
                 }
@@ -277,7 +291,7 @@ fn a_lost_or_damaged_file_refuses_the_migration_and_nothing_is_changed() {
             harmed.remove(&name);
             harmed.extend(harm.map(|it| (name.clone(), it)));
             let folder = Scratch::with(&harmed);
-            let refusal = folder.start().expect_err(&name);
+            let refusal = folder.start().expect_err(&name).to_string();
             assert!(refusal.starts_with(&name), "{refusal}");
             assert!(folder.files() == harmed, "{refusal}");
         }
@@ -289,7 +303,10 @@ fn segments_of_a_partition_that_no_journal_lists_refuse_the_migration() {
     let mut files = kept("2-killed");
     let name = "topics/kept-2.37947e8c/00000000000000000000.log";
     files.insert(name.into(), b"records".into());
-    let refusal = Scratch::with(&files).start().expect_err("refused");
+    let refusal = Scratch::with(&files)
+        .start()
+        .expect_err("refused")
+        .to_string();
     assert!(refusal.starts_with(dir_of(name)), "{refusal}");
 }
 
@@ -323,7 +340,7 @@ fn a_migration_does_not_finish_while_the_disk_of_the_topics_is_away() {
     steps[..=stamped].iter().for_each(|it| folder.apply(it));
     let (topics, away) = (folder.0.join("topics"), folder.0.join("away"));
     fs::rename(&topics, &away).expect("moved");
-    let refusal = folder.start().expect_err("refused");
+    let refusal = folder.start().expect_err("refused").to_string();
     assert!(refusal.contains("is its disk mounted?"), "{refusal}");
     fs::rename(&away, &topics).expect("moved");
     folder.start().expect("migrated");

@@ -16,7 +16,8 @@ use tracing::Level;
 use super::handshake::{is_refusal, MET_WITHIN};
 use super::links::{Link, LinkId, Peers, Queued};
 use super::resolver::Name;
-use crate::logging::writer::{log, Once};
+use crate::logging::rate_limit::Once;
+use crate::logging::writer::log;
 
 /// The backoff between connection attempts doubles from the minimum to the maximum.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -28,7 +29,7 @@ const FRAMES_AT_ONCE: usize = 64;
 
 /// Keeps a link connected, forever.
 pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceiver<Queued>) {
-    let (node, is_bulk) = link.id;
+    let LinkId { node, is_bulk } = link.id;
     let (mut pause, mut was_up, mut refusals) = (PAUSE_MIN, false, Once::default());
     let mut names = Default::default();
     loop {
@@ -80,7 +81,7 @@ async fn dial(
         .me
         .voters
         .iter()
-        .find(|it| it.0 == link.id.0 && it.1 != told)
+        .find(|it| it.0 == link.id.node && it.1 != told)
     {
         if let Ok(stream) = dial_at(peers, link.id, of_voters, named).await {
             return Ok(stream);
@@ -103,7 +104,7 @@ async fn dial_at(peers: &Peers, id: LinkId, name: &mut Name, text: &str) -> io::
         }
     }
     let mut stream = connected?;
-    timeout(MET_WITHIN, peers.me.call(&mut stream, id.0, id.1)).await??;
+    timeout(MET_WITHIN, peers.me.call(&mut stream, id.node, id.is_bulk)).await??;
     Ok(stream)
 }
 

@@ -24,8 +24,14 @@ const INCOMING_BYTES: usize = 8 << 20;
 /// The maximum time that a clean shutdown waits for queued datagrams to be sent.
 const FLUSHED_WITHIN: Duration = Duration::from_millis(500);
 
-/// A peer, and whether the link is the one for bulk.
-pub type LinkId = (NodeId, bool);
+/// Identifies one of the two links to a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LinkId {
+    /// The peer.
+    pub node: NodeId,
+    /// Whether the link carries bulk traffic, as opposed to control traffic.
+    pub is_bulk: bool,
+}
 /// A frame that waits for its socket, and its share of the queue's budget.
 pub type Queued = (Vec<Bytes>, OwnedSemaphorePermit);
 /// A new link that needs a dialer, and the receiving end of its queue.
@@ -84,7 +90,8 @@ impl Peers {
     /// Records a node's address, as the node or the metadata reports it. Returns its control link and its bulk link.
     pub fn locate(&self, node: NodeId, address: &str) -> [Arc<Link>; 2] {
         let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
-        [(node, false), (node, true)].map(|id| {
+        [false, true].map(|is_bulk| {
+            let id = LinkId { node, is_bulk };
             let link = links.entry(id).or_insert_with(|| {
                 let (queue, queued) = unbounded_channel();
                 let link = Arc::new(Link {
@@ -120,7 +127,10 @@ impl Peers {
     pub fn send(&self, datagram: Datagram) {
         let Some(link) = self
             .links()
-            .get(&(datagram.to.node, datagram.is_bulk()))
+            .get(&LinkId {
+                node: datagram.to.node,
+                is_bulk: datagram.is_bulk(),
+            })
             .cloned()
         else {
             return;
@@ -157,8 +167,8 @@ impl Peers {
     /// Describes each peer that cannot be reached, with the reason.
     pub fn unreached(&self) -> Vec<String> {
         let links = self.links();
-        let control = links.iter().filter(|((_, is_bulk), _)| !is_bulk);
-        let lines = control.filter_map(|((node, _), link)| {
+        let control = links.iter().filter(|(id, _)| !id.is_bulk);
+        let lines = control.filter_map(|(LinkId { node, .. }, link)| {
             let why = link.trouble.borrow().clone()?;
             Some(format!(
                 "broker {} at {} ({why})",

@@ -16,8 +16,8 @@ use tokio::time::{sleep, timeout};
 use tracing::Level;
 
 use super::handshake::{is_refusal, malformed, read_frame, refusal, MET_WITHIN};
-use super::links::{Link, Peers};
-use crate::logging::writer::{Once, Rarely};
+use super::links::{Link, LinkId, Peers};
+use crate::logging::rate_limit::{Once, Rarely};
 
 /// The maximum number of unauthenticated connections. The oldest is closed first, so silent ones cannot keep a peer
 /// out.
@@ -38,7 +38,7 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
             Some(met) = meetings.join_next() => match met {
                 Ok((host, Ok((hello, stream)))) => {
                     let Hello { from, is_bulk, address, .. } = hello;
-                    let id = (from, is_bulk);
+                    let id = LinkId { node: from, is_bulk };
                     // A restarted peer is not refused for long: the connection of a dead process ends within seconds.
                     if let Some((_, first)) = current.get(&id).filter(|(old, at)| !old.is_finished() && *at != address) {
                         refusals.log(Level::ERROR, format!("refused a peer from {host}: broker {} is already connected from {first}, and a second \
@@ -48,7 +48,7 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
                     let link = peers.locate(from, &address)[usize::from(is_bulk)].clone();
                     let runtime = if is_bulk { bulk.clone() } else { Handle::current() };
                     let reading = read(peers.clone(), link.clone(), stream);
-                    let reader = readers.spawn_on(async move { (id.0, reading.await) }, &runtime);
+                    let reader = readers.spawn_on(async move { (from, reading.await) }, &runtime);
                     // A peer reconnects only after it has abandoned the old connection.
                     if let Some((old, _)) = current.insert(id, (reader, address)) {
                         old.abort();
@@ -102,8 +102,11 @@ async fn read(
         let frame = read_frame(&mut stream, peers.frame_max).await?;
         let bytes = frame.len();
         let datagram = decode(frame).map_err(malformed)?;
-        if (datagram.from.node, datagram.is_bulk()) != link.id || datagram.to.node != peers.me.node
-        {
+        let id = LinkId {
+            node: datagram.from.node,
+            is_bulk: datagram.is_bulk(),
+        };
+        if id != link.id || datagram.to.node != peers.me.node {
             return Err(refusal(
                 "a datagram's sender or receiver does not match its connection",
             ));

@@ -45,7 +45,7 @@ pub fn start(
     let (dialing, runtimes) = (peers.clone(), [control.clone(), bulk.clone()]);
     control.spawn(async move {
         while let Some((link, queue)) = links.recv().await {
-            runtimes[usize::from(link.id.1)].spawn(dialer::run(dialing.clone(), link, queue));
+            runtimes[usize::from(link.id.is_bulk)].spawn(dialer::run(dialing.clone(), link, queue));
         }
     });
     control.spawn(listener::run(peers.clone(), listener, bulk));

@@ -1,17 +1,19 @@
 //! `seedlog start`: turns the cluster flags into the options of a cluster node.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
 use seedlog_core::ids::{NodeId, Uuid};
 
+use crate::cli::error::Failure;
 use crate::config::cluster_id::cluster_id;
 use crate::config::cluster_key::read_key;
 use crate::config::listeners::{self, HostPort, Listener};
-use crate::disk::data_dir::{self, draw_id, stamp_of, Folder};
-use crate::server::broker::{Membership, Options};
+use crate::disk::data_dir::stamp_of;
+use crate::random;
+use crate::server::options::{Membership, Options};
 use crate::server::peers::{Identity, Key};
 
 /// The maximum number of voters. Each connects to every other one.
@@ -26,43 +28,11 @@ fn voter(text: &str) -> Result<(NodeId, HostPort), &'static str> {
     ))
 }
 
-fn bind(address: SocketAddr) -> Result<(Arc<TcpListener>, SocketAddr), String> {
+/// Binds the peer port. Returns it with its actual address.
+pub fn bind(address: SocketAddr) -> Result<(Arc<TcpListener>, SocketAddr), Failure> {
     let bound =
         TcpListener::bind(address).and_then(|it| it.local_addr().map(|at| (Arc::new(it), at)));
-    bound.map_err(|e| format!("cannot listen for peers on {address}: {e}"))
-}
-
-// A doc comment here would be taken for that of the command.
-#[derive(Args, Debug)]
-pub struct Format {
-    /// Data directory. It must be empty or not exist.
-    #[arg(long, default_value = "./seedlog-data")]
-    data: PathBuf,
-    /// This node's id.
-    #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
-    node_id: i32,
-    /// Cluster id, the same on all nodes: an id in Kafka's format, or a name from which the id is derived.
-    #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]
-    cluster_id: Uuid,
-}
-
-impl Format {
-    /// Formats the directory, unless it is already formatted for this node. Returns the message for the user.
-    pub fn run(&self) -> Result<String, String> {
-        let was = stamp_of(&self.data)?.map_or("is now", |_| "was already");
-        let owner = Some((self.cluster_id, NodeId(self.node_id)));
-        let Folder { stamp, format, .. } = Folder::open(&self.data, false, owner)?;
-        let older = match format {
-            data_dir::Format::Current => "",
-            _ => "; it has format 2, which the next start migrates",
-        };
-        let [cluster, directory] = [stamp.cluster, stamp.directory].map(|it| it.to_base64());
-        Ok(format!(
-            "{} {was} formatted for node {} of cluster {cluster}, with directory id {directory}{older}",
-            self.data.display(),
-            self.node_id
-        ))
-    }
+    bound.map_err(|e| Failure::io(format!("cannot listen for peers on {address}"), e))
 }
 
 #[derive(Args, Debug)]
@@ -111,29 +81,31 @@ const KAFKA_PORT: u16 = 9092;
 
 impl Seat {
     /// Reads the cluster key. Only a cluster on loopback may run without one.
-    fn key(&self) -> Result<Key, String> {
+    fn key(&self) -> Result<Key, Failure> {
         let mut addresses = self
             .voters
             .iter()
             .map(|(_, at)| at)
             .chain(&self.peer_listen);
         match (&self.cluster_key_file, addresses.find(|at| !at.is_loopback())) {
-            (Some(path), _) => read_key(path),
+            (Some(path), _) => Ok(read_key(path)?),
             (None, None) => Ok(Key::default()),
-            (None, Some(at)) => Err(format!("peer address {at} is not on loopback, so --cluster-key-file is required; without a key anyone \
-                 could connect as a broker")),
+            (None, Some(at)) => Err(Failure::failed(format!(
+                "peer address {at} is not on loopback, so --cluster-key-file is required; without a key anyone could \
+                 connect as a broker"
+            ))),
         }
     }
 
     /// Builds the identity that this node presents to its peers.
-    fn identity(&self, cluster: Uuid, node: NodeId) -> Result<Identity, String> {
+    fn identity(&self, cluster: Uuid, node: NodeId) -> Result<Identity, Failure> {
         let mut voters = Vec::from_iter(self.voters.iter().map(|(id, at)| (*id, at.to_string())));
         voters.sort();
         if voters.windows(2).any(|pair| pair[0].0 == pair[1].0) || voters.len() > BROKERS_MAX.into()
         {
-            return Err(format!(
+            return Err(Failure::failed(format!(
                 "--voters must list each node once, and at most {BROKERS_MAX} nodes"
-            ));
+            )));
         }
         let key = self.key()?;
         let named = self.voters.iter().find(|it| it.0 == node).map(|it| &it.1);
@@ -144,7 +116,7 @@ impl Seat {
             .or(self.peer_listen.as_ref());
         let address = own.map(HostPort::to_string).unwrap_or_default();
         if own.is_some_and(|it| it.is_unspecified() || it.port == 0) {
-            return Err(format!("cannot advertise {address} to peers; give a reachable address with --peer-advertise HOST:PORT"));
+            return Err(Failure::failed(format!("cannot advertise {address} to peers; give a reachable address with --peer-advertise HOST:PORT")));
         }
         if voters.is_empty() {
             voters.push((node, address.clone()));
@@ -176,20 +148,22 @@ impl Seat {
     }
 
     /// Adds the cluster flags to the options that every broker has. `is_default_dir` means that --data was not given.
-    pub fn take(self, mut options: Options, is_default_folder: bool) -> Result<Options, String> {
+    pub fn take(self, mut options: Options, is_default_folder: bool) -> Result<Options, Failure> {
         if self.rack.as_ref().is_some_and(|it| it.len() > 255) {
-            return Err("--rack must be at most 255 bytes long".into());
+            return Err(Failure::failed("--rack must be at most 255 bytes long"));
         }
         if self.controller_only && self.peer_listen.is_none() {
-            return Err(
-                "--controller-only needs --peer-listen, so that brokers can connect to this node"
-                    .into(),
-            );
+            return Err(Failure::failed(
+                "--controller-only needs --peer-listen, so that brokers can connect to this node",
+            ));
         }
         let stamp = stamp_of(&options.data)?;
         let cluster = self.cluster_id.or(stamp.map(|it| it.cluster));
         let node = self.node_id.map(NodeId).or(stamp.map(|it| it.node));
-        let me = self.identity(cluster.map_or_else(draw_id, Ok)?, node.unwrap_or(NodeId(0)))?;
+        let me = self.identity(
+            cluster.map_or_else(random::uuid, Ok)?,
+            node.unwrap_or(NodeId(0)),
+        )?;
         if self.listen.is_some() || self.advertise.is_some() || options.listeners.is_empty() {
             let listen = self
                 .listen
@@ -202,7 +176,7 @@ impl Seat {
         let listeners = listeners::checked(options.listeners)?;
         let refusal = self.refusal_to_format(&options.data, is_default_folder);
         if let (None, Some(why)) = (stamp, &refusal) {
-            return Err(why.clone());
+            return Err(Failure::failed(why));
         }
         let peer_port = self
             .peer_listen
@@ -221,74 +195,4 @@ impl Seat {
             ..options
         })
     }
-}
-
-/// Adds an offset to a port. Port 0 stays 0, so that the system chooses.
-fn above(port: u16, by: u16) -> Result<u16, String> {
-    match port {
-        0 => Ok(0),
-        _ => port.checked_add(by).ok_or(format!(
-            "there are too few ports above {port} for all brokers; choose a lower port"
-        )),
-    }
-}
-
-/// Adds an offset to the bound and the advertised port of a listener.
-fn listener_above(mut listener: Listener, by: u16) -> Result<Listener, String> {
-    for address in std::iter::once(&mut listener.listen).chain(&mut listener.advertise) {
-        address.port = above(address.port, by)?;
-    }
-    Ok(listener)
-}
-
-/// The data directory of one broker of `dev --brokers`.
-pub fn folder_of(data: &Path, id: u16) -> PathBuf {
-    data.join(format!("broker-{id}"))
-}
-
-/// Builds the options of each broker of `dev --brokers`, with subdirectories and consecutive ports.
-pub fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, String> {
-    let name = options.data.display();
-    if stamp_of(&options.data)?.is_some() {
-        return Err(format!("{name}: the directory holds a single broker's data, which `dev` cannot turn into a cluster; choose \
-             another directory with --data"));
-    }
-    let folder = |id: u16| folder_of(&options.data, id);
-    let (mut cluster, mut voters, mut listeners) = (None, Vec::new(), Vec::new());
-    for id in 1..=brokers {
-        cluster = cluster.or(stamp_of(&folder(id))?.map(|stamp| stamp.cluster));
-        let (listener, address) = bind((Ipv4Addr::LOCALHOST, 0).into())?;
-        voters.push((NodeId(id.into()), address.to_string()));
-        listeners.push(listener);
-    }
-    let (cluster, key) = (cluster.map_or_else(draw_id, Ok)?, Key(draw_id()?.0.into()));
-    let each = (1..=brokers).zip(listeners).map(|(id, listener)| {
-        let for_clients = options
-            .listeners
-            .iter()
-            .map(|it| listener_above(it.clone(), id - 1));
-        let metrics = options
-            .metrics
-            .map(|at| above(at.port(), id - 1).map(|port| (at.ip(), port).into()));
-        Ok(Options {
-            listeners: for_clients.collect::<Result<_, _>>()?,
-            metrics: metrics.transpose()?,
-            data: folder(id),
-            cluster: Some(Membership {
-                me: Identity {
-                    node: NodeId(id.into()),
-                    cluster,
-                    address: voters[usize::from(id) - 1].1.clone(),
-                    voters: voters.clone(),
-                    key: key.clone(),
-                },
-                listener: Some(listener),
-                rack: None,
-                is_broker: true,
-                in_process: brokers,
-            }),
-            ..options.clone()
-        })
-    });
-    each.collect()
 }

@@ -1,0 +1,96 @@
+//! The error that ends a command, and the exit code for it.
+
+use std::io;
+
+use crate::cli::advice::with_advice;
+use crate::cli::produce::line_error::LineError;
+use crate::client::error::ClientError;
+use crate::config::cluster_key::KeyError;
+use crate::config::listeners::ListenerError;
+use crate::config::units::NotNameValue;
+use crate::disk::data_dir::DataDirError;
+use crate::offline::check::CheckError;
+use crate::random::RandomError;
+use crate::server::error::ServerError;
+
+/// A command has failed. The `Display` text is the message for the user.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    #[error("{}", with_advice(.0))]
+    Client(#[from] ClientError),
+    #[error(transparent)]
+    Server(#[from] ServerError),
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    #[error(transparent)]
+    Listener(#[from] ListenerError),
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    #[error(transparent)]
+    Check(#[from] CheckError),
+    #[error(transparent)]
+    Random(#[from] RandomError),
+    #[error(transparent)]
+    Usage(#[from] NotNameValue),
+    /// The command itself refuses to continue, for this reason.
+    #[error("{0}")]
+    Failed(String),
+    #[error("{subject}: {source}")]
+    Io { subject: String, source: io::Error },
+    #[error("line {number} of the input: {source}{consequence}")]
+    Line {
+        number: u64,
+        source: LineError,
+        consequence: &'static str,
+    },
+    #[error("{first}; and then {then}")]
+    Both {
+        first: Box<Failure>,
+        then: Box<Failure>,
+    },
+    #[error("stopped before the end of the input")]
+    Interrupted,
+    /// The reader of the output has seen enough, as in `seedlog consume clicks | head`. This counts as success.
+    #[error("the output was closed")]
+    OutputClosed,
+}
+
+impl Failure {
+    /// See [`Failure::Failed`].
+    pub fn failed(reason: impl Into<String>) -> Failure {
+        Failure::Failed(reason.into())
+    }
+
+    /// An I/O error. `subject` names the file, or what was attempted.
+    pub fn io(subject: impl ToString, source: io::Error) -> Failure {
+        Failure::Io {
+            subject: subject.to_string(),
+            source,
+        }
+    }
+
+    /// A write to standard output or standard error has failed.
+    pub fn output(error: io::Error) -> Failure {
+        match error.kind() {
+            io::ErrorKind::BrokenPipe => Failure::OutputClosed,
+            _ => Failure::io("cannot write the output", error),
+        }
+    }
+
+    /// Whether no broker could be reached, or the connection was lost.
+    pub fn is_unreachable(&self) -> bool {
+        matches!(self, Failure::Client(error) if error.is_unreachable())
+    }
+
+    /// The exit code of the process. `seedlog --help` lists the codes.
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Failure::OutputClosed => 0,
+            Failure::Usage(_) => 2,
+            _ if self.is_unreachable() => 3,
+            Failure::Interrupted => 130,
+            Failure::Both { first, .. } => first.exit_code(),
+            _ => 1,
+        }
+    }
+}

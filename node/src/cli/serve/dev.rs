@@ -1,0 +1,144 @@
+//! `seedlog dev`: runs a standalone broker on loopback, or with `--brokers` a whole cluster in one process.
+
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use seedlog_core::ids::NodeId;
+
+use super::flags::Serving;
+use super::process::{greet, one};
+use super::start::{bind, BROKERS_MAX};
+use crate::cli::arguments::Arguments;
+use crate::cli::error::Failure;
+use crate::config::listeners::{self, HostPort, Listener};
+use crate::disk::data_dir::stamp_of;
+use crate::random;
+use crate::server::broker;
+use crate::server::options::{Membership, Options};
+use crate::server::peers::{Identity, Key};
+
+#[derive(Args, Debug)]
+pub struct Dev {
+    /// Port to listen on.
+    #[arg(long, default_value_t = 9092)]
+    port: u16,
+    /// Number of brokers to run as a cluster in this process. They use consecutive ports and subdirectories of --data.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=i64::from(BROKERS_MAX)))]
+    brokers: u16,
+    /// Refuse to start unless the data directory already holds a broker's data. This guards against an unmounted disk.
+    #[arg(long)]
+    must_exist: bool,
+    #[command(flatten)]
+    pub serving: Serving,
+}
+
+/// Runs `dev`.
+pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), Failure> {
+    let mut options = given.serving.options(arguments, given.must_exist);
+    if let Some(it) = options.listeners.iter().find(|it| !it.listen.is_loopback()) {
+        return Err(Failure::failed(format!(
+            "{}: `dev` listens on loopback only; use `seedlog start` for other addresses",
+            it.listen
+        )));
+    }
+    options
+        .listeners
+        .push(Listener::unnamed(HostPort::loopback(given.port), None));
+    options.listeners = listeners::checked(options.listeners)?;
+    if given.brokers == 1 {
+        let inside = (1..)
+            .take_while(|id| folder_of(&options.data, *id).is_dir())
+            .count();
+        if inside > 1 {
+            return Err(Failure::failed(format!(
+                "{}: the directory holds the data of {inside} brokers; start them with --brokers {inside}",
+                options.data.display()
+            )));
+        }
+        return one(options, None);
+    }
+    let all = in_one_process(&options, given.brokers)?;
+    let folders = Vec::from_iter(all.iter().map(|it| it.data.display().to_string()));
+    Ok(broker::run(all, move |addresses| {
+        let rows = (1..).zip(addresses).zip(&folders);
+        let rows =
+            rows.map(|((id, address), folder)| format!("  broker {id}  {address}  {folder}\n"));
+        greet(addresses[0], &options.data, &String::from_iter(rows));
+    })?)
+}
+
+/// Adds an offset to a port. Port 0 stays 0, so that the system chooses.
+fn above(port: u16, by: u16) -> Result<u16, Failure> {
+    match port {
+        0 => Ok(0),
+        _ => port.checked_add(by).ok_or_else(|| {
+            Failure::failed(format!(
+                "there are too few ports above {port} for all brokers; choose a lower port"
+            ))
+        }),
+    }
+}
+
+/// Adds an offset to the bound and the advertised port of a listener.
+fn listener_above(mut listener: Listener, by: u16) -> Result<Listener, Failure> {
+    for address in std::iter::once(&mut listener.listen).chain(&mut listener.advertise) {
+        address.port = above(address.port, by)?;
+    }
+    Ok(listener)
+}
+
+/// The data directory of one broker of `dev --brokers`.
+fn folder_of(data: &Path, id: u16) -> PathBuf {
+    data.join(format!("broker-{id}"))
+}
+
+/// Builds the options of each broker of `dev --brokers`, with subdirectories and consecutive ports.
+fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, Failure> {
+    let name = options.data.display();
+    if stamp_of(&options.data)?.is_some() {
+        return Err(Failure::failed(format!("{name}: the directory holds a single broker's data, which `dev` cannot turn into a cluster; choose \
+             another directory with --data")));
+    }
+    let folder = |id: u16| folder_of(&options.data, id);
+    let (mut cluster, mut voters, mut listeners) = (None, Vec::new(), Vec::new());
+    for id in 1..=brokers {
+        cluster = cluster.or(stamp_of(&folder(id))?.map(|stamp| stamp.cluster));
+        let (listener, address) = bind((Ipv4Addr::LOCALHOST, 0).into())?;
+        voters.push((NodeId(id.into()), address.to_string()));
+        listeners.push(listener);
+    }
+    let (cluster, key) = (
+        cluster.map_or_else(random::uuid, Ok)?,
+        Key(random::uuid()?.0.into()),
+    );
+    let each = (1..=brokers).zip(listeners).map(|(id, listener)| {
+        let for_clients = options
+            .listeners
+            .iter()
+            .map(|it| listener_above(it.clone(), id - 1));
+        let metrics = options
+            .metrics
+            .map(|at| above(at.port(), id - 1).map(|port| (at.ip(), port).into()));
+        Ok(Options {
+            listeners: for_clients.collect::<Result<_, _>>()?,
+            metrics: metrics.transpose()?,
+            data: folder(id),
+            cluster: Some(Membership {
+                me: Identity {
+                    node: NodeId(id.into()),
+                    cluster,
+                    address: voters[usize::from(id) - 1].1.clone(),
+                    voters: voters.clone(),
+                    key: key.clone(),
+                },
+                listener: Some(listener),
+                rack: None,
+                is_broker: true,
+                in_process: brokers,
+            }),
+            ..options.clone()
+        })
+    });
+    each.collect()
+}

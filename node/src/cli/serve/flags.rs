@@ -1,0 +1,121 @@
+//! The flags that `seedlog dev` and `seedlog start` share.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use clap::Args;
+
+use crate::cli::arguments::Arguments;
+use crate::config::listeners::Listener;
+use crate::config::settings::Chosen;
+use crate::disk::data_dir;
+use crate::logging::writer::Style;
+use crate::server::options::{JournalSize, Options};
+
+/// The end of the long help of `dev` and `start`.
+pub fn broker_help() -> String {
+    format!(
+        "Each flag and setting has an environment variable: SEEDLOG_DATA for --data, SEEDLOG_NUM_PARTITIONS for \
+         num.partitions.\nA flag overrides a variable, and a variable overrides the file.\n\n{}",
+        Chosen::help()
+    )
+}
+
+#[derive(Args, Debug)]
+pub struct Serving {
+    /// Serve /metrics, /livez and /readyz over HTTP on this port.
+    #[arg(long)]
+    metrics_port: Option<u16>,
+    /// Address that the metrics port binds to.
+    #[arg(long, default_value = "127.0.0.1")]
+    metrics_host: IpAddr,
+    /// Add a named client listener, such as 'inside://0.0.0.0:9092?advertise=broker-1:9092'; may be repeated.
+    #[arg(long = "listener", value_name = "NAME://HOST:PORT", value_parser = Listener::parse)]
+    listeners: Vec<Listener>,
+    /// Data directory. The default is ./seedlog-data.
+    #[arg(long)]
+    pub data: Option<PathBuf>,
+    /// Number of shards. 0 means one per core, limited to one per 64 MiB of memory. If the number changes, a standalone
+    /// broker moves its partitions before it serves; a cluster node keeps its original number.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=i64::from(data_dir::SHARDS_MAX)))]
+    shards: u16,
+    /// Initial size of each shard's journal, such as 32MiB.
+    #[arg(long, default_value = "32MiB", value_parser = journal_bytes)]
+    journal_initial_bytes: u64,
+    /// Maximum size of each shard's journal. A batch may be at most an eighth of this size.
+    #[arg(long, default_value = "128MiB", value_parser = journal_bytes)]
+    journal_max_bytes: u64,
+    /// Seconds to wait for a clean shutdown, for example on a full disk, before the process exits anyway.
+    #[arg(long, default_value_t = 25, value_parser = seconds)]
+    stop_max_seconds: u32,
+    /// A setting under its Kafka name, as name=value; may be repeated. Or a config file: Kafka's server.properties, or
+    /// TOML as `seedlog config default` prints it.
+    #[arg(long = "config")]
+    configs: Vec<String>,
+    /// Format of the log on standard error. json writes one object per line.
+    #[arg(long, default_value = "text")]
+    pub log_format: Style,
+    /// For tests: limit disk writes to this rate.
+    #[arg(long, hide = true)]
+    disk_bytes_per_second: Option<u64>,
+}
+
+impl Serving {
+    /// Builds the options of a standalone broker that has only the named listeners.
+    pub fn options(self, arguments: &Arguments, must_exist: bool) -> Options {
+        let fits = |it: Chosen| it.check_journal(self.journal_max_bytes).map(|()| it);
+        let chosen = Chosen::parse(&self.configs)
+            .and_then(fits)
+            .unwrap_or_else(|error| arguments.refuse_setting(&error));
+        Options {
+            listeners: self.listeners,
+            metrics: self
+                .metrics_port
+                .map(|port| SocketAddr::new(self.metrics_host, port)),
+            data: self.data.unwrap_or("./seedlog-data".into()),
+            must_exist,
+            cluster: None,
+            shards: self.shards,
+            journal_bytes: JournalSize {
+                initial: self.journal_initial_bytes.min(self.journal_max_bytes),
+                max: self.journal_max_bytes,
+            },
+            chosen,
+            stop_max: Duration::from_secs(self.stop_max_seconds.into()),
+            disk_bytes_per_second: self.disk_bytes_per_second,
+        }
+    }
+}
+
+/// Parses a journal size, and rounds it down to whole pages.
+fn journal_bytes(text: &str) -> Result<u64, String> {
+    let ByteSize(bytes) = text.parse()?;
+    match bytes {
+        0x0002_0000..=0x10_0000_0000 => Ok(bytes - bytes % 4096),
+        _ => Err("expected a size from 128KiB to 64GiB".into()),
+    }
+}
+
+/// Parses a number of seconds, or a duration with a unit that amounts to whole seconds.
+fn seconds(text: &str) -> Result<u32, &'static str> {
+    let time = humantime::parse_duration(text).ok();
+    let whole = time.filter(|it| it.subsec_nanos() == 0);
+    let seconds = whole.map_or(text.parse().ok(), |it| it.as_secs().try_into().ok());
+    seconds.ok_or("expected a number of seconds, or a duration such as 2m")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn seconds_may_have_a_unit() {
+        assert_eq!(["25", "2m"].map(super::seconds), [Ok(25), Ok(120)]);
+        assert!(super::seconds("900ms").is_err());
+    }
+
+    #[test]
+    fn a_journal_has_whole_pages() {
+        assert_eq!(super::journal_bytes("1MB"), Ok(244 * 4096));
+    }
+}

@@ -1,0 +1,42 @@
+//! `seedlog format`: stamps an empty data directory with a cluster id and a node id.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use seedlog_core::ids::{NodeId, Uuid};
+
+use crate::config::cluster_id::cluster_id;
+use crate::disk::data_dir::{self, stamp_of, DataDirError, Folder};
+
+// A doc comment here would be taken for that of the command.
+#[derive(Args, Debug)]
+pub struct Format {
+    /// Data directory. It must be empty or not exist.
+    #[arg(long, default_value = "./seedlog-data")]
+    data: PathBuf,
+    /// This node's id.
+    #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
+    node_id: i32,
+    /// Cluster id, the same on all nodes: an id in Kafka's format, or a name from which the id is derived.
+    #[arg(long, allow_hyphen_values = true, value_parser = cluster_id)]
+    cluster_id: Uuid,
+}
+
+impl Format {
+    /// Formats the directory, unless it is already formatted for this node. Returns the message for the user.
+    pub fn run(&self) -> Result<String, DataDirError> {
+        let was = stamp_of(&self.data)?.map_or("is now", |_| "was already");
+        let owner = Some((self.cluster_id, NodeId(self.node_id)));
+        let Folder { stamp, format, .. } = Folder::open(&self.data, false, owner)?;
+        let older = match format {
+            data_dir::Format::Current => "",
+            _ => "; it has format 2, which the next start migrates",
+        };
+        let [cluster, directory] = [stamp.cluster, stamp.directory].map(|it| it.to_base64());
+        Ok(format!(
+            "{} {was} formatted for node {} of cluster {cluster}, with directory id {directory}{older}",
+            self.data.display(),
+            self.node_id
+        ))
+    }
+}

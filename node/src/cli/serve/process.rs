@@ -1,0 +1,62 @@
+//! The frame around a running broker: the panic hook, the log, the startup banner and the exit code.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::process::ExitCode;
+
+use tracing::Level;
+
+use crate::cli::arguments::Arguments;
+use crate::cli::error::Failure;
+use crate::logging::writer::{self, log, Style};
+use crate::server::options::Options;
+use crate::server::{broker, panics};
+
+/// Sets up the process for a broker, calls `run`, and logs its error.
+pub fn serve(
+    style: Style,
+    arguments: &Arguments,
+    run: impl FnOnce() -> Result<(), Failure>,
+) -> ExitCode {
+    panics::end_the_process();
+    writer::start_log(style);
+    arguments
+        .warnings
+        .iter()
+        .for_each(|it| log(Level::WARN, it));
+    let reason = run().err().map(|error| error.to_string());
+    writer::finish(reason.as_deref());
+    // After a failure other threads may still run, and the process must not wait for them.
+    reason.map_or(ExitCode::SUCCESS, |_| std::process::exit(1))
+}
+
+/// Runs one broker, which logs `when_ready` once it serves.
+pub fn one(options: Options, when_ready: Option<String>) -> Result<(), Failure> {
+    let data = options.data.clone();
+    Ok(broker::run(vec![options], move |addresses| {
+        when_ready.iter().for_each(|it| log(Level::INFO, it));
+        greet(addresses[0], &data, "");
+    })?)
+}
+
+/// Prints the startup banner. Scripts parse its first line.
+pub fn greet(address: SocketAddr, data: &std::path::Path, table: &str) {
+    let me = std::env::current_exe().map_or("seedlog".into(), |path| path.display().to_string());
+    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+".contains(c);
+    let me = match me.chars().all(plain) {
+        true => me,
+        // Quote the path, so that the commands work when they are pasted.
+        false => format!("'{}'", me.replace('\'', r"'\''")),
+    };
+    let to = match address.port() {
+        9092 if address.ip() == Ipv4Addr::LOCALHOST => String::new(),
+        _ => format!(" -b {address}"),
+    };
+    let folder = data.display();
+    writer::greet(&format!(
+        "seedlog is ready on {address}, data in {folder}\n\
+         {table}try:\n  \
+         {me} topic create clicks --partitions 3{to}\n  \
+         echo 'user1:hello' | {me} produce clicks --key-separator :{to}\n  \
+         {me} consume clicks --until-end{to}"
+    ));
+}

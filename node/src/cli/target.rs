@@ -1,0 +1,25 @@
+//! The `--bootstrap` flag, which every command that talks to a broker has.
+
+use clap::Args;
+
+use crate::client::connection::with_port;
+
+// A doc comment here would become the help text of each command.
+#[derive(Args, Clone, Debug)]
+pub struct Target {
+    /// Broker address, or a comma-separated list of them. SEEDLOG_BOOTSTRAP also sets it.
+    #[arg(long, short = 'b', visible_alias = "bootstrap-server", global = true, default_value = "127.0.0.1:9092", value_parser = addresses)]
+    pub bootstrap: String,
+}
+
+fn addresses(text: &str) -> Result<String, &'static str> {
+    let has_port = |it| {
+        with_port(it)
+            .rsplit_once(':')
+            .is_some_and(|it| it.1.parse::<u16>().is_ok())
+    };
+    match !text.contains('/') && text.split(',').all(has_port) {
+        true => Ok(text.into()),
+        false => Err("expected HOST or HOST:PORT"),
+    }
+}

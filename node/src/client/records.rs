@@ -1,0 +1,53 @@
+//! Builds Produce and Fetch requests.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use seedlog_core::api::*;
+
+use crate::client::topics::topic_ref;
+
+/// The maximum size of a decompressed batch.
+pub const PLAIN_BYTES_MAX: u64 = 256 << 20;
+
+/// Builds a produce request for one batch, with acks=all.
+pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {
+    let partitions = vec![PartitionProduce {
+        index,
+        records: Some(batch),
+    }];
+    Request::Produce(ProduceRequest {
+        transactional_id: None,
+        acks: -1,
+        timeout_ms: 30_000,
+        zstd_allowed: true,
+        by_id: false,
+        topics: vec![TopicProduce {
+            topic: topic_ref(topic),
+            partitions,
+        }],
+    })
+}
+
+/// Builds a request that fetches each partition from its offset in `next`.
+pub fn fetch_request(topic: TopicRef, next: &BTreeMap<i32, i64>) -> Request {
+    let partitions = next.iter().map(|(index, offset)| PartitionFetch {
+        follower: None,
+        index: *index,
+        current_leader_epoch: -1,
+        fetch_offset: *offset,
+        last_fetched_epoch: -1,
+        max_bytes: 4 << 20,
+    });
+    Request::Fetch(FetchRequest {
+        max_wait_ms: 500,
+        min_bytes: 1,
+        max_bytes: 16 << 20,
+        session_epoch: -1,
+        topics: vec![TopicFetch {
+            topic,
+            partitions: partitions.collect(),
+        }],
+        ..FetchRequest::default()
+    })
+}

@@ -1,0 +1,145 @@
+//! The options that a broker is started with, and their translation into each shard's `Config`.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use seedlog_core::config::{ClientListener, Config, Knobs, Settings};
+use seedlog_core::ids::{NodeId, ShardId};
+use seedlog_core::limits::Limits;
+
+use crate::config::listeners::Listener;
+use crate::config::settings::Chosen;
+use crate::disk::data_dir::Folder;
+use crate::http;
+use crate::server::descriptors::{raise_open_files, Descriptors};
+use crate::server::error::ServerError;
+use crate::server::peers::{self, Identity};
+
+/// Everything that a broker is started with.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Where to listen for clients: at least one.
+    pub listeners: Vec<Listener>,
+    /// Where to serve metrics and health, if anywhere.
+    pub metrics: Option<SocketAddr>,
+    /// The data directory.
+    pub data: PathBuf,
+    /// Whether the data directory must already hold a broker's data.
+    pub must_exist: bool,
+    /// The number of shards; 0 for one per core. If it differs from the last start, partitions are resharded first.
+    pub shards: u16,
+    /// The size limits of each shard's journal.
+    pub journal_bytes: JournalSize,
+    /// The settings from `--config`.
+    pub chosen: Chosen,
+    /// How long a clean stop may take.
+    pub stop_max: Duration,
+    /// For tests: the write rate of the disk, for all shards together.
+    pub disk_bytes_per_second: Option<u64>,
+    /// `None` for a standalone broker.
+    pub cluster: Option<Membership>,
+}
+
+/// The size limits of a journal, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct JournalSize {
+    /// The size of a new journal.
+    pub initial: u64,
+    /// The size up to which a journal may grow.
+    pub max: u64,
+}
+
+/// A broker's membership in a cluster.
+#[derive(Clone, Debug)]
+pub struct Membership {
+    /// This node's identity, and the initial voters.
+    pub me: Identity,
+    /// The peer port. A sole voter needs none.
+    pub listener: Option<Arc<std::net::TcpListener>>,
+    /// `broker.rack`.
+    pub rack: Option<String>,
+    /// Whether the node may host replicas.
+    pub is_broker: bool,
+    /// The number of brokers in this process. They share its file descriptors and its log.
+    pub in_process: u16,
+}
+
+impl Options {
+    /// Opens and locks the data directory, and migrates it if it has an older format.
+    pub fn open_folder(&self) -> Result<Folder, ServerError> {
+        let owner = self.cluster.as_ref().map(|it| (it.me.cluster, it.me.node));
+        let folder = Folder::open(&self.data, self.must_exist, owner)?;
+        crate::offline::migration::run(&folder, self.journal_bytes.initial)?;
+        Ok(folder)
+    }
+
+    /// This broker's id, if the process runs several brokers. Its log lines and errors then start with that id.
+    pub fn label(&self) -> Option<NodeId> {
+        let shares = self.cluster.as_ref().filter(|it| it.in_process > 1);
+        shares.map(|it| it.me.node)
+    }
+
+    /// Applies these options and the bound listeners to a shard's config.
+    pub fn applied_to(&self, mut config: Config, listeners: &[ClientListener]) -> Config {
+        if let Some(cluster) = &self.cluster {
+            config.voters = cluster.me.ids();
+            config.peer_address = cluster.me.address.clone();
+            (config.rack, config.is_broker) = (cluster.rack.clone(), cluster.is_broker);
+            config.advertised = listeners.first().map(|it| it.advertised.clone());
+        }
+        self.chosen.applied_to(config)
+    }
+
+    /// Divides this broker's share of the open file limit for `running` data shards.
+    pub fn descriptors(&self, running: u16) -> Result<Descriptors, ServerError> {
+        let (limit, cluster) = (raise_open_files(), self.cluster.as_ref());
+        let share = limit / cluster.map_or(1, |it| u64::from(it.in_process));
+        let with_peers = cluster.filter(|it| it.listener.is_some());
+        let apart = self.metrics.map_or(0, |_| http::DESCRIPTORS)
+            + with_peers.map_or(0, |it| peers::descriptors(&it.me));
+        let files = Descriptors::divide(share.saturating_sub(apart), running + 1);
+        match files.sockets {
+            0 => Err(ServerError::TooFewFiles {
+                limit,
+                shards: running,
+            }),
+            _ => Ok(files),
+        }
+    }
+}
+
+/// Builds a shard's config from the data directory and the defaults. `running` exceeds `wanted` while resharding.
+pub fn shard_config(
+    folder: &Folder,
+    shard: u16,
+    wanted: u16,
+    running: u16,
+    journal_bytes: JournalSize,
+) -> Config {
+    Config {
+        node: folder.stamp.node,
+        cluster_id: folder.stamp.cluster,
+        directory_id: folder.stamp.directory,
+        shard: ShardId(shard),
+        shards: wanted,
+        running,
+        advertised: None,
+        auto_create_topics: true,
+        default_partitions: 1,
+        settings: Settings::DEFAULT,
+        data_dir: std::path::absolute(&folder.path)
+            .unwrap_or_default()
+            .display()
+            .to_string(),
+        limits: Limits::default().for_shards(wanted),
+        voters: Vec::new(),
+        peer_address: String::new(),
+        rack: None,
+        is_broker: true,
+        journal_initial_bytes: journal_bytes.initial,
+        journal_max_bytes: journal_bytes.max,
+        knobs: Knobs::default(),
+    }
+}
