@@ -21,7 +21,7 @@ use std::thread;
 use seedlog_core::disk::{DiskOp, DiskRequest};
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::disk::planted::has_bug;
+use crate::disk::planted::planted;
 use crate::disk::reads::Recent;
 use crate::disk::worker::{path_of, Device, Job, Worker};
 use crate::server::event::Event;
@@ -161,7 +161,7 @@ impl Executor {
             || (path.starts_with("journal/") && path.contains(".ring"))
         {
             true => &self.journal,
-            false if op.request.is_write_through() && !has_bug("through-behind-others") => {
+            false if op.request.is_write_through() && !planted!(WriteThroughSharesThread) => {
                 self.lane_to_write_through()
             }
             // A checkpoint follows the sync of its segments, and must not wait behind the next ones' writes.
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_through_waits_for_no_other_thread_and_keeps_no_file_open() {
+    fn write_through_waits_for_no_other_thread_and_keeps_no_file_open() {
         let root = std::env::temp_dir().join(format!("seedlog-through-{}", std::process::id()));
         std::fs::create_dir_all(&root).expect("made");
         let (done, mut events) = tokio::sync::mpsc::unbounded_channel();

@@ -21,7 +21,7 @@ use rustix::io::Errno;
 
 use crate::disk::huge_pages::{HugePages, ALIGNED, HUGE_PAGE};
 use crate::disk::pacing::Pace;
-use crate::disk::planted::has_bug;
+use crate::disk::planted::planted;
 
 /// The maximum number of slices in one system call (IOV_MAX).
 const SLICES_MAX: usize = 1024;
@@ -173,7 +173,7 @@ impl Handle {
                 Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
                     self.may_be_direct = false;
                 }
-                Err(_) if has_bug("direct-error-ignored") => return Ok(()),
+                Err(_) if planted!(IgnoreDirectWriteError) => return Ok(()),
                 written => return Ok(written?),
             }
         }
@@ -206,7 +206,7 @@ impl Handle {
                 other => other,
             }
         };
-        if !has_bug("first-block-lost") {
+        if !planted!(LoseFirstBlock) {
             self.write(offset, &part(offset, from))?;
         }
         let mut at = from;
@@ -216,16 +216,12 @@ impl Handle {
                 None => (to - at, Duration::ZERO),
             };
             std::thread::sleep(pause);
-            let place = if has_bug("slices-in-one-place") {
-                from
-            } else {
-                at
-            };
+            let place = if planted!(SlicesOverlap) { from } else { at };
             self.write_blocks(place, &part(at, at + bytes), buffer)
                 .map_err(counted_from(at))?;
             at += bytes;
         }
-        let end = if has_bug("last-block-lost") { to } else { end };
+        let end = if planted!(LoseLastBlock) { to } else { end };
         self.write(to, &part(to, end)).map_err(counted_from(to))
     }
 }
@@ -276,11 +272,9 @@ fn write_through(file: &File, buffer: &mut [u8], mut at: u64, pieces: &[Bytes]) 
             (filled, rest) = (filled + now.len(), later);
         }
     }
-    let filled = if has_bug("stale-buffer-written") {
-        buffer.len()
-    } else {
-        filled
-    };
+    if planted!(WriteStaleBuffer) {
+        filled = buffer.len();
+    }
     file.write_all_at(&buffer[..filled], at)
 }
 

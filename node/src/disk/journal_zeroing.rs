@@ -14,7 +14,7 @@ use bytes::Bytes;
 use seedlog_core::disk::{DiskRequest, Path};
 
 use crate::disk::huge_pages::ALIGNED;
-use crate::disk::planted::has_bug;
+use crate::disk::planted::planted;
 
 /// No zeroes are written below this position. Startup writes less than this, and should not wait for them.
 const FROM: u64 = 128 << 10;
@@ -34,11 +34,10 @@ impl Unwritten {
     /// Records that the file has grown by this range.
     pub fn allocated(&mut self, file: &Path, added: Range<u64>) {
         if (&self.file, self.range.end) != (file, added.start) || self.range.is_empty() {
-            self.range.start = if has_bug("zeroes-over-an-old-ring") {
-                0
-            } else {
-                added.start
-            };
+            self.range.start = added.start;
+            if planted!(ZeroOldRing) {
+                self.range.start = 0;
+            }
         }
         (self.file, self.range.end) = (file.clone(), added.end);
     }
@@ -64,7 +63,7 @@ impl Unwritten {
                 offset,
                 pieces,
                 sync,
-            } if *file == self.file && (*sync || !has_bug("zeroes-over-an-unsynced-block")) => {
+            } if *file == self.file && (*sync || !planted!(ZeroUnsyncedBlock)) => {
                 let size: usize = pieces.iter().map(Bytes::len).sum();
                 self.range.start = self.range.start.max(offset + size as u64);
             }

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use seedlog_core::disk::{DiskRequest, Path as Name};
 
 use crate::disk::huge_pages::{Buffer, Pool, ALIGNED};
-use crate::disk::planted::has_bug;
+use crate::disk::planted::planted;
 
 /// The buffers for the direct reads of all shards. While none is free, reads go through the page cache.
 pub static BUFFERS: Pool = Pool::new(48 << 20);
@@ -62,22 +62,20 @@ impl Blocks {
         let at = self.offset - before as u64 + self.filled as u64;
         let end = self.filled + direct.read_at(room, at).ok()?;
         // Do not count a partial last block: the file may have grown by the next read.
-        self.filled = if has_bug("partial-block-kept") {
-            blocks
-        } else {
-            end - end % ALIGNED
-        };
+        self.filled = end - end % ALIGNED;
+        if planted!(KeepPartialBlock) {
+            self.filled = blocks;
+        }
         // Beyond the bytes that were read, the buffer holds its last user's records.
-        (end >= before + len || has_bug("stale-buffer-sent")).then_some(self)
+        (end >= before + len || planted!(ReturnStaleBuffer)).then_some(self)
     }
 
     /// Calls [`Blocks::fill`], and returns the requested bytes.
     pub fn read(self, direct: &File, len: usize) -> Option<Bytes> {
-        let before = if has_bug("read-from-block-start") {
-            0
-        } else {
-            span(self.offset, len).0
-        };
+        let mut before = span(self.offset, len).0;
+        if planted!(ReadFromBlockStart) {
+            before = 0;
+        }
         Some(Bytes::from_owner(self.fill(direct, len)?.buffer).slice(before..before + len))
     }
 }
@@ -126,7 +124,7 @@ impl Windows {
     pub fn take(&mut self, name: &Name, offset: u64, now: Instant) -> Option<Blocks> {
         self.expire(now);
         let is_meant = |it: &Window| {
-            it.range.start == offset && (it.name == *name || has_bug("window-of-another-file"))
+            it.range.start == offset && (it.name == *name || planted!(WindowOfAnotherFile))
         };
         let number = *self.listed.iter().find(|it| is_meant(it.1))?.0;
         self.listed.remove(&number)?.blocks
@@ -139,11 +137,11 @@ impl Windows {
                 DiskRequest::Write { file, offset, .. } => {
                     file != name
                         || *offset >= range.end.next_multiple_of(ALIGNED as u64)
-                        || has_bug("window-outlives-a-write")
+                        || planted!(WindowOutlivesWrite)
                 }
                 DiskRequest::Truncate { file, .. } | DiskRequest::Unlink { file } => file != name,
                 DiskRequest::Rename { from, to } => {
-                    from != name && (to != name || has_bug("window-outlives-a-rename"))
+                    from != name && (to != name || planted!(WindowOutlivesRename))
                 }
                 DiskRequest::List { .. }
                 | DiskRequest::Read { .. }

@@ -19,7 +19,7 @@ use rustix::fs::{fcntl_setfl, OFlags};
 use seedlog_core::disk::{DiskRequest, Path as Name};
 
 use crate::disk::handle::{open_to_read, read_exact};
-use crate::disk::planted::has_bug;
+use crate::disk::planted::planted;
 use crate::disk::read_ahead::{Blocks, Windows, KEPT_FOR, RESERVE};
 use crate::server::memory::is_cached;
 
@@ -162,7 +162,7 @@ impl Reader {
                 }
                 return Ok(bytes);
             }
-            if !has_bug("fallback-stays-direct") {
+            if !planted!(FallbackStaysDirect) {
                 fcntl_setfl(&file, OFlags::empty())?;
             }
         }
@@ -251,7 +251,7 @@ mod tests {
 
     /// Slow consumers hold their responses until the pool is used up, and then release some.
     #[test]
-    fn answers_keep_their_bytes_while_other_buffers_are_lent_again_or_none_is_left() {
+    fn responses_keep_their_bytes_while_buffers_are_reused_or_exhausted() {
         let _alone = POOL_USER.lock();
         let (mut segment, mut kept) = (Segment::new("slow"), Vec::new());
         let name = segment.name();

@@ -20,7 +20,7 @@ fn done(worker: &mut Worker, request: DiskRequest) {
 }
 
 #[test]
-fn zeroes_go_over_no_block_of_this_life_or_an_earlier_one() {
+fn zeroes_overwrite_no_block_of_this_or_an_earlier_incarnation() {
     let path = std::env::temp_dir().join(format!("seedlog-{}.ring", std::process::id()));
     let (file, mut held) = (|| path.to_str().expect("text").into(), Vec::new());
     // Each incarnation grows the ring to this many pages, and writes blocks: first page, page count, and whether to

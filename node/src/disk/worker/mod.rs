@@ -23,7 +23,7 @@ use crate::disk::huge_pages::ALIGNED;
 use crate::disk::journal_zeroing::Unwritten;
 use crate::disk::open_files::OpenFiles;
 use crate::disk::pacing::Pace;
-use crate::disk::planted::has_bug;
+use crate::disk::planted::planted;
 use crate::disk::reads::{Reader, Recent};
 use crate::disk::slow_disk::Throttle;
 use crate::disk::syncs::Syncs;
@@ -282,7 +282,7 @@ impl Worker {
             } => {
                 let done = self.write(file, *offset, pieces, *sync);
                 // Close the file, because this worker would not notice when another one unlinks it.
-                if request.is_write_through() && !has_bug("through-file-kept") {
+                if request.is_write_through() && !planted!(WriteThroughKeepsFileOpen) {
                     self.open.remove(file);
                 }
                 return done;
