@@ -18,7 +18,7 @@ use seedlog_core::batch::HEAD_LEN;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 
-use rig::{call, topic, Broker, Scratch, Wire, PATIENCE, TOPIC};
+use rig::{call, topic, Broker, Scratch, Wire, TIMEOUT, TOPIC};
 
 /// Times that each key is written before the cleaner is timed.
 const ROUNDS: i64 = 3;
@@ -100,9 +100,12 @@ impl Partition {
                 topics: vec![TopicProduce::new(topic(), vec![part])],
                 ..ProduceRequest::default()
             };
-            let told = call!(wire, Produce, request);
-            let told = &told.topics[0].partitions[0];
-            assert_eq!((told.error, told.base_offset), (ErrorCode::None, base));
+            let response = call!(wire, Produce, request);
+            let response = &response.topics[0].partitions[0];
+            assert_eq!(
+                (response.error, response.base_offset),
+                (ErrorCode::None, base)
+            );
         }
         bytes
     }
@@ -126,11 +129,12 @@ impl Partition {
             }],
             ..FetchRequest::default()
         };
-        let told = call!(wire, Fetch, request);
-        let (told, mut offsets) = (&told.topics[0].partitions[0], Vec::new());
-        assert_eq!(told.error, ErrorCode::None, "at {next}");
-        for (head, batch) in records::batches(told.records.concat().into()).expect("batches") {
-            let each = records::each(&head, &batch[HEAD_LEN..], |record| {
+        let response = call!(wire, Fetch, request);
+        let (response, mut offsets) = (&response.topics[0].partitions[0], Vec::new());
+        assert_eq!(response.error, ErrorCode::None, "at {next}");
+        for (header, batch) in records::batches(response.records.concat().into()).expect("batches")
+        {
+            let each = records::each(&header, &batch[HEAD_LEN..], |record| {
                 let (key, value) = self.content(record.offset);
                 assert_eq!(
                     (record.key, record.value),
@@ -140,7 +144,7 @@ impl Partition {
                 Ok(())
             });
             each.expect("records");
-            *next = head.next_offset().max(*next);
+            *next = header.next_offset().max(*next);
         }
         offsets
     }
@@ -179,7 +183,7 @@ impl Partition {
     fn await_compaction(self, wire: &mut Wire) {
         let began = Instant::now();
         while !self.is_compacted(wire) {
-            assert!(began.elapsed() < PATIENCE, "replaced records stay");
+            assert!(began.elapsed() < TIMEOUT, "replaced records stay");
             thread::sleep(Duration::from_millis(20));
         }
     }
@@ -281,7 +285,7 @@ fn kill_often(options: &Options, data: &Scratch, partitions: &mut [Partition], l
         }
         let began = Instant::now();
         while !has_begun_cleaning(&broker) {
-            assert!(began.elapsed() < PATIENCE, "the cleaner does not begin");
+            assert!(began.elapsed() < TIMEOUT, "the cleaner does not begin");
             thread::sleep(Duration::from_millis(5));
         }
         // Steps of the golden ratio spread the moments evenly, however many there are.

@@ -16,7 +16,7 @@ use clap::Parser;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
-use rig::{call, topic, Broker, Scratch, Wire, PATIENCE, TOPIC};
+use rig::{call, topic, Broker, Scratch, Wire, TIMEOUT, TOPIC};
 
 /// Members of each of the many groups.
 const SMALL: usize = 4;
@@ -115,12 +115,12 @@ impl Beating for Consumer {
     }
 
     fn take(&mut self, response: Response) -> bool {
-        let Response::ConsumerGroupHeartbeat(told) = response else {
+        let Response::ConsumerGroupHeartbeat(response) = response else {
             panic!("{response:?}");
         };
-        assert_eq!(told.error, ErrorCode::None, "{told:?}");
-        self.epoch = told.member_epoch;
-        let given = told.assignment.filter(|it| it.topics != self.owned);
+        assert_eq!(response.error, ErrorCode::None, "{response:?}");
+        self.epoch = response.member_epoch;
+        let given = response.assignment.filter(|it| it.topics != self.owned);
         self.has_news = given.map(|it| self.owned = it.topics).is_some();
         self.has_news
     }
@@ -148,10 +148,7 @@ fn beat<M: Beating>(
     let mut wires = Vec::from_iter((0..CONNECTIONS).map(|_| Wire::to(&broker.address)));
     let (began, mut turns, mut sent, mut due) = (Instant::now(), 0, 0, Vec::new());
     while !is_done(members) {
-        assert!(
-            began.elapsed() < PATIENCE,
-            "the groups do not become stable"
-        );
+        assert!(began.elapsed() < TIMEOUT, "the groups do not become stable");
         let by_now = (began.elapsed().div_duration_f64(interval) * members.len() as f64) as usize;
         // Bound the round, so that no member has two heartbeats in flight and no unread socket fills up.
         let until = by_now.min(turns + members.len().min(16 * CONNECTIONS));
@@ -231,11 +228,11 @@ fn classic(group: usize) -> HeartbeatRequest {
 fn loaded(wire: &mut Wire) -> usize {
     let began = Instant::now();
     loop {
-        let told = call!(wire, ListGroups, ListGroupsRequest::default());
-        if told.error == ErrorCode::None {
-            return told.groups.len();
+        let response = call!(wire, ListGroups, ListGroupsRequest::default());
+        if response.error == ErrorCode::None {
+            return response.groups.len();
         }
-        assert!(began.elapsed() < PATIENCE, "{told:?}");
+        assert!(began.elapsed() < TIMEOUT, "{response:?}");
         thread::sleep(Duration::from_millis(2));
     }
 }
@@ -299,8 +296,8 @@ fn many_classic(options: &Options) {
         members
     };
     let mut members: Vec<_> = thread::scope(|scope| {
-        let lanes = Vec::from_iter((0..CONNECTIONS).map(|at| scope.spawn(move || lane(at))));
-        lanes
+        let queues = Vec::from_iter((0..CONNECTIONS).map(|at| scope.spawn(move || lane(at))));
+        queues
             .into_iter()
             .flat_map(|it| it.join().expect("joined"))
             .collect()
@@ -318,7 +315,7 @@ fn many_consumers(options: &Options) {
     heartbeats(options, broker, "consumer", &mut members);
 }
 
-fn tell_rebalance(protocol: &str, size: usize, formed: Duration, again: Duration) {
+fn print_rebalance(protocol: &str, size: usize, formed: Duration, again: Duration) {
     println!("{protocol}: {size} members, heartbeats every 1 s: stable {formed:.2?} after the first joined, {again:.2?} after one more");
 }
 
@@ -328,7 +325,7 @@ fn large_classic(options: &Options) {
     let wait_for = |count| {
         while synced.load(SeqCst) < count {
             assert!(
-                began.elapsed() < PATIENCE,
+                began.elapsed() < TIMEOUT,
                 "the group does not become stable"
             );
             thread::sleep(Duration::from_millis(1));
@@ -354,7 +351,7 @@ fn large_classic(options: &Options) {
             SECOND,
         );
         wait_for(2 * size);
-        tell_rebalance("classic", size, formed, again.elapsed());
+        print_rebalance("classic", size, formed, again.elapsed());
     });
 }
 
@@ -369,7 +366,7 @@ fn large_consumer(options: &Options) {
     };
     let formed = settle(&mut members);
     members.insert(0, Consumer::new(0, size));
-    tell_rebalance("consumer", size, formed, settle(&mut members));
+    print_rebalance("consumer", size, formed, settle(&mut members));
 }
 
 fn load(options: &Options) {
@@ -392,13 +389,13 @@ fn load(options: &Options) {
             }],
             ..OffsetCommitRequest::default()
         };
-        let told = call!(wire, OffsetCommit, request);
+        let response = call!(wire, OffsetCommit, request);
         assert!(
-            told.topics[0]
+            response.topics[0]
                 .partitions
                 .iter()
                 .all(|it| it.error == ErrorCode::None),
-            "{told:?}"
+            "{response:?}"
         );
     }
     drop(broker);
@@ -417,8 +414,8 @@ fn load(options: &Options) {
             groups: vec![query],
             ..OffsetFetchRequest::default()
         };
-        let told = call!(wire, OffsetFetch, request);
-        let kept = told.groups[0].topics[0]
+        let response = call!(wire, OffsetFetch, request);
+        let kept = response.groups[0].topics[0]
             .partitions
             .iter()
             .filter(|it| it.offset == group as i64);

@@ -53,7 +53,7 @@ struct Gathered {
     memory: MmapMut,
     bytes: usize,
     batches: Vec<(Partition, Batch)>,
-    answers: Vec<u8>,
+    responses: Vec<u8>,
 }
 
 impl Gathered {
@@ -62,15 +62,15 @@ impl Gathered {
             memory: huge_pages()?,
             bytes: 0,
             batches: Vec::new(),
-            answers: Vec::new(),
+            responses: Vec::new(),
         })
     }
 
     /// Adds the produce request in this range of the memory.
-    fn take(&mut self, body: std::ops::Range<usize>, mut answer: Vec<u8>, shared: &Shared) {
+    fn take(&mut self, body: std::ops::Range<usize>, mut response: Vec<u8>, shared: &Shared) {
         self.bytes = body.end;
-        wire::produce(&self.memory[body], &mut answer, |partition, batch| {
-            assert!(shared.discards || wire::is_sound(batch));
+        wire::produce(&self.memory[body], &mut response, |partition, batch| {
+            assert!(shared.discards || wire::has_valid_crc(batch));
             let mut logs = shared.logs.lock().expect("unharmed");
             let end = &mut logs.entry(partition.clone()).or_default().end;
             let first = std::mem::replace(end, *end + wire::count(batch));
@@ -82,7 +82,7 @@ impl Gathered {
             self.batches.push((partition, batch));
             first
         });
-        self.answers.extend(answer);
+        self.responses.extend(response);
     }
 
     /// Write and sync. Returns the bytes written.
@@ -105,10 +105,10 @@ impl Gathered {
     }
 
     /// Sends the responses, and empties the buffer.
-    fn answer(&mut self, mut client: &TcpStream) -> io::Result<()> {
+    fn response(&mut self, mut client: &TcpStream) -> io::Result<()> {
         self.bytes = 0;
         self.batches.clear();
-        client.write_all(&std::mem::take(&mut self.answers))
+        client.write_all(&std::mem::take(&mut self.responses))
     }
 }
 
@@ -140,7 +140,7 @@ impl Ring {
     fn append(&mut self, open: &mut Gathered, client: &TcpStream, logs: &Logs) -> io::Result<()> {
         self.written += open.write(&self.file, self.written % RING_BYTES)?;
         open.publish(&self.file, logs);
-        open.answer(client)?;
+        open.response(client)?;
         if self.written == BLOCK {
             self.file
                 .write_all_at(&open.memory[BLOCK..RING_BYTES], BLOCK as u64)?;
@@ -152,7 +152,7 @@ impl Ring {
 
 /// Threads that each append to their own file, and one that responds in request order.
 struct Appenders {
-    lanes: Vec<Sender<Gathered>>,
+    queues: Vec<Sender<Gathered>>,
     next: usize,
     emptied: Receiver<Gathered>,
     free: Vec<Gathered>,
@@ -160,7 +160,7 @@ struct Appenders {
 
 impl Appenders {
     fn start(name: &Path, client: TcpStream, shared: Arc<Shared>) -> io::Result<Appenders> {
-        let (mut lanes, mut written, mut free) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut queues, mut written, mut free) = (Vec::new(), Vec::new(), Vec::new());
         for nth in 0..APPENDERS {
             let log = Arc::new(create(&name.with_extension(nth.to_string()))?);
             let ((lane, filled), (done, synced)) = (channel::<Gathered>(), channel());
@@ -171,7 +171,7 @@ impl Appenders {
                     let _ = done.send((log.clone(), gathered));
                 }
             });
-            lanes.push(lane);
+            queues.push(lane);
             written.push(synced);
             free.push(Gathered::new()?);
         }
@@ -180,11 +180,11 @@ impl Appenders {
         std::thread::spawn(move || {
             for (file, mut gathered) in written.iter().cycle().map_while(|it| it.recv().ok()) {
                 gathered.publish(&file, &shared.logs);
-                let _ = (gathered.answer(&client), back.send(gathered));
+                let _ = (gathered.response(&client), back.send(gathered));
             }
         });
         Ok(Appenders {
-            lanes,
+            queues,
             next: 0,
             emptied,
             free,
@@ -212,7 +212,7 @@ impl Appenders {
 
     fn append(&mut self, open: &mut Gathered) {
         let full = std::mem::replace(open, self.free.pop().expect("waited for"));
-        let _ = self.lanes[self.next].send(full);
+        let _ = self.queues[self.next].send(full);
         self.next = (self.next + 1) % APPENDERS;
     }
 }
@@ -227,16 +227,16 @@ fn serve(mut client: TcpStream, name: &Path, shared: &Arc<Shared>) -> io::Result
         client.read_exact(&mut open.memory[open.bytes..end])?;
         let mut body = &open.memory[open.bytes..end];
         match wire::header(&mut body) {
-            (PRODUCE, answer) => open.take(end - body.len()..end, answer, shared),
-            (FETCH, answer) => reading::fetch(body, answer, &shared.logs, &mut read, &client)?,
-            (key, mut answer) => {
-                if wire::other(key, body, port, &mut answer) {
-                    client.write_all(&answer)?;
+            (PRODUCE, response) => open.take(end - body.len()..end, response, shared),
+            (FETCH, response) => reading::fetch(body, response, &shared.logs, &mut read, &client)?,
+            (key, mut response) => {
+                if wire::other(key, body, port, &mut response) {
+                    client.write_all(&response)?;
                 }
             }
         }
         if shared.discards {
-            open.answer(&client)?;
+            open.response(&client)?;
         }
         if open.bytes == 0 {
             continue;
@@ -256,13 +256,13 @@ fn serve(mut client: TcpStream, name: &Path, shared: &Arc<Shared>) -> io::Result
     Ok(())
 }
 
-fn run(listener: &TcpListener, folder: &Path, shared: Shared) -> io::Result<()> {
+fn run(listener: &TcpListener, dir: &Path, shared: Shared) -> io::Result<()> {
     let shared = Arc::new(shared);
-    std::fs::create_dir(folder)?;
-    sync_name(folder)?;
+    std::fs::create_dir(dir)?;
+    sync_name(dir)?;
     println!("bound is ready on {}, with nothing", listener.local_addr()?);
     for (nth, client) in listener.incoming().enumerate() {
-        let (client, name, shared) = (client?, folder.join(nth.to_string()), shared.clone());
+        let (client, name, shared) = (client?, dir.join(nth.to_string()), shared.clone());
         // If a connection fails, its client reports that.
         std::thread::spawn(move || serve(client, &name, &shared));
     }
@@ -271,8 +271,8 @@ fn run(listener: &TcpListener, folder: &Path, shared: Shared) -> io::Result<()> 
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let words = Vec::from_iter(std::env::args().skip(1));
-    let (port, folder) = match Vec::from_iter(words.iter().map(String::as_str))[..] {
-        ["dev", "--port", port, "--data", folder] => (port.parse()?, Path::new(folder)),
+    let (port, dir) = match Vec::from_iter(words.iter().map(String::as_str))[..] {
+        ["dev", "--port", port, "--data", dir] => (port.parse()?, Path::new(dir)),
         [] | ["dev", ..] => return Err("usage: bound dev --port P --data FOLDER".into()),
         _ => return Ok(()),
     };
@@ -280,11 +280,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         discards: std::env::var_os("DISCARD").is_some(),
         ..Shared::default()
     };
-    Ok(run(
-        &TcpListener::bind(("127.0.0.1", port))?,
-        folder,
-        shared,
-    )?)
+    Ok(run(&TcpListener::bind(("127.0.0.1", port))?, dir, shared)?)
 }
 
 #[cfg(test)]

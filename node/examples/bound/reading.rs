@@ -51,36 +51,36 @@ impl Log {
 /// Handles a fetch. Each batch is read into the aligned `memory`, and sent while it is still in the CPU cache.
 pub fn fetch(
     request: &[u8],
-    mut answer: Vec<u8>,
+    mut response: Vec<u8>,
     logs: &Logs,
     memory: &mut [u8],
     mut client: &TcpStream,
 ) -> io::Result<()> {
-    let mut chosen = Vec::new();
-    let wait_ms = wire::fetch(request, &mut answer, |partition, offset, place| {
+    let mut selected = Vec::new();
+    let wait_ms = wire::fetch(request, &mut response, |partition, offset, place| {
         let logs = logs.lock().expect("unharmed");
         let share = logs
             .get(&partition)
             .into_iter()
             .flat_map(|it| it.share(offset));
         share
-            .inspect(|it| chosen.push((place, (*it).clone())))
+            .inspect(|it| selected.push((place, (*it).clone())))
             .map(|it| it.1.bytes)
             .sum()
     });
-    if chosen.is_empty() {
+    if selected.is_empty() {
         std::thread::sleep(Duration::from_millis(wait_ms.into()));
     }
     let mut sent = 0;
-    for (place, (file, batch)) in chosen {
-        client.write_all(&answer[std::mem::replace(&mut sent, place)..place])?;
+    for (place, (file, batch)) in selected {
+        client.write_all(&response[std::mem::replace(&mut sent, place)..place])?;
         let before = batch.position % BLOCK;
         let blocks = &mut memory[..(before + batch.bytes).next_multiple_of(BLOCK)];
         file.read_exact_at(blocks, (batch.position - before) as u64)?;
         let bytes = &mut blocks[before..][..batch.bytes];
-        assert!(wire::is_sound(bytes));
+        assert!(wire::has_valid_crc(bytes));
         bytes[..8].copy_from_slice(&batch.offsets.start.to_be_bytes());
         client.write_all(bytes)?;
     }
-    client.write_all(&answer[sent..])
+    client.write_all(&response[sent..])
 }

@@ -8,7 +8,7 @@ use seedlog_net::client::Connection;
 use super::*;
 
 /// Sends a request. Returns `None` if the connection closes before the response.
-fn ask(mut server: &TcpStream, request: &Request) -> Option<Response> {
+fn call(mut server: &TcpStream, request: &Request) -> Option<Response> {
     let (mut codec, mut chunk) = (Connection::new("test"), vec![0; 1 << 16]);
     for (key, version) in wire::OFFERED {
         codec.set_version(key, version);
@@ -16,9 +16,9 @@ fn ask(mut server: &TcpStream, request: &Request) -> Option<Response> {
     server.write_all(&codec.request(request).1).expect("sent");
     loop {
         let size = server.read(&mut chunk).ok().filter(|it| *it > 0)?;
-        let answers = codec.receive(chunk[..size].to_vec().into());
-        if let Some((_, answer)) = answers.expect("sound").pop() {
-            return Some(answer);
+        let responses = codec.receive(chunk[..size].to_vec().into());
+        if let Some((_, response)) = responses.expect("sound").pop() {
+            return Some(response);
         }
     }
 }
@@ -36,7 +36,7 @@ fn is_taken(server: &TcpStream, batch: Bytes) -> bool {
         ..Default::default()
     };
     let topics = vec![TopicProduce::new(topic(), vec![partition])];
-    ask(
+    call(
         server,
         &Request::Produce(ProduceRequest {
             topics,
@@ -54,7 +54,7 @@ fn fetched(server: &TcpStream, fetch_offset: i64) -> Option<Vec<(i64, u8)>> {
         ..Default::default()
     };
     let topics = vec![TopicFetch::new(topic(), vec![partition])];
-    let Response::Fetch(told) = ask(
+    let Response::Fetch(response) = call(
         server,
         &Request::Fetch(FetchRequest {
             topics,
@@ -64,7 +64,7 @@ fn fetched(server: &TcpStream, fetch_offset: i64) -> Option<Vec<(i64, u8)>> {
     else {
         panic!("another answer");
     };
-    let records = told.topics[0].partitions[0].records.concat();
+    let records = response.topics[0].partitions[0].records.concat();
     let batches = seedlog_net::records::batches(records.into()).expect("whole");
     Some(Vec::from_iter(batches.iter().map(|(_, it)| {
         (verify(it).expect("sound").base_offset, it[100])
@@ -76,10 +76,10 @@ fn batches_go_to_the_disk_and_back_only_if_they_are_sound() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("bound");
     let connect = || TcpStream::connect(listener.local_addr().expect("bound")).expect("connected");
     let (server, second) = (connect(), connect());
-    // The folder for temporary files may have no direct I/O.
+    // The temporary directory may not support direct I/O.
     let binary = std::env::current_exe().expect("known");
-    let folder = binary.with_extension(std::process::id().to_string());
-    let own = folder.clone();
+    let dir = binary.with_extension(std::process::id().to_string());
+    let own = dir.clone();
     std::thread::spawn(move || run(&listener, &own, Shared::default()));
     let batch = |byte, size| build_batch(BatchSpec::plain(2), &[(None, &vec![byte; size][..]); 2]);
     // Two for the ring, more than there are appenders, and one that is larger than a share.
@@ -93,9 +93,9 @@ fn batches_go_to_the_disk_and_back_only_if_they_are_sound() {
     let mut damaged = batch(9, 99).to_vec();
     damaged[100] = 0;
     assert!(!is_taken(&second, damaged.into()));
-    let file = File::options().write(true).open(folder.join("0.0"));
+    let file = File::options().write(true).open(dir.join("0.0"));
     file.and_then(|it| it.write_all_at(&[0], 1_000))
         .expect("written");
     assert_eq!(fetched(&server, 0), None);
-    std::fs::remove_dir_all(&folder).expect("removed");
+    std::fs::remove_dir_all(&dir).expect("removed");
 }

@@ -38,68 +38,68 @@ pub fn header(request: &mut &[u8]) -> (i16, Vec<u8>) {
 }
 
 /// Sets the response's length, which includes `records` bytes that are sent separately.
-pub fn finish(answer: &mut [u8], records: usize) {
-    let length = (answer.len() + records) as u32 - 4;
-    answer[..4].copy_from_slice(&length.to_be_bytes());
+pub fn finish(response: &mut [u8], records: usize) {
+    let length = (response.len() + records) as u32 - 4;
+    response[..4].copy_from_slice(&length.to_be_bytes());
 }
 
 /// Copies the request's topics and partitions to the response, each with error 0 and the fields that `each` adds.
 fn partitions<'a>(
     mut request: &'a [u8],
-    answer: &mut Vec<u8>,
+    response: &mut Vec<u8>,
     mut each: impl FnMut(Partition, &mut &'a [u8], &mut Vec<u8>),
 ) {
     let topics = request.get_i32();
-    answer.put_i32(topics);
+    response.put_i32(topics);
     for _ in 0..topics {
         let (name, count) = (text(&mut request), request.get_i32());
-        answer.extend(name);
-        answer.put_i32(count);
+        response.extend(name);
+        response.put_i32(count);
         for _ in 0..count {
             let index = request.get_i32();
-            answer.put_i32(index);
-            answer.put_i16(0);
-            each((name.into(), index), &mut request, answer);
+            response.put_i32(index);
+            response.put_i16(0);
+            each((name.into(), index), &mut request, response);
         }
     }
 }
 
-fn api_versions(answer: &mut Vec<u8>) {
-    answer.extend([0, 0, OFFERED.len() as u8 + 1]);
+fn api_versions(response: &mut Vec<u8>) {
+    response.extend([0, 0, OFFERED.len() as u8 + 1]);
     for (key, version) in OFFERED {
-        answer.extend([key, version, version].map(i16::to_be_bytes).concat());
-        answer.push(0);
+        response.extend([key, version, version].map(i16::to_be_bytes).concat());
+        response.push(0);
     }
-    answer.extend([0; 5]);
+    response.extend([0; 5]);
 }
 
 /// Broker 0 is the only one, and leads everything.
-fn metadata(mut request: &[u8], port: u16, answer: &mut Vec<u8>) {
-    answer.extend(b"\0\0\0\x01\0\0\0\0\0\x09127.0.0.1\0\0");
-    answer.put_u16(port);
-    answer.extend([0xff, 0xff, 0, 0, 0, 0]);
+fn metadata(mut request: &[u8], port: u16, response: &mut Vec<u8>) {
+    response.extend(b"\0\0\0\x01\0\0\0\0\0\x09127.0.0.1\0\0");
+    response.put_u16(port);
+    response.extend([0xff, 0xff, 0, 0, 0, 0]);
     let topics = request.get_i32().max(0);
-    answer.put_i32(topics);
+    response.put_i32(topics);
     for _ in 0..topics {
-        answer.put_i16(0);
-        answer.extend(text(&mut request));
-        answer.push(0);
-        answer.put_i32(PARTITIONS);
+        response.put_i16(0);
+        response.extend(text(&mut request));
+        response.push(0);
+        response.put_i32(PARTITIONS);
         for partition in 0..PARTITIONS {
-            answer.put_i16(0);
-            answer.extend([partition, 0, 1, 0, 1, 0].map(i32::to_be_bytes).concat());
+            response.put_i16(0);
+            response.extend([partition, 0, 1, 0, 1, 0].map(i32::to_be_bytes).concat());
         }
     }
 }
 
 /// Handles a request that carries no records. Returns false if the API is not supported.
-pub fn other(key: i16, request: &[u8], port: u16, answer: &mut Vec<u8>) -> bool {
+pub fn other(key: i16, request: &[u8], port: u16, response: &mut Vec<u8>) -> bool {
     match key {
-        API_VERSIONS => api_versions(answer),
-        METADATA => metadata(request, port, answer),
-        LIST_OFFSETS => partitions(&request[4..], answer, |_, request, answer| {
-            answer.put_i64(-1);
-            answer.put_i64(if request.get_i64() == EARLIEST {
+        API_VERSIONS => api_versions(response),
+        METADATA => metadata(request, port, response),
+        LIST_OFFSETS => partitions(&request[4..], response, |_, request, response| {
+            response.put_i64(-1);
+            response.put_i64(if request.get_i64() == EARLIEST {
                 0
             } else {
                 END
@@ -107,52 +107,52 @@ pub fn other(key: i16, request: &[u8], port: u16, answer: &mut Vec<u8>) -> bool 
         }),
         _ => return false,
     }
-    finish(answer, 0);
+    finish(response, 0);
     true
 }
 
 /// `append` takes a partition's one batch and returns its offset.
 pub fn produce(
     mut request: &[u8],
-    answer: &mut Vec<u8>,
+    response: &mut Vec<u8>,
     mut append: impl FnMut(Partition, &[u8]) -> i64,
 ) {
     text(&mut request);
-    partitions(&request[6..], answer, |partition, request, answer| {
+    partitions(&request[6..], response, |partition, request, response| {
         let length = request.get_i32() as usize;
-        answer.put_i64(append(
+        response.put_i64(append(
             partition,
             request.split_off(..length).expect("whole"),
         ));
-        answer.put_i64(-1);
+        response.put_i64(-1);
     });
-    answer.put_i32(0);
-    finish(answer, 0);
+    response.put_i32(0);
+    finish(response, 0);
 }
 
 /// Builds a fetch response without its records. `choose` gets a partition, an offset and the position of its records in
 /// the response, and returns their size. Returns the request's maximum wait in ms.
 pub fn fetch(
     request: &[u8],
-    answer: &mut Vec<u8>,
+    response: &mut Vec<u8>,
     mut choose: impl FnMut(Partition, i64, usize) -> usize,
 ) -> u32 {
     let mut records = 0;
-    answer.put_i32(0);
-    partitions(&request[17..], answer, |partition, request, answer| {
+    response.put_i32(0);
+    partitions(&request[17..], response, |partition, request, response| {
         let (offset, _max_bytes) = (request.get_i64(), request.get_i32());
-        answer.extend([END, END].map(i64::to_be_bytes).concat());
-        answer.put_i32(0);
-        let bytes = choose(partition, offset, answer.len() + 4);
-        answer.put_u32(bytes as u32);
+        response.extend([END, END].map(i64::to_be_bytes).concat());
+        response.put_i32(0);
+        let bytes = choose(partition, offset, response.len() + 4);
+        response.put_u32(bytes as u32);
         records += bytes;
     });
-    finish(answer, records);
+    finish(response, records);
     (&request[4..]).get_u32()
 }
 
 /// Whether the batch's CRC is correct.
-pub fn is_sound(batch: &[u8]) -> bool {
+pub fn has_valid_crc(batch: &[u8]) -> bool {
     (&batch[17..]).get_u32() == crc32c::crc32c(&batch[21..])
 }
 

@@ -17,7 +17,7 @@ use seedlog_net::client::Connection;
 /// The one topic.
 pub const TOPIC: &str = "bench";
 /// An operation that takes longer counts as stuck.
-pub const PATIENCE: Duration = Duration::from_secs(600);
+pub const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Sends a request of the API `$api`, and unwraps the response of the same API.
 macro_rules! call {
@@ -100,7 +100,7 @@ pub struct Wire {
     stream: TcpStream,
     codec: Connection,
     chunk: Vec<u8>,
-    answers: VecDeque<Response>,
+    responses: VecDeque<Response>,
 }
 
 impl Wire {
@@ -108,12 +108,12 @@ impl Wire {
     pub fn to(address: &str) -> Wire {
         let stream = TcpStream::connect(address).expect("connected");
         stream.set_nodelay(true).expect("set");
-        stream.set_read_timeout(Some(PATIENCE)).expect("set");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("set");
         Wire {
             stream,
             codec: Connection::new("bench"),
             chunk: vec![0; 64 << 10],
-            answers: VecDeque::new(),
+            responses: VecDeque::new(),
         }
     }
 
@@ -127,7 +127,7 @@ impl Wire {
     /// Waits for the next response.
     pub fn receive(&mut self) -> Response {
         loop {
-            if let Some(response) = self.answers.pop_front() {
+            if let Some(response) = self.responses.pop_front() {
                 return response;
             }
             let size = self.stream.read(&mut self.chunk).expect("an answer");
@@ -135,7 +135,7 @@ impl Wire {
             let whole = self
                 .codec
                 .receive(Bytes::copy_from_slice(&self.chunk[..size]));
-            self.answers
+            self.responses
                 .extend(whole.expect("Kafka's protocol").into_iter().map(|it| it.1));
         }
     }

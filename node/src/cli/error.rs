@@ -15,7 +15,7 @@ use crate::server::error::ServerError;
 
 /// A command has failed. The `Display` text is the message for the user.
 #[derive(Debug, thiserror::Error)]
-pub enum Failure {
+pub enum CommandError {
     #[error("{}", with_advice(.0))]
     Client(#[from] ClientError),
     #[error(transparent)]
@@ -45,8 +45,8 @@ pub enum Failure {
     },
     #[error("{first}; and then {then}")]
     Both {
-        first: Box<Failure>,
-        then: Box<Failure>,
+        first: Box<CommandError>,
+        then: Box<CommandError>,
     },
     #[error("stopped before the end of the input")]
     Interrupted,
@@ -55,41 +55,41 @@ pub enum Failure {
     OutputClosed,
 }
 
-impl Failure {
-    /// See [`Failure::Failed`].
-    pub fn failed(reason: impl Into<String>) -> Failure {
-        Failure::Failed(reason.into())
+impl CommandError {
+    /// See [`CommandError::Failed`].
+    pub fn failed(reason: impl Into<String>) -> CommandError {
+        CommandError::Failed(reason.into())
     }
 
     /// An I/O error. `subject` names the file, or what was attempted.
-    pub fn io(subject: impl ToString, source: io::Error) -> Failure {
-        Failure::Io {
+    pub fn io(subject: impl ToString, source: io::Error) -> CommandError {
+        CommandError::Io {
             subject: subject.to_string(),
             source,
         }
     }
 
     /// A write to standard output or standard error has failed.
-    pub fn output(error: io::Error) -> Failure {
+    pub fn output(error: io::Error) -> CommandError {
         match error.kind() {
-            io::ErrorKind::BrokenPipe => Failure::OutputClosed,
-            _ => Failure::io("cannot write the output", error),
+            io::ErrorKind::BrokenPipe => CommandError::OutputClosed,
+            _ => CommandError::io("cannot write the output", error),
         }
     }
 
     /// Whether no broker could be reached, or the connection was lost.
     pub fn is_unreachable(&self) -> bool {
-        matches!(self, Failure::Client(error) if error.is_unreachable())
+        matches!(self, CommandError::Client(error) if error.is_unreachable())
     }
 
     /// The exit code of the process. `seedlog --help` lists the codes.
     pub fn exit_code(&self) -> u8 {
         match self {
-            Failure::OutputClosed => 0,
-            Failure::Usage(_) => 2,
+            CommandError::OutputClosed => 0,
+            CommandError::Usage(_) => 2,
             _ if self.is_unreachable() => 3,
-            Failure::Interrupted => 130,
-            Failure::Both { first, .. } => first.exit_code(),
+            CommandError::Interrupted => 130,
+            CommandError::Both { first, .. } => first.exit_code(),
             _ => 1,
         }
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::offline::inspect::{journal, segment};
 
 #[derive(Debug, Subcommand)]
@@ -31,7 +31,7 @@ pub enum Inspect {
 }
 
 /// Runs an `inspect` subcommand.
-pub fn run(command: &Inspect) -> Result<(), Failure> {
+pub fn run(command: &Inspect) -> Result<(), CommandError> {
     let (Inspect::Segment { file: path, .. } | Inspect::Journal { file: path, .. }) = command;
     let file = File::open(path).map_err(|error| unreadable(path, error))?;
     let damaged = match command {
@@ -40,18 +40,18 @@ pub fn run(command: &Inspect) -> Result<(), Failure> {
     };
     match damaged {
         Ok(0) => Ok(()),
-        Ok(count) => Err(Failure::failed(format!(
+        Ok(count) => Err(CommandError::failed(format!(
             "{}: damaged or partly written in {count} places; run `seedlog check` on the data directory to see what \
              a start would do",
             path.display()
         ))),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
-            Err(Failure::output(error))
+            Err(CommandError::output(error))
         }
         Err(error) => Err(unreadable(path, error)),
     }
 }
 
-fn unreadable(path: &Path, error: io::Error) -> Failure {
-    Failure::io(path.display(), error)
+fn unreadable(path: &Path, error: io::Error) -> CommandError {
+    CommandError::io(path.display(), error)
 }

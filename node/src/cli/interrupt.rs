@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::runtime::Builder;
 
-use crate::logging::writer::tell;
+use crate::logging::writer::report_error;
 use crate::server::signals::Signals;
 
 /// The exit code that a shell reports for a process ended by SIGINT.
@@ -16,23 +16,23 @@ const INTERRUPTED: i32 = 130;
 
 /// Returns a socket that becomes readable at the first stop signal, so that a command can poll it. A second signal
 /// exits the process.
-pub fn asked_to_stop() -> io::Result<UnixStream> {
-    let (told, tells) = UnixStream::pair()?;
+pub fn stop_signal() -> io::Result<UnixStream> {
+    let (readable, writer) = UnixStream::pair()?;
     let runtime = Builder::new_current_thread().enable_io().build()?;
     let mut signals = runtime.block_on(async { Signals::listen() })?;
     thread::spawn(move || {
         runtime.block_on(async {
             signals.recv().await;
-            drop(tells);
+            drop(writer);
             if io::stderr().is_terminal() {
                 thread::spawn(|| {
                     thread::sleep(Duration::from_secs(1));
-                    tell("still finishing; press Ctrl-C again to exit immediately");
+                    report_error("still finishing; press Ctrl-C again to exit immediately");
                 });
             }
             signals.recv().await;
             exit(INTERRUPTED)
         })
     });
-    Ok(told)
+    Ok(readable)
 }

@@ -27,22 +27,22 @@ use std::process::ExitCode;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::config::cluster_id;
-use crate::logging::writer::tell;
+use crate::logging::writer::report_error;
 use crate::offline::check;
 use arguments::Arguments;
 use bench::Bench;
-use cluster::Operate;
+use cluster::Cluster;
 use consume::Consume;
-use error::Failure;
+use error::CommandError;
 use group::Group;
 use inspect::Inspect;
-use output::{say, Printing};
+use output::{print_line, OutputFlags};
 use produce::Produce;
 use serve::dev::{dev, Dev};
-use serve::flags::{broker_help, Serving};
+use serve::flags::{broker_help, BrokerFlags};
 use serve::format::Format;
-use serve::process::{one, serve};
-use serve::start::Seat;
+use serve::process::{run_broker, serve};
+use serve::start::ClusterFlags;
 use topic::Topic;
 
 const EXIT_CODES: &str = "Exit codes: 0 success, 1 failed or refused, 2 usage error, 3 no broker reachable, 130 interrupted.";
@@ -64,9 +64,9 @@ enum Command {
     #[command(after_long_help = broker_help())]
     Start {
         #[command(flatten)]
-        seat: Box<Seat>,
+        cluster_flags: Box<ClusterFlags>,
         #[command(flatten)]
-        serving: Serving,
+        flags: BrokerFlags,
     },
     /// Format the data directory of a cluster node. `--config FILE` accepts the same file as `start`.
     Format(Format),
@@ -87,16 +87,16 @@ enum Command {
         #[command(subcommand)]
         command: Topic,
         #[command(flatten)]
-        printing: Printing,
+        printing: OutputFlags,
     },
     /// Show a cluster's health and members, and move its partitions.
-    Cluster(Operate),
+    Cluster(Cluster),
     /// List, describe, reset and delete consumer groups.
     Group {
         #[command(subcommand)]
         command: Group,
         #[command(flatten)]
-        printing: Printing,
+        printing: OutputFlags,
     },
     /// Dump a segment or journal file.
     Inspect {
@@ -125,7 +125,7 @@ enum ConfigFile {
     Default,
 }
 
-/// Parses the command line and runs the command. [`Failure::exit_code`] defines the exit codes.
+/// Parses the command line and runs the command. [`CommandError::exit_code`] defines the exit codes.
 pub fn run() -> ExitCode {
     let (mut arguments, matches) = Arguments::parse(Cli::command);
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
@@ -135,24 +135,31 @@ pub fn run() -> ExitCode {
     let about_id = named.and_then(|it| cluster_id::explain(it.to_str()?));
     let outcome = match cli.command {
         Command::Format(format) => {
-            arguments.warnings.drain(..).for_each(|it| tell(&it));
-            let told = format.run().map_err(Failure::from);
-            told.and_then(|it| say(&it))
-                .inspect(|()| about_id.iter().for_each(|it| tell(it)))
+            arguments
+                .warnings
+                .drain(..)
+                .for_each(|it| report_error(&it));
+            let printed = format.run().map_err(CommandError::from);
+            printed
+                .and_then(|it| print_line(&it))
+                .inspect(|()| about_id.iter().for_each(|it| report_error(it)))
         }
         Command::Config {
             command: ConfigFile::Default,
-        } => say(&arguments::documented(Cli::command())),
+        } => print_line(&arguments::documented(Cli::command())),
         Command::Dev(options) => {
-            return serve(options.serving.log_format, &arguments, || {
+            return serve(options.flags.log_format, &arguments, || {
                 dev(options, &arguments)
             })
         }
-        Command::Start { seat, serving } => {
-            return serve(serving.log_format, &arguments, || {
-                let is_default_folder = serving.data.is_none();
-                one(
-                    seat.take(serving.options(&arguments, true), is_default_folder)?,
+        Command::Start {
+            cluster_flags,
+            flags,
+        } => {
+            return serve(flags.log_format, &arguments, || {
+                let is_default_dir = flags.data.is_none();
+                run_broker(
+                    cluster_flags.take(flags.options(&arguments, true), is_default_dir)?,
                     about_id,
                 )
             })
@@ -161,21 +168,21 @@ pub fn run() -> ExitCode {
         Command::Cluster(options) => cluster::run(&options),
         Command::Group { command, printing } => group::run(&command, printing.output()),
         Command::Inspect { command } => inspect::run(&command),
-        Command::Check { data } => check::check(&data).map_err(Failure::from),
+        Command::Check { data } => check::check(&data).map_err(CommandError::from),
         Command::Topic { command, printing } => topic::run(&command, printing.output()),
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "seedlog", &mut script);
             let written = std::io::stdout().write_all(&script);
-            written.map_err(Failure::output)
+            written.map_err(CommandError::output)
         }
         Command::Produce(produce) => produce::produce(&produce),
         Command::Consume(options) => consume::consume(&options),
     };
     match outcome {
-        Ok(()) | Err(Failure::OutputClosed) => ExitCode::SUCCESS,
+        Ok(()) | Err(CommandError::OutputClosed) => ExitCode::SUCCESS,
         Err(error) => {
-            tell(&error.to_string());
+            report_error(&error.to_string());
             ExitCode::from(error.exit_code())
         }
     }

@@ -7,12 +7,12 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use seedlog_core::ids::NodeId;
 use serde_json::Value;
 
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::logging::escape;
 use crate::logging::writer::Style;
 
 #[derive(Args, Debug)]
-pub struct Printing {
+pub struct OutputFlags {
     /// Output format. Text has headings on a terminal, and none in a pipe.
     #[arg(long, short = 'o', default_value = "text", global = true)]
     format: Style,
@@ -27,8 +27,8 @@ pub enum Output {
     Json,
 }
 
-impl Printing {
-    /// The output that the flag and the kind of standard output ask for.
+impl OutputFlags {
+    /// Chooses the output from the flag, and from whether standard output is a terminal.
     pub fn output(&self) -> Output {
         match self.format {
             Style::Json => Output::Json,
@@ -40,22 +40,22 @@ impl Printing {
 
 impl Output {
     /// Prints one line, as text or as JSON.
-    pub fn say(self, text: &str, json: Value) -> Result<(), Failure> {
+    pub fn print_line(self, text: &str, json: Value) -> Result<(), CommandError> {
         match self {
-            Output::Json => say_json(&json),
-            _ => say(&escape::line(text)),
+            Output::Json => print_json(&json),
+            _ => print_line(&escape::line(text)),
         }
     }
 }
 
 /// Prints a line. Control characters other than tabs and line ends are escaped.
-pub fn say(text: &str) -> Result<(), Failure> {
-    writeln!(io::stdout(), "{}", escape::lines(text)).map_err(Failure::output)
+pub fn print_line(text: &str) -> Result<(), CommandError> {
+    writeln!(io::stdout(), "{}", escape::lines(text)).map_err(CommandError::output)
 }
 
 /// Prints a JSON value on one line.
-pub fn say_json(value: &Value) -> Result<(), Failure> {
-    say(&escape::json(&value.to_string()))
+pub fn print_json(value: &Value) -> Result<(), CommandError> {
+    print_line(&escape::json(&value.to_string()))
 }
 
 /// Formats node ids as a comma-separated list.
@@ -74,10 +74,10 @@ pub fn or_dash(value: Option<impl ToString>) -> String {
 }
 
 /// Prints rows in aligned columns under their headings.
-pub fn say_table<const N: usize>(
+pub fn print_table<const N: usize>(
     headings: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let rows = rows.into_iter().map(|row| row.map(|it| escape::line(&it)));
     let rows = Vec::from_iter([headings.map(String::from)].into_iter().chain(rows));
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
@@ -86,7 +86,7 @@ pub fn say_table<const N: usize>(
         let padded = |(cell, width): (&String, usize)| {
             cell.clone() + &" ".repeat(width + 2 - cell.chars().count())
         };
-        say(String::from_iter(row.iter().zip(widths).map(padded)).trim_end())
+        print_line(String::from_iter(row.iter().zip(widths).map(padded)).trim_end())
     })
 }
 

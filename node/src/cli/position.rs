@@ -12,7 +12,7 @@ use crate::client::topics::{offsets, EARLIEST};
 
 /// A position in each partition of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum Position {
     /// The first record.
     Start,
     /// After the last one.
@@ -25,7 +25,7 @@ pub enum Place {
     Time(i64),
 }
 
-impl Place {
+impl Position {
     /// Resolves the position to an offset in each partition, clamped to its log.
     pub fn offsets(
         self,
@@ -34,14 +34,14 @@ impl Place {
         ends: &BTreeMap<i32, i64>,
     ) -> Result<BTreeMap<i32, i64>, ClientError> {
         match self {
-            Place::Start => offsets(client, topic, EARLIEST),
-            Place::End => Ok(ends.clone()),
-            Place::Offset(number) | Place::BeforeEnd(number) => {
+            Position::Start => offsets(client, topic, EARLIEST),
+            Position::End => Ok(ends.clone()),
+            Position::Offset(number) | Position::BeforeEnd(number) => {
                 // Clamp the offset: a partition may start after it, or end before it.
                 let mut starts = offsets(client, topic, EARLIEST)?;
                 for (index, start) in &mut starts {
                     let end = ends.get(index).copied().unwrap_or(0);
-                    let offset = if self == Place::Offset(number) {
+                    let offset = if self == Position::Offset(number) {
                         number
                     } else {
                         end.saturating_sub(number)
@@ -50,7 +50,7 @@ impl Place {
                 }
                 Ok(starts)
             }
-            Place::Time(time) => {
+            Position::Time(time) => {
                 let mut found = offsets(client, topic, time)?;
                 for (index, offset) in &mut found {
                     // No record has such a late timestamp.
@@ -64,23 +64,23 @@ impl Place {
     }
 }
 
-impl FromStr for Place {
+impl FromStr for Position {
     type Err = &'static str;
 
-    fn from_str(text: &str) -> Result<Place, &'static str> {
+    fn from_str(text: &str) -> Result<Position, &'static str> {
         let since_1970 = |time: SystemTime| {
             let passed = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-            Place::Time(passed.as_millis() as i64)
+            Position::Time(passed.as_millis() as i64)
         };
         if let Ok(offset) = text.parse::<i64>() {
             return Ok(match text.starts_with('-') {
-                true => Place::BeforeEnd(offset.saturating_neg()),
-                false => Place::Offset(offset),
+                true => Position::BeforeEnd(offset.saturating_neg()),
+                false => Position::Offset(offset),
             });
         }
         match text {
-            "start" | "earliest" | "beginning" => return Ok(Place::Start),
-            "end" | "latest" => return Ok(Place::End),
+            "start" | "earliest" | "beginning" => return Ok(Position::Start),
+            "end" | "latest" => return Ok(Position::End),
             _ => {}
         }
         let ago = humantime::parse_duration(text);
@@ -101,22 +101,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_is_a_word_an_offset_or_a_time() {
-        for (text, place) in [
-            ("start", Place::Start),
-            ("end", Place::End),
-            ("0", Place::Offset(0)),
-            ("-10", Place::BeforeEnd(10)),
-            ("-0", Place::BeforeEnd(0)),
-            ("9223372036854775807", Place::Offset(i64::MAX)),
-            ("1970-01-02T00:00:00Z", Place::Time(86_400_000)),
-            ("1970-01-02", Place::Time(86_400_000)),
-            ("1970-01-02 00:00:01", Place::Time(86_401_000)),
+    fn a_position_is_a_word_an_offset_or_a_time() {
+        for (text, position) in [
+            ("start", Position::Start),
+            ("end", Position::End),
+            ("0", Position::Offset(0)),
+            ("-10", Position::BeforeEnd(10)),
+            ("-0", Position::BeforeEnd(0)),
+            ("9223372036854775807", Position::Offset(i64::MAX)),
+            ("1970-01-02T00:00:00Z", Position::Time(86_400_000)),
+            ("1970-01-02", Position::Time(86_400_000)),
+            ("1970-01-02 00:00:01", Position::Time(86_401_000)),
         ] {
-            assert_eq!(text.parse(), Ok(place), "{text}");
+            assert_eq!(text.parse(), Ok(position), "{text}");
         }
         let (hour, now) = ("1h".parse(), "0s".parse());
-        let (Ok(Place::Time(hour)), Ok(Place::Time(now))) = (hour, now) else {
+        let (Ok(Position::Time(hour)), Ok(Position::Time(now))) = (hour, now) else {
             panic!("{hour:?} {now:?}");
         };
         assert!(
@@ -124,7 +124,7 @@ mod tests {
             "{hour} {now}"
         );
         for text in ["", "-", "begin", "12 bananas", "2026-13-01T00:00:00Z"] {
-            assert!(text.parse::<Place>().is_err(), "{text}");
+            assert!(text.parse::<Position>().is_err(), "{text}");
         }
     }
 }

@@ -131,9 +131,9 @@ impl Parsed {
         parsed
     }
 
-    /// The most that the record adds to a batch, in bytes.
-    pub fn weight(&self) -> usize {
-        /// The lengths and deltas of a record or a header. Short lines are mostly that.
+    /// An upper bound on the bytes that the record adds to a batch.
+    pub fn size_bound(&self) -> usize {
+        /// The lengths and deltas of a record or a header. For short lines they are most of the size.
         const OVERHEAD: usize = 32;
         let bytes = |part: &Option<Bytes>| part.as_ref().map_or(0, Bytes::len);
         let headers =

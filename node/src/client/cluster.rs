@@ -15,7 +15,7 @@ use crate::client::topics::topic_ref;
 /// The timeout of requests that the controller handles.
 pub const TIMEOUT_MS: i32 = 15_000;
 /// The maximum number of topics or partitions in one request.
-pub const AT_ONCE: usize = 200;
+pub const CHUNK_SIZE: usize = 200;
 
 /// Sends a request of the API `$api`, and unwraps the response of the same API.
 macro_rules! call {
@@ -30,47 +30,47 @@ pub(crate) use call;
 
 /// `TOPIC` or `TOPIC/PARTITION`, as given on the command line.
 #[derive(Clone, Debug)]
-pub struct Named(String, Option<i32>);
+pub struct Selector(String, Option<i32>);
 
-impl FromStr for Named {
+impl FromStr for Selector {
     type Err = &'static str;
 
-    fn from_str(text: &str) -> Result<Named, Self::Err> {
+    fn from_str(text: &str) -> Result<Selector, Self::Err> {
         Ok(match text.split_once('/') {
             Some((topic, index)) => {
                 let index = index
                     .parse()
                     .or(Err("the partition must be a number, as in clicks/0"))?;
-                Named(topic.into(), Some(index))
+                Selector(topic.into(), Some(index))
             }
-            None => Named(text.into(), None),
+            None => Selector(text.into(), None),
         })
     }
 }
 
 /// A topic name and a partition index.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Key {
+pub struct TopicPartition {
     pub topic: String,
     pub index: i32,
 }
 
-impl Key {
-    pub fn new(topic: &str, index: i32) -> Key {
-        Key {
+impl TopicPartition {
+    pub fn new(topic: &str, index: i32) -> TopicPartition {
+        TopicPartition {
             topic: topic.into(),
             index,
         }
     }
 }
 
-impl fmt::Display for Key {
+impl fmt::Display for TopicPartition {
     fn fmt(&self, to: &mut fmt::Formatter) -> fmt::Result {
         write!(to, "{}/{}", self.topic, self.index)
     }
 }
 
-pub type Partitions = BTreeMap<Key, DescribedPartition>;
+pub type Partitions = BTreeMap<TopicPartition, DescribedPartition>;
 
 /// Describes all partitions of all topics.
 pub fn partitions(client: &mut Client) -> Result<Partitions, ClientError> {
@@ -90,7 +90,7 @@ pub fn partitions(client: &mut Client) -> Result<Partitions, ClientError> {
                 topic
                     .partitions
                     .into_iter()
-                    .map(|it| (Key::new(&name, it.index), it)),
+                    .map(|it| (TopicPartition::new(&name, it.index), it)),
             );
         }
         cursor = page.next_cursor;
@@ -101,11 +101,11 @@ pub fn partitions(client: &mut Client) -> Result<Partitions, ClientError> {
 }
 
 /// Keeps the selected partitions, or all of them if there is no selector.
-pub fn chosen(mut all: Partitions, named: &[Named]) -> Result<Partitions, ClientError> {
-    let means = |Named(topic, index): &Named, key: &Key| {
+pub fn select(mut all: Partitions, named: &[Selector]) -> Result<Partitions, ClientError> {
+    let means = |Selector(topic, index): &Selector, key: &TopicPartition| {
         *topic == key.topic && index.is_none_or(|it| it == key.index)
     };
-    if let Some(Named(topic, _)) = named
+    if let Some(Selector(topic, _)) = named
         .iter()
         .find(|it| !all.keys().any(|key| means(it, key)))
     {
@@ -120,7 +120,7 @@ pub fn chosen(mut all: Partitions, named: &[Named]) -> Result<Partitions, Client
 
 /// Requests the cluster's id and brokers, including fenced ones.
 pub fn cluster(client: &mut Client) -> Result<DescribeClusterResponse, ClientError> {
-    let told = call!(
+    let response = call!(
         client,
         DescribeCluster,
         DescribeClusterRequest {
@@ -128,16 +128,24 @@ pub fn cluster(client: &mut Client) -> Result<DescribeClusterResponse, ClientErr
             ..Default::default()
         }
     );
-    check_code(told.error, "the cluster", told.error_message.as_deref())?;
-    Ok(told)
+    check_code(
+        response.error,
+        "the cluster",
+        response.error_message.as_deref(),
+    )?;
+    Ok(response)
 }
 
 fn only_quorum(response: Response, what: &str) -> Result<DescribedQuorum, ClientError> {
-    let Response::DescribeQuorum(told) = response else {
+    let Response::DescribeQuorum(response) = response else {
         return Err(ClientError::unexpected(&response));
     };
-    let quorum = told.topics.into_iter().flat_map(|it| it.partitions).next();
-    match quorum.as_ref().map_or(told.error, |it| it.error) {
+    let quorum = response
+        .topics
+        .into_iter()
+        .flat_map(|it| it.partitions)
+        .next();
+    match quorum.as_ref().map_or(response.error, |it| it.error) {
         ErrorCode::RequestTimedOut => Err(ClientErrorKind::NoController.into()),
         error => quorum
             .filter(|_| error == ErrorCode::None)
@@ -156,7 +164,7 @@ pub fn quorum(client: &mut Client) -> Result<DescribedQuorum, ClientError> {
 }
 
 /// A replica's offsets and health, as its own broker reports them.
-pub struct Standing {
+pub struct ReplicaStatus {
     pub high_watermark: i64,
     pub synced: i64,
     pub end: i64,
@@ -165,11 +173,11 @@ pub struct Standing {
     /// Set by a leader: one line for each thing that its high watermark waits for.
     pub held_back_by: Option<String>,
     /// The replica's disk fault, phrased to follow "broker N".
-    pub unfit: Option<String>,
+    pub disk_faults: Option<String>,
 }
 
 /// Splits a replica's status message into the line about its disk fault and the remaining lines.
-fn split_unfit(message: Option<String>) -> (Option<String>, Option<String>) {
+fn split_disk_fault(message: Option<String>) -> (Option<String>, Option<String>) {
     let Some(text) = message.as_ref().and_then(|it| it.strip_prefix(UNFIT)) else {
         return (None, message);
     };
@@ -183,8 +191,8 @@ pub fn is_unreadable(why: &str) -> bool {
     why.starts_with("cannot read")
 }
 
-fn about<'a>(keys: impl Iterator<Item = &'a Key>) -> Request {
-    let topic = |key: &Key| {
+fn status_request<'a>(keys: impl Iterator<Item = &'a TopicPartition>) -> Request {
+    let topic = |key: &TopicPartition| {
         QuorumTopic::new(
             topic_ref(&key.topic),
             vec![QuorumPartition { index: key.index }],
@@ -196,29 +204,32 @@ fn about<'a>(keys: impl Iterator<Item = &'a Key>) -> Request {
 }
 
 /// Collects the disk faults of these partitions' replicas, from the brokers that are up and respond.
-pub fn unfit(client: &mut Client, partitions: &Partitions) -> BTreeMap<Key, Vec<(NodeId, String)>> {
-    let (mut hosted, mut found) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
+pub fn disk_faults(
+    client: &mut Client,
+    partitions: &Partitions,
+) -> BTreeMap<TopicPartition, Vec<(NodeId, String)>> {
+    let (mut by_broker, mut found) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
     for (key, it) in partitions {
         for node in it
             .replicas
             .iter()
             .filter(|node| !it.offline_replicas.contains(node))
         {
-            hosted.entry(*node).or_default().push(key);
+            by_broker.entry(*node).or_default().push(key);
         }
     }
-    for (node, keys) in hosted {
-        for some in keys.chunks(AT_ONCE) {
-            let Ok(Response::DescribeQuorum(told)) =
-                client.call_at(node, &about(some.iter().copied()))
+    for (node, keys) in by_broker {
+        for some in keys.chunks(CHUNK_SIZE) {
+            let Ok(Response::DescribeQuorum(response)) =
+                client.call_at(node, &status_request(some.iter().copied()))
             else {
                 break;
             };
             for (&key, it) in some
                 .iter()
-                .zip(told.topics.into_iter().flat_map(|it| it.partitions))
+                .zip(response.topics.into_iter().flat_map(|it| it.partitions))
             {
-                if let (Some(why), _) = split_unfit(it.error_message) {
+                if let (Some(why), _) = split_disk_fault(it.error_message) {
                     found.entry(key.clone()).or_default().push((node, why));
                 }
             }
@@ -228,48 +239,54 @@ pub fn unfit(client: &mut Client, partitions: &Partitions) -> BTreeMap<Key, Vec<
 }
 
 /// Requests the status of one replica from its broker.
-pub fn standing(client: &mut Client, node: NodeId, key: &Key) -> Result<Standing, ClientError> {
-    let told = only_quorum(
-        client.call_at(node, &about([key].into_iter()))?,
+pub fn replica_status(
+    client: &mut Client,
+    node: NodeId,
+    key: &TopicPartition,
+) -> Result<ReplicaStatus, ClientError> {
+    let response = only_quorum(
+        client.call_at(node, &status_request([key].into_iter()))?,
         "it has no log",
     )?;
-    let (unfit, held_back_by) = split_unfit(told.error_message);
+    let (disk_faults, held_back_by) = split_disk_fault(response.error_message);
     let own = |all: &[QuorumReplica]| {
         all.iter()
             .find(|it| it.node == node)
             .map_or(-1, |it| it.log_end_offset)
     };
-    Ok(Standing {
-        high_watermark: told.high_watermark,
-        synced: own(&told.voters),
-        epoch: told.leader_epoch,
-        end: own(&told.observers),
+    Ok(ReplicaStatus {
+        high_watermark: response.high_watermark,
+        synced: own(&response.voters),
+        epoch: response.leader_epoch,
+        end: own(&response.observers),
         held_back_by,
-        unfit,
+        disk_faults,
     })
 }
 
 /// The target of a reassignment.
-pub struct Target {
+pub struct ReassignmentTarget {
     pub replicas: Vec<NodeId>,
     /// The number of replicas that are being added.
     pub adding: usize,
 }
 
 /// Lists the reassignments that are in progress.
-pub fn targets(client: &mut Client) -> Result<BTreeMap<Key, Target>, ClientError> {
+pub fn targets(
+    client: &mut Client,
+) -> Result<BTreeMap<TopicPartition, ReassignmentTarget>, ClientError> {
     let request = ListPartitionReassignmentsRequest {
         timeout_ms: TIMEOUT_MS,
         topics: None,
     };
-    let told = call!(client, ListPartitionReassignments, request);
+    let response = call!(client, ListPartitionReassignments, request);
     let no_controller = ClientErrorKind::NoController.to_string();
     check_code(
-        told.error,
+        response.error,
         "reassignments",
-        (told.error == ErrorCode::RequestTimedOut).then_some(&no_controller),
+        (response.error == ErrorCode::RequestTimedOut).then_some(&no_controller),
     )?;
-    let target = |it: &Reassignment| Target {
+    let target = |it: &Reassignment| ReassignmentTarget {
         replicas: it
             .replicas
             .iter()
@@ -278,14 +295,14 @@ pub fn targets(client: &mut Client) -> Result<BTreeMap<Key, Target>, ClientError
             .collect(),
         adding: it.adding.len(),
     };
-    Ok(told
+    Ok(response
         .topics
         .iter()
         .flat_map(|topic| {
             topic
                 .partitions
                 .iter()
-                .map(|it| (Key::new(&topic.name, it.index), target(it)))
+                .map(|it| (TopicPartition::new(&topic.name, it.index), target(it)))
         })
         .collect())
 }
@@ -296,7 +313,7 @@ pub fn config(
     partitions: &Partitions,
     name: &str,
 ) -> Result<BTreeMap<String, String>, ClientError> {
-    let query = |it: &Key| ConfigQuery {
+    let query = |it: &TopicPartition| ConfigQuery {
         resource_type: RESOURCE_TOPIC,
         resource_name: it.topic.clone(),
         keys: Some(vec![name.into()]),
@@ -306,7 +323,7 @@ pub fn config(
         BTreeMap::new(),
     );
     all.dedup();
-    for some in all.chunks(AT_ONCE) {
+    for some in all.chunks(CHUNK_SIZE) {
         let request = DescribeConfigsRequest {
             resources: some.to_vec(),
             ..Default::default()

@@ -14,24 +14,24 @@ use crate::client::error::{ClientError, ClientErrorKind, ConnectionError};
 /// Kafka's port.
 const PORT: u16 = 9092;
 /// The maximum wait for a response.
-pub const PATIENCE: Duration = Duration::from_secs(40);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 /// In a cluster, the client gives up on a broker that does not respond to ApiVersions within this time.
-pub const PULSE: Duration = Duration::from_secs(2);
+pub const LIVENESS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An ApiVersions response has a few hundred bytes. A larger size means that the server speaks another protocol.
 const VERSIONS_BYTES_MAX: u32 = 64 << 10;
 
 /// A connection to a broker.
 #[derive(Debug)]
-pub struct Line {
+pub struct BrokerConnection {
     address: String,
     stream: TcpStream,
     codec: Connection,
     /// Responses that have arrived but were not returned yet, with their correlation ids.
-    answers: VecDeque<(i32, Response)>,
+    responses: VecDeque<(i32, Response)>,
     /// The read buffer.
     buffer: Vec<u8>,
-    patience: Duration,
+    timeout: Duration,
 }
 
 /// Adds the default port to an address that has none.
@@ -47,9 +47,9 @@ fn is_timeout(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut)
 }
 
-impl Line {
+impl BrokerConnection {
     /// Connects and negotiates API versions, each within `timeout`.
-    pub fn connect(address: &str, patience: Duration) -> Result<Line, ClientError> {
+    pub fn connect(address: &str, timeout: Duration) -> Result<BrokerConnection, ClientError> {
         let address = &with_port(address);
         let unreachable = |cause| ClientError::unreachable(address, cause);
         let resolved = address
@@ -57,23 +57,23 @@ impl Line {
             .map_err(|e| unreachable(ConnectionError::Resolve(e)))?;
         let mut last = unreachable(ConnectionError::NoAddress);
         for target in resolved {
-            match TcpStream::connect_timeout(&target, patience.min(Duration::from_secs(5))) {
+            match TcpStream::connect_timeout(&target, timeout.min(Duration::from_secs(5))) {
                 Ok(stream) => {
                     stream
                         .set_nodelay(true)
                         .map_err(|e| unreachable(ConnectionError::Socket(e)))?;
                     let codec = Connection::new("seedlog-cli");
                     let address = address.clone();
-                    let mut client = Line {
+                    let mut client = BrokerConnection {
                         address,
                         stream,
                         codec,
-                        answers: VecDeque::new(),
+                        responses: VecDeque::new(),
                         buffer: vec![0; 256 << 10],
-                        patience,
+                        timeout,
                     };
-                    client.set_patience(patience)?;
-                    client.agree().map_err(unreachable)?;
+                    client.set_timeout(timeout)?;
+                    client.negotiate().map_err(unreachable)?;
                     return Ok(client);
                 }
                 Err(e) => last = unreachable(ConnectionError::Socket(e)),
@@ -84,12 +84,12 @@ impl Line {
 
     /// Sets the socket timeout. After each silence of this length, the broker must prove on a new connection that it is
     /// alive.
-    pub fn set_patience(&mut self, patience: Duration) -> Result<(), ClientError> {
-        self.patience = patience;
+    pub fn set_timeout(&mut self, timeout: Duration) -> Result<(), ClientError> {
+        self.timeout = timeout;
         let set = self
             .stream
-            .set_read_timeout(Some(patience))
-            .and(self.stream.set_write_timeout(Some(patience)));
+            .set_read_timeout(Some(timeout))
+            .and(self.stream.set_write_timeout(Some(timeout)));
         set.map_err(|e| self.lost(ConnectionError::Socket(e)))
     }
 
@@ -100,7 +100,7 @@ impl Line {
     /// Performs one read or write. Waits up to [`REQUEST_TIMEOUT`], as long as the broker is alive.
     fn transfer(
         &mut self,
-        mut act: impl FnMut(&mut Line) -> io::Result<usize>,
+        mut act: impl FnMut(&mut BrokerConnection) -> io::Result<usize>,
     ) -> Result<usize, ClientError> {
         let mut waited = Duration::ZERO;
         loop {
@@ -111,30 +111,30 @@ impl Line {
                 Err(e) if e.kind() == ErrorKind::Interrupted => continue,
                 Err(e) => e,
             };
-            waited += self.patience;
+            waited += self.timeout;
             if !is_timeout(&error) {
                 return Err(self.lost(ConnectionError::Broken(error)));
             }
-            if waited >= PATIENCE {
+            if waited >= REQUEST_TIMEOUT {
                 return Err(self.lost(ConnectionError::Timeout(waited)));
             }
-            Line::connect(&self.address, self.patience)?;
+            BrokerConnection::connect(&self.address, self.timeout)?;
         }
     }
 
     /// Negotiates the API versions.
-    fn agree(&mut self) -> Result<(), ConnectionError> {
-        let asked = self.codec.ask_versions();
-        let told = self.greet(&asked)?;
+    fn negotiate(&mut self) -> Result<(), ConnectionError> {
+        let request = self.codec.ask_versions();
+        let response = self.exchange_versions(&request)?;
         self.codec
-            .take_versions(told)
+            .take_versions(response)
             .map_err(|close| ConnectionError::NotKafka(io::Error::other(close.reason)))
     }
 
     /// The cluster's finalized level of this feature, if the broker reports one.
     pub fn level_of(&mut self, feature: &str) -> Option<i16> {
-        let asked = self.codec.ask_levels();
-        let levels = Connection::levels_in(self.greet(&asked).ok()?)?;
+        let request = self.codec.ask_levels();
+        let levels = Connection::levels_in(self.exchange_versions(&request).ok()?)?;
         Some(
             levels
                 .iter()
@@ -144,12 +144,12 @@ impl Line {
     }
 
     /// Sends an encoded ApiVersions request and reads the response frame.
-    fn greet(&mut self, asked: &[u8]) -> Result<Bytes, ConnectionError> {
+    fn exchange_versions(&mut self, request: &[u8]) -> Result<Bytes, ConnectionError> {
         let none = |e: io::Error| match is_timeout(&e) {
-            true => ConnectionError::Timeout(self.patience),
+            true => ConnectionError::Timeout(self.timeout),
             false => ConnectionError::NotKafka(e),
         };
-        self.stream.write_all(asked).map_err(none)?;
+        self.stream.write_all(request).map_err(none)?;
         let mut size = [0; 4];
         self.stream.read_exact(&mut size).map_err(none)?;
         let size = u32::from_be_bytes(size);
@@ -183,24 +183,25 @@ impl Line {
 
     /// Like [`BrokerConnection::call`], but reconnects and resends once if the connection is gone. A broker closes idle
     /// connections, and may have restarted. Use it only for idempotent requests.
-    pub fn call_anew(&mut self, request: &Request) -> Result<Response, ClientError> {
-        let asked = match self.call(request) {
-            Err(failure) if failure.is_unreachable() => Line::connect(&self.address, self.patience)
-                .and_then(|client| {
+    pub fn call_with_reconnect(&mut self, request: &Request) -> Result<Response, ClientError> {
+        let result = match self.call(request) {
+            Err(failure) if failure.is_unreachable() => {
+                BrokerConnection::connect(&self.address, self.timeout).and_then(|client| {
                     *self = client;
                     self.call(request)
-                }),
-            asked => asked,
+                })
+            }
+            other => other,
         };
-        asked.map_err(ClientError::retriable_if_unreachable)
+        result.map_err(ClientError::retriable_if_unreachable)
     }
 
     /// Sends a request and waits for its response.
     pub fn call(&mut self, request: &Request) -> Result<Response, ClientError> {
-        let asked = self.send(request)?;
+        let correlation = self.send(request)?;
         loop {
             match self.receive()? {
-                (answered, response) if answered == asked => return Ok(response),
+                (id, response) if id == correlation => return Ok(response),
                 // A response to an earlier request that was abandoned.
                 _ => {}
             }
@@ -227,15 +228,15 @@ impl Line {
     /// Waits for the next response. Returns it with its correlation id.
     pub fn receive(&mut self) -> Result<(i32, Response), ClientError> {
         loop {
-            if let Some(answer) = self.answers.pop_front() {
-                return Ok(answer);
+            if let Some(result) = self.responses.pop_front() {
+                return Ok(result);
             }
             let size = self.transfer(|it| it.stream.read(&mut it.buffer))?;
-            let answers = self
+            let responses = self
                 .codec
                 .receive(Bytes::copy_from_slice(&self.buffer[..size]));
-            self.answers.extend(
-                answers.map_err(|close| ClientErrorKind::Malformed(close.reason.to_string()))?,
+            self.responses.extend(
+                responses.map_err(|close| ClientErrorKind::Malformed(close.reason.to_string()))?,
             );
         }
     }

@@ -72,7 +72,8 @@ pub enum ConnectionError {
     #[error(transparent)]
     Socket(io::Error),
     #[error(
-        "no response within {} s; the server may still be starting, or may not be a Kafka broker", .0.as_secs()
+        "no response within {} s; the server may still be starting, or may not be a Kafka broker",
+        .0.as_secs()
     )]
     Timeout(Duration),
     #[error("the server does not speak the Kafka protocol: {0}")]
@@ -195,7 +196,9 @@ impl ClientError {
 }
 
 /// Repeats `attempt` while it fails with a temporary error. The retry window starts at the first error.
-pub fn patiently<T>(mut attempt: impl FnMut() -> Result<T, ClientError>) -> Result<T, ClientError> {
+pub fn with_retries<T>(
+    mut attempt: impl FnMut() -> Result<T, ClientError>,
+) -> Result<T, ClientError> {
     let mut first_failure = None;
     loop {
         match attempt() {

@@ -8,9 +8,9 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded;
 
-use crate::client::error::{check_code, patiently, ClientError};
+use crate::client::error::{check_code, with_retries, ClientError};
 use crate::client::routing::Client;
-use crate::client::topics::{check_identity, offsets, one_topic, topic_ref, LATEST};
+use crate::client::topics::{check_topic_id, describe_topic, offsets, topic_ref, LATEST};
 
 /// An offset for each of some partitions, by topic and index.
 pub type Offsets = BTreeMap<(String, i32), i64>;
@@ -24,7 +24,7 @@ pub struct Described {
     pub protocol: &'static str,
     /// Such as Stable.
     pub state: String,
-    /// Its members.
+    /// The members.
     pub members: Vec<Participant>,
 }
 
@@ -37,7 +37,7 @@ pub struct Participant {
     pub client: String,
     /// The client's host.
     pub host: String,
-    /// Its partitions, by topic and index.
+    /// The assigned partitions, by topic and index.
     pub owned: Vec<(String, i32)>,
     /// Whether the member has yet to receive its target assignment.
     pub is_behind: bool,
@@ -100,7 +100,7 @@ impl From<DescribedGroup> for Described {
 /// The groups that one broker coordinates, in the order of their ids.
 pub fn list(client: &mut Client) -> Result<Vec<ListedGroup>, ClientError> {
     let request = Request::ListGroups(ListGroupsRequest::default());
-    let mut groups = patiently(|| match client.call(&request)? {
+    let mut groups = with_retries(|| match client.call(&request)? {
         Response::ListGroups(it) => {
             check_code(it.error, "list of groups", None).map(|()| it.groups)
         }
@@ -116,7 +116,7 @@ pub fn describe(
     ids: &[String],
     why: bool,
 ) -> Result<Vec<Described>, ClientError> {
-    patiently(|| {
+    with_retries(|| {
         let mut found = consumer_groups(client, ids, why)?;
         let others = ids.iter().filter(|id| found.iter().all(|it| it.id != **id));
         let groups: Vec<String> = others.cloned().collect();
@@ -128,7 +128,7 @@ pub fn describe(
             why,
             ..DescribeGroupsRequest::default()
         };
-        let groups = match client.call_anew(&Request::DescribeGroups(request))? {
+        let groups = match client.call_with_reconnect(&Request::DescribeGroups(request))? {
             Response::DescribeGroups(response) => response.groups,
             other => return Err(ClientError::unexpected(&other)),
         };
@@ -157,7 +157,7 @@ fn consumer_groups(
     if !client.is_served(&request) {
         return Ok(found);
     }
-    let groups = match client.call_anew(&request)? {
+    let groups = match client.call_with_reconnect(&request)? {
         Response::ConsumerGroupDescribe(response) => response.groups,
         other => return Err(ClientError::unexpected(&other)),
     };
@@ -194,16 +194,16 @@ pub fn committed(
         groups: queries.collect(),
         ..OffsetFetchRequest::default()
     });
-    patiently(|| {
-        let groups = match client.call_anew(&request)? {
+    with_retries(|| {
+        let groups = match client.call_with_reconnect(&request)? {
             Response::OffsetFetch(response) => response.groups,
             other => return Err(ClientError::unexpected(&other)),
         };
         let mut found = BTreeMap::new();
         // Older versions support only one group, and do not name it.
-        for (asked, group) in ids.iter().zip(groups) {
+        for (requested, group) in ids.iter().zip(groups) {
             let id = Some(group.group_id).filter(|id| !id.is_empty());
-            let id = id.unwrap_or_else(|| asked.clone());
+            let id = id.unwrap_or_else(|| requested.clone());
             let (what, mut offsets) = (format!("offsets of group {id}"), Offsets::new());
             check_code(group.error, &what, None)?;
             for topic in &group.topics {
@@ -264,14 +264,14 @@ pub fn commit(
         ..OffsetCommitRequest::default()
     });
     if let Some(topic) = of.filter(|_| !client.sends_ids(&request)) {
-        check_identity(client, topic)?;
+        check_topic_id(client, topic)?;
     }
-    patiently(|| match client.call_anew(&request)? {
-        Response::OffsetCommit(response) => response.topics.iter().try_for_each(|told| {
-            let topic = of.unwrap_or(&told.topic);
-            told.partitions.iter().try_for_each(|part| {
+    with_retries(|| match client.call_with_reconnect(&request)? {
+        Response::OffsetCommit(response) => response.topics.iter().try_for_each(|result| {
+            let topic = of.unwrap_or(&result.topic);
+            result.partitions.iter().try_for_each(|part| {
                 if part.error == ErrorCode::UnknownTopicId {
-                    check_identity(client, topic)?;
+                    check_topic_id(client, topic)?;
                 }
                 let (name, index) = (&topic.name, part.index);
                 check_code(
@@ -292,7 +292,7 @@ pub fn ends<'a>(
 ) -> Result<Offsets, ClientError> {
     let mut found = Offsets::new();
     for name in BTreeSet::from_iter(topics) {
-        match one_topic(client, name).and_then(|topic| offsets(client, &topic, LATEST)) {
+        match describe_topic(client, name).and_then(|topic| offsets(client, &topic, LATEST)) {
             Ok(ends) => {
                 found.extend(
                     ends.into_iter()

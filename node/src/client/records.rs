@@ -8,7 +8,7 @@ use seedlog_core::api::*;
 use crate::client::topics::topic_ref;
 
 /// The maximum size of a decompressed batch.
-pub const PLAIN_BYTES_MAX: u64 = 256 << 20;
+pub const DECOMPRESSED_BYTES_MAX: u64 = 256 << 20;
 
 /// Builds a produce request for one batch, with acks=all.
 pub fn produce_request(topic: &str, index: i32, batch: Bytes) -> Request {

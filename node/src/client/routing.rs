@@ -9,8 +9,8 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, Uuid};
 
-use crate::client::connection::{Line, PATIENCE, PULSE};
-use crate::client::error::{check_code, patiently, ClientError, ClientErrorKind};
+use crate::client::connection::{BrokerConnection, LIVENESS_TIMEOUT, REQUEST_TIMEOUT};
+use crate::client::error::{check_code, with_retries, ClientError, ClientErrorKind};
 
 /// Leaders are fetched from in turn, and all their fetch waits together take at most this long.
 const ROUND_MS: i32 = 100;
@@ -19,8 +19,8 @@ const ROUND_MS: i32 = 100;
 #[derive(Debug)]
 pub struct Client {
     /// The connection for requests that any broker can serve.
-    home: Line,
-    lines: BTreeMap<NodeId, Line>,
+    bootstrap: BrokerConnection,
+    connections: BTreeMap<NodeId, BrokerConnection>,
     /// The brokers in the latest metadata. It stays empty until a response lists more than one.
     brokers: BTreeMap<NodeId, String>,
     leaders: BTreeMap<String, BTreeMap<i32, NodeId>>,
@@ -32,12 +32,14 @@ pub struct Client {
     is_busy: bool,
 }
 
-fn first_that_answers<'a>(addresses: impl Iterator<Item = &'a str>) -> Result<Line, ClientError> {
-    let mut line = Err(ClientErrorKind::NoBroker.into());
+fn first_reachable<'a>(
+    addresses: impl Iterator<Item = &'a str>,
+) -> Result<BrokerConnection, ClientError> {
+    let mut connection = Err(ClientErrorKind::NoBroker.into());
     for address in addresses {
-        line = line.or_else(|_| Line::connect(address, PULSE));
+        connection = connection.or_else(|_| BrokerConnection::connect(address, LIVENESS_TIMEOUT));
     }
-    line
+    connection
 }
 
 /// Whether the response suggests that the request went to the wrong broker.
@@ -62,11 +64,11 @@ impl Client {
     /// Connects to the first reachable broker in a comma-separated list.
     pub fn connect(addresses: &str) -> Result<Client, ClientError> {
         Ok(Client {
-            home: match addresses.contains(',') {
-                true => first_that_answers(addresses.split(','))?,
-                false => Line::connect(addresses, PATIENCE)?,
+            bootstrap: match addresses.contains(',') {
+                true => first_reachable(addresses.split(','))?,
+                false => BrokerConnection::connect(addresses, REQUEST_TIMEOUT)?,
             },
-            lines: BTreeMap::new(),
+            connections: BTreeMap::new(),
             brokers: BTreeMap::new(),
             leaders: BTreeMap::new(),
             group: None,
@@ -75,29 +77,30 @@ impl Client {
         })
     }
 
-    /// See [`Line::version_of`].
+    /// See [`BrokerConnection::version_of`].
     pub fn version_of(&self, key: i16) -> i16 {
-        self.home.version_of(key)
+        self.bootstrap.version_of(key)
     }
 
-    /// See [`Line::level_of`].
+    /// See [`BrokerConnection::level_of`].
     pub fn level_of(&mut self, feature: &str) -> Option<i16> {
-        self.home.level_of(feature)
+        self.bootstrap.level_of(feature)
     }
 
-    /// See [`Line::is_served`].
+    /// See [`BrokerConnection::is_served`].
     pub fn is_served(&self, request: &Request) -> bool {
-        self.home.is_served(request)
+        self.bootstrap.is_served(request)
     }
 
     /// Whether [`BrokerConnection::sends_ids`] holds for all connected brokers, which may run different builds.
     pub fn sends_ids(&self, request: &Request) -> bool {
-        self.home.sends_ids(request) && self.lines.values().all(|it| it.sends_ids(request))
+        self.bootstrap.sends_ids(request)
+            && self.connections.values().all(|it| it.sends_ids(request))
     }
 
     /// The addresses of the cluster's brokers. Empty if there is only one.
     pub fn brokers(&mut self) -> Result<Vec<String>, ClientError> {
-        self.look_up(None)?;
+        self.refresh_metadata(None)?;
         Ok(self.brokers.values().cloned().collect())
     }
 
@@ -105,19 +108,19 @@ impl Client {
     /// cluster creates `__consumer_offsets`.
     pub fn find_coordinator(&mut self, group: &str) -> Result<(), ClientError> {
         (self.group, self.coordinator) = (Some(group.into()), None);
-        patiently(|| self.coordinator().map(drop))
+        with_retries(|| self.coordinator().map(drop))
     }
 
     /// Routes a request and waits for its response. A request about partitions must name only one topic.
     pub fn call(&mut self, request: &Request) -> Result<Response, ClientError> {
-        self.route(request, Line::call)
+        self.route(request, BrokerConnection::call)
     }
 
     /// Sends a request to this broker, which must not be fenced.
     pub fn call_at(&mut self, node: NodeId, request: &Request) -> Result<Response, ClientError> {
         match self.brokers.is_empty() {
-            true => self.home.call(request),
-            false => self.ask(node, request),
+            true => self.bootstrap.call(request),
+            false => self.call_node(node, request),
         }
     }
 
@@ -127,7 +130,7 @@ impl Client {
         Ok(self
             .brokers
             .get(&leader)
-            .map_or(self.home.address(), String::as_str)
+            .map_or(self.bootstrap.address(), String::as_str)
             .into())
     }
 
@@ -137,21 +140,21 @@ impl Client {
     }
 
     /// Like [`Client::call`], for idempotent requests: see [`BrokerConnection::call_with_reconnect`].
-    pub fn call_anew(&mut self, request: &Request) -> Result<Response, ClientError> {
-        self.route(request, Line::call_anew)
+    pub fn call_with_reconnect(&mut self, request: &Request) -> Result<Response, ClientError> {
+        self.route(request, BrokerConnection::call_with_reconnect)
     }
 
     fn route(
         &mut self,
         request: &Request,
-        call: fn(&mut Line, &Request) -> Result<Response, ClientError>,
+        call: fn(&mut BrokerConnection, &Request) -> Result<Response, ClientError>,
     ) -> Result<Response, ClientError> {
         let response = match request {
-            _ if self.brokers.is_empty() => call(&mut self.home, request),
+            _ if self.brokers.is_empty() => call(&mut self.bootstrap, request),
             Request::Produce(it) => {
                 let topic = &it.topics[0];
                 let leader = self.leader(&topic.topic.name, topic.partitions[0].index)?;
-                self.ask(leader, request)
+                self.call_node(leader, request)
             }
             Request::Fetch(it) => self.fetch(it),
             Request::ListOffsets(it) => self.list_offsets(it),
@@ -164,18 +167,18 @@ impl Client {
                 if self.group.is_some() =>
             {
                 let coordinator = self.coordinator()?;
-                self.ask(coordinator, request)
+                self.call_node(coordinator, request)
             }
             Request::Metadata(_)
             | Request::FindCoordinator(_)
             | Request::InitProducerId(_)
-            | Request::ListPartitionReassignments(_) => self.ask_any(request),
-            _ => call(&mut self.home, request),
+            | Request::ListPartitionReassignments(_) => self.call_any(request),
+            _ => call(&mut self.bootstrap, request),
         }?;
         if let Response::Metadata(metadata) = &response {
             self.learn(metadata);
             if !self.brokers.is_empty() {
-                self.home.set_patience(PULSE)?;
+                self.bootstrap.set_timeout(LIVENESS_TIMEOUT)?;
             }
         }
         Ok(response)
@@ -199,7 +202,7 @@ impl Client {
         }
     }
 
-    fn look_up(&mut self, topic: Option<&str>) -> Result<(), ClientError> {
+    fn refresh_metadata(&mut self, topic: Option<&str>) -> Result<(), ClientError> {
         let topic = topic.map(|name| TopicRef {
             name: name.into(),
             id: Uuid::ZERO,
@@ -209,12 +212,12 @@ impl Client {
             allow_auto_topic_creation: false,
             ..MetadataRequest::default()
         });
-        self.call_anew(&request).map(drop)
+        self.call_with_reconnect(&request).map(drop)
     }
 
     fn leader(&mut self, topic: &str, index: i32) -> Result<NodeId, ClientError> {
         if !self.leaders.contains_key(topic) {
-            self.look_up(Some(topic))?;
+            self.refresh_metadata(Some(topic))?;
         }
         let error = match self.leaders.get(topic).and_then(|it| it.get(&index)) {
             Some(leader) if leader.0 >= 0 => return Ok(*leader),
@@ -239,61 +242,61 @@ impl Client {
             keys: vec![group],
             ..FindCoordinatorRequest::default()
         });
-        let found = match self.call_anew(&request)? {
+        let found = match self.call_with_reconnect(&request)? {
             Response::FindCoordinator(mut it) if it.coordinators.len() == 1 => {
                 it.coordinators.remove(0)
             }
             other => return Err(ClientError::unexpected(&other)),
         };
         check_code(found.error, &what, found.error_message.as_deref())?;
-        self.look_up(None)?;
+        self.refresh_metadata(None)?;
         Ok(*self.coordinator.insert(found.node))
     }
 
-    fn ask_any(&mut self, request: &Request) -> Result<Response, ClientError> {
-        match self.home.call(request) {
+    fn call_any(&mut self, request: &Request) -> Result<Response, ClientError> {
+        match self.bootstrap.call(request) {
             Err(failure) if failure.is_unreachable() => {
-                self.move_home()?;
-                self.home
+                self.switch_bootstrap()?;
+                self.bootstrap
                     .call(request)
                     .map_err(ClientError::retriable_if_unreachable)
             }
-            answered => answered,
+            result => result,
         }
     }
 
     /// Moves the bootstrap connection to any reachable broker. The current one is tried last, because a stalled broker
     /// takes long to fail.
-    fn move_home(&mut self) -> Result<(), ClientError> {
-        let home = self.home.address();
+    fn switch_bootstrap(&mut self) -> Result<(), ClientError> {
+        let bootstrap = self.bootstrap.address();
         let others = self
             .brokers
             .values()
             .map(String::as_str)
-            .filter(|it| *it != home);
-        self.home = first_that_answers(others.chain([home]))
+            .filter(|it| *it != bootstrap);
+        self.bootstrap = first_reachable(others.chain([bootstrap]))
             .map_err(ClientError::retriable_if_unreachable)?;
         Ok(())
     }
 
-    fn ask(&mut self, node: NodeId, request: &Request) -> Result<Response, ClientError> {
+    fn call_node(&mut self, node: NodeId, request: &Request) -> Result<Response, ClientError> {
         let address = self.brokers.get(&node);
-        let answer = match self.lines.entry(node) {
-            Entry::Occupied(line) => line.into_mut().call(request),
-            Entry::Vacant(place) => first_that_answers(address.map(String::as_str).into_iter())
-                .and_then(|line| place.insert(line).call(request)),
+        let result = match self.connections.entry(node) {
+            Entry::Occupied(connection) => connection.into_mut().call(request),
+            Entry::Vacant(entry) => first_reachable(address.map(String::as_str).into_iter())
+                .and_then(|connection| entry.insert(connection).call(request)),
         };
-        if answer.as_ref().map_or(true, has_error) {
+        if result.as_ref().map_or(true, has_error) {
             self.leaders.clear();
             self.coordinator = None;
         }
-        if answer.is_err() {
-            self.lines.remove(&node);
-            if address.is_some_and(|it| it == self.home.address()) {
-                self.move_home()?;
+        if result.is_err() {
+            self.connections.remove(&node);
+            if address.is_some_and(|it| it == self.bootstrap.address()) {
+                self.switch_bootstrap()?;
             }
         }
-        answer.map_err(ClientError::retriable_if_unreachable)
+        result.map_err(ClientError::retriable_if_unreachable)
     }
 
     fn by_leader<P: Clone>(
@@ -315,7 +318,7 @@ impl Client {
         for (leader, share) in self.by_leader(&topic.topic, &topic.partitions, |it| it.index)? {
             let mut part = request.clone();
             part.topics[0].partitions = share;
-            match self.ask(leader, &Request::ListOffsets(part))? {
+            match self.call_node(leader, &Request::ListOffsets(part))? {
                 Response::ListOffsets(it) => all.topics.extend(it.topics),
                 other => return Ok(other),
             }
@@ -334,7 +337,7 @@ impl Client {
         for (leader, share) in shares {
             let mut part = request.clone();
             (part.max_wait_ms, part.topics[0].partitions) = (max_wait_ms, share);
-            match self.ask(leader, &Request::Fetch(part))? {
+            match self.call_node(leader, &Request::Fetch(part))? {
                 Response::Fetch(it) if it.error == ErrorCode::None => all.topics.extend(it.topics),
                 other => return Ok(other),
             }

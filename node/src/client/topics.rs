@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use seedlog_core::api::*;
 use seedlog_core::ids::Uuid;
 
-use crate::client::error::{check_code, patiently, ClientError, ClientErrorKind};
+use crate::client::error::{check_code, with_retries, ClientError, ClientErrorKind};
 use crate::client::routing::Client;
 
 /// The API key of CreateTopics, and its first version that lets the broker choose the replication factor (KIP-464).
@@ -36,15 +36,15 @@ pub fn metadata(
         allow_auto_topic_creation: false,
         ..MetadataRequest::default()
     };
-    match client.call_anew(&Request::Metadata(request))? {
+    match client.call_with_reconnect(&Request::Metadata(request))? {
         Response::Metadata(response) => Ok(response.topics),
         other => Err(ClientError::unexpected(&other)),
     }
 }
 
 /// Requests the metadata of a topic that must exist.
-pub fn one_topic(client: &mut Client, name: &str) -> Result<TopicMetadata, ClientError> {
-    patiently(|| {
+pub fn describe_topic(client: &mut Client, name: &str) -> Result<TopicMetadata, ClientError> {
+    with_retries(|| {
         let topic = metadata(client, Some(name))?.into_iter().next();
         let topic = topic.ok_or_else(|| ClientErrorKind::NoMetadata { topic: name.into() })?;
         check_code(topic.error, &format!("topic {name}"), None)?;
@@ -54,9 +54,9 @@ pub fn one_topic(client: &mut Client, name: &str) -> Result<TopicMetadata, Clien
 
 /// Checks that the topic has not been recreated under the same name, because its offsets would then be meaningless.
 /// This protects fetches and commits on brokers without topic ids, and explains an unknown id to the user.
-pub fn check_identity(client: &mut Client, topic: &TopicRef) -> Result<(), ClientError> {
+pub fn check_topic_id(client: &mut Client, topic: &TopicRef) -> Result<(), ClientError> {
     let name = &topic.name;
-    match one_topic(client, name)?.id == topic.id {
+    match describe_topic(client, name)?.id == topic.id {
         true => Ok(()),
         false => Err(ClientErrorKind::TopicRecreated {
             topic: name.clone(),
@@ -66,12 +66,12 @@ pub fn check_identity(client: &mut Client, topic: &TopicRef) -> Result<(), Clien
 }
 
 /// Requests the metadata of a topic that must exist, limited to one partition if that is given.
-pub fn only(
+pub fn describe_partitions(
     client: &mut Client,
     name: &str,
     partition: Option<i32>,
 ) -> Result<TopicMetadata, ClientError> {
-    let mut topic = one_topic(client, name)?;
+    let mut topic = describe_topic(client, name)?;
     if let Some(only) = partition {
         topic.partitions.retain(|partition| partition.index == only);
         if topic.partitions.is_empty() {
@@ -145,7 +145,7 @@ pub fn offsets(
         isolation: 0,
     };
     let request = Request::ListOffsets(request);
-    patiently(|| match client.call(&request)? {
+    with_retries(|| match client.call(&request)? {
         Response::ListOffsets(response) => {
             let mut offsets = BTreeMap::new();
             for part in response
@@ -190,7 +190,7 @@ pub fn topic_configs(client: &mut Client, name: &str) -> Result<Vec<DescribedCon
 }
 
 /// Applies the same config changes to each of these topics. `None` stands for the cluster-wide broker config.
-pub fn configure(
+pub fn alter_configs(
     client: &mut Client,
     topics: &[Option<&str>],
     configs: &[ConfigChange],
@@ -217,7 +217,7 @@ pub fn configure(
 }
 
 /// Increases the number of partitions of a topic to `total`.
-pub fn grow(
+pub fn create_partitions(
     client: &mut Client,
     name: &str,
     total: i32,

@@ -218,14 +218,17 @@ mod tests {
             (b"\x3d\xd8", "ends in the middle"),
             (b"\x3d\xd8b\0", "is not UTF-16"),
         ] {
-            let told = decode(&[&start, rest].concat())
+            let message = decode(&[&start, rest].concat())
                 .expect_err("a fault")
                 .to_string();
-            assert!(told.starts_with("line 2: ") && told.contains(why), "{told}");
+            assert!(
+                message.starts_with("line 2: ") && message.contains(why),
+                "{message}"
+            );
         }
-        let told = decode(b"\xff\xfe\0\0a\0\0\0")
+        let message = decode(b"\xff\xfe\0\0a\0\0\0")
             .expect_err("refused")
             .to_string();
-        assert_eq!(told, "line 1: the text is UTF-32; save it as UTF-8");
+        assert_eq!(message, "line 1: the text is UTF-32; save it as UTF-8");
     }
 }

@@ -40,7 +40,7 @@ pub enum ListenerError {
 pub struct HostPort {
     /// Without the brackets of an IPv6 address.
     pub host: String,
-    /// 0 lets the system choose.
+    /// 0 lets the system choose a free port.
     pub port: u16,
 }
 
@@ -111,7 +111,7 @@ impl HostPort {
 pub struct Listener {
     /// In lower case, as Kafka's names ignore case.
     pub name: String,
-    /// Where it binds.
+    /// The address to bind.
     pub listen: HostPort,
     /// The advertised address, if it differs from `listen`.
     pub advertise: Option<HostPort>,

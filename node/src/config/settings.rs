@@ -62,7 +62,7 @@ impl SettingError {
 
 /// A validated set of broker settings.
 #[derive(Clone, Debug)]
-pub struct Chosen {
+pub struct BrokerSettings {
     auto_create_topics: bool,
     default_partitions: u32,
     fetch_max_bytes: Option<usize>,
@@ -73,8 +73,8 @@ pub struct Chosen {
 /// The command that changes a default for the topics of a running cluster.
 fn alter_command(name: &str, value: &str) -> String {
     format!(
-        "`kafka-configs.sh --bootstrap-server HOST:PORT --entity-type brokers --entity-default --alter \
-         --add-config {name}={value}`"
+        "`kafka-configs.sh --bootstrap-server HOST:PORT --entity-type brokers --entity-default --alter --add-config \
+         {name}={value}`"
     )
 }
 
@@ -92,7 +92,7 @@ pub fn overridden(name: &str, wanted: &str, in_force: &str) -> String {
 
 /// Suggests what to do about an unknown setting name. Returns an empty string if there is no suggestion.
 fn suggestion(name: &str) -> String {
-    let names = Vec::from_iter(Chosen::list().into_iter().map(|it| it.0));
+    let names = Vec::from_iter(BrokerSettings::list().into_iter().map(|it| it.0));
     let nearest = closest(name.trim(), &names);
     match (broker_name_of(name), nearest) {
         (Some(it), _) if names.contains(&it) => format!("; the default for all topics is {it}"),
@@ -117,10 +117,10 @@ fn boolean(name: &str, value: &str) -> Result<bool, SettingError> {
     parsed.map_err(|_| SettingError::invalid(name, reason()))
 }
 
-impl Chosen {
+impl BrokerSettings {
     /// Parses and validates a list of `name=value` strings.
-    pub fn parse(texts: &[String]) -> Result<Chosen, SettingError> {
-        let mut chosen = Chosen {
+    pub fn parse(texts: &[String]) -> Result<BrokerSettings, SettingError> {
+        let mut parsed = BrokerSettings {
             auto_create_topics: true,
             default_partitions: 1,
             fetch_max_bytes: None,
@@ -131,11 +131,11 @@ impl Chosen {
         let mut conflict: Option<(&str, &str)> = None;
         for text in texts {
             let (name, value) = name_and_value(text)?;
-            chosen.set(name, &value)?;
+            parsed.set(name, &value)?;
             let blamed = conflict.map_or(name, |it| it.0);
-            conflict = chosen.settings.fault().map(|reason| (blamed, reason));
+            conflict = parsed.settings.fault().map(|reason| (blamed, reason));
         }
-        conflict.map_or(Ok(chosen), |(name, reason)| {
+        conflict.map_or(Ok(parsed), |(name, reason)| {
             Err(SettingError::invalid(name, reason))
         })
     }
@@ -258,15 +258,15 @@ impl Chosen {
 mod tests {
     use super::*;
 
-    fn parse(text: &str) -> Result<Chosen, SettingError> {
-        Chosen::parse(&[text.into()])
+    fn parse(text: &str) -> Result<BrokerSettings, SettingError> {
+        BrokerSettings::parse(&[text.into()])
     }
 
     #[test]
     fn every_setting_takes_its_default_and_is_documented() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/configuration.md");
         let page = std::fs::read_to_string(path).expect("the page");
-        for (name, default, _) in Chosen::list() {
+        for (name, default, _) in BrokerSettings::list() {
             parse(&format!("{name}={default}")).expect(name);
             assert!(
                 page.contains(&format!("| `{name}` | {default} |")),
@@ -277,8 +277,8 @@ mod tests {
 
     #[test]
     fn a_boolean_is_read_in_any_case() {
-        let chosen = parse("auto.create.topics.enable=FALSE").expect("taken");
-        assert!(!chosen.auto_create_topics);
+        let parsed = parse("auto.create.topics.enable=FALSE").expect("taken");
+        assert!(!parsed.auto_create_topics);
     }
 
     #[test]
@@ -313,12 +313,12 @@ mod tests {
 
     #[test]
     fn a_batch_limit_beyond_the_journal_names_the_flag() {
-        let chosen = parse("message.max.bytes=25MiB").expect("taken");
-        let why = chosen
+        let parsed = parse("message.max.bytes=25MiB").expect("taken");
+        let why = parsed
             .check_journal(128 << 20)
             .expect_err("too small")
             .to_string();
         assert!(why.contains("`--journal-max-bytes 200MiB`"), "{why}");
-        chosen.check_journal(200 << 20).expect("large enough");
+        parsed.check_journal(200 << 20).expect("large enough");
     }
 }

@@ -27,7 +27,7 @@ const LOCK: &str = "lock";
 /// A new file system already contains this directory.
 const LOST_FOUND: &str = "lost+found";
 /// The node id of a standalone broker.
-const LONE: NodeId = NodeId(0);
+const STANDALONE: NodeId = NodeId(0);
 /// The maximum number of shards. Each takes at least five threads.
 pub const SHARDS_MAX: u16 = 256;
 
@@ -71,7 +71,8 @@ enum Problem {
     )]
     NotEmpty(String),
     #[error(
-        "the data directory belongs to {}, not to {}; nothing was changed", named(*found), named(*wanted)
+        "the data directory belongs to {}, not to {}; nothing was changed",
+        describe_owner(*found), describe_owner(*wanted)
     )]
     OtherOwner {
         found: Option<Owner>,
@@ -154,11 +155,11 @@ pub struct Stamp {
 impl Stamp {
     /// The cluster id and node id, or `None` for a standalone broker.
     pub fn owner(&self) -> Option<Owner> {
-        (self.node != LONE).then_some((self.cluster, self.node))
+        (self.node != STANDALONE).then_some((self.cluster, self.node))
     }
 }
 
-fn named(owner: Option<Owner>) -> String {
+fn describe_owner(owner: Option<Owner>) -> String {
     match owner {
         Some((cluster, node)) => format!("broker {} of cluster {}", node.0, cluster.to_base64()),
         None => "a standalone broker".into(),
@@ -172,7 +173,7 @@ pub fn stamp_of(path: &Path) -> Result<Option<Stamp>, DataDirError> {
 
 /// An open data directory. The lock is held until this is dropped.
 #[derive(Debug)]
-pub struct Folder {
+pub struct DataDir {
     /// The path, as the user gave it.
     pub path: PathBuf,
     /// The directory's identity.
@@ -185,7 +186,7 @@ pub struct Folder {
 /// The files and directories that [`DataDir::check_present`] has seen, by name. They are held open, because some file
 /// systems keep inode numbers stable only for open files.
 #[derive(Debug, Default)]
-pub struct Seen(BTreeMap<String, File>);
+pub struct WatchedFiles(BTreeMap<String, File>);
 
 /// Whether the path still leads to the open file. An error other than "not found" counts as yes.
 fn leads_to(path: &Path, held: &File) -> bool {
@@ -197,13 +198,17 @@ fn leads_to(path: &Path, held: &File) -> bool {
     held.metadata().map_or(true, same)
 }
 
-impl Folder {
+impl DataDir {
     /// Checks that the lock, the topics directory and the journals of `shards` shards were not removed or replaced.
     ///
     /// An open file outlives its name. The broker would acknowledge records that no later start finds, and without the
     /// lock file a second broker could start.
-    pub fn is_still_there(&self, seen: &mut Seen, shards: u16) -> Result<(), DataDirError> {
-        self.is_still_locked()?;
+    pub fn check_present(
+        &self,
+        watched: &mut WatchedFiles,
+        shards: u16,
+    ) -> Result<(), DataDirError> {
+        self.check_lock_present()?;
         let quorum = (shards > 0).then(|| "metadata".to_string());
         let owners = (0..shards)
             .map(|shard| format!("shard-{shard}"))
@@ -217,12 +222,12 @@ impl Folder {
             .chain(files)
         {
             let path = self.path.join(&name);
-            match seen.0.get(&name) {
+            match watched.0.get(&name) {
                 Some(held) if !leads_to(&path, held) => {
                     return Err(error_at(&path, Problem::Removed));
                 }
                 Some(_) => {}
-                None => seen
+                None => watched
                     .0
                     .extend(File::open(&path).ok().map(|held| (name, held))),
             }
@@ -230,7 +235,7 @@ impl Folder {
         Ok(())
     }
 
-    fn is_still_locked(&self) -> Result<(), DataDirError> {
+    fn check_lock_present(&self) -> Result<(), DataDirError> {
         match leads_to(&self.path.join(LOCK), &self.lock) {
             true => Ok(()),
             false => Err(error_at(&self.path, Problem::LockRemoved)),
@@ -239,7 +244,7 @@ impl Folder {
 
     /// Checks that a directory without journals never had any. The shards check the local store too, but only after
     /// they have created new journals. Those would hide the old ones of a disk that is merely not mounted.
-    fn has_had_none(&self) -> Result<(), DataDirError> {
+    fn check_never_had_journals(&self) -> Result<(), DataDirError> {
         for name in [LOCAL_STORE, "topics"] {
             let path = self.path.join(name);
             match fs::symlink_metadata(&path) {
@@ -268,7 +273,7 @@ impl Folder {
             Err(e) => return Err(error_at(&path, e)),
         };
         if !names.iter().any(|name| name.ends_with(".ring")) {
-            self.has_had_none()?;
+            self.check_never_had_journals()?;
         }
         let running = shards_to_run(wanted, names.iter().map(String::as_str));
         match running {
@@ -281,7 +286,7 @@ impl Folder {
     }
 
     /// Takes a shared lock and reads the stamp, without writing anything. Also returns the name of a bad stamp copy.
-    pub fn look(path: &Path) -> Result<(Folder, Option<&'static str>), DataDirError> {
+    pub fn open_read_only(path: &Path) -> Result<(DataDir, Option<&'static str>), DataDirError> {
         let Stamped { stamp, format, bad } =
             read_stamp(path)?.ok_or_else(|| error_at(path, Problem::NoStamp))?;
         let lock = match File::open(path.join(LOCK)) {
@@ -291,10 +296,10 @@ impl Folder {
         };
         let mut lock = lock.map_err(|e| error_at(path, e))?;
         // On NFS, a file that is open read-only can take only a shared lock.
-        take(&mut lock, path, FlockOperation::NonBlockingLockShared)?;
+        try_lock(&mut lock, path, FlockOperation::NonBlockingLockShared)?;
         let path = path.to_path_buf();
         Ok((
-            Folder {
+            DataDir {
                 path,
                 stamp,
                 format,
@@ -310,7 +315,7 @@ impl Folder {
         path: &Path,
         must_exist: bool,
         owner: Option<Owner>,
-    ) -> Result<Folder, DataDirError> {
+    ) -> Result<DataDir, DataDirError> {
         if must_exist && read_stamp(path)?.is_none() {
             return Err(error_at(path, Problem::MustExist));
         }
@@ -337,7 +342,7 @@ impl Folder {
             }
             None => (format(path, owner)?, Format::Current),
         };
-        Ok(Folder {
+        Ok(DataDir {
             path: path.to_path_buf(),
             stamp,
             format,
@@ -351,7 +356,7 @@ fn make(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }
-    let new = path.ancestors().take_while(|folder| !folder.exists());
+    let new = path.ancestors().take_while(|dir| !dir.exists());
     let parents: Vec<&Path> = new.filter_map(Path::parent).collect();
     if let Some(parent) = path.parent().filter(|parent| *parent != Path::new("")) {
         fs::create_dir_all(parent)?;
@@ -377,7 +382,7 @@ fn lock(path: &Path) -> Result<File, DataDirError> {
         .truncate(false)
         .open(&file);
     let mut lock = open.map_err(|e| error_at(&file, e))?;
-    take(&mut lock, path, FlockOperation::NonBlockingLockExclusive)?;
+    try_lock(&mut lock, path, FlockOperation::NonBlockingLockExclusive)?;
     // The pid is only informational. Writing it may fail on a full disk, and the broker may be needed to free space.
     let _ = lock
         .set_len(0)
@@ -386,7 +391,7 @@ fn lock(path: &Path) -> Result<File, DataDirError> {
 }
 
 /// Locks the file without blocking. The lock is held until the file is closed.
-fn take(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(), DataDirError> {
+fn try_lock(lock: &mut File, path: &Path, operation: FlockOperation) -> Result<(), DataDirError> {
     match flock(&*lock, operation) {
         Ok(()) => Ok(()),
         Err(Errno::WOULDBLOCK) => {
@@ -477,15 +482,15 @@ fn is_blank_journal(entry: &fs::DirEntry) -> bool {
 
 fn format(path: &Path, owner: Option<Owner>) -> Result<Stamp, DataDirError> {
     let entries = fs::read_dir(path).map_err(|e| error_at(path, e))?;
-    let strangers = entries.flatten().filter(|entry| {
+    let foreign = entries.flatten().filter(|entry| {
         // A crash while formatting leaves half-written stamps, and nothing else.
         let file = entry.file_name();
         let is_known =
             file == LOCK || file == LOST_FOUND || file.to_string_lossy().ends_with(".new");
         !is_known && !is_blank_journal(entry)
     });
-    if let Some(stranger) = strangers.into_iter().next() {
-        let name = stranger.file_name().to_string_lossy().into_owned();
+    if let Some(entry) = foreign.into_iter().next() {
+        let name = entry.file_name().to_string_lossy().into_owned();
         return Err(error_at(path, Problem::NotEmpty(name)));
     }
     // Restrict the permissions, as for a new directory. A volume that another user owns stays unchanged.
@@ -499,7 +504,7 @@ fn format(path: &Path, owner: Option<Owner>) -> Result<Stamp, DataDirError> {
     let draw_id = || random::uuid().map_err(|e| error_at(path, e));
     let (cluster, node) = match owner {
         Some(owner) => owner,
-        None => (draw_id()?, LONE),
+        None => (draw_id()?, STANDALONE),
     };
     let stamp = Stamp {
         cluster,
@@ -528,7 +533,7 @@ fn write_stamp(path: &Path, stamp: &[u8], copies: &[&str]) -> Result<(), DataDir
         };
         write().map_err(|e| error_at(&file, e))?;
     }
-    let synced = File::open(path).and_then(|folder| folder.sync_all());
+    let synced = File::open(path).and_then(|dir| dir.sync_all());
     synced.map_err(|e| error_at(path, e))
 }
 
@@ -536,7 +541,7 @@ fn write_stamp(path: &Path, stamp: &[u8], copies: &[&str]) -> Result<(), DataDir
 mod tests {
     use super::*;
 
-    fn folder(name: &str) -> PathBuf {
+    fn dir(name: &str) -> PathBuf {
         let path =
             std::env::temp_dir().join(format!("seedlog-folder-{}-{name}", std::process::id()));
         let _ = fs::remove_dir_all(&path);
@@ -545,44 +550,44 @@ mod tests {
 
     #[test]
     fn a_stamp_is_kept_and_one_bad_copy_is_mended() {
-        let path = folder("kept");
-        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
+        let path = dir("kept");
+        let stamp = DataDir::open(&path, false, None).expect("formatted").stamp;
         let mode = fs::metadata(&path).expect("there").mode();
         assert_eq!(mode & 0o777, 0o700, "others may look into it");
         fs::write(path.join("stamp.a"), b"junk").expect("written");
         assert_eq!(
-            Folder::open(&path, false, None).expect("mended").stamp,
+            DataDir::open(&path, false, None).expect("mended").stamp,
             stamp
         );
         fs::write(path.join("stamp.b"), b"junk").expect("written");
         assert_eq!(
-            Folder::open(&path, false, None).expect("mended").stamp,
+            DataDir::open(&path, false, None).expect("mended").stamp,
             stamp
         );
         fs::remove_dir_all(&path).expect("removed");
     }
 
     #[test]
-    fn an_empty_folder_that_is_formatted_becomes_its_owners_alone() {
-        let path = folder("mode");
+    fn formatting_restricts_a_directory_to_its_owner() {
+        let path = dir("mode");
         fs::create_dir(&path)
             .and_then(|()| fs::set_permissions(&path, fs::Permissions::from_mode(0o775)))
             .expect("made");
-        Folder::open(&path, false, None).expect("formatted");
+        DataDir::open(&path, false, None).expect("formatted");
         assert_eq!(fs::metadata(&path).expect("there").mode() & 0o777, 0o700);
         fs::remove_dir_all(&path).expect("removed");
     }
 
     #[test]
-    fn what_is_not_understood_is_refused_and_left_alone() {
-        let path = folder("refused");
-        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
+    fn an_unknown_stamp_or_foreign_directory_is_refused_unchanged() {
+        let path = dir("refused");
+        let stamp = DataDir::open(&path, false, None).expect("formatted").stamp;
         let mut newer = encode(&stamp, Format::Current);
         newer[11] = 9;
         for copy in COPIES {
             fs::write(path.join(copy), &newer).expect("written");
         }
-        let refusal = Folder::open(&path, false, None)
+        let refusal = DataDir::open(&path, false, None)
             .expect_err("unknown version")
             .to_string();
         assert!(refusal.contains("version 9"), "{refusal}");
@@ -591,7 +596,7 @@ mod tests {
             fs::remove_file(path.join(copy)).expect("removed");
         }
         fs::write(path.join("precious"), b"data").expect("written");
-        let refusal = Folder::open(&path, false, None)
+        let refusal = DataDir::open(&path, false, None)
             .expect_err("not empty")
             .to_string();
         assert!(refusal.contains("precious"), "{refusal}");
@@ -599,42 +604,45 @@ mod tests {
     }
 
     #[test]
-    fn what_must_exist_is_not_made() {
-        let path = folder("exists");
-        let refusal = Folder::open(&path, true, None)
+    fn must_exist_creates_no_directory() {
+        let path = dir("exists");
+        let refusal = DataDir::open(&path, true, None)
             .expect_err("nothing is there")
             .to_string();
         assert!(refusal.contains("--must-exist"), "{refusal}");
         assert!(!path.exists());
         fs::create_dir_all(path.join("lost+found")).expect("made");
-        Folder::open(&path, true, None).expect_err("nothing is in it");
-        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
-        assert_eq!(Folder::open(&path, true, None).expect("there").stamp, stamp);
+        DataDir::open(&path, true, None).expect_err("nothing is in it");
+        let stamp = DataDir::open(&path, false, None).expect("formatted").stamp;
+        assert_eq!(
+            DataDir::open(&path, true, None).expect("there").stamp,
+            stamp
+        );
         fs::remove_dir_all(&path).expect("removed");
     }
 
     #[test]
-    fn the_journals_may_be_given_a_folder_before_the_first_start() {
-        let path = folder("prepared");
+    fn the_journal_directory_may_exist_before_the_first_start() {
+        let path = dir("prepared");
         let journal = path.join("journal");
         fs::create_dir_all(journal.join("lost+found")).expect("made");
         let ring = journal.join("shard-0.ring");
         fs::write(&ring, b"").expect("written");
-        let refusal = Folder::open(&path, false, None)
+        let refusal = DataDir::open(&path, false, None)
             .expect_err("a journal without a stamp")
             .to_string();
         assert!(refusal.contains("(it contains journal)"), "{refusal}");
         fs::remove_file(&ring).expect("removed");
-        let opened = Folder::open(&path, false, None).expect("formatted");
+        let opened = DataDir::open(&path, false, None).expect("formatted");
         assert_eq!(opened.shards_to_run(2).ok(), Some(2));
         fs::remove_dir_all(&path).expect("removed");
     }
 
     #[test]
-    fn a_folder_has_one_owner() {
-        let path = folder("owner");
-        let first = Folder::open(&path, false, None).expect("formatted");
-        let refusal = Folder::open(&path, false, None)
+    fn a_data_directory_has_one_lock_holder() {
+        let path = dir("owner");
+        let first = DataDir::open(&path, false, None).expect("formatted");
+        let refusal = DataDir::open(&path, false, None)
             .expect_err("locked")
             .to_string();
         assert!(
@@ -642,14 +650,14 @@ mod tests {
             "{refusal}"
         );
         drop(first);
-        Folder::open(&path, false, None).expect("free again");
+        DataDir::open(&path, false, None).expect("free again");
         fs::remove_dir_all(&path).expect("removed");
     }
 
     #[test]
     fn a_journal_that_is_gone_is_not_taken_for_one_that_never_was() {
-        let path = folder("gone");
-        let opened = Folder::open(&path, false, None).expect("formatted");
+        let path = dir("gone");
+        let opened = DataDir::open(&path, false, None).expect("formatted");
         assert_eq!(opened.shards_to_run(2).ok(), Some(2), "a first start");
         for witness in [LOCAL_STORE, "topics"] {
             fs::write(path.join(witness), b"").expect("written");
@@ -667,14 +675,14 @@ mod tests {
 
     #[test]
     fn a_mended_stamp_does_not_follow_links() {
-        let path = folder("links");
-        let stamp = Folder::open(&path, false, None).expect("formatted").stamp;
+        let path = dir("links");
+        let stamp = DataDir::open(&path, false, None).expect("formatted").stamp;
         let (precious, fresh) = (path.join("precious"), path.join("stamp.a.new"));
         fs::write(&precious, b"data").expect("written");
         std::os::unix::fs::symlink(&precious, &fresh).expect("linked");
         fs::write(path.join("stamp.a"), b"junk").expect("written");
         assert_eq!(
-            Folder::open(&path, false, None).expect("mended").stamp,
+            DataDir::open(&path, false, None).expect("mended").stamp,
             stamp
         );
         assert_eq!(fs::read(&precious).expect("read"), b"data");

@@ -109,7 +109,7 @@ impl Executor {
 
     /// Chooses between the `nth` background thread and its reader. An unlink, rename or truncation first waits for the
     /// reader.
-    fn lane_of_segments(&self, nth: usize, request: &DiskRequest) -> &Sender<Job> {
+    fn segment_queue(&self, nth: usize, request: &DiskRequest) -> &Sender<Job> {
         let (writer, reader) = (&self.background[nth], &self.readers[nth]);
         match (request, reader.get()) {
             (
@@ -145,24 +145,24 @@ impl Executor {
     }
 
     /// Returns the next write-through thread, or the sync thread if that one cannot start.
-    fn lane_to_write_through(&self) -> &Sender<Job> {
+    fn write_through_queue(&self) -> &Sender<Job> {
         let nth = self.next_through.get();
         self.next_through.set((nth + 1) % THROUGH);
         let name = || format!("through-{}-{nth}", self.shared.shard);
-        let lane = self.through[nth].get_or_init(|| self.shared.spawn(name(), 1).ok());
-        lane.as_ref().unwrap_or(&self.syncs)
+        let queue = self.through[nth].get_or_init(|| self.shared.spawn(name(), 1).ok());
+        queue.as_ref().unwrap_or(&self.syncs)
     }
 
     /// Queues one operation.
     pub fn submit(&self, op: DiskOp) {
         let path = path_of(&op.request);
         let many = matches!(op.request, DiskRequest::SyncMany { .. });
-        let lane = match path == "journal"
+        let queue = match path == "journal"
             || (path.starts_with("journal/") && path.contains(".ring"))
         {
             true => &self.journal,
             false if op.request.is_write_through() && !planted!(WriteThroughSharesThread) => {
-                self.lane_to_write_through()
+                self.write_through_queue()
             }
             // A checkpoint follows the sync of its segments, and must not wait behind the next ones' writes.
             false if many || (path.starts_with("journal/") && path.contains(".checkpoints")) => {
@@ -174,11 +174,11 @@ impl Executor {
                 let sum = stem
                     .bytes()
                     .fold(0usize, |sum, byte| sum.wrapping_mul(31) + usize::from(byte));
-                self.lane_of_segments(sum % self.background.len(), &op.request)
+                self.segment_queue(sum % self.background.len(), &op.request)
             }
         };
         // A worker ends only with the process.
-        let _ = lane.send(Job::Op(op));
+        let _ = queue.send(Job::Op(op));
     }
 }
 
@@ -202,7 +202,7 @@ mod tests {
             1,
             &done,
             &Device {
-                throttle: crate::disk::slow_disk::Throttle::new(Some(1)),
+                slow_disk: crate::disk::slow_disk::SlowDisk::new(Some(1)),
                 ..Device::default()
             },
         )
@@ -259,9 +259,9 @@ mod tests {
             Executor::start(&root, 0, false, 1, &done, &Device::default()).expect("started");
         // These threads stay blocked until the end of the test.
         let others = executor.background.iter().chain([&executor.syncs]);
-        let held = Vec::from_iter(others.map(|lane| {
+        let held = Vec::from_iter(others.map(|queue| {
             let (signal, awaited) = channel();
-            lane.send(Job::Await(awaited)).expect("it runs");
+            queue.send(Job::Await(awaited)).expect("it runs");
             signal
         }));
         for round in 0..=THROUGH as u8 {

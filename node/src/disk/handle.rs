@@ -20,7 +20,7 @@ use rustix::fs::{fcntl_setfl, OFlags};
 use rustix::io::Errno;
 
 use crate::disk::huge_pages::{HugePages, ALIGNED, HUGE_PAGE};
-use crate::disk::pacing::Pace;
+use crate::disk::pacing::Pacer;
 use crate::disk::planted::planted;
 
 /// The maximum number of slices in one system call (IOV_MAX).
@@ -33,16 +33,16 @@ const DIRECT_FROM: u64 = 256 << 10;
 
 /// The cause of a failed disk operation.
 #[derive(Debug)]
-pub enum Failure {
+pub enum IoFailure {
     /// A system call failed.
     System(io::Error),
     /// A write stopped after this many bytes.
     Short(u64),
 }
 
-impl<E: Into<io::Error>> From<E> for Failure {
-    fn from(error: E) -> Failure {
-        Failure::System(error.into())
+impl<E: Into<io::Error>> From<E> for IoFailure {
+    fn from(error: E) -> IoFailure {
+        IoFailure::System(error.into())
     }
 }
 
@@ -73,7 +73,7 @@ impl WriteBuffer {
 }
 
 /// The error for a directory, pipe or device where a regular file is expected.
-pub fn no_file(name: &str) -> io::Error {
+pub fn not_a_file(name: &str) -> io::Error {
     io::Error::other(format!("{name} is not a regular file"))
 }
 
@@ -85,7 +85,7 @@ pub fn open_to_read(path: &Path, flags: OFlags) -> io::Result<(File, u64)> {
         .open(path)?;
     match file.metadata()? {
         meta if meta.is_file() => Ok((file, meta.len())),
-        _ => Err(no_file(&path.to_string_lossy())),
+        _ => Err(not_a_file(&path.to_string_lossy())),
     }
 }
 
@@ -93,7 +93,7 @@ pub fn open_to_read(path: &Path, flags: OFlags) -> io::Result<(File, u64)> {
 #[derive(Debug)]
 pub struct Handle {
     file: File,
-    /// `O_DIRECT` is set on the descriptor now.
+    /// Whether `O_DIRECT` is currently set on the descriptor.
     is_direct: bool,
     /// False once the file system has refused direct I/O.
     may_be_direct: bool,
@@ -133,7 +133,7 @@ impl Handle {
     }
 
     /// Writes the pieces consecutively from `offset`, through the page cache.
-    pub fn write(&mut self, offset: u64, pieces: &[Bytes]) -> Result<(), Failure> {
+    pub fn write(&mut self, offset: u64, pieces: &[Bytes]) -> Result<(), IoFailure> {
         let file = self.buffered()?;
         let mut written = 0;
         for group in pieces.chunks(SLICES_MAX) {
@@ -142,7 +142,7 @@ impl Handle {
             IoSlice::advance_slices(&mut rest, 0);
             while !rest.is_empty() {
                 match rustix::io::pwritev(file, rest, offset + written) {
-                    Ok(0) => return Err(Failure::Short(written)),
+                    Ok(0) => return Err(IoFailure::Short(written)),
                     Ok(taken) => {
                         written += taken as u64;
                         IoSlice::advance_slices(&mut rest, taken);
@@ -161,9 +161,9 @@ impl Handle {
         offset: u64,
         pieces: &[Bytes],
         buffer: &mut WriteBuffer,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), IoFailure> {
         if let Some(file) = self.direct() {
-            match write_through(
+            match write_via_buffer(
                 file,
                 buffer.aligned(pieces.iter().map(Bytes::len).sum()),
                 offset,
@@ -184,15 +184,15 @@ impl Handle {
     ///
     /// The partial blocks at both ends always go through the page cache, so that the file has its exact length and no
     /// byte is written twice. If a consumer follows the file, the whole append does. The rest is written directly,
-    /// paced by `pace` if that is given.
+    /// paced by `pacer` if that is given.
     pub fn append(
         &mut self,
         offset: u64,
         pieces: &[Bytes],
         buffer: &mut WriteBuffer,
         is_followed: bool,
-        pace: Option<&Pace>,
-    ) -> Result<(), Failure> {
+        pacer: Option<&Pacer>,
+    ) -> Result<(), IoFailure> {
         let end = offset + pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
         let from = offset.next_multiple_of(ALIGNED as u64);
         let to = end - end % ALIGNED as u64;
@@ -202,7 +202,7 @@ impl Handle {
         let part = |from: u64, to: u64| slice(pieces, from - offset..to - offset);
         let counted_from = |at: u64| {
             move |failure| match failure {
-                Failure::Short(written) => Failure::Short(at - offset + written),
+                IoFailure::Short(written) => IoFailure::Short(at - offset + written),
                 other => other,
             }
         };
@@ -211,8 +211,8 @@ impl Handle {
         }
         let mut at = from;
         while at < to {
-            let (bytes, pause) = match pace {
-                Some(pace) => pace.next_slice(to - at, Instant::now()),
+            let (bytes, pause) = match pacer {
+                Some(pacer) => pacer.next_slice(to - at, Instant::now()),
                 None => (to - at, Duration::ZERO),
             };
             std::thread::sleep(pause);
@@ -258,7 +258,12 @@ fn slice(pieces: &[Bytes], wanted: Range<u64>) -> Vec<Bytes> {
 }
 
 /// Copies the pieces through the aligned `buffer`, and writes them consecutively from `at`.
-fn write_through(file: &File, buffer: &mut [u8], mut at: u64, pieces: &[Bytes]) -> io::Result<()> {
+fn write_via_buffer(
+    file: &File,
+    buffer: &mut [u8],
+    mut at: u64,
+    pieces: &[Bytes],
+) -> io::Result<()> {
     let mut filled = 0;
     for piece in pieces {
         let mut rest = &piece[..];
@@ -306,7 +311,7 @@ mod tests {
         pub other: File,
         pub held: Vec<u8>,
         pub buffer: WriteBuffer,
-        pace: Pace,
+        pacer: Pacer,
     }
 
     impl Drop for Segment {
@@ -330,7 +335,7 @@ mod tests {
                 other,
                 held: Vec::new(),
                 buffer: WriteBuffer::default(),
-                pace: Pace::default(),
+                pacer: Pacer::default(),
             }
         }
 
@@ -353,7 +358,7 @@ mod tests {
                 &pieces,
                 &mut self.buffer,
                 is_followed,
-                Some(&self.pace),
+                Some(&self.pacer),
             );
             done.expect("written");
         }
@@ -393,7 +398,7 @@ mod tests {
             let mut segment = Segment::new("bytes");
             segment.handle.may_be_direct = may_be_direct;
             if is_paced {
-                segment.pace = Pace::never_idle();
+                segment.pacer = Pacer::never_idle();
             }
             for sizes in [
                 &[DIRECT_FROM][..],
@@ -431,7 +436,7 @@ mod tests {
         let mut read_only = Handle::new(File::open(&segment.path).expect("open"));
         let pieces = [Bytes::from(vec![1; DIRECT_FROM as usize])];
         let done = read_only.append(0, &pieces, &mut segment.buffer, false, None);
-        assert!(matches!(done, Err(Failure::System(_))), "{done:?}");
+        assert!(matches!(done, Err(IoFailure::System(_))), "{done:?}");
     }
 
     #[test]

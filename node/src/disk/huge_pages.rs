@@ -59,7 +59,7 @@ struct Stock {
     /// Sorted by size.
     free: Vec<HugePages>,
     /// The part of the budget that is not in use.
-    room: usize,
+    available: usize,
     /// Whether a buffer was requested since the last trim.
     is_used: bool,
 }
@@ -77,7 +77,7 @@ impl Pool {
     pub const fn new(budget: usize) -> Pool {
         Pool(Mutex::new(Stock {
             free: Vec::new(),
-            room: budget,
+            available: budget,
             is_used: false,
         }))
     }
@@ -90,26 +90,29 @@ impl Pool {
     pub fn take(&'static self, bytes: usize, reserve: usize) -> Option<Buffer> {
         let (size, mut stock) = (bytes.next_multiple_of(HUGE_PAGE), self.stock());
         stock.is_used = true;
-        let most = stock.room.checked_sub(reserve).filter(|it| *it >= size)?;
+        let capacity = stock
+            .available
+            .checked_sub(reserve)
+            .filter(|it| *it >= size)?;
         let pages = match stock
             .free
             .iter()
-            .position(|it| (size..=most.min(2 * size)).contains(&it.len()))
+            .position(|it| (size..=capacity.min(2 * size)).contains(&it.len()))
         {
             Some(at) => {
-                stock.room -= stock.free[at].len();
+                stock.available -= stock.free[at].len();
                 stock.free.remove(at)
             }
             None => {
-                stock.room -= size;
+                stock.available -= size;
                 let mut evicted = Vec::new();
-                while stock.free.iter().map(|it| it.len()).sum::<usize>() > stock.room {
+                while stock.free.iter().map(|it| it.len()).sum::<usize>() > stock.available {
                     evicted.extend(stock.free.pop());
                 }
                 // Release the lock before the system calls, because shard threads take it to return buffers.
                 drop((stock, evicted));
                 HugePages::new(size)
-                    .inspect_err(|_| self.stock().room += size)
+                    .inspect_err(|_| self.stock().available += size)
                     .ok()?
             }
         };
@@ -146,7 +149,7 @@ impl Drop for Buffer {
         if let Some(pages) = self.pages.take() {
             let mut stock = self.pool.stock();
             let at = stock.free.partition_point(|it| it.len() < pages.len());
-            stock.room += pages.len();
+            stock.available += pages.len();
             stock.free.insert(at, pages);
         }
     }
@@ -157,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_buffer_is_lent_again_only_when_its_last_slice_is_gone() {
+    fn a_buffer_is_reused_only_after_its_last_slice_is_dropped() {
         static POOL: Pool = Pool::new(HUGE_PAGE);
         let mut first = POOL.take(1, 0).expect("room");
         assert_eq!(first.as_ref().as_ptr().align_offset(HUGE_PAGE), 0);
@@ -178,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn free_buffers_give_way_to_one_of_another_size() {
+    fn free_buffers_are_evicted_for_one_of_another_size() {
         static POOL: Pool = Pool::new(4 * HUGE_PAGE);
         drop([1; 4].map(|bytes| POOL.take(bytes, 0).expect("room")));
         let large = POOL.take(2 * HUGE_PAGE + 1, 0).expect("room");

@@ -25,12 +25,12 @@ const BLOCK_BYTES_MAX: u64 = 64 << 10;
 
 /// The range at the end of the most recently allocated file that no write has reached.
 #[derive(Debug, Default)]
-pub struct Unwritten {
+pub struct UnwrittenRange {
     file: Path,
     range: Range<u64>,
 }
 
-impl Unwritten {
+impl UnwrittenRange {
     /// Records that the file has grown by this range.
     pub fn allocated(&mut self, file: &Path, added: Range<u64>) {
         if (&self.file, self.range.end) != (file, added.start) || self.range.is_empty() {
@@ -43,7 +43,7 @@ impl Unwritten {
     }
 
     /// Returns the pages of zeroes to write after this block, which must consist of whole pages.
-    pub fn zeroes_behind(&mut self, file: &str, block: Range<u64>) -> impl Iterator<Item = Bytes> {
+    pub fn zeroes_after(&mut self, file: &str, block: Range<u64>) -> impl Iterator<Item = Bytes> {
         let is_wanted = *self.file == *file
             && block.end > self.range.start.max(FROM)
             && block.end - block.start <= BLOCK_BYTES_MAX;
@@ -75,7 +75,7 @@ impl Unwritten {
             | DiskRequest::Unlink { file }
                 if *file == self.file =>
             {
-                *self = Unwritten::default();
+                *self = UnwrittenRange::default();
             }
             _ => {}
         }
@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn small_blocks_bring_zeroes_once_a_mebibyte_and_only_in_the_first_lap() {
         let (mut unwritten, from, to) = (
-            Unwritten::default(),
+            UnwrittenRange::default(),
             Path::from("draft"),
             Path::from("ring"),
         );
@@ -106,7 +106,7 @@ mod tests {
         unwritten.allocated(&to, 100 * PAGE..600 * PAGE);
         let mut zeroes = |name, first, pages| {
             unwritten
-                .zeroes_behind(name, first * PAGE..(first + pages) * PAGE)
+                .zeroes_after(name, first * PAGE..(first + pages) * PAGE)
                 .count()
         };
         assert_eq!([zeroes("ring", 40, 17), zeroes("other", 40, 1)], [0, 0]);
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn no_zeroes_go_where_something_may_have_been_written() {
-        fn write(it: &mut Unwritten, page: u64, is_done: bool) {
+        fn write(it: &mut UnwrittenRange, page: u64, is_done: bool) {
             let request = DiskRequest::Write {
                 file: "ring".into(),
                 offset: page * PAGE,
@@ -130,7 +130,7 @@ mod tests {
             };
             it.after(&request, is_done);
         }
-        let histories: [fn(&mut Unwritten); 4] = [
+        let histories: [fn(&mut UnwrittenRange); 4] = [
             |it| write(it, 50, false),
             // The second lap has begun.
             |it| {
@@ -147,10 +147,10 @@ mod tests {
             },
         ];
         for (nth, history) in histories.into_iter().enumerate() {
-            let mut unwritten = Unwritten::default();
+            let mut unwritten = UnwrittenRange::default();
             unwritten.allocated(&"ring".into(), 0..100 * PAGE);
             history(&mut unwritten);
-            let zeroes = unwritten.zeroes_behind("ring", 40 * PAGE..41 * PAGE);
+            let zeroes = unwritten.zeroes_after("ring", 40 * PAGE..41 * PAGE);
             assert_eq!(zeroes.count(), 0, "{nth}");
         }
     }

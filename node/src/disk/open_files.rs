@@ -7,7 +7,7 @@ use crate::disk::handle::Handle;
 /// Open files by name.
 #[derive(Debug)]
 pub struct OpenFiles {
-    most: usize,
+    capacity: usize,
     files: BTreeMap<String, (Handle, u64)>,
     /// Names by last use.
     by_use: BTreeMap<u64, String>,
@@ -16,9 +16,9 @@ pub struct OpenFiles {
 
 impl OpenFiles {
     /// Creates a cache for up to `capacity` files, but at least one.
-    pub fn new(most: usize) -> OpenFiles {
+    pub fn new(capacity: usize) -> OpenFiles {
         OpenFiles {
-            most: most.max(1),
+            capacity: capacity.max(1),
             files: BTreeMap::new(),
             by_use: BTreeMap::new(),
             uses: 0,
@@ -36,8 +36,8 @@ impl OpenFiles {
     }
 
     /// Closes files until one more fits.
-    pub fn make_room(&mut self) {
-        while self.files.len() >= self.most {
+    pub fn evict_for_one(&mut self) {
+        while self.files.len() >= self.capacity {
             let Some((_, name)) = self.by_use.pop_first() else {
                 return;
             };
@@ -48,7 +48,7 @@ impl OpenFiles {
     /// Adds a newly opened file.
     pub fn keep(&mut self, name: &str, file: Handle) {
         self.remove(name);
-        self.make_room();
+        self.evict_for_one();
         self.uses += 1;
         self.files.insert(name.to_string(), (file, self.uses));
         self.by_use.insert(self.uses, name.to_string());

@@ -28,7 +28,7 @@ const SLICE: Duration = Duration::from_millis(2);
 
 /// Shared by the disk threads of all shards.
 #[derive(Clone, Debug, Default)]
-pub struct Pace(Arc<Mutex<Option<Load>>>);
+pub struct Pacer(Arc<Mutex<Option<Load>>>);
 
 #[derive(Debug)]
 struct Load {
@@ -38,13 +38,13 @@ struct Load {
     next_slice_at: Instant,
 }
 
-impl Pace {
+impl Pacer {
     fn load(&self) -> MutexGuard<'_, Option<Load>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records that a journal writes a block of this size.
-    pub fn note_block(&self, bytes: usize, now: Instant) {
+    pub fn record_block(&self, bytes: usize, now: Instant) {
         let mut load = self.load();
         let load = load.get_or_insert(Load {
             last_block_at: now,
@@ -68,8 +68,8 @@ impl Pace {
             return (wanted, Duration::ZERO);
         };
         let rate = RATE_MIN.max(RATE_FACTOR * load.bytes_per_second);
-        let most = (rate * SLICE.as_secs_f64()) as u64;
-        let bytes = wanted.min(most.next_multiple_of(ALIGNED as u64));
+        let capacity = (rate * SLICE.as_secs_f64()) as u64;
+        let bytes = wanted.min(capacity.next_multiple_of(ALIGNED as u64));
         let begins_at = load.next_slice_at.max(now);
         load.next_slice_at = begins_at + Duration::from_secs_f64(bytes as f64 / rate);
         (bytes, begins_at - now)
@@ -77,13 +77,13 @@ impl Pace {
 }
 
 #[cfg(test)]
-impl Pace {
+impl Pacer {
     /// A pacer that stays at the minimum rate, however slowly a test runs.
-    pub fn never_idle() -> Pace {
-        let (pace, now) = (Pace::default(), Instant::now());
-        pace.note_block(0, now);
-        pace.note_block(0, now + Duration::from_secs(86_400));
-        pace
+    pub fn never_idle() -> Pacer {
+        let (pacer, now) = (Pacer::default(), Instant::now());
+        pacer.record_block(0, now);
+        pacer.record_block(0, now + Duration::from_secs(86_400));
+        pacer
     }
 }
 
@@ -96,12 +96,12 @@ mod tests {
 
     /// The MB that three threads start to write in one second on an infinitely fast device, while the journals write
     /// `journals` MB/s.
-    fn written_beside(pace: &Pace, now: &mut Instant, journals: usize) -> u64 {
+    fn written_beside(pacer: &Pacer, now: &mut Instant, journals: usize) -> u64 {
         let (mut threads, mut written) = ([(0, *now); 3], 0);
         for _ in 0..1_000 {
-            pace.note_block(journals * 1_000, *now);
+            pacer.record_block(journals * 1_000, *now);
             for thread in threads.iter_mut().filter(|it| it.1 <= *now) {
-                let (bytes, pause) = pace.next_slice(PLENTY, *now);
+                let (bytes, pause) = pacer.next_slice(PLENTY, *now);
                 assert!(
                     bytes.is_multiple_of(ALIGNED as u64) && pause < 13 * MS,
                     "{bytes} after {pause:?}"
@@ -115,10 +115,10 @@ mod tests {
 
     #[test]
     fn all_threads_together_follow_the_journals_up_and_down() {
-        let (pace, mut now) = (Pace::default(), Instant::now());
+        let (pacer, mut now) = (Pacer::default(), Instant::now());
         for (journals, wanted) in [(10, 200), (300, 2_400), (50, 400), (1, 200)] {
-            written_beside(&pace, &mut now, journals);
-            let written = written_beside(&pace, &mut now, journals);
+            written_beside(&pacer, &mut now, journals);
+            let written = written_beside(&pacer, &mut now, journals);
             assert!(
                 written.abs_diff(wanted) <= wanted / 50,
                 "{written} beside {journals}"
@@ -128,14 +128,14 @@ mod tests {
 
     #[test]
     fn idle_journals_hold_nothing_back_and_unused_time_is_not_saved_up() {
-        let (pace, mut now) = (Pace::default(), Instant::now());
+        let (pacer, mut now) = (Pacer::default(), Instant::now());
         for _ in 0..2 {
-            assert_eq!(pace.next_slice(PLENTY, now), (PLENTY, Duration::ZERO));
-            pace.note_block(ALIGNED, now);
+            assert_eq!(pacer.next_slice(PLENTY, now), (PLENTY, Duration::ZERO));
+            pacer.record_block(ALIGNED, now);
             now += 19 * MS;
-            assert_eq!(pace.next_slice(8_192, now), (8_192, Duration::ZERO));
+            assert_eq!(pacer.next_slice(8_192, now), (8_192, Duration::ZERO));
             assert_eq!(
-                pace.next_slice(PLENTY, now),
+                pacer.next_slice(PLENTY, now),
                 (401_408, Duration::from_nanos(40_960))
             );
             now += MS;

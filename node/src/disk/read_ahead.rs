@@ -58,9 +58,9 @@ impl Blocks {
         if self.filled >= blocks {
             return Some(self);
         }
-        let room = self.buffer.as_mut().get_mut(self.filled..blocks)?;
+        let available = self.buffer.as_mut().get_mut(self.filled..blocks)?;
         let at = self.offset - before as u64 + self.filled as u64;
-        let end = self.filled + direct.read_at(room, at).ok()?;
+        let end = self.filled + direct.read_at(available, at).ok()?;
         // Do not count a partial last block: the file may have grown by the next read.
         self.filled = end - end % ALIGNED;
         if planted!(KeepPartialBlock) {
@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn a_window_whose_file_changes_while_it_is_read_is_not_kept() {
-        let _alone = POOL_USER.lock();
+        let _exclusive = POOL_USER.lock();
         let (mut windows, name, now) = (Windows::default(), Name::from("0.log"), Instant::now());
         for (changed, is_kept) in [("0.log", false), ("1.log", true)] {
             let number = windows.begin(name.clone(), 7..9, now);

@@ -95,7 +95,7 @@ impl Recent {
     }
 
     /// Records a large read, and classifies it.
-    fn note(&self, name: &Name, range: Range<u64>, now: Instant) -> Pattern {
+    fn classify(&self, name: &Name, range: Range<u64>, now: Instant) -> Pattern {
         let (middle, large) = (range.start.midpoint(range.end), &mut self.reads().large);
         let mut before = large
             .iter()
@@ -143,7 +143,7 @@ impl Reader {
         crate::server::memory::check_fits(len)?;
         // Probe the inside of the range, because both ends of an append are always cached.
         let inside = [1, 3].map(|fifths| offset + len as u64 * fifths / 5);
-        let pattern = (len >= DIRECT_FROM).then(|| self.recent.note(name, range, now));
+        let pattern = (len >= DIRECT_FROM).then(|| self.recent.classify(name, range, now));
         let is_cold = pattern.is_some_and(|it| it != Pattern::Shared)
             && !inside.iter().all(|at| is_cached(&file, *at));
         self.recent.follow(name, now);
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn a_read_gives_exactly_its_bytes_with_a_last_block_that_is_not_on_the_device_yet() {
-        let _alone = POOL_USER.lock();
+        let _exclusive = POOL_USER.lock();
         let mut segment = Segment::new("exact");
         segment.append(&[5 * MIB + 77], false);
         for range in [
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn a_file_that_has_become_shorter_gives_nothing_of_the_buffers_last_user() {
-        let _alone = POOL_USER.lock();
+        let _exclusive = POOL_USER.lock();
         let mut segment = Segment::new("shorter");
         segment.append(&[MIB], false);
         let file = File::open(&segment.path).expect("open");
@@ -252,7 +252,7 @@ mod tests {
     /// Slow consumers hold their responses until the pool is used up, and then release some.
     #[test]
     fn responses_keep_their_bytes_while_buffers_are_reused_or_exhausted() {
-        let _alone = POOL_USER.lock();
+        let _exclusive = POOL_USER.lock();
         let (mut segment, mut kept) = (Segment::new("slow"), Vec::new());
         let name = segment.name();
         for nth in 0..45 {
@@ -274,7 +274,7 @@ mod tests {
 
     #[test]
     fn pages_are_taken_only_once_bytes_have_a_second_reader() {
-        let _alone = POOL_USER.lock();
+        let _exclusive = POOL_USER.lock();
         let (mut segment, recent, now) =
             (Segment::new("shared"), Recent::default(), Instant::now());
         segment.append(&[MIB], false);
@@ -300,9 +300,9 @@ mod tests {
     fn a_segment_is_followed_for_a_while_after_a_read() {
         let (recent, now) = (Recent::default(), Instant::now());
         recent.follow(&"1".into(), now);
-        let asked = [("1", now), ("1", now + FOLLOWED_FOR), ("0", now)];
+        let requested = [("1", now), ("1", now + FOLLOWED_FOR), ("0", now)];
         assert_eq!(
-            asked.map(|(name, at)| recent.is_followed(name, at)),
+            requested.map(|(name, at)| recent.is_followed(name, at)),
             [true, false, false]
         );
         recent.follow(&"2".into(), now + FOLLOWED_FOR);

@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 
 /// Shared by all threads that write.
 #[derive(Clone, Debug, Default)]
-pub struct Throttle {
+pub struct SlowDisk {
     bytes_per_second: Option<u64>,
     /// When the device is free again.
     free_at: Arc<Mutex<Option<Instant>>>,
 }
 
-impl Throttle {
+impl SlowDisk {
     /// Simulates this write rate. `None` adds no delay.
-    pub fn new(bytes_per_second: Option<u64>) -> Throttle {
-        Throttle {
+    pub fn new(bytes_per_second: Option<u64>) -> SlowDisk {
+        SlowDisk {
             bytes_per_second: bytes_per_second.filter(|rate| *rate > 0),
             free_at: Arc::default(),
         }

@@ -9,15 +9,15 @@ use seedlog_core::api::Response;
 
 /// The latest values in bytes, or -1 if the system call failed.
 #[derive(Debug, Default)]
-pub struct Space {
+pub struct DiskSpace {
     total: AtomicI64,
     usable: AtomicI64,
 }
 
-impl Space {
+impl DiskSpace {
     /// Queries the file system of this directory.
-    pub fn refresh(&self, folder: &Path) {
-        let (total, usable) = rustix::fs::statvfs(folder).map_or((-1, -1), |it| {
+    pub fn refresh(&self, dir: &Path) {
+        let (total, usable) = rustix::fs::statvfs(dir).map_or((-1, -1), |it| {
             let bytes =
                 |blocks: u64| i64::try_from(blocks.saturating_mul(it.f_frsize)).unwrap_or(i64::MAX);
             (bytes(it.f_blocks), bytes(it.f_bavail))

@@ -22,7 +22,7 @@ const SYNC_ALL_FROM: usize = 32;
 
 /// Whether `syncfs` reports all errors on this kernel, which it does from Linux 5.17 on. From 5.8 on it reports failed
 /// page writes, but not failures of the file system itself.
-fn tells_of_errors(release: &str) -> bool {
+fn reports_errors(release: &str) -> bool {
     let mut numbers = release.split(|it: char| !it.is_ascii_digit());
     let mut next = || numbers.next().and_then(|it| it.parse::<u32>().ok());
     (next(), next()) >= (Some(5), Some(17))
@@ -38,7 +38,7 @@ fn is_synced_whole(magic: u32) -> bool {
 pub struct Syncs {
     root: PathBuf,
     /// Opened at startup, because `syncfs` reports the errors since the descriptor was opened.
-    folder: File,
+    dir: File,
     /// Whether `syncfs` is reliable here and has never failed. It reports each error once, including errors in other
     /// writers' data, so later calls would wrongly succeed. After a failure each file is synced separately.
     trusted: Cell<bool>,
@@ -47,14 +47,14 @@ pub struct Syncs {
 impl Syncs {
     /// Opens the data directory, and checks whether `syncfs` can be used.
     pub fn of(root: &Path) -> io::Result<Syncs> {
-        let folder = File::open(root)?;
+        let dir = File::open(root)?;
         let system = rustix::system::uname();
-        let tells = tells_of_errors(&system.release().to_string_lossy());
-        let magic = rustix::fs::fstatfs(&folder)?.f_type as u32;
+        let reports = reports_errors(&system.release().to_string_lossy());
+        let magic = rustix::fs::fstatfs(&dir)?.f_type as u32;
         Ok(Syncs {
             root: root.to_path_buf(),
-            folder,
-            trusted: Cell::new(tells && is_synced_whole(magic)),
+            dir,
+            trusted: Cell::new(reports && is_synced_whole(magic)),
         })
     }
 
@@ -84,8 +84,8 @@ impl Syncs {
 
     /// Syncs the whole file system, which includes these files.
     fn whole(&self, files: &[DiskPath]) -> io::Result<()> {
-        rustix::fs::syncfs(&self.folder)?;
-        let flags = rustix::fs::fstatvfs(&self.folder)?.f_flag;
+        rustix::fs::syncfs(&self.dir)?;
+        let flags = rustix::fs::fstatvfs(&self.dir)?.f_flag;
         if flags.contains(StatVfsMountFlags::RDONLY) {
             return Err(io::ErrorKind::ReadOnlyFilesystem.into());
         }
@@ -104,10 +104,10 @@ impl Syncs {
         if !self.trusted.get() {
             return Ok(false);
         }
-        let own = self.folder.metadata()?.dev();
-        let folders = files.iter().filter_map(|file| Path::new(&**file).parent());
-        for folder in folders.collect::<BTreeSet<_>>() {
-            match fs::metadata(self.root.join(folder)) {
+        let own = self.dir.metadata()?.dev();
+        let parents = files.iter().filter_map(|file| Path::new(&**file).parent());
+        for dir in parents.collect::<BTreeSet<_>>() {
+            match fs::metadata(self.root.join(dir)) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 meta => {
                     if meta?.dev() != own {
@@ -134,18 +134,18 @@ impl Syncs {
 
 #[cfg(test)]
 mod tests {
-    use super::tells_of_errors;
+    use super::reports_errors;
 
     #[test]
     fn old_kernels_are_known() {
-        for (release, tells) in [
+        for (release, reports) in [
             ("6.18.44-fc", true),
             ("5.17.0", true),
             ("5.15.0-1034-aws", false),
             ("4.18.0-553.el8", false),
             ("", false),
         ] {
-            assert_eq!(tells_of_errors(release), tells, "{release}");
+            assert_eq!(reports_errors(release), reports, "{release}");
         }
     }
 }

@@ -15,13 +15,13 @@ use seedlog_core::ids::{NodeId, ShardId, Uuid};
 use seedlog_core::metadata::{Image, PartitionState, Topic};
 
 /// A gauge that counts partitions: its name, its help, and the condition for a partition on a given node.
-type Sum = (
+type PartitionGauge = (
     &'static str,
     &'static str,
     fn(&Topic, &PartitionState, NodeId) -> bool,
 );
 
-const OVER_PARTITIONS: [Sum; 9] = [
+const PARTITION_GAUGES: [PartitionGauge; 9] = [
     (
         "cluster_partitions",
         "Partitions in the cluster",
@@ -69,16 +69,16 @@ const OVER_PARTITIONS: [Sum; 9] = [
 
 /// The values of a partition whose changes the counters track.
 #[derive(Clone, Copy, Debug)]
-struct Marks {
+struct Tracked {
     in_sync: i32,
     leader_epoch: i32,
     loss_epoch: i32,
 }
 
 /// A counter: its name, its help, and the increment for a partition's old and new values.
-type Change = (&'static str, &'static str, fn(Marks, Marks) -> i32);
+type ChangeCounter = (&'static str, &'static str, fn(Tracked, Tracked) -> i32);
 
-const CHANGES: [Change; 4] = [
+const CHANGE_COUNTERS: [ChangeCounter; 4] = [
     (
         "cluster_isr_shrinks",
         "Replicas that were removed from an ISR",
@@ -102,7 +102,7 @@ const CHANGES: [Change; 4] = [
 ];
 
 /// The name and help of the counters for scrubbing and repair.
-const OF_DAMAGE: [(&str, &str); 3] = [
+const REPAIR_COUNTERS: [(&str, &str); 3] = [
     (
         "broker_scrubbed_bytes",
         "Bytes that the scrubber has verified",
@@ -117,40 +117,40 @@ const OF_DAMAGE: [(&str, &str); 3] = [
 #[derive(Debug, Default)]
 struct State {
     offset: i64,
-    marks: BTreeMap<Uuid, Vec<Marks>>,
+    tracked: BTreeMap<Uuid, Vec<Tracked>>,
     /// Help and value, by name.
     gauges: BTreeMap<&'static str, (&'static str, i64)>,
-    counters: [i64; CHANGES.len()],
-    of_damage: [i64; OF_DAMAGE.len()],
+    counters: [i64; CHANGE_COUNTERS.len()],
+    repair_counters: [i64; REPAIR_COUNTERS.len()],
     faulty: BTreeMap<ShardId, i64>,
-    /// This node is unfenced and in the ISR of each of its partitions, apart from those that a reassignment adds.
+    /// Whether this node is unfenced and in the ISR of each of its partitions, except those that a reassignment adds.
     is_in_sync: bool,
-    hears_controller: bool,
+    has_controller: bool,
 }
 
 impl State {
     fn count(&mut self, me: NodeId, image: &Image) {
-        let mut before = std::mem::take(&mut self.marks);
-        let mut sums = [0; OVER_PARTITIONS.len()];
+        let mut before = std::mem::take(&mut self.tracked);
+        let mut sums = [0; PARTITION_GAUGES.len()];
         for (id, topic) in image.topics() {
-            let (was, marks) = (
+            let (was, tracked) = (
                 before.remove(id).unwrap_or_default(),
-                self.marks.entry(*id).or_default(),
+                self.tracked.entry(*id).or_default(),
             );
             for (_, state) in topic.states() {
                 sums.iter_mut()
-                    .zip(&OVER_PARTITIONS)
+                    .zip(&PARTITION_GAUGES)
                     .for_each(|(sum, it)| *sum += i64::from(it.2(topic, state, me)));
-                marks.push(Marks {
+                tracked.push(Tracked {
                     in_sync: state.isr.len() as i32,
                     leader_epoch: state.leader_epoch,
                     loss_epoch: state.loss.map_or(-1, |it| it.leader_epoch),
                 });
             }
-            for (counter, it) in self.counters.iter_mut().zip(&CHANGES) {
+            for (counter, it) in self.counters.iter_mut().zip(&CHANGE_COUNTERS) {
                 *counter += was
                     .iter()
-                    .zip(&*marks)
+                    .zip(&*tracked)
                     .map(|(was, is)| i64::from(it.2(*was, *is).max(0)))
                     .sum::<i64>();
             }
@@ -166,7 +166,7 @@ impl State {
             .filter(|it| it.fenced_at >= 0)
             .count();
         self.gauges.extend(
-            OVER_PARTITIONS
+            PARTITION_GAUGES
                 .iter()
                 .zip(sums)
                 .map(|(it, sum)| (it.0, (it.1, sum))),
@@ -200,18 +200,18 @@ impl State {
 
 /// The current values. Shards write them, and the metrics port reads them.
 #[derive(Debug, Default)]
-pub struct Seen(Mutex<State>);
+pub struct ClusterMetrics(Mutex<State>);
 
-impl Seen {
+impl ClusterMetrics {
     /// Updates the metrics with the image and the events of one turn of the metadata shard.
-    pub fn look(&self, me: NodeId, image: Option<&Image>, notes: &[Note]) {
+    pub fn update(&self, me: NodeId, image: Option<&Image>, notes: &[Note]) {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(image) = image.filter(|it| it.offset() != state.offset) {
             state.count(me, image);
         }
         for note in notes {
             if let Note::Controller { leader, epoch } = *note {
-                state.hears_controller = leader.is_some();
+                state.has_controller = leader.is_some();
                 state.gauges.extend([
                     (
                         "quorum_leader",
@@ -232,16 +232,16 @@ impl Seen {
     /// Whether this node is in contact with a controller and all its replicas are in sync.
     pub fn is_in_sync(&self) -> bool {
         let state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        state.is_in_sync && state.hears_controller
+        state.is_in_sync && state.has_controller
     }
 
     /// Counts an event from any shard.
-    pub fn note(&self, shard: ShardId, note: &Note) {
+    pub fn count_event(&self, shard: ShardId, note: &Note) {
         let state = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match *note {
-            Note::Scrubbed { bytes } => state().of_damage[0] += bytes as i64,
-            Note::Repaired { .. } => state().of_damage[1] += 1,
-            Note::CannotRepair { .. } => state().of_damage[2] += 1,
+            Note::Scrubbed { bytes } => state().repair_counters[0] += bytes as i64,
+            Note::Repaired { .. } => state().repair_counters[1] += 1,
+            Note::CannotRepair { .. } => state().repair_counters[2] += 1,
             Note::FaultyLogs(count) => _ = state().faulty.insert(shard, count as i64),
             _ => {}
         }
@@ -266,8 +266,13 @@ impl Seen {
             "Replicas on this broker with an unreadable offset range",
             state.faulty.values().sum(),
         );
-        let changes = CHANGES.iter().map(|it| (it.0, it.1)).zip(state.counters);
-        for ((name, help), value) in changes.chain(OF_DAMAGE.into_iter().zip(state.of_damage)) {
+        let changes = CHANGE_COUNTERS
+            .iter()
+            .map(|it| (it.0, it.1))
+            .zip(state.counters);
+        for ((name, help), value) in
+            changes.chain(REPAIR_COUNTERS.into_iter().zip(state.repair_counters))
+        {
             registry.register(name, help, ConstCounter::new(value as u64));
         }
         let mut text = String::new();

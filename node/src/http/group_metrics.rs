@@ -17,14 +17,14 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use crate::client::groups::lag;
 use crate::logging::escape;
-use crate::server::event::{Event, Inquiry, Partition};
+use crate::server::event::{Event, MetricsQuery, Partition};
 
 /// The number of groups per request, which keeps the responses small.
 const GROUPS_AT_ONCE: usize = 100;
 /// The maximum wait for one response, and for the groups to load.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// If a leader does not respond within this time, the scrape omits the lag of its partitions.
-const LEADERS_WITHIN: Duration = Duration::from_secs(2);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 const LOADING_PAUSE: Duration = Duration::from_millis(50);
 
 type Gauges = Family<Vec<(&'static str, String)>, Gauge>;
@@ -75,20 +75,20 @@ fn check(error: ErrorCode) -> Result<(), ScrapeError> {
 struct Broker<'a>(&'a UnboundedSender<Event>);
 
 impl Broker<'_> {
-    fn inquire<T>(
+    fn send_query<T>(
         &self,
-        inquiry: impl FnOnce(std::sync::mpsc::Sender<T>) -> Inquiry,
+        query: impl FnOnce(std::sync::mpsc::Sender<T>) -> MetricsQuery,
     ) -> Receiver<T> {
-        let (answer, answers) = channel();
+        let (response, responses) = channel();
         // A shard that is gone drops the sender.
-        let _ = self.0.send(Event::Inquiry(inquiry(answer)));
-        answers
+        let _ = self.0.send(Event::MetricsQuery(query(response)));
+        responses
     }
 
     fn call(&self, request: Request) -> Result<Response, ScrapeError> {
-        let answers = self.inquire(|answer| Inquiry::Call(Box::new(request), answer));
-        let answer = answers.recv_timeout(ANSWERED_WITHIN);
-        answer.map_err(|_| ScrapeError::Timeout)
+        let responses = self.send_query(|response| MetricsQuery::Call(Box::new(request), response));
+        let response = responses.recv_timeout(RESPONSE_TIMEOUT);
+        response.map_err(|_| ScrapeError::Timeout)
     }
 
     fn groups(&self) -> Result<Vec<ListedGroup>, ScrapeError> {
@@ -100,7 +100,7 @@ impl Broker<'_> {
                 return Err(ScrapeError::UnexpectedResponse("ListGroups"));
             };
             if listed.error != ErrorCode::CoordinatorLoadInProgress
-                || began.elapsed() > ANSWERED_WITHIN
+                || began.elapsed() > RESPONSE_TIMEOUT
             {
                 return check(listed.error).map(|()| listed.groups);
             }
@@ -179,8 +179,9 @@ impl Broker<'_> {
     }
 
     fn high_watermarks(&self, partitions: BTreeSet<Partition>) -> BTreeMap<Partition, i64> {
-        let answers = self.inquire(|it| Inquiry::HighWatermarks(Vec::from_iter(partitions), it));
-        std::iter::from_fn(|| answers.recv_timeout(LEADERS_WITHIN).ok()).collect()
+        let responses =
+            self.send_query(|it| MetricsQuery::HighWatermarks(Vec::from_iter(partitions), it));
+        std::iter::from_fn(|| responses.recv_timeout(LEADER_TIMEOUT).ok()).collect()
     }
 }
 

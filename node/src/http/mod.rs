@@ -4,7 +4,7 @@ mod cluster_metrics;
 mod group_metrics;
 mod shard_queries;
 
-pub use shard_queries::Inquiries;
+pub use shard_queries::PendingQueries;
 
 use std::convert::Infallible;
 use std::io;
@@ -34,32 +34,32 @@ const CONNECTIONS_MAX: usize = 16;
 /// The maximum number of descriptors for the connections, the runtime and the listener.
 pub const DESCRIPTORS: u64 = CONNECTIONS_MAX as u64 + 8;
 /// The time limits for receiving the request, and for the whole connection. Each connection serves one request.
-const REQUEST_WITHIN: Duration = Duration::from_secs(5);
-const OVER_WITHIN: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// At the connection limit, a connection that has sent no request for this long is closed, so that a probe can get in.
-const PRESSED_WITHIN: Duration = Duration::from_millis(100);
+const EVICT_AFTER: Duration = Duration::from_millis(100);
 /// The maximum size of a request's headers.
-const HEAD_BYTES_MAX: usize = 16 << 10;
+const HEADER_BYTES_MAX: usize = 16 << 10;
 /// The pause after a failed accept.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// How long a cluster node's scrape waits for the group metrics. Prometheus gives up after 10 s.
-const GROUPS_WITHIN: Duration = Duration::from_secs(5);
+const GROUPS_TIMEOUT: Duration = Duration::from_secs(5);
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The broker's state, as the HTTP server sees it.
 #[derive(Debug, Default)]
 pub struct Health {
-    /// All shards have recovered, and clients are accepted.
+    /// Whether all shards have recovered and clients are accepted.
     pub serves: AtomicBool,
     /// The broker is shutting down.
     pub stops: AtomicBool,
     /// Present only on a cluster node that serves metrics.
-    pub cluster: Option<cluster_metrics::Seen>,
+    pub cluster: Option<cluster_metrics::ClusterMetrics>,
     /// The shard that handles a scrape's queries.
     pub shard: watch::Sender<Option<UnboundedSender<Event>>>,
 }
 
-struct Port {
+struct HttpServer {
     health: Arc<Health>,
     /// Allows one scrape at a time, which bounds the load on the shards.
     scraping: Arc<Mutex<()>>,
@@ -73,15 +73,15 @@ pub fn start(listen: SocketAddr, health: Arc<Health>) -> io::Result<()> {
         .enable_all()
         .build()?;
     let listener = {
-        let _inside = runtime.enter();
+        let _entered = runtime.enter();
         TcpListener::from_std(listener)?
     };
     let local = listener.local_addr()?;
-    let port = Arc::new(Port {
+    let port = Arc::new(HttpServer {
         health,
         scraping: Arc::default(),
     });
-    let run = move || runtime.block_on(accept(listener, port, REQUEST_WITHIN, OVER_WITHIN));
+    let run = move || runtime.block_on(accept(listener, port, REQUEST_TIMEOUT, CONNECTION_TIMEOUT));
     thread::Builder::new().name("metrics".into()).spawn(run)?;
     log(
         Level::INFO,
@@ -92,46 +92,46 @@ pub fn start(listen: SocketAddr, health: Arc<Health>) -> io::Result<()> {
 
 async fn accept(
     listener: TcpListener,
-    port: Arc<Port>,
-    request_within: Duration,
-    over_within: Duration,
+    port: Arc<HttpServer>,
+    request_timeout: Duration,
+    connection_timeout: Duration,
 ) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    while let Ok(place) = places.clone().acquire_owned().await {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    while let Ok(permit) = permits.clone().acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(ACCEPT_BACKOFF).await;
             continue;
         };
-        let (port, asked) = (port.clone(), Arc::new(AtomicBool::new(false)));
-        let gives_way = gives_way(places.clone(), asked.clone());
+        let (port, has_request) = (port.clone(), Arc::new(AtomicBool::new(false)));
+        let wait_for_eviction = wait_for_eviction(permits.clone(), has_request.clone());
         let service = service_fn(move |request| {
-            asked.store(true, Relaxed);
+            has_request.store(true, Relaxed);
             let port = port.clone();
-            async move { Ok::<_, Infallible>(port.answer(request).await) }
+            async move { Ok::<_, Infallible>(port.respond(request).await) }
         });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(request_within)
-            .max_buf_size(HEAD_BYTES_MAX)
+            .header_read_timeout(request_timeout)
+            .max_buf_size(HEADER_BYTES_MAX)
             .keep_alive(false)
             .serve_connection(TokioIo::new(stream), service);
         tokio::spawn(async move {
             // Connection errors concern only the client.
             tokio::select! {
                 biased;
-                _ = tokio::time::timeout(over_within, connection) => {}
-                () = gives_way => {}
+                _ = tokio::time::timeout(connection_timeout, connection) => {}
+                () = wait_for_eviction => {}
             }
-            drop(place);
+            drop(permit);
         });
     }
 }
 
 /// Completes when the server is at its connection limit and this connection has sent no request.
-async fn gives_way(places: Arc<Semaphore>, asked: Arc<AtomicBool>) {
+async fn wait_for_eviction(permits: Arc<Semaphore>, has_request: Arc<AtomicBool>) {
     loop {
-        tokio::time::sleep(PRESSED_WITHIN).await;
-        if places.available_permits() == 0 && !asked.load(Relaxed) {
+        tokio::time::sleep(EVICT_AFTER).await;
+        if permits.available_permits() == 0 && !has_request.load(Relaxed) {
             return;
         }
     }
@@ -164,8 +164,8 @@ fn verdict(checks: &[Check], verbose: bool) -> Response<String> {
     }
 }
 
-impl Port {
-    async fn answer(&self, request: Request<Incoming>) -> Response<String> {
+impl HttpServer {
+    async fn respond(&self, request: Request<Incoming>) -> Response<String> {
         if ![Method::GET, Method::HEAD].contains(request.method()) {
             return text(
                 StatusCode::METHOD_NOT_ALLOWED,
@@ -242,7 +242,7 @@ impl Port {
         let scraped = match &self.health.cluster {
             None => self.groups().await.map(|it| it.text),
             // Serve the cluster metrics even without the groups: they matter most when no leader responds.
-            Some(cluster) => match tokio::time::timeout(GROUPS_WITHIN, self.groups()).await {
+            Some(cluster) => match tokio::time::timeout(GROUPS_TIMEOUT, self.groups()).await {
                 Ok(Ok(groups)) => Ok(cluster.text(groups.is_complete) + &groups.text),
                 _ => Ok(cluster.text(false) + "# EOF\n"),
             },
@@ -268,10 +268,10 @@ mod tests {
 
     /// No timeout expires in this test, so only eviction can free a connection.
     #[tokio::test]
-    async fn a_probe_is_answered_while_more_are_silent_than_there_are_places() {
+    async fn a_probe_is_served_while_silent_connections_exceed_the_limit() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
-        let port = Arc::new(Port {
+        let port = Arc::new(HttpServer {
             health: Arc::default(),
             scraping: Arc::default(),
         });
@@ -280,12 +280,12 @@ mod tests {
         let probe = tokio::task::spawn_blocking(move || {
             let connect = |()| TcpStream::connect(address).expect("connected");
             let _silent = [(); 3 * CONNECTIONS_MAX].map(connect);
-            let (mut stream, mut answer) = (connect(()), String::new());
+            let (mut stream, mut response) = (connect(()), String::new());
             stream.set_read_timeout(Some(Duration::from_secs(30)))?;
             stream.write_all(b"GET /livez HTTP/1.1\r\nHost: test\r\n\r\n")?;
-            stream.read_to_string(&mut answer).map(|_| answer)
+            stream.read_to_string(&mut response).map(|_| response)
         });
-        let answer = probe.await.expect("no panic").expect("an answer");
-        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        let response = probe.await.expect("no panic").expect("an answer");
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     }
 }

@@ -16,22 +16,22 @@ use crate::server::event::Partition;
 
 /// The first feature level at which brokers request high watermarks from each other. An older build closes the link
 /// when it receives that message.
-const ASKED_OF_PEERS_SINCE: i16 = 4;
+const PEER_QUERY_LEVEL: i16 = 4;
 
 /// The queries for which one shard still awaits a response.
 #[derive(Debug, Default)]
-pub struct Inquiries {
+pub struct PendingQueries {
     calls: BTreeMap<ConnId, Sender<Response>>,
     /// Identifies the latest request for high watermarks. Only one scrape runs at a time.
     token: u64,
-    unanswered: usize,
+    in_flight: usize,
     high_watermarks: Option<Sender<(Partition, i64)>>,
 }
 
 /// The shard that knows this partition's high watermark: an in-sync replica on this broker, or else the leader.
 fn holder(shard: &Shard, image: &Image, id: PartitionId) -> Option<Address> {
     let (config, state) = (shard.config(), image.partition(id)?);
-    if state.isr.contains(&config.node) || image.level() < ASKED_OF_PEERS_SINCE {
+    if state.isr.contains(&config.node) || image.level() < PEER_QUERY_LEVEL {
         return Some(Address {
             node: config.node,
             incarnation: 0,
@@ -46,25 +46,25 @@ fn holder(shard: &Shard, image: &Image, id: PartitionId) -> Option<Address> {
     })
 }
 
-impl Inquiries {
+impl PendingQueries {
     /// Registers that the response on this connection goes to the metrics port.
-    pub fn call(&mut self, conn: ConnId, caller: Sender<Response>) {
+    pub fn register(&mut self, conn: ConnId, caller: Sender<Response>) {
         self.calls.insert(conn, caller);
     }
 
     /// Removes and returns the waiting scrape, if this connection belongs to one.
-    pub fn caller(&mut self, conn: ConnId) -> Option<Sender<Response>> {
+    pub fn take_caller(&mut self, conn: ConnId) -> Option<Sender<Response>> {
         self.calls.remove(&conn)
     }
 
     /// Starts a query for high watermarks. Returns the datagrams to send.
-    pub fn ask(
+    pub fn request_high_watermarks(
         &mut self,
         shard: &Shard,
         partitions: Vec<Partition>,
-        answers: Sender<(Partition, i64)>,
+        sender: Sender<(Partition, i64)>,
     ) -> Vec<Datagram> {
-        let mut questions = BTreeMap::<Address, Vec<HighWatermark>>::new();
+        let mut requests = BTreeMap::<Address, Vec<HighWatermark>>::new();
         for (name, index) in partitions {
             let found = shard.image().and_then(|image| {
                 let id = PartitionId {
@@ -74,21 +74,21 @@ impl Inquiries {
                 Some((holder(shard, image, id)?, id))
             });
             if let Some((holder, id)) = found {
-                questions
+                requests
                     .entry(holder)
                     .or_default()
                     .push(HighWatermark { id, offset: -1 });
             }
         }
-        (self.token, self.unanswered) = (self.token + 1, questions.len());
-        self.high_watermarks = Some(answers).filter(|_| !questions.is_empty());
+        (self.token, self.in_flight) = (self.token + 1, requests.len());
+        self.high_watermarks = Some(sender).filter(|_| !requests.is_empty());
         let from = Address {
             node: shard.config().node,
             incarnation: 0,
             shard: shard.config().shard.0,
         };
         let token = self.token;
-        let each = questions.into_iter().map(|(to, partitions)| Datagram {
+        let each = requests.into_iter().map(|(to, partitions)| Datagram {
             from,
             to,
             message: PeerMessage::HighWatermarksWanted(HighWatermarks { token, partitions }),
@@ -97,45 +97,45 @@ impl Inquiries {
     }
 
     /// Handles a datagram about high watermarks, and adds any response to `out`. Returns any other datagram unchanged.
-    pub fn hear(
+    pub fn handle_datagram(
         &mut self,
         shard: &Shard,
         datagram: Box<Datagram>,
         out: &mut Vec<Datagram>,
     ) -> Option<Box<Datagram>> {
         match &datagram.message {
-            PeerMessage::HighWatermarksWanted(question) => out.push(Datagram {
+            PeerMessage::HighWatermarksWanted(request) => out.push(Datagram {
                 from: datagram.to,
                 to: datagram.from,
-                message: PeerMessage::HighWatermarks(answer(shard, question)),
+                message: PeerMessage::HighWatermarks(local_high_watermarks(shard, request)),
             }),
-            PeerMessage::HighWatermarks(answer) => self.answered(shard, answer),
+            PeerMessage::HighWatermarks(response) => self.on_response(shard, response),
             _ => return Some(datagram),
         }
         None
     }
 
-    fn answered(&mut self, shard: &Shard, answer: &HighWatermarks) {
-        let (Some(asker), Some(image), true) = (
+    fn on_response(&mut self, shard: &Shard, response: &HighWatermarks) {
+        let (Some(sender), Some(image), true) = (
             &self.high_watermarks,
             shard.image(),
-            answer.token == self.token,
+            response.token == self.token,
         ) else {
             return;
         };
-        for it in answer.partitions.iter().filter(|it| it.offset >= 0) {
+        for it in response.partitions.iter().filter(|it| it.offset >= 0) {
             if let Some(topic) = image.topic_of(it.id) {
                 // The scrape may have timed out.
-                let _ = asker.send(((topic.name().into(), it.id.index as i32), it.offset));
+                let _ = sender.send(((topic.name().into(), it.id.index as i32), it.offset));
             }
         }
-        self.unanswered -= 1;
-        self.high_watermarks.take_if(|_| self.unanswered == 0);
+        self.in_flight -= 1;
+        self.high_watermarks.take_if(|_| self.in_flight == 0);
     }
 }
 
-fn answer(shard: &Shard, question: &HighWatermarks) -> HighWatermarks {
-    let mut offsets = BTreeMap::from_iter(question.partitions.iter().map(|it| (it.id, -1)));
+fn local_high_watermarks(shard: &Shard, request: &HighWatermarks) -> HighWatermarks {
+    let mut offsets = BTreeMap::from_iter(request.partitions.iter().map(|it| (it.id, -1)));
     for replica in shard.replicas().take_while(|_| shard.is_ready()) {
         offsets
             .entry(replica.log().id())
@@ -145,7 +145,7 @@ fn answer(shard: &Shard, question: &HighWatermarks) -> HighWatermarks {
         .into_iter()
         .map(|(id, offset)| HighWatermark { id, offset });
     HighWatermarks {
-        token: question.token,
+        token: request.token,
         partitions: each.collect(),
     }
 }

@@ -9,6 +9,7 @@ use seedlog_core::ids::NodeId;
 use tokio::task::JoinHandle;
 use tracing::Level;
 
+use crate::config::settings::overridden;
 use crate::logging::writer::log;
 
 /// A shard retries a full disk twice a second, and assumes free space until a write fails again. So free space counts
@@ -18,28 +19,28 @@ const FREE_FOR: Duration = Duration::from_secs(2);
 /// Logs once that the disk is full, and logs the recovery only once it has lasted.
 #[derive(Debug, Default)]
 pub struct FullDisk {
-    over: Option<JoinHandle<()>>,
+    recovery: Option<JoinHandle<()>>,
 }
 
 impl FullDisk {
     /// Handles [`Note::DiskFull`].
     pub fn began(&mut self, level: Level, text: &str) {
-        match self.over.take().filter(|it| !it.is_finished()) {
-            Some(untold) => untold.abort(),
+        match self.recovery.take().filter(|it| !it.is_finished()) {
+            Some(pending) => pending.abort(),
             None => log(level, text),
         }
     }
 
     /// Handles [`Note::DiskFullOver`].
     pub fn ended(&mut self, level: Level, text: String) {
-        self.over = Some(tokio::task::spawn_local(async move {
+        self.recovery = Some(tokio::task::spawn_local(async move {
             tokio::time::sleep(FREE_FOR).await;
             log(level, &text);
         }));
     }
 }
 
-/// The log level of an event.
+/// The log level of an event. This match is exhaustive on purpose: a new event also needs a line in [`text`].
 pub fn level(note: &Note) -> Level {
     match note {
         Note::Ready
@@ -92,7 +93,7 @@ pub fn needs_peer_port(other: NodeId) -> String {
 }
 
 /// Adds advice to the reason for a halt. A node with peers can replace a damaged data directory, as they refill it.
-pub fn refusal(
+pub fn halt_message(
     config: &Config,
     reason: String,
     cause: Option<&HaltCause>,
@@ -129,27 +130,6 @@ fn set_aside(dir: &str, aside: &Aside) -> String {
     )
 }
 
-fn segments_grow(me: &str) -> String {
-    format!(
-            "{me}: the number of segments exceeds max.segments, so segments now grow beyond segment.bytes and \
-             segment.ms"
-        )
-}
-
-fn producers_evicted(me: &str) -> String {
-    format!(
-            "{me}: the number of idempotent producers, counted per partition, exceeds max.producers; the oldest are \
-             evicted, and a batch that one of them retries is written twice"
-        )
-}
-
-fn lossy_restart(me: &str) -> String {
-    format!(
-            "{me}: the last shutdown was not clean and a topic has opted out of syncing (flush.messages), so its \
-             last acknowledged records may be lost"
-        )
-}
-
 fn torn_tail(shard: &str, blocks: u64) -> String {
     format!(
         "{shard}: truncated the last {blocks} blocks of the journal, which were being written when the process or \
@@ -166,67 +146,101 @@ fn cannot_repair(dir: &str, why: &str) -> String {
 
 /// The log line for an event, or `None` for a routine event.
 pub fn text(config: &Config, note: &Note) -> Option<String> {
-    let me = config.shard_name();
-    let text = match note {
-        Note::Ready
-        | Note::DuplicateSequence
-        | Note::SegmentRolled
-        | Note::Carried
-        | Note::WrittenThrough { .. }
-        | Note::Compacted
-        | Note::Scrubbed { .. }
-        | Note::PeerAddress { .. }
-        | Note::HandedOver
-        | Note::FaultyLogs(_)
-        | Note::Unrepairable
-        | Note::Retained { .. } => return None,
-        Note::ListenersUnregistered => "the cluster's feature level has no named listeners, so clients of all listeners but the first see only \
-             this broker; run `seedlog cluster upgrade`".into(),
-        Note::Voters(nodes) => format!("the voters are {:?}", Vec::from_iter(nodes.iter().map(|it| it.0))),
-        Note::Foreign(node) => format!("ignoring node {}, which belongs to another cluster with the same id; were all initial voters restarted \
-             with empty data directories?", node.0),
-        Note::SettingOverridden { name, wanted, in_force } => crate::config::settings::overridden(name, wanted, in_force),
-        Note::Restored => "the data directory was restored from an older copy; the broker rejoins as a new replica, and votes \
-             again once the other voters have admitted it".into(),
-        Note::Stalled(Some(shard)) => format!("shard {} or its disk is stalled; this broker asks to be fenced, so that other brokers take over its \
-             partitions", shard.0),
-        Note::Stalled(None) => "no shard is stalled any more".into(),
+    storage_text(&config.shard_name(), note).or_else(|| cluster_text(note))
+}
+
+/// The log line for an event that concerns this broker's own files.
+fn storage_text(shard: &str, note: &Note) -> Option<String> {
+    Some(match note {
         Note::CannotWrite { dir } => format!(
             "{dir}: cannot write the segment files; the partition continues in the journal while that has space"
         ),
-        Note::CannotRemove { dir } => {
-            format!("{dir}: cannot remove obsolete files; retrying")
+        Note::CannotRemove { dir } => format!("{dir}: cannot remove obsolete files; retrying"),
+        Note::CannotCompact { dir, why } => {
+            format!("{dir}: compaction failed and will be retried: {why}")
         }
-        Note::CannotCompact { dir, why } => format!("{dir}: compaction failed and will be retried: {why}"),
-        Note::Controller { leader: Some(node), epoch } => format!("broker {} is the controller, in epoch {epoch}", node.0),
-        Note::Controller { leader: None, .. } => "no contact with a controller; one is elected once a majority of the voters can reach each other".into(),
-        Note::CannotReplicate { why } => format!("cannot replicate a partition: {why}"),
-        Note::CannotLoad { why } => format!("cannot load a partition of __consumer_offsets, so its groups are unavailable: {why}"),
+        Note::CannotLoad { why } => format!(
+            "cannot load a partition of __consumer_offsets, so its groups are unavailable: {why}"
+        ),
         Note::Quarantined { dir } => format!(
             "{dir}: the committed metadata has neither this partition nor a deletion of its topic; its files are \
              kept but not served"
         ),
         Note::SetAside { dir, aside } => set_aside(dir, aside),
+        Note::Resharding => {
+            "the number of shards has changed; moving partitions before serving".into()
+        }
+        Note::SegmentsGrow => format!(
+            "{shard}: the number of segments exceeds max.segments, so segments now grow beyond segment.bytes and \
+             segment.ms"
+        ),
+        Note::ProducersForgotten => format!(
+            "{shard}: the number of idempotent producers, counted per partition, exceeds max.producers; the oldest \
+             are evicted, and a batch that one of them retries is written twice"
+        ),
+        Note::LossyRestart => format!(
+            "{shard}: the last shutdown was not clean and a topic has opted out of syncing (flush.messages), so its \
+             last acknowledged records may be lost"
+        ),
+        Note::TornTail { blocks } => torn_tail(shard, *blocks),
+        Note::FaultyRange { file } => format!(
+            "{file}: a range is unreadable or damaged; reads of it fail with KAFKA_STORAGE_ERROR"
+        ),
+        Note::Repaired { file } => format!("{file}: repaired from other brokers, into a new file"),
+        Note::CannotRepair { dir, why } => cannot_repair(dir, why),
+        Note::DiskFull => format!("{shard}: the disk is full; writes are refused"),
+        Note::DiskFullOver => {
+            format!("{shard}: the disk has free space again; writes are accepted")
+        }
+        _ => return None,
+    })
+}
+
+/// The log line for an event that concerns the cluster.
+fn cluster_text(note: &Note) -> Option<String> {
+    Some(match note {
+        Note::ListenersUnregistered => String::from(
+            "the cluster's feature level has no named listeners, so clients of all listeners but the first see only \
+             this broker; run `seedlog cluster upgrade`",
+        ),
+        Note::Voters(nodes) => format!(
+            "the voters are {:?}",
+            Vec::from_iter(nodes.iter().map(|it| it.0))
+        ),
+        Note::Foreign(node) => format!(
+            "ignoring node {}, which belongs to another cluster with the same id; were all initial voters restarted \
+             with empty data directories?",
+            node.0
+        ),
+        Note::SettingOverridden {
+            name,
+            wanted,
+            in_force,
+        } => overridden(name, wanted, in_force),
+        Note::Restored => String::from(
+            "the data directory was restored from an older copy; the broker rejoins as a new replica, and votes \
+             again once the other voters have admitted it",
+        ),
+        Note::Stalled(Some(shard)) => format!(
+            "shard {} or its disk is stalled; this broker asks to be fenced, so that other brokers take over its \
+             partitions",
+            shard.0
+        ),
+        Note::Stalled(None) => "no shard is stalled any more".into(),
+        Note::Controller {
+            leader: Some(node),
+            epoch,
+        } => format!("broker {} is the controller, in epoch {epoch}", node.0),
+        Note::Controller { leader: None, .. } => String::from(
+            "no contact with a controller; one is elected once a majority of the voters can reach each other",
+        ),
+        Note::CannotReplicate { why } => format!("cannot replicate a partition: {why}"),
         Note::DataLoss { dir, end } => format!(
             "{dir}: after an unclean election, this log (end offset {end}) is deleted and fetched again from the \
              leader"
         ),
-        Note::Resharding => {
-            "the number of shards has changed; moving partitions before serving".into()
-        }
-        Note::SegmentsGrow => segments_grow(&me),
-        Note::ProducersForgotten => producers_evicted(&me),
-        Note::LossyRestart => lossy_restart(&me),
-        Note::TornTail { blocks } => torn_tail(&me, *blocks),
-        Note::FaultyRange { file } => {
-            format!("{file}: a range is unreadable or damaged; reads of it fail with KAFKA_STORAGE_ERROR")
-        }
-        Note::Repaired { file } => format!("{file}: repaired from other brokers, into a new file"),
-        Note::CannotRepair { dir, why } => cannot_repair(dir, why),
-        Note::DiskFull => format!("{me}: the disk is full; writes are refused"),
-        Note::DiskFullOver => format!("{me}: the disk has free space again; writes are accepted"),
-    };
-    Some(text)
+        _ => return None,
+    })
 }
 
 #[cfg(test)]
@@ -234,15 +248,15 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn space_that_does_not_last_is_not_told() {
+    async fn free_space_that_does_not_last_is_not_logged() {
         let story = async {
             let mut disk = FullDisk::default();
             disk.ended(Level::INFO, String::new());
-            let untold = disk.over.as_ref().expect("planned").abort_handle();
+            let pending = disk.recovery.as_ref().expect("planned").abort_handle();
             disk.began(Level::ERROR, "");
             // Local tasks take their turns in order.
             tokio::task::spawn_local(async {}).await.expect("ended");
-            assert!(untold.is_finished());
+            assert!(pending.is_finished());
         };
         tokio::task::LocalSet::new().run_until(story).await;
     }

@@ -26,13 +26,13 @@ struct Backlog {
     /// Lines dropped after `bytes`.
     dropped: u64,
     has_thread: bool,
-    /// The process is about to end, and its last lines pass the bound.
+    /// Set when the process is about to exit. Its last lines may exceed the backlog's limit.
     is_ending: bool,
 }
 
 /// A stream and its backlog.
 #[derive(Debug)]
-pub struct Outlet<S> {
+pub struct NonBlocking<S> {
     stream: S,
     /// Formats the line that stands for this many dropped lines.
     notice: fn(u64) -> String,
@@ -45,10 +45,10 @@ pub fn is_ready(stream: &impl AsFd, what: PollFlags) -> io::Result<bool> {
     Ok(poll(&mut [PollFd::new(stream, what)], Some(&Timespec::default()))? > 0)
 }
 
-impl<S: AsFd + Sync> Outlet<S> {
+impl<S: AsFd + Sync> NonBlocking<S> {
     /// Wraps a stream. `notice` formats the line that replaces dropped lines.
-    pub fn new(stream: S, notice: fn(u64) -> String) -> Outlet<S> {
-        Outlet {
+    pub fn new(stream: S, notice: fn(u64) -> String) -> NonBlocking<S> {
+        NonBlocking {
             stream,
             notice,
             backlog: Mutex::default(),
@@ -129,9 +129,9 @@ impl<S: AsFd + Sync> Outlet<S> {
     }
 
     /// Runs `last_lines`, whose lines are never dropped, and gives the stream a short time to take the backlog.
-    pub fn finish(&self, last_words: impl FnOnce()) {
+    pub fn finish(&self, last_lines: impl FnOnce()) {
         self.lock().is_ending = true;
-        last_words();
+        last_lines();
         let backlog = self.lock();
         if backlog.has_thread {
             // A parent may read the pipe only after the process has ended. Other streams refuse this call.
@@ -148,12 +148,12 @@ mod tests {
     use super::*;
 
     fn unread() -> (
-        &'static Outlet<PipeWriter>,
+        &'static NonBlocking<PipeWriter>,
         io::Lines<BufReader<PipeReader>>,
     ) {
         let (reader, writer) = io::pipe().expect("a pipe");
-        let outlet = Outlet::new(writer, |count| format!("dropped {count}\n"));
-        (Box::leak(Box::new(outlet)), BufReader::new(reader).lines())
+        let writer = NonBlocking::new(writer, |count| format!("dropped {count}\n"));
+        (Box::leak(Box::new(writer)), BufReader::new(reader).lines())
     }
 
     /// Longer than a pipe takes at once.
@@ -164,11 +164,11 @@ mod tests {
     #[test]
     fn every_line_arrives_whole_and_in_order_or_is_counted() {
         for is_ending in [false, true] {
-            let (outlet, lines) = unread();
-            (0..200).for_each(|it| outlet.write(format!("{}\n", numbered(it)).as_bytes()));
-            assert!(outlet.lock().bytes.len() < BACKLOG_BYTES + 4 * AT_ONCE);
+            let (writer, lines) = unread();
+            (0..200).for_each(|it| writer.write(format!("{}\n", numbered(it)).as_bytes()));
+            assert!(writer.lock().bytes.len() < BACKLOG_BYTES + 4 * AT_ONCE);
             if is_ending {
-                outlet.finish(|| outlet.write(b"the reason\n"));
+                writer.finish(|| writer.write(b"the reason\n"));
             }
             let (mut lines, mut next, mut notices) = (lines.map(|it| it.expect("text")), 0, 0);
             while next < 200 {

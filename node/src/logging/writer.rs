@@ -10,10 +10,12 @@ use std::time::SystemTime;
 use tracing::Level;
 
 use crate::logging::escape;
-use crate::logging::nonblocking::Outlet;
+use crate::logging::nonblocking::NonBlocking;
 
-static STDERR: LazyLock<Outlet<io::Stderr>> = LazyLock::new(|| Outlet::new(io::stderr(), dropped));
-static STDOUT: LazyLock<Outlet<io::Stdout>> = LazyLock::new(|| Outlet::new(io::stdout(), dropped));
+static STDERR: LazyLock<NonBlocking<io::Stderr>> =
+    LazyLock::new(|| NonBlocking::new(io::stderr(), dropped));
+static STDOUT: LazyLock<NonBlocking<io::Stdout>> =
+    LazyLock::new(|| NonBlocking::new(io::stdout(), dropped));
 
 /// Formats the log line that replaces dropped lines. The writer calls this under its lock, so it cannot use [`log`].
 fn dropped(count: u64) -> String {
@@ -79,7 +81,7 @@ pub fn log(level: Level, text: &str) {
 }
 
 /// Writes `seedlog: TEXT` to standard error. A command blocks until it is written; a broker does not.
-pub fn tell(text: &str) {
+pub fn report_error(text: &str) {
     let line = format!("seedlog: {}\n", escape::line(text));
     match STYLE.get() {
         // A JSON log must have an object on every line, including the last.
@@ -91,10 +93,10 @@ pub fn tell(text: &str) {
 
 /// Logs the reason for a failure, if any, and flushes the backlog. Call this before a broker's process exits.
 pub fn finish(reason: Option<&str>) {
-    STDERR.finish(|| reason.into_iter().for_each(tell));
+    STDERR.finish(|| reason.into_iter().for_each(report_error));
 }
 
 /// Writes a broker's startup banner to standard output, without blocking.
-pub fn greet(lines: &str) {
+pub fn write_banner(lines: &str) {
     STDOUT.write(format!("{}\n", escape::lines(lines)).as_bytes());
 }

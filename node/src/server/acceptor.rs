@@ -19,44 +19,44 @@ use tokio::sync::Notify;
 use tracing::Level;
 
 use crate::config::listeners::Listener;
-use crate::logging::rate_limit::Rarely;
+use crate::logging::rate_limit::RateLimited;
 use crate::server::error::ServerError;
 
 /// The listen backlog. The kernel caps it at `net.core.somaxconn`.
 const BACKLOG: u32 = 4096;
 /// The pause after a failed accept.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// The minimum time between two warnings about the connection limit.
-const TOLD_EVERY: Duration = Duration::from_secs(60);
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
-struct Count {
+struct ConnectionCounts {
     /// Open connections, by listener.
-    taken: Vec<AtomicUsize>,
+    per_listener: Vec<AtomicUsize>,
     freed: Notify,
 }
 
-impl Count {
+impl ConnectionCounts {
     fn of(&self, listener: usize) -> usize {
-        self.taken[listener].load(Ordering::Relaxed)
+        self.per_listener[listener].load(Ordering::Relaxed)
     }
 
     fn total(&self) -> usize {
-        (0..self.taken.len()).map(|it| self.of(it)).sum()
+        (0..self.per_listener.len()).map(|it| self.of(it)).sum()
     }
 }
 
 /// Counts one connection against the connection limits until it is dropped.
 #[derive(Debug)]
-pub struct Place {
-    count: Arc<Count>,
-    /// The index of the listener that accepted it.
+pub struct ConnectionPermit {
+    count: Arc<ConnectionCounts>,
+    /// The index of the listener that accepted the connection.
     pub listener: usize,
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        self.count.taken[self.listener].fetch_sub(1, Ordering::Relaxed);
+        self.count.per_listener[self.listener].fetch_sub(1, Ordering::Relaxed);
         self.count.freed.notify_one();
     }
 }
@@ -78,10 +78,10 @@ pub struct Acceptor {
     closed: Vec<Port<TcpSocket>>,
     open: Vec<Port<TcpListener>>,
     /// `max.connections`.
-    most: usize,
-    count: Arc<Count>,
-    told: bool,
-    lines: Rarely,
+    max_connections: usize,
+    count: Arc<ConnectionCounts>,
+    has_warned: bool,
+    warnings: RateLimited,
 }
 
 fn bind_one(listener: usize, address: SocketAddr) -> io::Result<Port<TcpSocket>> {
@@ -104,8 +104,8 @@ fn bind_all(
     listener: usize,
     addresses: Vec<SocketAddr>,
 ) -> Result<Vec<Port<TcpSocket>>, ServerError> {
-    let (mut ports, mut lacking) = (Vec::<Port<_>>::new(), None);
-    let is_lacking = |error: &io::Error| {
+    let (mut ports, mut unavailable) = (Vec::<Port<_>>::new(), None);
+    let is_unavailable = |error: &io::Error| {
         matches!(
             Errno::from_io_error(error),
             Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT)
@@ -115,13 +115,15 @@ fn bind_all(
         address.set_port(ports.first().map_or(address, |it| it.address).port());
         match bind_one(listener, address) {
             Ok(port) => ports.push(port),
-            Err(source) if is_lacking(&source) => {
-                lacking = lacking.or(Some(ServerError::Listen { address, source }))
+            Err(source) if is_unavailable(&source) => {
+                unavailable = unavailable.or(Some(ServerError::Listen { address, source }))
             }
             Err(source) => return Err(ServerError::Listen { address, source }),
         }
     }
-    lacking.filter(|_| ports.is_empty()).map_or(Ok(ports), Err)
+    unavailable
+        .filter(|_| ports.is_empty())
+        .map_or(Ok(ports), Err)
 }
 
 impl Acceptor {
@@ -133,25 +135,25 @@ impl Acceptor {
             addresses.push(ports[0].address);
             closed.extend(ports);
         }
-        let taken = listeners.iter().map(|_| AtomicUsize::new(0)).collect();
+        let per_listener = listeners.iter().map(|_| AtomicUsize::new(0)).collect();
         Ok(Acceptor {
             listeners: listeners.to_vec(),
             addresses,
             closed,
             open: Vec::new(),
-            most: 0,
-            count: Arc::new(Count {
-                taken,
+            max_connections: 0,
+            count: Arc::new(ConnectionCounts {
+                per_listener,
                 freed: Notify::new(),
             }),
-            told: false,
-            lines: Rarely::every(TOLD_EVERY),
+            has_warned: false,
+            warnings: RateLimited::every(WARN_INTERVAL),
         })
     }
 
     /// Starts listening, with a limit of `max_connections` open connections.
-    pub fn open(&mut self, most: usize) -> Result<(), ServerError> {
-        self.most = most;
+    pub fn open(&mut self, max_connections: usize) -> Result<(), ServerError> {
+        self.max_connections = max_connections;
         for Port {
             listener,
             address,
@@ -188,16 +190,16 @@ impl Acceptor {
             .iter()
             .zip(&self.addresses)
             .map(|(it, bound)| {
-                let told = it.advertised();
-                let port = if told.port == 0 {
+                let advertised = it.advertised();
+                let port = if advertised.port == 0 {
                     bound.port()
                 } else {
-                    told.port
+                    advertised.port
                 };
                 ClientListener {
                     name: it.name.clone(),
                     bound: (it.listen.host.clone(), bound.port()),
-                    advertised: (told.host.clone(), port),
+                    advertised: (advertised.host.clone(), port),
                 }
             });
         each.collect()
@@ -221,25 +223,25 @@ impl Acceptor {
     }
 
     /// Waits for the next connection. It never completes while the ports are closed.
-    pub async fn accept(&mut self) -> (TcpStream, Place) {
+    pub async fn accept(&mut self) -> (TcpStream, ConnectionPermit) {
         if self.open.is_empty() {
             return std::future::pending().await;
         }
         // A flood on one listener must not keep the others waiting.
         self.open.rotate_left(1);
         loop {
-            let (count, most) = (self.count.clone(), self.most);
+            let (count, max_connections) = (self.count.clone(), self.max_connections);
             let freed = count.freed.notified();
-            if count.total() >= most {
-                self.tell_once(&format!(
-                    "the broker has reached max.connections ({most}); new connections wait until one closes"
+            if count.total() >= max_connections {
+                self.warn_once(&format!(
+                    "the broker has reached max.connections ({max_connections}); new connections wait until one closes"
                 ));
                 freed.await;
                 continue;
             }
             let full = (0..self.listeners.len()).find(|it| self.is_full(*it));
             if let Some(name) = full.map(|it| self.listeners[it].name.clone()) {
-                self.tell_once(&format!(
+                self.warn_once(&format!(
                     "listener {name} has reached its connection limit; new connections wait until one closes"
                 ));
             }
@@ -249,28 +251,28 @@ impl Acceptor {
             };
             match accepted {
                 Ok((stream, listener)) => {
-                    count.taken[listener].fetch_add(1, Ordering::Relaxed);
+                    count.per_listener[listener].fetch_add(1, Ordering::Relaxed);
                     // Warn again only after the count has dropped well below the limit.
-                    self.told &= count.total() >= most - most / 8;
+                    self.has_warned &= count.total() >= max_connections - max_connections / 8;
                     return (
                         stream,
-                        Place {
+                        ConnectionPermit {
                             count: self.count.clone(),
                             listener,
                         },
                     );
                 }
                 Err(error) => {
-                    self.tell_once(&format!("cannot accept a connection: {error}; retrying"));
-                    tokio::time::sleep(PAUSE).await;
+                    self.warn_once(&format!("cannot accept a connection: {error}; retrying"));
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             }
         }
     }
 
-    fn tell_once(&mut self, text: &str) {
-        if !std::mem::replace(&mut self.told, true) {
-            self.lines.log(Level::WARN, text);
+    fn warn_once(&mut self, text: &str) {
+        if !std::mem::replace(&mut self.has_warned, true) {
+            self.warnings.log(Level::WARN, text);
         }
     }
 }

@@ -23,29 +23,29 @@ use tokio::task::{JoinSet, LocalSet};
 use tokio::time::Instant;
 use tracing::Level;
 
-use crate::disk::data_dir::{Folder, Seen};
+use crate::disk::data_dir::{DataDir, WatchedFiles};
 use crate::disk::executor::Executor;
-use crate::disk::slow_disk::Throttle;
-use crate::disk::space::Space;
+use crate::disk::slow_disk::SlowDisk;
+use crate::disk::space::DiskSpace;
 use crate::disk::worker::Device;
 use crate::http::{self, Health};
-use crate::logging::rate_limit::Once;
+use crate::logging::rate_limit::LogOnce;
 use crate::logging::writer::log;
 use crate::random;
-use crate::server::acceptor::{Acceptor, Place};
+use crate::server::acceptor::{Acceptor, ConnectionPermit};
 use crate::server::error::ServerError;
 use crate::server::event::Event;
-use crate::server::journal_startup::Rings;
+use crate::server::journal_startup::JournalAdmission;
 use crate::server::memory;
 use crate::server::options::{shard_config, Options};
 use crate::server::peers::{self, Peers};
-use crate::server::shard_loop::{self, Lanes};
+use crate::server::shard_loop::{self, ShardContext};
 use crate::server::signals::{survive_file_size_limit, Signals};
 
 /// The memory for one shard's threads, write buffers and journal, apart from its share of the broker's pools.
 const SHARD_MEMORY: u64 = 64 << 20;
 /// The interval at which the main thread checks the data directory and releases free memory.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// After a broker has handed over its leaderships, it serves for this long so that clients learn the new leaders.
 /// Closing their connections first would send them into their reconnect backoff.
 const LINGER: Duration = Duration::from_millis(200);
@@ -63,8 +63,10 @@ pub fn run(
 ) -> Result<(), ServerError> {
     // The locks are released only when the process exits. After a failure a write may still be in flight, and another
     // broker must not start before it has completed.
-    let folders = all.iter().map(|it| it.open_folder().map(ManuallyDrop::new));
-    let folders = folders.collect::<Result<Vec<_>, _>>()?;
+    let data_dirs = all
+        .iter()
+        .map(|it| it.open_data_dir().map(ManuallyDrop::new));
+    let data_dirs = data_dirs.collect::<Result<Vec<_>, _>>()?;
     let shared = Rc::new((RefCell::new(vec![None; all.len()]), on_ready));
     let runtime = runtime().map_err(ServerError::cannot("start the async runtime"))?;
     LocalSet::new().block_on(&runtime, async {
@@ -72,8 +74,8 @@ pub fn run(
         // All brokers listen for signals before any starts. Otherwise a signal would stop only some of them.
         let signals: io::Result<Vec<_>> = all.iter().map(|_| Signals::listen()).collect();
         let signals = signals.map_err(ServerError::cannot("install signal handlers"))?;
-        for (index, ((options, folder), signals)) in
-            all.into_iter().zip(folders).zip(signals).enumerate()
+        for (index, ((options, data_dir), signals)) in
+            all.into_iter().zip(data_dirs).zip(signals).enumerate()
         {
             let shared = shared.clone();
             let ready = move |address| {
@@ -83,7 +85,7 @@ pub fn run(
                 all.inspect(|all| on_ready(all));
             };
             brokers.spawn_local(async move {
-                let result = serve(&options, &folder, signals, ready).await;
+                let result = serve(&options, &data_dir, signals, ready).await;
                 result.map_err(|error| match options.label() {
                     Some(node) => ServerError::OfBroker {
                         node,
@@ -108,14 +110,14 @@ fn default_shards(cores: usize, memory: u64) -> u16 {
 /// Runs one broker. It restarts the shards after resharding, and returns after a clean shutdown.
 async fn serve(
     options: &Options,
-    folder: &Folder,
+    data_dir: &DataDir,
     mut signals: Signals,
     on_ready: impl Fn(SocketAddr),
 ) -> Result<(), ServerError> {
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let cores = default_shards(cores, memory::limit());
     let wanted = match options.shards {
-        0 if options.cluster.is_some() => Some(folder.shards_to_run(0)?)
+        0 if options.cluster.is_some() => Some(data_dir.shards_to_run(0)?)
             .filter(|it| *it > 0)
             .unwrap_or(cores),
         0 => cores,
@@ -136,7 +138,7 @@ async fn serve(
         started.map_err(|source| ServerError::Metrics { address, source })?;
     }
     let peers = options.cluster.as_ref().and_then(|it| {
-        let config = shard_config(folder, 0, wanted, wanted, options.journal_bytes);
+        let config = shard_config(data_dir, 0, wanted, wanted, options.journal_bytes);
         Some(peers::start(
             it.me.clone(),
             it.listener.as_ref()?,
@@ -150,14 +152,14 @@ async fn serve(
         let listeners = acceptor.listeners();
         let shards = Shards::start(
             options,
-            folder,
+            data_dir,
             wanted,
             &listeners,
             health.clone(),
             peers.clone(),
         )?;
-        let supervised = shards.live(
-            folder,
+        let supervised = shards.supervise(
+            data_dir,
             &mut acceptor,
             &mut signals,
             options.stop_max,
@@ -175,12 +177,12 @@ async fn serve(
 /// One incarnation of a broker's shards, each on its own thread. Resharding ends it and starts another.
 struct Shards {
     wanted: u16,
-    lanes: Vec<UnboundedSender<Event>>,
+    senders: Vec<UnboundedSender<Event>>,
     halts: UnboundedReceiver<(ShardId, Halt)>,
     stages: UnboundedReceiver<Note>,
     /// `max.connections`, or fewer if file descriptors are short.
     sockets: usize,
-    space: Arc<Space>,
+    space: Arc<DiskSpace>,
     health: Arc<Health>,
     peers: Option<Arc<Peers>>,
 }
@@ -188,15 +190,15 @@ struct Shards {
 impl Shards {
     fn start(
         options: &Options,
-        folder: &Folder,
+        data_dir: &DataDir,
         wanted: u16,
         listeners: &[ClientListener],
         health: Arc<Health>,
         peers: Option<Arc<Peers>>,
     ) -> Result<Shards, ServerError> {
-        let space = Arc::<Space>::default();
-        space.refresh(&folder.path);
-        let running = folder.shards_to_run(wanted)?;
+        let space = Arc::<DiskSpace>::default();
+        space.refresh(&data_dir.path);
+        let running = data_dir.shards_to_run(wanted)?;
         let (halted, halts) = unbounded_channel();
         let (stage, stages) = unbounded_channel();
         let started = std::time::Instant::now();
@@ -207,19 +209,19 @@ impl Shards {
             peers.deliver_to(&sends);
         }
         let device = Device {
-            throttle: Throttle::new(options.disk_bytes_per_second),
+            slow_disk: SlowDisk::new(options.disk_bytes_per_second),
             ..Device::default()
         };
-        let rings = Rings::within(memory::limit());
+        let journal_admission = JournalAdmission::within(memory::limit());
         health.shard.send_replace(Some(sends[0].clone()));
         let work = crate::server::cpu_pool::start(&sends)
             .map_err(ServerError::cannot("start a thread"))?;
         for (shard, events) in receives.into_iter().enumerate() {
             let shard = shard as u16;
-            let config = shard_config(folder, shard, wanted, running, options.journal_bytes);
+            let config = shard_config(data_dir, shard, wanted, running, options.journal_bytes);
             let config = options.applied_to(config, listeners);
             let disk = Executor::start(
-                &folder.path,
+                &data_dir.path,
                 shard,
                 config.is_quorum(),
                 files.per_thread,
@@ -227,7 +229,7 @@ impl Shards {
                 &device,
             )
             .map_err(ServerError::cannot("start a thread"))?;
-            let lanes = Lanes {
+            let context = ShardContext {
                 events,
                 shards: sends.clone(),
                 peers: peers.clone(),
@@ -241,16 +243,16 @@ impl Shards {
                 started,
                 space: space.clone(),
                 health: health.clone(),
-                rings: rings.clone(),
+                journal_admission: journal_admission.clone(),
             };
-            start_shard(config, listeners.to_vec(), lanes)?;
+            start_shard(config, listeners.to_vec(), context)?;
         }
         Ok(Shards {
             wanted,
-            lanes: sends,
+            senders: sends,
             halts,
             stages,
-            sockets: files.sockets.min(options.chosen.max_connections()) as usize,
+            sockets: files.sockets.min(options.settings.max_connections()) as usize,
             space,
             health,
             peers,
@@ -258,7 +260,7 @@ impl Shards {
     }
 
     fn name_of(&self, shard: ShardId) -> String {
-        match usize::from(shard.0) + 1 == self.lanes.len() {
+        match usize::from(shard.0) + 1 == self.senders.len() {
             true => "the metadata shard".into(),
             false => format!("shard {}", shard.0),
         }
@@ -273,16 +275,16 @@ impl Shards {
             Level::INFO,
             "stopping; send the signal again to exit immediately",
         );
-        match self.lanes.last().filter(|_| self.peers.is_some()) {
+        match self.senders.last().filter(|_| self.peers.is_some()) {
             Some(quorum) => drop(quorum.send(Event::Input(Input::HandOver))),
-            None => shut_down(&self.lanes),
+            None => shut_down(&self.senders),
         }
     }
 
     /// Serves until every shard has halted, either cleanly or to be restarted.
-    async fn live(
+    async fn supervise(
         mut self,
-        folder: &Folder,
+        data_dir: &DataDir,
         acceptor: &mut Acceptor,
         signals: &mut Signals,
         stop_max: Duration,
@@ -291,15 +293,15 @@ impl Shards {
         let wanted = usize::from(self.wanted);
         let (mut stopping, mut shutdown_at) = (None, None);
         let mut last = Halt::Clean;
-        let (mut over, mut serving, mut next) = (0, 0, 0);
-        let mut look = tokio::time::interval_at(Instant::now() + LOOK_EVERY, LOOK_EVERY);
-        let (mut seen, mut waits) = (Seen::default(), Once::default());
-        while over < self.lanes.len() {
+        let (mut halted, mut serving, mut next) = (0, 0, 0);
+        let mut poll = tokio::time::interval_at(Instant::now() + POLL_INTERVAL, POLL_INTERVAL);
+        let (mut watched, mut waits) = (WatchedFiles::default(), LogOnce::default());
+        while halted < self.senders.len() {
             tokio::select! {
                 biased;
                 halt = self.halts.recv() => match halt {
                     Some((shard, Halt::Fatal(reason))) => return Err(ServerError::Halted { shard: self.name_of(shard), reason }),
-                    Some((_, halt)) => (over, last) = (over + 1, halt),
+                    Some((_, halt)) => (halted, last) = (halted + 1, halt),
                     None => return Err(ServerError::ShardsGone),
                 },
                 Some(stage) = self.stages.recv() => if stage == Note::HandedOver {
@@ -307,15 +309,15 @@ impl Shards {
                 } else {
                     serving += 1;
                     if serving == wanted {
-                        folder.is_still_there(&mut seen, self.wanted)?;
+                        data_dir.check_present(&mut watched, self.wanted)?;
                         acceptor.open(self.sockets)?;
                         self.health.serves.store(true, Relaxed);
                         on_ready(acceptor.address());
                     }
                 },
-                () = over_at(shutdown_at) => {
+                () = sleep_until_some(shutdown_at) => {
                     shutdown_at = None;
-                    shut_down(&self.lanes);
+                    shut_down(&self.senders);
                 }
                 () = signals.recv() => {
                     self.health.stops.store(true, Relaxed);
@@ -323,20 +325,20 @@ impl Shards {
                     self.stop(stopping.is_some());
                     stopping = Some(Instant::now() + stop_max);
                 }
-                _ = look.tick() => {
+                _ = poll.tick() => {
                     // Until all shards serve, recovery may still create and remove journals.
                     let journals = if serving == wanted { self.wanted } else { 0 };
-                    folder.is_still_there(&mut seen, journals)?;
-                    self.space.refresh(&folder.path);
+                    data_dir.check_present(&mut watched, journals)?;
+                    self.space.refresh(&data_dir.path);
                     memory::purge_if_due();
                     crate::disk::read_ahead::BUFFERS.trim();
                     if let Some(peers) = self.peers.as_ref().filter(|_| serving < wanted) {
-                        waits.log(Level::INFO, awaited(peers));
+                        waits.log(Level::INFO, describe_wait(peers));
                     }
                 }
-                () = over_at(stopping) => return Err(ServerError::ShutdownTimeout(stop_max)),
-                (stream, place) = acceptor.accept() => {
-                    hand_over(stream, place, &self.lanes[next % wanted]);
+                () = sleep_until_some(stopping) => return Err(ServerError::ShutdownTimeout(stop_max)),
+                (stream, permit) = acceptor.accept() => {
+                    assign_connection(stream, permit, &self.senders[next % wanted]);
                     next += 1;
                 }
             }
@@ -350,26 +352,30 @@ impl Shards {
 }
 
 /// Describes what a cluster node that is not ready yet is waiting for.
-fn awaited(peers: &Peers) -> String {
+fn describe_wait(peers: &Peers) -> String {
     let me = peers.me.node.0;
-    match peers.unreached().join(", ").as_str() {
-        "" => format!("broker {me} can reach all known nodes, and is recovering or waiting to be registered. Registration \
-             needs a majority of the voters, not counting those with empty data directories, and they must be able \
-             to reach this broker: see their logs"),
+    match peers.unreachable().join(", ").as_str() {
+        "" => format!("broker {me} can reach all known nodes, and is recovering or waiting to be registered. \
+                       Registration needs a majority of the voters, not counting those with empty data directories, \
+                       and they must be able to reach this broker: see their logs"),
         others => format!("broker {me} waits for {others}: a new cluster needs all voters, and an existing one needs a majority"),
     }
 }
 
 /// Moves a socket to a shard's thread, whose own runtime will drive it.
-fn hand_over(stream: tokio::net::TcpStream, place: Place, shard: &UnboundedSender<Event>) {
+fn assign_connection(
+    stream: tokio::net::TcpStream,
+    permit: ConnectionPermit,
+    shard: &UnboundedSender<Event>,
+) {
     if let Ok(stream) = stream.into_std() {
-        let _ = shard.send(Event::Accepted(stream, place));
+        let _ = shard.send(Event::Accepted(stream, permit));
     }
 }
 
 /// Waits until the deadline, or forever if there is none. Shutdown needs a deadline, because a shard that must write to
 /// a full or stalled disk never halts by itself.
-async fn over_at(deadline: Option<Instant>) {
+async fn sleep_until_some(deadline: Option<Instant>) {
     match deadline {
         Some(deadline) => tokio::time::sleep_until(deadline).await,
         None => std::future::pending().await,
@@ -385,7 +391,7 @@ fn shut_down(shards: &[UnboundedSender<Event>]) {
 fn start_shard(
     config: Config,
     listeners: Vec<ClientListener>,
-    lanes: Lanes,
+    context: ShardContext,
 ) -> Result<(), ServerError> {
     let name = config.shard_name();
     let mut seed = [0; 32];
@@ -394,7 +400,7 @@ fn start_shard(
         let runtime =
             runtime().unwrap_or_else(|error| panic!("cannot start the async runtime: {error}"));
         let local = LocalSet::new();
-        runtime.block_on(local.run_until(shard_loop::run(config, listeners, seed, lanes)));
+        runtime.block_on(local.run_until(shard_loop::run(config, listeners, seed, context)));
     };
     thread::Builder::new()
         .name(name)

@@ -31,13 +31,13 @@ struct Source {
 /// The queued jobs. Sources are served round-robin, so that none waits for all jobs of another. Each shard bounds its
 /// own number of jobs.
 #[derive(Debug, Default)]
-struct Waiting {
-    turn: VecDeque<Source>,
+struct Pending {
+    order: VecDeque<Source>,
     jobs: BTreeMap<Source, VecDeque<WorkJob>>,
-    over: bool,
+    is_closed: bool,
 }
 
-impl Waiting {
+impl Pending {
     fn push(&mut self, shard: ShardId, job: WorkJob) {
         let source = Source {
             shard,
@@ -45,17 +45,17 @@ impl Waiting {
         };
         let jobs = self.jobs.entry(source).or_default();
         if jobs.is_empty() {
-            self.turn.push_back(source);
+            self.order.push_back(source);
         }
         jobs.push_back(job);
     }
 
     fn next(&mut self) -> Option<(ShardId, WorkJob)> {
-        let source = self.turn.pop_front()?;
+        let source = self.order.pop_front()?;
         let jobs = self.jobs.get_mut(&source)?;
         let job = jobs.pop_front()?;
         if !jobs.is_empty() {
-            self.turn.push_back(source);
+            self.order.push_back(source);
         }
         Some((source.shard, job))
     }
@@ -63,7 +63,7 @@ impl Waiting {
 
 #[derive(Debug, Default)]
 struct Queue {
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<Pending>,
     more: Condvar,
 }
 
@@ -73,7 +73,7 @@ impl Queue {
         let mut waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
             match waiting.next() {
-                None if waiting.over => return None,
+                None if waiting.is_closed => return None,
                 None => {
                     let woken = self.more.wait(waiting);
                     waiting = woken.unwrap_or_else(PoisonError::into_inner);
@@ -86,19 +86,19 @@ impl Queue {
 
 /// Closes the queue when the last shard drops it, which ends the threads.
 #[derive(Debug)]
-struct WayIn(Arc<Queue>);
+struct QueueHandle(Arc<Queue>);
 
-impl Drop for WayIn {
+impl Drop for QueueHandle {
     fn drop(&mut self) {
         let waiting = self.0.waiting.lock();
-        waiting.unwrap_or_else(PoisonError::into_inner).over = true;
+        waiting.unwrap_or_else(PoisonError::into_inner).is_closed = true;
         self.0.more.notify_all();
     }
 }
 
 /// The queues for light and for heavy jobs.
 #[derive(Clone, Debug)]
-pub struct Jobs([Arc<WayIn>; 2]);
+pub struct Jobs([Arc<QueueHandle>; 2]);
 
 impl Jobs {
     /// Queues a job. Its result goes to `shard`.
@@ -126,7 +126,7 @@ fn threads(
     weight: Weight,
     count: usize,
     shards: &[UnboundedSender<Event>],
-) -> io::Result<Arc<WayIn>> {
+) -> io::Result<Arc<QueueHandle>> {
     let queue = Arc::new(Queue::default());
     for _ in 0..count {
         let (queue, shards) = (Arc::clone(&queue), shards.to_vec());
@@ -144,7 +144,7 @@ fn threads(
         };
         thread::Builder::new().name("work".into()).spawn(work)?;
     }
-    Ok(Arc::new(WayIn(queue)))
+    Ok(Arc::new(QueueHandle(queue)))
 }
 
 #[cfg(test)]
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn shards_and_kinds_of_jobs_take_turns() {
-        let mut waiting = Waiting::default();
+        let mut waiting = Pending::default();
         for id in 0..3 {
             waiting.push(ShardId(0), job(id, true));
         }

@@ -49,7 +49,8 @@ pub enum ServerError {
     ShardsGone,
     #[error(
         "the clean shutdown did not finish within {} s, because the disk or pending client requests blocked it; \
-         acknowledged records are kept", .0.as_secs()
+         acknowledged records are kept",
+        .0.as_secs()
     )]
     ShutdownTimeout(Duration),
     #[error("broker {}: {source}", .node.0)]

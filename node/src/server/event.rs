@@ -8,7 +8,7 @@ use seedlog_core::contract::peer::Datagram;
 use seedlog_core::contract::Input;
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::server::acceptor::Place;
+use crate::server::acceptor::ConnectionPermit;
 
 /// Everything that reaches a shard's thread, except for bytes from its clients.
 #[derive(Debug)]
@@ -22,9 +22,9 @@ pub enum Event {
     /// A datagram from another broker. Dropping the permit frees its bytes in the link's receive budget.
     Peer(Box<Datagram>, OwnedSemaphorePermit),
     /// A client connected.
-    Accepted(std::net::TcpStream, Place),
+    Accepted(std::net::TcpStream, ConnectionPermit),
     /// A query from the metrics port.
-    Inquiry(Inquiry),
+    MetricsQuery(MetricsQuery),
 }
 
 /// A topic's name and a partition's index.
@@ -32,7 +32,7 @@ pub type Partition = (String, i32);
 
 /// A query that the metrics port sends to a shard.
 #[derive(Debug)]
-pub enum Inquiry {
+pub enum MetricsQuery {
     /// A Kafka request, handled as if a client had sent it.
     Call(Box<Request>, Sender<Response>),
     /// The high watermarks of these partitions, from any broker. The shard drops the sender after the last.

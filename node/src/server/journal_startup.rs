@@ -19,26 +19,26 @@ const AT_ONCE_MIB: u64 = 128;
 
 /// Bounds the journals in memory during a start. A shard reads its journal whole, and a host may have 64 shards.
 #[derive(Clone, Debug)]
-pub struct Rings {
+pub struct JournalAdmission {
     mebibytes: u32,
     free: Arc<Semaphore>,
 }
 
-impl Rings {
+impl JournalAdmission {
     /// Creates the limit for a process that may use `memory` bytes.
-    pub fn within(memory: u64) -> Rings {
+    pub fn within(memory: u64) -> JournalAdmission {
         let mebibytes = ((memory / 4) >> 20).clamp(1, AT_ONCE_MIB) as u32;
         let free = Arc::new(Semaphore::new(mebibytes as usize));
-        Rings { mebibytes, free }
+        JournalAdmission { mebibytes, free }
     }
 
     /// Waits until this shard may read its journal. The shard drops the permit once it has recovered. A journal that is
     /// larger than the limit takes all of it.
     pub async fn admit(&self, config: &Config) -> Option<OwnedSemaphorePermit> {
-        let folder = Path::new(&config.data_dir);
-        let ring = folder.join(format!("journal/{}.ring", config.shard_name()));
+        let data_dir = Path::new(&config.data_dir);
+        let ring = data_dir.join(format!("journal/{}.ring", config.shard_name()));
         if config.is_quorum() {
-            reserve(&folder.join(LOCAL_STORE));
+            reserve(&data_dir.join(LOCAL_STORE));
         }
         let mebibytes = reserve(&ring).div_ceil(1 << 20).min(self.mebibytes.into());
         self.free
@@ -75,8 +75,13 @@ fn reserve(path: &Path) -> u64 {
         .filter(|it| it.kind() == io::ErrorKind::StorageFull)
     {
         let name = path.display();
-        log(Level::WARN, &format!("{name}: cannot reserve disk space: {error}. If the disk fills up, the broker may stop until it is \
-             restarted with more free space"));
+        log(
+            Level::WARN,
+            &format!(
+                "{name}: cannot reserve disk space: {error}. If the disk fills up, the broker may \
+                                   stop until it is restarted with more free space"
+            ),
+        );
     }
     size
 }

@@ -10,8 +10,8 @@ use seedlog_core::ids::{NodeId, ShardId};
 use seedlog_core::limits::Limits;
 
 use crate::config::listeners::Listener;
-use crate::config::settings::Chosen;
-use crate::disk::data_dir::Folder;
+use crate::config::settings::BrokerSettings;
+use crate::disk::data_dir::DataDir;
 use crate::http;
 use crate::server::descriptors::{raise_open_files, Descriptors};
 use crate::server::error::ServerError;
@@ -33,7 +33,7 @@ pub struct Options {
     /// The size limits of each shard's journal.
     pub journal_bytes: JournalSize,
     /// The settings from `--config`.
-    pub chosen: Chosen,
+    pub settings: BrokerSettings,
     /// How long a clean stop may take.
     pub stop_max: Duration,
     /// For tests: the write rate of the disk, for all shards together.
@@ -68,11 +68,11 @@ pub struct Membership {
 
 impl Options {
     /// Opens and locks the data directory, and migrates it if it has an older format.
-    pub fn open_folder(&self) -> Result<Folder, ServerError> {
+    pub fn open_data_dir(&self) -> Result<DataDir, ServerError> {
         let owner = self.cluster.as_ref().map(|it| (it.me.cluster, it.me.node));
-        let folder = Folder::open(&self.data, self.must_exist, owner)?;
-        crate::offline::migration::run(&folder, self.journal_bytes.initial)?;
-        Ok(folder)
+        let data_dir = DataDir::open(&self.data, self.must_exist, owner)?;
+        crate::offline::migration::run(&data_dir, self.journal_bytes.initial)?;
+        Ok(data_dir)
     }
 
     /// This broker's id, if the process runs several brokers. Its log lines and errors then start with that id.
@@ -89,7 +89,7 @@ impl Options {
             (config.rack, config.is_broker) = (cluster.rack.clone(), cluster.is_broker);
             config.advertised = listeners.first().map(|it| it.advertised.clone());
         }
-        self.chosen.applied_to(config)
+        self.settings.applied_to(config)
     }
 
     /// Divides this broker's share of the open file limit for `running` data shards.
@@ -112,16 +112,16 @@ impl Options {
 
 /// Builds a shard's config from the data directory and the defaults. `running` exceeds `wanted` while resharding.
 pub fn shard_config(
-    folder: &Folder,
+    data_dir: &DataDir,
     shard: u16,
     wanted: u16,
     running: u16,
     journal_bytes: JournalSize,
 ) -> Config {
     Config {
-        node: folder.stamp.node,
-        cluster_id: folder.stamp.cluster,
-        directory_id: folder.stamp.directory,
+        node: data_dir.stamp.node,
+        cluster_id: data_dir.stamp.cluster,
+        directory_id: data_dir.stamp.directory,
         shard: ShardId(shard),
         shards: wanted,
         running,
@@ -129,7 +129,7 @@ pub fn shard_config(
         auto_create_topics: true,
         default_partitions: 1,
         settings: Settings::DEFAULT,
-        data_dir: std::path::absolute(&folder.path)
+        data_dir: std::path::absolute(&data_dir.path)
             .unwrap_or_default()
             .display()
             .to_string(),

@@ -5,7 +5,7 @@ use std::thread;
 use crate::logging::writer::finish;
 
 /// Installs a panic hook that logs one line with the thread, the location and the reason, and exits with code 101.
-pub fn end_the_process() {
+pub fn exit_on_panic() {
     std::panic::set_hook(Box::new(|panic| {
         let text = panic.to_string().replace('\n', " ");
         let current = thread::current();
@@ -28,7 +28,7 @@ mod tests {
         if std::env::var_os(CHILD).is_none() {
             return;
         }
-        super::end_the_process();
+        super::exit_on_panic();
         let to_drop = thread::Builder::new().name("journal-7".into());
         let to_drop = to_drop.spawn(|| panic!("planted:\nof two lines"));
         let _ = to_drop.expect("spawned").join();
@@ -44,15 +44,15 @@ mod tests {
             .env(CHILD, "1")
             .output()
             .expect("run");
-        let told = String::from_utf8_lossy(&out.stderr);
-        assert_eq!(out.status.code(), Some(101), "{told}");
-        assert_eq!(told.lines().count(), 1, "{told}");
+        let message = String::from_utf8_lossy(&out.stderr);
+        assert_eq!(out.status.code(), Some(101), "{message}");
+        assert_eq!(message.lines().count(), 1, "{message}");
         for word in [
             "journal-7",
             "node/src/server/panics.rs:",
             "planted: of two lines",
         ] {
-            assert!(told.contains(word), "{word}: {told}");
+            assert!(message.contains(word), "{word}: {message}");
         }
     }
 }

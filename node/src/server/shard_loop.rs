@@ -23,26 +23,26 @@ use tokio::time::Sleep;
 use tracing::Level;
 
 use crate::disk::executor::Executor;
-use crate::disk::space::Space;
-use crate::http::Inquiries;
+use crate::disk::space::DiskSpace;
+use crate::http::PendingQueries;
 use crate::logging::events;
-use crate::logging::rate_limit::{Folded, Rarely};
+use crate::logging::rate_limit::{RateLimited, RateLimitedByText};
 use crate::logging::writer::log;
-use crate::server::acceptor::Place;
-use crate::server::event::{Event, Inquiry};
-use crate::server::journal_startup::Rings;
+use crate::server::acceptor::ConnectionPermit;
+use crate::server::event::{Event, MetricsQuery};
+use crate::server::journal_startup::JournalAdmission;
 use crate::server::peers::Peers;
-use crate::server::sockets::{self, Intake, Link, Tasks};
+use crate::server::sockets::{self, ClientSocket, ShardSockets, Tasks};
 
 /// The fairness limits of one turn: connections polled, and request bytes decoded per connection.
 const CONNS_PER_TURN: usize = 256;
 const BYTES_PER_CONN: u64 = 256 << 10;
 /// A request that the codec handles without the core counts as this many bytes, for the work of building its response.
-const ANSWERED_HERE: u64 = 4 << 10;
+const LOCAL_REQUEST_COST: u64 = 4 << 10;
 /// Responses are sent before the end of a turn once this many are waiting.
 const REPLIES_AT_ONCE: usize = 64;
 /// The limit for unsent ApiVersions responses, which the core does not account for.
-const UNTOLD_BYTES: usize = 16 << 10;
+const UNTRACKED_BYTES_MAX: usize = 16 << 10;
 /// The maximum time that a clean shutdown waits for clients to read their responses.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 /// The loop yields to the socket tasks at least once in this many turns.
@@ -53,12 +53,12 @@ const EVENTS_KEPT: usize = 64;
 const CHECK_EVERY: u64 = 4096;
 
 /// The channels and shared state that connect a shard's thread to the rest of the broker.
-pub struct Lanes {
+pub struct ShardContext {
     /// This shard's incoming events.
     pub events: UnboundedReceiver<Event>,
     /// The sending end of `events` of every shard, this one included.
     pub shards: Vec<UnboundedSender<Event>>,
-    /// Other brokers, if there are any.
+    /// The peer links, if the node has a peer port.
     pub peers: Option<Arc<Peers>>,
     /// The prefix of this shard's log lines.
     pub label: String,
@@ -73,16 +73,16 @@ pub struct Lanes {
     /// The origin of the monotonic clock of all shards.
     pub started: StdInstant,
     /// The size and free space of the data directory's file system.
-    pub space: Arc<Space>,
+    pub space: Arc<DiskSpace>,
     /// The state that the HTTP server reports.
     pub health: Arc<crate::http::Health>,
     /// Admits the shard to read its journal.
-    pub rings: Rings,
+    pub journal_admission: JournalAdmission,
 }
 
 /// A client connection and its tasks.
 struct Client {
-    link: Rc<Link>,
+    socket: Rc<ClientSocket>,
     tasks: Tasks,
     peer: SocketAddr,
 }
@@ -100,17 +100,17 @@ const KINDS: [Waiting; 4] = {
     ]
 };
 
-struct Loop {
+struct ShardLoop {
     me: ShardId,
     config: Config,
     started: StdInstant,
     shard: Shard,
-    lanes: Lanes,
+    context: ShardContext,
     /// The events of a turn; empty between turns.
     events: Vec<Event>,
-    /// Set to the core's deadline. Moving it to a later time costs next to nothing, and a new one may cost a system call.
+    /// The timer for the core's next deadline. Resetting it is nearly free, while a new one may cost a system call.
     timer: Pin<Box<Sleep>>,
-    intake: Rc<Intake>,
+    sockets: Rc<ShardSockets>,
     clients: BTreeMap<ConnId, Client>,
     /// Connections whose next request waits for its memory budget, by [`KINDS`].
     blocked: [VecDeque<ConnId>; KINDS.len()],
@@ -118,10 +118,10 @@ struct Loop {
     turns: u64,
     /// The last partition whose invariants were checked.
     checked: Option<PartitionId>,
-    closing: Rarely,
-    damage: Folded,
+    closing: RateLimited,
+    damage: RateLimitedByText,
     full_disk: events::FullDisk,
-    inquiries: Inquiries,
+    queries: PendingQueries,
 }
 
 fn now(started: StdInstant) -> Now {
@@ -147,40 +147,45 @@ fn reason(why: CloseReason) -> &'static str {
 }
 
 /// Runs a shard until it halts.
-pub async fn run(config: Config, listeners: Vec<ClientListener>, seed: [u8; 32], lanes: Lanes) {
-    let started = lanes.started;
+pub async fn run(
+    config: Config,
+    listeners: Vec<ClientListener>,
+    seed: [u8; 32],
+    context: ShardContext,
+) {
+    let started = context.started;
     let me = config.shard;
-    if lanes.peers.is_some() {
+    if context.peers.is_some() {
         tokio::spawn(crate::server::memory::purge_this_thread());
     }
     let mut out = Effects::default();
-    let mut recovering = lanes.rings.admit(&config).await;
+    let mut recovering = context.journal_admission.admit(&config).await;
     let shard = Shard::boot_with_listeners(config.clone(), listeners, seed, now(started), &mut out);
-    let mut this = Loop {
+    let mut this = ShardLoop {
         me,
         config,
         started,
         shard,
-        lanes,
+        context,
         events: Vec::new(),
         timer: Box::pin(tokio::time::sleep_until(started.into())),
-        intake: Intake::new(),
+        sockets: ShardSockets::new(),
         clients: BTreeMap::new(),
         blocked: Default::default(),
         // The shard id in the top bits makes connection ids unique across shards.
         next_conn: u64::from(me.0) << 48,
         turns: 0,
         checked: None,
-        damage: Folded::default(),
+        damage: RateLimitedByText::default(),
         full_disk: events::FullDisk::default(),
-        inquiries: Inquiries::default(),
-        closing: Rarely::every(Duration::from_secs(5)),
+        queries: PendingQueries::default(),
+        closing: RateLimited::every(Duration::from_secs(5)),
     };
-    let mut over = this.hand_out(&mut out);
+    let mut halted = this.dispatch_effects(&mut out);
     let halt = loop {
-        match over {
+        match halted {
             Some(halt) => break halt,
-            None => over = this.turn(&mut out).await,
+            None => halted = this.turn(&mut out).await,
         }
         recovering.take_if(|_| this.shard.has_recovered());
     };
@@ -188,15 +193,15 @@ pub async fn run(config: Config, listeners: Vec<ClientListener>, seed: [u8; 32],
         // Send the queued responses before the process exits.
         let drained = async {
             for client in this.clients.values() {
-                client.link.drained().await;
+                client.socket.drained().await;
             }
         };
         let _ = tokio::time::timeout(DRAIN_MAX, drained).await;
     }
-    let _ = this.lanes.halted.send((me, halt));
+    let _ = this.context.halted.send((me, halt));
 }
 
-impl Loop {
+impl ShardLoop {
     /// Waits until there is work. Returns the event that ended the wait, if there was one.
     async fn wait(&mut self) -> Option<Event> {
         if self.turns.is_multiple_of(SOCKETS_EVERY) {
@@ -205,12 +210,12 @@ impl Loop {
         }
         let deadline = self.shard.next_deadline();
         let deadline = deadline.map(|at| self.started + Duration::from_nanos(at.0));
-        if self.intake.has_noted() || deadline.is_some_and(|at| at <= StdInstant::now()) {
+        if self.sockets.has_ready() || deadline.is_some_and(|at| at <= StdInstant::now()) {
             // There is work already, but sockets and timers must still be polled.
             tokio::task::yield_now().await;
             return None;
         }
-        if self.intake.has_sent() {
+        if self.sockets.has_sent() {
             // This happens after every response, and polling the sockets first would cost more than the turn.
             return None;
         }
@@ -219,8 +224,8 @@ impl Loop {
         }
         tokio::select! {
             biased;
-            event = self.lanes.events.recv() => event,
-            () = self.intake.stirred.notified() => None,
+            event = self.context.events.recv() => event,
+            () = self.sockets.wakeup.notified() => None,
             () = &mut self.timer, if deadline.is_some() => None,
         }
     }
@@ -229,49 +234,52 @@ impl Loop {
     async fn turn(&mut self, out: &mut Effects) -> Option<Halt> {
         let mut events = std::mem::take(&mut self.events);
         events.extend(self.wait().await);
-        while let Ok(event) = self.lanes.events.try_recv() {
+        while let Ok(event) = self.context.events.try_recv() {
             events.push(event);
         }
         let now = now(self.started);
         for event in events.drain(..) {
             match event {
-                Event::Input(Input::Peer(datagram)) => self.hear(now, datagram, out),
+                Event::Input(Input::Peer(datagram)) => self.handle_datagram(now, datagram, out),
                 Event::Input(input) => self.shard.handle(now, input, out),
-                Event::Peer(datagram, _room) => self.hear(now, datagram, out),
-                Event::Inquiry(inquiry) => self.inquire(now, inquiry, out),
-                Event::Accepted(stream, place) => self.accept(now, stream, place, out),
+                Event::Peer(datagram, _permit) => self.handle_datagram(now, datagram, out),
+                Event::MetricsQuery(query) => self.handle_query(now, query, out),
+                Event::Accepted(stream, permit) => self.accept(now, stream, permit, out),
             }
         }
         events.shrink_to(EVENTS_KEPT);
         self.events = events;
-        for (conn, bytes) in self.intake.take_sent() {
+        for (conn, bytes) in self.sockets.take_sent() {
             self.shard.handle(now, Input::Sent { conn, bytes }, out);
         }
-        self.look_at_clients(now, out);
+        self.poll_clients(now, out);
         self.shard.settle(now, out);
         self.turns += 1;
         if self.turns.is_multiple_of(CHECK_EVERY) {
             self.checked = self.shard.check_sample(self.checked);
         }
-        let over = self.hand_out(out);
-        self.intake.set_room(self.shard.appetite().frame_bytes);
-        if (0..KINDS.len()).any(|kind| !self.blocked[kind].is_empty() && self.has_room(kind)) {
-            self.intake.stirred.notify_one();
+        let halted = self.dispatch_effects(out);
+        self.sockets.set_budget(self.shard.appetite().frame_bytes);
+        if (0..KINDS.len()).any(|kind| !self.blocked[kind].is_empty() && self.has_budget(kind)) {
+            self.sockets.wakeup.notify_one();
         }
-        over
+        halted
     }
 
-    fn hear(&mut self, now: Now, datagram: Box<Datagram>, out: &mut Effects) {
-        if let Some(other) = self.inquiries.hear(&self.shard, datagram, &mut out.peers) {
+    fn handle_datagram(&mut self, now: Now, datagram: Box<Datagram>, out: &mut Effects) {
+        if let Some(other) = self
+            .queries
+            .handle_datagram(&self.shard, datagram, &mut out.peers)
+        {
             self.shard.handle(now, Input::Peer(other), out);
         }
     }
 
-    fn inquire(&mut self, now: Now, inquiry: Inquiry, out: &mut Effects) {
-        match inquiry {
-            Inquiry::Call(request, caller) => {
+    fn handle_query(&mut self, now: Now, query: MetricsQuery, out: &mut Effects) {
+        match query {
+            MetricsQuery::Call(request, caller) => {
                 let (conn, call, request) = (self.new_conn(), CallId(0), *request);
-                self.inquiries.call(conn, caller);
+                self.queries.register(conn, caller);
                 self.shard.handle(now, Input::Connect { conn }, out);
                 let held = request.heap_bytes();
                 self.shard.handle(
@@ -285,10 +293,10 @@ impl Loop {
                     out,
                 );
             }
-            Inquiry::HighWatermarks(partitions, answers) => {
-                out.peers
-                    .extend(self.inquiries.ask(&self.shard, partitions, answers))
-            }
+            MetricsQuery::HighWatermarks(partitions, responses) => out.peers.extend(
+                self.queries
+                    .request_high_watermarks(&self.shard, partitions, responses),
+            ),
         }
     }
 
@@ -298,12 +306,18 @@ impl Loop {
     }
 
     /// Whether a request of this kind may be decoded now.
-    fn has_room(&self, kind: usize) -> bool {
+    fn has_budget(&self, kind: usize) -> bool {
         let Waiting { produce, small } = KINDS[kind];
         self.shard.appetite().of(produce, small) > 0
     }
 
-    fn accept(&mut self, now: Now, stream: std::net::TcpStream, place: Place, out: &mut Effects) {
+    fn accept(
+        &mut self,
+        now: Now,
+        stream: std::net::TcpStream,
+        permit: ConnectionPermit,
+        out: &mut Effects,
+    ) {
         let Ok(stream) = TcpStream::from_std(stream) else {
             return;
         };
@@ -313,86 +327,93 @@ impl Loop {
         };
         let _ = stream.set_nodelay(true);
         let _ = rustix::net::sockopt::set_socket_keepalive(&stream, true);
-        let (conn, listener) = (self.new_conn(), place.listener);
+        let (conn, listener) = (self.new_conn(), permit.listener);
         let host = local.ip().to_string();
         let codec = Connection::new(host, local.port(), self.config.limits)
             .with_peer(&peer.ip().to_string());
-        let (link, tasks) = sockets::serve(conn, stream, place, codec, &self.intake);
-        self.clients.insert(conn, Client { link, tasks, peer });
+        let (socket, tasks) = sockets::serve(conn, stream, permit, codec, &self.sockets);
+        self.clients.insert(
+            conn,
+            Client {
+                socket,
+                tasks,
+                peer,
+            },
+        );
         self.shard
             .handle(now, Input::ConnectTo { conn, listener }, out);
     }
 
     /// Decodes the requests that have arrived, as far as the memory budgets allow.
-    fn look_at_clients(&mut self, now: Now, out: &mut Effects) {
-        let mut noted = self.intake.take_noted();
-        let later = noted.split_off(noted.len().min(CONNS_PER_TURN));
+    fn poll_clients(&mut self, now: Now, out: &mut Effects) {
+        let mut ready = self.sockets.take_ready();
+        let later = ready.split_off(ready.len().min(CONNS_PER_TURN));
         // Rotate the order of the kinds, because the first may use up a shared budget.
         for kind in (0..KINDS.len()).map(|kind| (kind + self.turns as usize) % KINDS.len()) {
-            let blocked = match self.has_room(kind) {
+            let blocked = match self.has_budget(kind) {
                 true => self.blocked[kind].len().min(CONNS_PER_TURN),
                 false => 0,
             };
             for conn in self.blocked[kind].drain(..blocked) {
                 if let Some(client) = self.clients.get(&conn) {
-                    let lists = client.link.blocked.get();
-                    client.link.blocked.set(lists & !(1 << kind));
-                    noted.push_back(conn);
+                    let lists = client.socket.blocked.get();
+                    client.socket.blocked.set(lists & !(1 << kind));
+                    ready.push_back(conn);
                 }
             }
         }
         // Requeue the deferred connections now, so that they precede this turn's connections in the next turn.
         for conn in later {
             if let Some(client) = self.clients.get(&conn) {
-                client.link.looked_at();
-                client.link.note();
+                client.socket.clear_ready();
+                client.socket.mark_ready();
             }
         }
-        for conn in noted {
-            self.look_at_client(now, conn, out);
+        for conn in ready {
+            self.poll_client(now, conn, out);
             // Send responses early. The core releases a closed connection's memory, but its responses still occupy it
             // here.
             if out.replies.len() >= REPLIES_AT_ONCE {
-                self.answer(out);
+                self.send_responses(out);
             }
         }
     }
 
-    fn look_at_client(&mut self, now: Now, conn: ConnId, out: &mut Effects) {
-        let Some(link) = self.clients.get(&conn).map(|client| client.link.clone()) else {
+    fn poll_client(&mut self, now: Now, conn: ConnId, out: &mut Effects) {
+        let Some(socket) = self.clients.get(&conn).map(|client| client.socket.clone()) else {
             return;
         };
-        link.looked_at();
-        if let Some(close) = link.take_broken() {
-            return self.refuse(now, &link, conn, &close.reason, out);
+        socket.clear_ready();
+        if let Some(close) = socket.take_broken() {
+            return self.close_invalid(now, &socket, conn, &close.reason, out);
         }
-        let decoded = self.decode(now, &link, conn, out);
-        if link.unsent_apart() > 0 {
-            link.flush();
+        let decoded = self.decode(now, &socket, conn, out);
+        if socket.unsent_untracked() > 0 {
+            socket.flush();
         }
         if let Err(close) = decoded {
-            return self.refuse(now, &link, conn, &close.reason, out);
+            return self.close_invalid(now, &socket, conn, &close.reason, out);
         }
         let (buffered, whole) = {
-            let codec = link.codec.borrow();
+            let codec = socket.codec.borrow();
             (codec.buffered_bytes(), codec.has_frame())
         };
-        if link.told.replace((buffered, whole)) != (buffered, whole) {
+        if socket.reported.replace((buffered, whole)) != (buffered, whole) {
             let bytes = buffered as u64;
             let receiving = Input::Receiving { conn, bytes, whole };
             self.shard.handle(now, receiving, out);
         }
-        link.has_told();
+        socket.mark_reported();
         // A client that has closed its sending side (`nc -N`) still gets its responses, as with Kafka.
-        if link.is_lost() || (!whole && link.has_ended() && link.is_answered()) {
+        if socket.is_lost() || (!whole && socket.has_ended() && socket.all_responses_sent()) {
             self.clients.remove(&conn);
             return self.shard.handle(now, Input::Hangup { conn }, out);
         }
-        if link.is_leaving() && !link.told_leaving.replace(true) {
+        if socket.is_leaving() && !socket.reported_leaving.replace(true) {
             self.shard.handle(now, Input::Leaving { conn }, out);
         }
         if !whole {
-            link.read_on();
+            socket.resume_reading();
         }
     }
 
@@ -400,12 +421,12 @@ impl Loop {
     fn decode(
         &mut self,
         now: Now,
-        link: &Link,
+        socket: &ClientSocket,
         conn: ConnId,
         out: &mut Effects,
     ) -> Result<(), seedlog_net::server::Close> {
         let mut taken = 0;
-        let mut codec = link.codec.borrow_mut();
+        let mut codec = socket.codec.borrow_mut();
         if let Some(image) = self.shard.image() {
             codec.tell_level(image);
         }
@@ -415,25 +436,26 @@ impl Loop {
             waiting.small &= waiting.produce || codec.pending_calls() == 0;
             let kind = KINDS.iter().position(|kind| *kind == waiting);
             let kind = kind.unwrap_or_default();
-            if !self.has_room(kind) {
-                let lists = link.blocked.get();
+            if !self.has_budget(kind) {
+                let lists = socket.blocked.get();
                 if lists & 1 << kind == 0 {
-                    link.blocked.set(lists | 1 << kind);
+                    socket.blocked.set(lists | 1 << kind);
                     self.blocked[kind].push_back(conn);
                 }
                 break;
             }
-            let most = UNTOLD_BYTES + self.config.limits.unsent_per_connection as usize;
-            let is_full = || link.unsent() > most || link.unsent_apart() > UNTOLD_BYTES;
+            let max_bytes = UNTRACKED_BYTES_MAX + self.config.limits.unsent_per_connection as usize;
+            let is_full =
+                || socket.unsent() > max_bytes || socket.unsent_untracked() > UNTRACKED_BYTES_MAX;
             if is_full() {
-                link.flush();
+                socket.flush();
                 if is_full() {
                     // The connection is polled again once the socket has drained.
                     break;
                 }
             }
             if taken >= BYTES_PER_CONN {
-                link.note();
+                socket.mark_ready();
                 break;
             }
             match codec.decode()? {
@@ -448,8 +470,8 @@ impl Loop {
                     self.shard.handle(now, input, out);
                 }
                 None => {
-                    taken += ANSWERED_HERE;
-                    link.answer(codec.take_output(), 0);
+                    taken += LOCAL_REQUEST_COST;
+                    socket.queue_response(codec.take_output(), 0);
                 }
             }
         }
@@ -457,28 +479,35 @@ impl Loop {
     }
 
     /// Closes a connection that has sent an invalid request, as Kafka does.
-    fn refuse(&mut self, now: Now, link: &Rc<Link>, conn: ConnId, why: &str, out: &mut Effects) {
+    fn close_invalid(
+        &mut self,
+        now: Now,
+        socket: &Rc<ClientSocket>,
+        conn: ConnId,
+        why: &str,
+        out: &mut Effects,
+    ) {
         // Earlier requests still get their responses.
-        self.answer(out);
+        self.send_responses(out);
         if let Some(client) = self.clients.remove(&conn) {
-            client.tasks.end_gracefully(link.clone());
-            self.tell_closed(client.peer, why);
+            client.tasks.end_gracefully(socket.clone());
+            self.log_closed(client.peer, why);
         }
         self.shard.handle(now, Input::Hangup { conn }, out);
     }
 
-    fn tell_closed(&mut self, peer: SocketAddr, why: &str) {
+    fn log_closed(&mut self, peer: SocketAddr, why: &str) {
         let text = format!("closed the connection from {peer}: {why}");
         self.closing.log(Level::INFO, &text);
     }
 
     /// Dispatches the effects of a turn. Returns the halt, if the shard has halted.
-    fn hand_out(&mut self, out: &mut Effects) -> Option<Halt> {
+    fn dispatch_effects(&mut self, out: &mut Effects) -> Option<Halt> {
         for op in out.disk.drain(..) {
-            self.lanes.disk.submit(op);
+            self.context.disk.submit(op);
         }
         for job in out.work.drain(..) {
-            self.lanes.work.send(self.me, job);
+            self.context.work.send(self.me, job);
         }
         for (to, message) in out.neighbours.drain(..) {
             let input = Input::Neighbour {
@@ -486,37 +515,41 @@ impl Loop {
                 message,
             };
             // This fails only if the shard has ended, and then the broker is stopping.
-            let _ = self.lanes.shards[usize::from(to.0)].send(Event::Input(input));
+            let _ = self.context.shards[usize::from(to.0)].send(Event::Input(input));
         }
         for datagram in out.peers.drain(..) {
             if datagram.to.node == self.config.node {
                 if let Some(to) = datagram.receiver(self.config.quorum()) {
                     let input = Input::Peer(Box::new(datagram));
-                    let _ = self.lanes.shards[usize::from(to.0)].send(Event::Input(input));
+                    let _ = self.context.shards[usize::from(to.0)].send(Event::Input(input));
                 }
-            } else if let Some(peers) = &self.lanes.peers {
+            } else if let Some(peers) = &self.context.peers {
                 peers.send(datagram);
             } else {
                 out.halt = Some(Halt::Fatal(events::needs_peer_port(datagram.to.node)));
             }
         }
-        self.answer(out);
-        if let (Some(seen), true) = (&self.lanes.health.cluster, self.config.is_quorum()) {
-            seen.look(self.config.node, self.shard.image(), &out.notes);
+        self.send_responses(out);
+        if let (Some(metrics), true) = (&self.context.health.cluster, self.config.is_quorum()) {
+            metrics.update(self.config.node, self.shard.image(), &out.notes);
         }
         for note in out.notes.drain(..) {
-            if let Some(seen) = &self.lanes.health.cluster {
-                seen.note(self.config.shard, &note);
+            if let Some(metrics) = &self.context.health.cluster {
+                metrics.count_event(self.config.shard, &note);
             }
-            if let (Note::PeerAddress { node, address }, Some(peers)) = (&note, &self.lanes.peers) {
-                peers.locate(*node, address);
+            if let (Note::PeerAddress { node, address }, Some(peers)) = (&note, &self.context.peers)
+            {
+                peers.set_address(*node, address);
             }
             if matches!(note, Note::Ready | Note::HandedOver) {
                 // This fails only if the main thread has already stopped.
-                let _ = self.lanes.stages.send(note.clone());
+                let _ = self.context.stages.send(note.clone());
             }
             if let Some(text) = events::text(&self.config, &note) {
-                let (level, text) = (events::level(&note), format!("{}{text}", self.lanes.label));
+                let (level, text) = (
+                    events::level(&note),
+                    format!("{}{text}", self.context.label),
+                );
                 match note {
                     Note::FaultyRange { .. } => self.damage.log(level, &text),
                     Note::DiskFull => self.full_disk.began(level, &text),
@@ -526,52 +559,52 @@ impl Loop {
             }
         }
         out.halt.take().map(|halt| match halt {
-            Halt::Fatal(reason) => Halt::Fatal(events::refusal(
+            Halt::Fatal(reason) => Halt::Fatal(events::halt_message(
                 &self.config,
                 reason,
                 self.shard.halt_cause(),
-                self.lanes.peers.is_some(),
+                self.context.peers.is_some(),
             )),
             other => other,
         })
     }
 
     /// Writes responses to their sockets, and closes the connections that the core has given up.
-    fn answer(&mut self, out: &mut Effects) {
+    fn send_responses(&mut self, out: &mut Effects) {
         let mut written = Vec::new();
         for (conn, call, mut response) in out.replies.drain(..) {
             if let Some(client) = self.clients.get(&conn) {
-                let link = &client.link;
-                self.lanes.space.fill_in(&mut response);
+                let socket = &client.socket;
+                self.context.space.fill_in(&mut response);
                 let held = response.held_bytes();
-                let mut codec = link.codec.borrow_mut();
+                let mut codec = socket.codec.borrow_mut();
                 codec.reply(call, response);
-                link.answer(codec.take_output(), held);
-                if codec.has_frame() || link.has_ended() {
+                socket.queue_response(codec.take_output(), held);
+                if codec.has_frame() || socket.has_ended() {
                     // The next request may have waited for this response, or this was the last one.
-                    link.note();
+                    socket.mark_ready();
                 }
                 if written.last() != Some(&conn) {
                     written.push(conn);
                 }
-            } else if let Some(caller) = self.inquiries.caller(conn) {
+            } else if let Some(caller) = self.queries.take_caller(conn) {
                 // The scrape may have timed out.
                 let _ = caller.send(response);
-                let _ = self.lanes.shards[usize::from(self.me.0)]
+                let _ = self.context.shards[usize::from(self.me.0)]
                     .send(Event::Input(Input::Hangup { conn }));
             }
         }
         for client in written.iter().filter_map(|conn| self.clients.get(conn)) {
-            client.link.flush();
+            client.socket.flush();
         }
         for (conn, why) in out.closes.drain(..) {
-            self.inquiries.caller(conn);
+            self.queries.take_caller(conn);
             let Some(client) = self.clients.remove(&conn) else {
                 continue;
             };
-            self.tell_closed(client.peer, reason(why));
+            self.log_closed(client.peer, reason(why));
             if why.is_graceful() {
-                client.tasks.end_gracefully(client.link);
+                client.tasks.end_gracefully(client.socket);
             }
         }
     }

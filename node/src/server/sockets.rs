@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
-use crate::server::acceptor::Place;
+use crate::server::acceptor::ConnectionPermit;
 
 /// The size of one read.
 const READ_BYTES: usize = 256 << 10;
@@ -26,7 +26,7 @@ const READ_BYTES: usize = 256 << 10;
 const DIRECT_FROM: usize = 16 << 10;
 /// After a frame that was larger than one read, only this much of the next frame is read before its length is known.
 /// Nearly all of it then goes straight into its own memory.
-const HEAD_BYTES: usize = 4 << 10;
+const PREFIX_BYTES: usize = 4 << 10;
 /// A connection may buffer this many bytes even when the receive budget is used up, so small requests always get
 /// through.
 const SMALL_BYTES: usize = 16 << 10;
@@ -35,74 +35,74 @@ const SLICES: usize = 64;
 /// Responses up to this size are copied into one slice.
 const JOINED_BYTES: usize = 512;
 /// The interval at which a connection that is not being read is polled for a disconnect.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A client that has closed its sending side still gets its responses. It may also be gone, which only a write would
 /// reveal. After this many polls without progress it counts as gone.
-const LOOKS_AFTER_END: u32 = 5;
+const POLLS_AFTER_EOF: u32 = 5;
 /// The time that a connection which the broker closes gets to read its last responses.
-const LAST_ANSWERS: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The limit for the unsent bytes of all closing connections together. The core no longer accounts for them.
-const LAST_BYTES: usize = 8 << 20;
+const CLOSING_BYTES_MAX: usize = 8 << 20;
 
 /// The overdraft passes to another connection if its owner has read nothing for this long.
-const LENT_FOR: Duration = Duration::from_millis(500);
+const OVERDRAFT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The permission for one connection to exceed the receive budget, so that a large request can complete.
 #[derive(Clone, Copy)]
-struct Lent {
-    to: ConnId,
+struct Overdraft {
+    owner: ConnId,
     /// When the owner last read something.
-    at: Instant,
+    last_read_at: Instant,
     /// The owner's request is complete and waits to be decoded. The overdraft must not pass on meanwhile, or complete
     /// requests would pile up without a bound.
-    whole: bool,
+    is_complete: bool,
 }
 
 /// The state that a shard's connections share with its event loop.
-pub struct Intake {
+pub struct ShardSockets {
     /// The connections that the loop must poll.
-    noted: RefCell<VecDeque<ConnId>>,
+    ready: RefCell<VecDeque<ConnId>>,
     /// Wakes the loop when a connection becomes ready.
-    pub stirred: Notify,
+    pub wakeup: Notify,
     /// The receive budget: bytes that may still be read before the core grants more.
-    room: Cell<u64>,
+    budget: Cell<u64>,
     /// Bytes that were read but not yet reported to the core.
-    untold: Cell<u64>,
-    opened: Notify,
+    unreported: Cell<u64>,
+    budget_available: Notify,
     /// Only one connection at a time has the overdraft, until its request is decoded. Without it, a request larger than
     /// the shard's budget could never complete.
-    lent: Cell<Option<Lent>>,
+    overdraft: Cell<Option<Overdraft>>,
     /// The unsent bytes of closing connections.
-    last_bytes: Cell<usize>,
+    closing_bytes: Cell<usize>,
     /// Response bytes that sockets have accepted, in the core's accounting.
     sent: RefCell<Vec<(ConnId, u64)>>,
     buffer: RefCell<Vec<u8>>,
 }
 
-impl Intake {
+impl ShardSockets {
     /// Creates the state for a shard without connections.
-    pub fn new() -> Rc<Intake> {
-        Rc::new(Intake {
-            noted: RefCell::default(),
-            stirred: Notify::new(),
-            room: Cell::new(u64::MAX),
-            untold: Cell::new(0),
-            opened: Notify::new(),
-            lent: Cell::new(None),
-            last_bytes: Cell::new(0),
+    pub fn new() -> Rc<ShardSockets> {
+        Rc::new(ShardSockets {
+            ready: RefCell::default(),
+            wakeup: Notify::new(),
+            budget: Cell::new(u64::MAX),
+            unreported: Cell::new(0),
+            budget_available: Notify::new(),
+            overdraft: Cell::new(None),
+            closing_bytes: Cell::new(0),
             sent: RefCell::default(),
             buffer: RefCell::new(vec![0; READ_BYTES]),
         })
     }
 
     /// Takes the connections to poll in this turn.
-    pub fn take_noted(&self) -> VecDeque<ConnId> {
-        self.noted.take()
+    pub fn take_ready(&self) -> VecDeque<ConnId> {
+        self.ready.take()
     }
 
     /// Whether any connection must be polled.
-    pub fn has_noted(&self) -> bool {
-        !self.noted.borrow().is_empty()
+    pub fn has_ready(&self) -> bool {
+        !self.ready.borrow().is_empty()
     }
 
     /// Whether sent bytes have yet to be reported to the core.
@@ -116,118 +116,122 @@ impl Intake {
     }
 
     /// Sets the receive budget that the core grants, less the bytes that it does not know of yet.
-    pub fn set_room(&self, room: u64) {
-        let room = room.saturating_sub(self.untold.get());
-        if self.room.replace(room) == 0 && room > 0 {
-            self.opened.notify_waiters();
+    pub fn set_budget(&self, budget: u64) {
+        let budget = budget.saturating_sub(self.unreported.get());
+        if self.budget.replace(budget) == 0 && budget > 0 {
+            self.budget_available.notify_waiters();
         }
     }
 
-    fn is_open(&self) -> bool {
-        self.room.get() > 0
+    fn has_budget(&self) -> bool {
+        self.budget.get() > 0
     }
 
     /// Whether this connection has the overdraft. It receives it if no other connection is using it.
-    fn lends_to(&self, conn: ConnId) -> bool {
-        let lent = self.lent.get();
-        if lent.is_some_and(|lent| lent.to == conn) {
+    fn try_take_overdraft(&self, conn: ConnId) -> bool {
+        let overdraft = self.overdraft.get();
+        if overdraft.is_some_and(|overdraft| overdraft.owner == conn) {
             return true;
         }
-        let free = lent.is_none_or(|lent| !lent.whole && lent.at.elapsed() >= LENT_FOR);
+        let free = overdraft.is_none_or(|overdraft| {
+            !overdraft.is_complete && overdraft.last_read_at.elapsed() >= OVERDRAFT_TIMEOUT
+        });
         if free {
-            self.lent.set(Some(Lent {
-                to: conn,
-                at: Instant::now(),
-                whole: false,
+            self.overdraft.set(Some(Overdraft {
+                owner: conn,
+                last_read_at: Instant::now(),
+                is_complete: false,
             }));
         }
         free
     }
 
-    fn is_lent_to(&self, conn: ConnId) -> bool {
-        self.lent.get().is_some_and(|lent| lent.to == conn)
+    fn has_overdraft(&self, conn: ConnId) -> bool {
+        self.overdraft
+            .get()
+            .is_some_and(|overdraft| overdraft.owner == conn)
     }
 
     /// Records a read by the overdraft's owner, and whether its request is now complete.
-    fn read_on_loan(&self, conn: ConnId, whole: bool) {
-        if self.is_lent_to(conn) {
-            self.lent.set(Some(Lent {
-                to: conn,
-                at: Instant::now(),
-                whole,
+    fn update_overdraft(&self, conn: ConnId, is_complete: bool) {
+        if self.has_overdraft(conn) {
+            self.overdraft.set(Some(Overdraft {
+                owner: conn,
+                last_read_at: Instant::now(),
+                is_complete,
             }));
         }
     }
 
     /// Releases this connection's overdraft, because its request was decoded or never will be.
-    fn take_back(&self, conn: ConnId) {
-        if self.is_lent_to(conn) {
-            self.lent.set(None);
-            self.opened.notify_waiters();
+    fn release_overdraft(&self, conn: ConnId) {
+        if self.has_overdraft(conn) {
+            self.overdraft.set(None);
+            self.budget_available.notify_waiters();
         }
     }
 
     /// Charges a read to the budget. Any number of connections may read between two turns, and one turn does not poll
     /// them all.
-    fn took(&self, bytes: u64) {
-        self.room.set(self.room.get().saturating_sub(bytes));
-        self.untold.set(self.untold.get() + bytes);
+    fn charge(&self, bytes: u64) {
+        self.budget.set(self.budget.get().saturating_sub(bytes));
+        self.unreported.set(self.unreported.get() + bytes);
     }
 }
 
 /// A response that is not completely sent.
-struct Answer {
+struct QueuedResponse {
     pieces: VecDeque<Bytes>,
     /// The memory that the core still accounts for this response.
     held: u64,
     /// The codec built this response, so the core does not account for it.
-    apart: bool,
+    untracked: bool,
 }
 
 /// A client connection.
-pub struct Link {
+pub struct ClientSocket {
     conn: ConnId,
     stream: TcpStream,
     /// Decodes the connection's requests and orders its responses.
     pub codec: RefCell<Connection>,
-    intake: Rc<Intake>,
-    answers: RefCell<VecDeque<Answer>>,
+    sockets: Rc<ShardSockets>,
+    responses: RefCell<VecDeque<QueuedResponse>>,
     unsent: Cell<usize>,
     /// The part of `unsent` that the core does not account for.
-    apart: Cell<usize>,
+    untracked: Cell<usize>,
     /// See [`PREFIX_BYTES`].
     sends_large: Cell<bool>,
     /// Whether the connection is in [`ShardSockets::ready`].
-    noted: Cell<bool>,
-    /// Nothing more will be read.
+    ready: Cell<bool>,
+    /// Whether nothing more will be read.
     ended: Cell<bool>,
     /// Responses can no longer be delivered.
     lost: Cell<bool>,
-    /// The client has closed its side while there was still something to read.
+    /// Whether the client has closed its sending side, with bytes still to be read.
     leaving: Cell<bool>,
     /// The socket has accepted bytes since the last poll.
-    moved: Cell<bool>,
+    has_progressed: Cell<bool>,
     broken: RefCell<Option<Close>>,
     may_read: Notify,
     may_write: Notify,
     /// Notified when all responses are written, or none can be.
     emptied: Notify,
     /// Bytes that were read but not yet reported to the core.
-    untold: Cell<u64>,
+    unreported: Cell<u64>,
     /// What the core was last told: the number of buffered bytes, and whether a complete request is waiting.
-    pub told: Cell<(usize, bool)>,
+    pub reported: Cell<(usize, bool)>,
     /// The lists of blocked connections that this one is in, with one bit per kind of request.
     pub blocked: Cell<u8>,
     /// Whether the core was told that the client has closed its sending side.
-    pub told_leaving: Cell<bool>,
+    pub reported_leaving: Cell<bool>,
     /// Dropped after `stream`, because a closing connection still uses its descriptor.
-    _place: Place,
+    _permit: ConnectionPermit,
 }
 
-impl Drop for Link {
+impl Drop for ClientSocket {
     fn drop(&mut self) {
-        self.has_told();
-        self.intake.take_back(self.conn);
+        self.mark_reported();
+        self.sockets.release_overdraft(self.conn);
     }
 }
 
@@ -247,20 +251,22 @@ impl Drop for Tasks {
 impl Tasks {
     /// Stops reading, and closes the connection once its responses are sent or [`CLOSE_TIMEOUT`] has passed. Closes it
     /// at once if too many bytes are unsent.
-    pub fn end_gracefully(self, link: Rc<Link>) {
+    pub fn end_gracefully(self, socket: Rc<ClientSocket>) {
         self.reader.abort();
-        link.intake.take_back(link.conn);
-        let bytes = link.unsent();
-        let intake = link.intake.clone();
-        let all = intake.last_bytes.get() + bytes;
-        if bytes == 0 || all > LAST_BYTES {
+        socket.sockets.release_overdraft(socket.conn);
+        let bytes = socket.unsent();
+        let sockets = socket.sockets.clone();
+        let all = sockets.closing_bytes.get() + bytes;
+        if bytes == 0 || all > CLOSING_BYTES_MAX {
             return;
         }
-        intake.last_bytes.set(all);
+        sockets.closing_bytes.set(all);
         tokio::task::spawn_local(async move {
-            let _ = tokio::time::timeout(LAST_ANSWERS, link.drained()).await;
-            drop((self, link));
-            intake.last_bytes.set(intake.last_bytes.get() - bytes);
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, socket.drained()).await;
+            drop((self, socket));
+            sockets
+                .closing_bytes
+                .set(sockets.closing_bytes.get() - bytes);
         });
     }
 }
@@ -269,65 +275,72 @@ impl Tasks {
 pub fn serve(
     conn: ConnId,
     stream: TcpStream,
-    place: Place,
+    permit: ConnectionPermit,
     codec: Connection,
-    intake: &Rc<Intake>,
-) -> (Rc<Link>, Tasks) {
-    let link = Rc::new(Link {
+    sockets: &Rc<ShardSockets>,
+) -> (Rc<ClientSocket>, Tasks) {
+    let socket = Rc::new(ClientSocket {
         conn,
         stream,
         codec: RefCell::new(codec),
-        intake: intake.clone(),
-        answers: RefCell::default(),
+        sockets: sockets.clone(),
+        responses: RefCell::default(),
         unsent: Cell::new(0),
-        apart: Cell::new(0),
+        untracked: Cell::new(0),
         sends_large: Cell::new(false),
-        noted: Cell::new(false),
+        ready: Cell::new(false),
         ended: Cell::new(false),
         lost: Cell::new(false),
         leaving: Cell::new(false),
-        moved: Cell::new(false),
+        has_progressed: Cell::new(false),
         broken: RefCell::default(),
         may_read: Notify::new(),
         may_write: Notify::new(),
         emptied: Notify::new(),
-        untold: Cell::new(0),
-        told: Cell::new((0, false)),
+        unreported: Cell::new(0),
+        reported: Cell::new((0, false)),
         blocked: Cell::new(0),
-        told_leaving: Cell::new(false),
-        _place: place,
+        reported_leaving: Cell::new(false),
+        _permit: permit,
     });
     let tasks = Tasks {
-        reader: tokio::task::spawn_local(read_all(link.clone())),
-        writer: tokio::task::spawn_local(write_rest(link.clone())),
+        reader: tokio::task::spawn_local(read_all(socket.clone())),
+        writer: tokio::task::spawn_local(write_rest(socket.clone())),
     };
-    (link, tasks)
+    (socket, tasks)
 }
 
-impl Link {
+impl ClientSocket {
     /// Queues this connection to be polled by the loop.
-    pub fn note(&self) {
-        if !self.noted.replace(true) {
-            self.intake.noted.borrow_mut().push_back(self.conn);
-            self.intake.stirred.notify_one();
+    pub fn mark_ready(&self) {
+        if !self.ready.replace(true) {
+            self.sockets.ready.borrow_mut().push_back(self.conn);
+            self.sockets.wakeup.notify_one();
         }
     }
 
     /// Records that the loop has taken this connection from the queue.
-    pub fn looked_at(&self) {
-        self.noted.set(false);
+    pub fn clear_ready(&self) {
+        self.ready.set(false);
     }
 
     /// Records that the core knows of all bytes read so far.
-    pub fn has_told(&self) {
-        let told = self.untold.take();
-        self.intake.untold.set(self.intake.untold.get() - told);
+    pub fn mark_reported(&self) {
+        let reported = self.unreported.take();
+        self.sockets
+            .unreported
+            .set(self.sockets.unreported.get() - reported);
     }
 
     /// Resumes reading after the waiting request was decoded.
-    pub fn read_on(&self) {
-        if self.intake.lent.get().is_some_and(|lent| lent.whole) {
-            self.intake.take_back(self.conn);
+    pub fn resume_reading(&self) {
+        if self
+            .sockets
+            .overdraft
+            .get()
+            .is_some_and(|overdraft| overdraft.is_complete)
+        {
+            self.sockets.release_overdraft(self.conn);
         }
         self.may_read.notify_one();
     }
@@ -338,7 +351,7 @@ impl Link {
     }
 
     /// Whether every request has its response, and the socket has accepted them all.
-    pub fn is_answered(&self) -> bool {
+    pub fn all_responses_sent(&self) -> bool {
         self.unsent.get() == 0 && self.codec.borrow().pending_calls() == 0
     }
 
@@ -347,7 +360,7 @@ impl Link {
         self.lost.get()
     }
 
-    /// The client has closed its side, maybe before all it sent was read.
+    /// Whether the client has closed its sending side, even if not all its bytes were read yet.
     pub fn is_leaving(&self) -> bool {
         self.leaving.get() || self.ended.get()
     }
@@ -363,25 +376,25 @@ impl Link {
     }
 
     /// The part of [`ClientSocket::unsent`] that the core does not account for.
-    pub fn unsent_apart(&self) -> usize {
-        self.apart.get()
+    pub fn unsent_untracked(&self) -> usize {
+        self.untracked.get()
     }
 
     /// Queues a response, for which the core accounts `held` bytes.
-    pub fn answer(&self, pieces: Vec<Bytes>, held: u64) {
+    pub fn queue_response(&self, pieces: Vec<Bytes>, held: u64) {
         if pieces.is_empty() && held == 0 {
             return;
         }
         let size: usize = pieces.iter().map(Bytes::len).sum();
         self.unsent.set(self.unsent.get() + size);
-        let apart = held == 0;
-        if apart {
-            self.apart.set(self.apart.get() + size);
+        let untracked = held == 0;
+        if untracked {
+            self.untracked.set(self.untracked.get() + size);
         }
-        self.answers.borrow_mut().push_back(Answer {
+        self.responses.borrow_mut().push_back(QueuedResponse {
             pieces: pieces.into(),
             held,
-            apart,
+            untracked,
         });
     }
 
@@ -402,17 +415,17 @@ impl Link {
     /// Writes queued responses. Returns false if the socket would block.
     fn write_some(&self) -> bool {
         loop {
-            let mut answers = self.answers.borrow_mut();
-            let pieces = answers.iter().flat_map(|answer| &answer.pieces);
+            let mut responses = self.responses.borrow_mut();
+            let pieces = responses.iter().flat_map(|response| &response.pieces);
             match self.write(pieces.take(SLICES)) {
-                Ok(size) => self.written(&mut answers, size),
+                Ok(size) => self.written(&mut responses, size),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return false,
                 Err(_) => {
                     self.lose();
                     return true;
                 }
             }
-            if answers.is_empty() {
+            if responses.is_empty() {
                 return true;
             }
         }
@@ -423,11 +436,11 @@ impl Link {
     fn write<'a>(&self, pieces: impl Iterator<Item = &'a Bytes> + Clone) -> io::Result<usize> {
         let (mut joined, mut size) = ([0; JOINED_BYTES], 0);
         for piece in pieces.clone() {
-            let Some(room) = joined.get_mut(size..size + piece.len()) else {
+            let Some(space) = joined.get_mut(size..size + piece.len()) else {
                 let slices = Vec::from_iter(pieces.map(|piece| IoSlice::new(piece)));
                 return self.stream.try_write_vectored(&slices);
             };
-            room.copy_from_slice(piece);
+            space.copy_from_slice(piece);
             size += piece.len();
         }
         match size {
@@ -436,37 +449,37 @@ impl Link {
         }
     }
 
-    fn written(&self, answers: &mut VecDeque<Answer>, mut size: usize) {
+    fn written(&self, responses: &mut VecDeque<QueuedResponse>, mut size: usize) {
         self.unsent.set(self.unsent.get() - size);
-        self.moved.set(true);
+        self.has_progressed.set(true);
         let mut sent = 0;
-        while let Some(answer) = answers.front_mut() {
-            while let Some(piece) = answer.pieces.front_mut() {
+        while let Some(response) = responses.front_mut() {
+            while let Some(piece) = response.pieces.front_mut() {
                 let taken = piece.len().min(size);
                 piece.advance(taken);
                 size -= taken;
-                if answer.apart {
-                    self.apart.set(self.apart.get() - taken);
+                if response.untracked {
+                    self.untracked.set(self.untracked.get() - taken);
                 }
-                let told = answer.held.min(taken as u64);
-                answer.held -= told;
-                sent += told;
+                let reported = response.held.min(taken as u64);
+                response.held -= reported;
+                sent += reported;
                 if !piece.is_empty() {
                     break;
                 }
-                answer.pieces.pop_front();
+                response.pieces.pop_front();
             }
-            if !answer.pieces.is_empty() {
+            if !response.pieces.is_empty() {
                 break;
             }
-            sent += answer.held;
-            answers.pop_front();
+            sent += response.held;
+            responses.pop_front();
         }
-        if answers.is_empty() {
+        if responses.is_empty() {
             self.emptied.notify_one();
         }
         if sent > 0 {
-            self.intake.sent.borrow_mut().push((self.conn, sent));
+            self.sockets.sent.borrow_mut().push((self.conn, sent));
         }
     }
 
@@ -479,30 +492,30 @@ impl Link {
     fn end(&self) {
         self.ended.set(true);
         self.emptied.notify_one();
-        self.intake.take_back(self.conn);
-        self.note();
+        self.sockets.release_overdraft(self.conn);
+        self.mark_ready();
     }
 
     /// Reads once. Returns the number of bytes, or `None` if the socket would block.
     fn read_some(&self) -> io::Result<Option<usize>> {
         let mut codec = self.codec.borrow_mut();
-        let open = self.intake.is_open();
-        let lent = !open && self.intake.is_lent_to(self.conn);
-        let read = if (open || lent) && codec.missing() >= DIRECT_FROM {
+        let open = self.sockets.has_budget();
+        let overdraft = !open && self.sockets.has_overdraft(self.conn);
+        let read = if (open || overdraft) && codec.missing() >= DIRECT_FROM {
             let read = self.stream.try_read_buf(&mut codec.room());
             if let Ok(size) = read {
                 codec.filled(size);
             }
             read
         } else {
-            let mut buffer = self.intake.buffer.borrow_mut();
-            let most = match open {
-                true if self.sends_large.get() => HEAD_BYTES,
+            let mut buffer = self.sockets.buffer.borrow_mut();
+            let max_bytes = match open {
+                true if self.sends_large.get() => PREFIX_BYTES,
                 true => READ_BYTES,
-                false if lent => codec.missing().max(1),
+                false if overdraft => codec.missing().max(1),
                 false => SMALL_BYTES.saturating_sub(codec.buffered_bytes()).max(1),
             };
-            let read = self.stream.try_read(&mut buffer[..most]);
+            let read = self.stream.try_read(&mut buffer[..max_bytes]);
             if let Ok(size) = read {
                 if let Err(close) = codec.arrived(&buffer[..size]) {
                     *self.broken.borrow_mut() = Some(close);
@@ -513,13 +526,13 @@ impl Link {
             read
         };
         if read.is_ok() {
-            self.intake.read_on_loan(self.conn, codec.has_frame());
+            self.sockets.update_overdraft(self.conn, codec.has_frame());
         }
         match read {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
             read => read.map(|size| {
-                self.intake.took(size as u64);
-                self.untold.set(self.untold.get() + size as u64);
+                self.sockets.charge(size as u64);
+                self.unreported.set(self.unreported.get() + size as u64);
                 Some(size)
             }),
         }
@@ -528,72 +541,73 @@ impl Link {
     fn may_read_now(&self) -> bool {
         let codec = self.codec.borrow();
         let small = codec.buffered_bytes() < SMALL_BYTES;
-        let may = self.intake.is_open() || small;
-        !codec.has_frame() && (may || (codec.missing() > 0 && self.intake.lends_to(self.conn)))
+        let may = self.sockets.has_budget() || small;
+        !codec.has_frame()
+            && (may || (codec.missing() > 0 && self.sockets.try_take_overdraft(self.conn)))
     }
 
     /// Checks whether the client has closed its side, or the connection is broken.
-    async fn look(&self) {
+    async fn poll_closed(&self) {
         let both = Interest::READABLE | Interest::WRITABLE;
         match self.stream.ready(both).await {
             Ok(ready) if ready.is_write_closed() => self.lose(),
-            Ok(ready) if ready.is_read_closed() && !self.leaving.replace(true) => self.note(),
+            Ok(ready) if ready.is_read_closed() && !self.leaving.replace(true) => self.mark_ready(),
             Ok(_) => {}
             Err(_) => self.lose(),
         }
     }
 }
 
-async fn read_all(link: Rc<Link>) {
-    while !link.ended.get() {
-        if !link.may_read_now() {
+async fn read_all(socket: Rc<ClientSocket>) {
+    while !socket.ended.get() {
+        if !socket.may_read_now() {
             tokio::select! {
-                () = link.may_read.notified() => {}
-                () = link.intake.opened.notified() => {}
-                () = tokio::time::sleep(LOOK_EVERY) => link.look().await,
+                () = socket.may_read.notified() => {}
+                () = socket.sockets.budget_available.notified() => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => socket.poll_closed().await,
             }
             continue;
         }
-        if link.stream.readable().await.is_err() {
+        if socket.stream.readable().await.is_err() {
             break;
         }
-        match link.read_some() {
+        match socket.read_some() {
             Ok(None) => continue,
             Ok(Some(0)) | Err(_) => break,
-            Ok(Some(_)) => link.note(),
+            Ok(Some(_)) => socket.mark_ready(),
         }
         // Let other connections read.
         tokio::task::yield_now().await;
     }
-    link.end();
-    look_after_end(link).await;
+    socket.end();
+    wait_after_eof(socket).await;
 }
 
 /// After the client has closed its sending side, keeps the connection for as long as its responses make progress.
-async fn look_after_end(link: Rc<Link>) {
+async fn wait_after_eof(socket: Rc<ClientSocket>) {
     let mut quiet = 0;
-    while quiet < LOOKS_AFTER_END {
-        tokio::time::sleep(LOOK_EVERY).await;
-        link.look().await;
+    while quiet < POLLS_AFTER_EOF {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        socket.poll_closed().await;
         // Waiting for memory or for the client to read does not count as idle. The core has its own timeouts for both.
-        let waits = link.unsent() > 0 || link.codec.borrow().has_frame();
-        quiet = match link.moved.take() || waits {
+        let waits = socket.unsent() > 0 || socket.codec.borrow().has_frame();
+        quiet = match socket.has_progressed.take() || waits {
             true => 0,
             false => quiet + 1,
         };
     }
-    link.lose();
+    socket.lose();
 }
 
-async fn write_rest(link: Rc<Link>) {
-    while !link.lost.get() {
-        link.may_write.notified().await;
-        while !link.write_some() {
-            if link.stream.writable().await.is_err() {
-                return link.lose();
+async fn write_rest(socket: Rc<ClientSocket>) {
+    while !socket.lost.get() {
+        socket.may_write.notified().await;
+        while !socket.write_some() {
+            if socket.stream.writable().await.is_err() {
+                return socket.lose();
             }
         }
         // The next request may have waited for these responses to drain.
-        link.note();
+        socket.mark_ready();
     }
 }

@@ -12,7 +12,7 @@ fn figures(broker: &Broker, line: &str) -> Value {
 #[test]
 fn what_is_counted_as_written_is_there_and_is_counted_as_read() {
     for brokers in ["1", "3"] {
-        let data = folder("bench");
+        let data = scratch_dir("bench");
         let broker = started(dev(&data).args(["--brokers", brokers]));
         // Ten full batches of 100 records, and one of 5.
         let written = figures(&broker, "produce t --partitions 3 --total 100500B --record-size 100B --batch-size 11600B --in-flight 2");
@@ -43,7 +43,7 @@ fn what_is_counted_as_written_is_there_and_is_counted_as_read() {
 /// Far more than the journals hold, in batches that are written and read past the page cache.
 #[test]
 fn large_batches_come_back_from_their_segments() {
-    let data = folder("bench-cold");
+    let data = scratch_dir("bench-cold");
     let broker = started(dev(&data).args(["--journal-max-bytes", "8MiB"]));
     let written = figures(&broker, "produce --partitions 2 --total 64MiB");
     assert_eq!(written["records"], 65_536);
@@ -56,7 +56,7 @@ fn large_batches_come_back_from_their_segments() {
 
 #[test]
 fn a_run_follows_a_leader_that_moves() {
-    let data = folder("bench-moved");
+    let data = scratch_dir("bench-moved");
     let broker = started(dev(&data).args(["--brokers", "3"]));
     client(&broker, &words("topic create t -r 1"));
     let partition = || {
@@ -75,10 +75,10 @@ fn a_run_follows_a_leader_that_moves() {
         .spawn()
         .expect("run");
     // The run advances only in short steps, so it cannot be over before the leader moves.
-    hold_still(&process);
+    suspend(&process);
     while partition()["end"] == 0 {
         send_to(&process, "-CONT");
-        hold_still(&process);
+        suspend(&process);
     }
     client(
         &broker,

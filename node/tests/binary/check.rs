@@ -10,14 +10,14 @@ fn check(data: &Path) -> Output {
     output_of(Command::new(SEEDLOG).arg("check").arg(data))
 }
 
-fn said(out: &Output) -> String {
+fn printed(out: &Output) -> String {
     String::from_utf8_lossy(&out.stdout).into_owned()
 }
 
 /// Creates a data directory with 20,000 lines in small segments. The journal holds less than half of them, so the first
 /// segment is the only copy of its records.
 fn filled(name: &str) -> PathBuf {
-    let data = folder(name);
+    let data = scratch_dir(name);
     let mut broker = started(dev(&data).args(["--journal-max-bytes", "8MiB"]));
     let small = ["--config", "segment.bytes=1048576"];
     client(
@@ -31,25 +31,25 @@ fn filled(name: &str) -> PathBuf {
 }
 
 #[test]
-fn a_whole_folder_is_read_to_its_end_and_left_as_it_is() {
+fn an_intact_directory_is_read_to_its_end_and_left_unchanged() {
     let data = filled("whole");
     let partitions = fs::read_dir(data.join("topics")).expect("topics");
     let partition = partitions.flatten().next().expect("a partition");
-    let stranger = "00000000000077777777.log";
-    fs::write(partition.path().join(stranger), "?").expect("written");
+    let foreign = "00000000000077777777.log";
+    fs::write(partition.path().join(foreign), "?").expect("written");
     let before = contents(&data);
     let out = check(&data);
     assert!(out.status.success(), "{out:?}");
-    let told = said(&out);
-    let unlisted = told.lines().find(|line| line.contains("not listed by"));
+    let output = printed(&out);
+    let unlisted = output.lines().find(|line| line.contains("not listed by"));
     assert!(
-        unlisted.is_some_and(|line| line.contains(stranger)),
-        "{told}"
+        unlisted.is_some_and(|line| line.contains(foreign)),
+        "{output}"
     );
-    assert!(told.contains("lines/0\tstart=0 end=20000\t"), "{told}");
+    assert!(output.contains("lines/0\tstart=0 end=20000\t"), "{output}");
     assert!(
-        told.contains("partitions=1 damaged=0 records=20000 bytes="),
-        "{told}"
+        output.contains("partitions=1 damaged=0 records=20000 bytes="),
+        "{output}"
     );
     assert!(contents(&data) == before, "something was written");
     fs::remove_dir_all(&data).expect("removed");
@@ -66,22 +66,22 @@ fn damage_is_named_with_its_offsets_and_the_rest_is_read() {
     bytes[middle] ^= 1;
     fs::write(&first, &bytes).expect("written");
     let out = check(&data);
-    let (told, why) = (said(&out), failed(&out));
+    let (output, why) = (printed(&out), failed(&out));
     assert!(why.contains("1 of 1 partitions are damaged"), "{why}");
-    let damage = told.lines().find(|line| line.contains("DAMAGED"));
-    let damage = damage.unwrap_or_else(|| panic!("{told}"));
+    let damage = output.lines().find(|line| line.contains("DAMAGED"));
+    let damage = damage.unwrap_or_else(|| panic!("{output}"));
     assert!(damage.contains("KAFKA_STORAGE_ERROR"), "{damage}");
     let words: Vec<&str> = damage.split_whitespace().collect();
     let (from, to): (u64, u64) = (words[2].parse().expect("from"), {
         words[4].trim_end_matches(':').parse().expect("to")
     });
     let rest = format!("damaged=1 records={} ", 20_000 - (to - from));
-    assert!(told.contains(&rest), "{told}");
+    assert!(output.contains(&rest), "{output}");
     fs::remove_dir_all(&data).expect("removed");
 }
 
 #[test]
-fn what_no_broker_would_start_on_is_refused_with_its_reason() {
+fn check_refuses_what_a_start_refuses_for_the_same_reason() {
     let data = filled("refused");
     let ring = data.join("journal/shard-0.ring");
     let file = fs::OpenOptions::new().write(true).open(&ring);
@@ -90,21 +90,24 @@ fn what_no_broker_would_start_on_is_refused_with_its_reason() {
     let before = contents(&data);
     let check = check(&data);
     let reason = reason.split("stopped: ").last().expect("a reason").trim();
-    let told = refused(&check);
-    assert!(told.contains(reason), "{told} {reason}");
+    let output = refused(&check);
+    assert!(output.contains(reason), "{output} {reason}");
     assert!(contents(&data) == before, "something was written");
     fs::remove_dir_all(&data).expect("removed");
 }
 
 #[test]
-fn a_folder_in_use_or_none_at_all_is_not_looked_at() {
-    let data = folder("used");
-    let told = refused(&check(&data));
-    assert!(told.contains("not a Seedlog data directory"), "{told}");
+fn check_refuses_a_locked_or_missing_directory() {
+    let data = scratch_dir("used");
+    let output = refused(&check(&data));
+    assert!(output.contains("not a Seedlog data directory"), "{output}");
     assert!(!data.exists());
     let broker = start(&data);
-    let told = refused(&check(&data));
-    assert!(told.contains(&broker.process.id().to_string()), "{told}");
+    let output = refused(&check(&data));
+    assert!(
+        output.contains(&broker.process.id().to_string()),
+        "{output}"
+    );
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
 }

@@ -61,15 +61,15 @@ pub fn produce(broker: &Broker, numbers: std::ops::Range<u32>) {
 }
 
 pub fn consumed(broker: &Broker, more: &str) -> Vec<u32> {
-    let told = client(broker, &words(&format!("consume t --until-end{more}")));
-    let mut numbers = Vec::from_iter(told.lines().map(|line| line.parse::<u32>().expect(line)));
+    let output = client(broker, &words(&format!("consume t --until-end{more}")));
+    let mut numbers = Vec::from_iter(output.lines().map(|line| line.parse::<u32>().expect(line)));
     numbers.sort();
     numbers
 }
 
 #[test]
 fn records_and_a_group_outlive_a_killed_leader() {
-    let data = folder("cluster");
+    let data = scratch_dir("cluster");
     let each = [1, 2, 3].map(|id| {
         let more = format!("--cluster-id test --format-if-empty --metrics-port 0 --shards {id}");
         spawned(&mut member(&data.join(id.to_string()), 7100, id, &more))
@@ -90,13 +90,13 @@ fn records_and_a_group_outlive_a_killed_leader() {
         3,
         "{metrics}"
     );
-    let told = until(
+    let output = until(
         || client(&brokers[0], &words("topic describe t")),
-        |told| told.matches(',').count() == 3 * 4,
+        |output| output.matches(',').count() == 3 * 4,
     );
-    let leader = (1..=3).position(|id| told.contains(&format!("  0  leader={id} ")));
+    let leader = (1..=3).position(|id| output.contains(&format!("  0  leader={id} ")));
     assert_eq!(
-        stop(&mut brokers.remove(leader.expect(&told)), "-KILL"),
+        stop(&mut brokers.remove(leader.expect(&output)), "-KILL"),
         None
     );
     produce(&brokers[0], 100..200);
@@ -110,19 +110,19 @@ fn records_and_a_group_outlive_a_killed_leader() {
 
 #[test]
 fn three_in_one_process_come_back_with_their_records() {
-    let data = folder("three");
-    for life in 0..2 {
+    let data = scratch_dir("three");
+    for incarnation in 0..2 {
         let mut all = started(dev(&data).args(["--brokers", "3"]));
-        produce(&all, 10 * life..10 * life + 10);
-        assert_eq!(consumed(&all, ""), Vec::from_iter(0..10 * life + 10));
+        produce(&all, 10 * incarnation..10 * incarnation + 10);
+        assert_eq!(consumed(&all, ""), Vec::from_iter(0..10 * incarnation + 10));
         assert_eq!(stop(&mut all, "-TERM"), Some(0));
     }
     fs::remove_dir_all(&data).expect("removed");
 }
 
 #[test]
-fn a_broker_says_what_it_waits_for_and_its_folder_is_nobody_elses() {
-    let data = folder("forming");
+fn a_broker_logs_what_it_waits_for_and_refuses_a_foreign_directory() {
+    let data = scratch_dir("forming");
     let first = data.join("1");
     let refusal = |id, more| refused(&output_of(&mut member(&first, 7200, id, more)));
     assert!(refusal(1, "--cluster-id a").contains("--format-if-empty"));
@@ -134,7 +134,7 @@ fn a_broker_says_what_it_waits_for_and_its_folder_is_nobody_elses() {
         "--cluster-id a --format-if-empty",
     ));
     assert!(logged(&mut one.process, "waits for broker 2").contains("broker 3"));
-    let stranger = spawned(&mut member(
+    let foreign = spawned(&mut member(
         &data.join("2"),
         7200,
         2,
@@ -142,20 +142,23 @@ fn a_broker_says_what_it_waits_for_and_its_folder_is_nobody_elses() {
     ));
     logged(&mut one.process, ": its cluster id");
     assert_eq!(stop(&mut one, "-TERM"), Some(0));
-    drop(stranger);
-    for told in [
+    drop(foreign);
+    for output in [
         refusal(2, "--cluster-id a"),
         refusal(1, "--cluster-id b"),
         refused(&output_of(&mut dev(&first))),
     ] {
-        assert!(told.contains("belongs to broker 1 of cluster"), "{told}");
+        assert!(
+            output.contains("belongs to broker 1 of cluster"),
+            "{output}"
+        );
     }
     fs::remove_dir_all(&data).expect("removed");
 }
 
 #[test]
 fn a_file_formats_and_starts_a_node_and_a_flag_goes_before_it() {
-    let data = folder("file");
+    let data = scratch_dir("file");
     fs::create_dir_all(&data).expect("made");
     let (file, peer) = (data.join("seedlog.toml"), address(7951));
     let with_file = |text: &str, first: &str| {
@@ -213,8 +216,8 @@ fn a_file_formats_and_starts_a_node_and_a_flag_goes_before_it() {
 }
 
 #[test]
-fn founders_that_come_back_empty_are_not_followed() {
-    let data = folder("refounded");
+fn initial_voters_that_come_back_empty_are_not_followed() {
+    let data = scratch_dir("refounded");
     let start = |name: &str, id: usize| {
         spawned(&mut member(
             &data.join(format!("{name}{id}")),

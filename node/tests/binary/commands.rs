@@ -11,7 +11,7 @@ use crate::process::*;
 
 #[test]
 fn what_consume_prints_as_json_produce_takes() {
-    let data = folder("json");
+    let data = scratch_dir("json");
     let broker = start(&data);
     for topic in ["from", "to"] {
         client(&broker, &["topic", "create", topic, "--partitions", "3"]);
@@ -51,8 +51,8 @@ fn what_consume_prints_as_json_produce_takes() {
 }
 
 #[test]
-fn reading_begins_where_it_is_told_to() {
-    let data = folder("from");
+fn consume_starts_at_the_given_position() {
+    let data = scratch_dir("from");
     let broker = start(&data);
     let old = b"{\"value\": \"old\", \"timestamp\": 1000}\n{\"value\": \"new\"}\n";
     client_with(&broker, &["produce", "times", "-o", "json"], old);
@@ -75,10 +75,10 @@ fn reading_begins_where_it_is_told_to() {
     fs::remove_dir_all(&data).expect("removed");
 }
 
-/// `consume | head` is no failure, and ends whether or not there is more to print.
+/// `consume | header` is no failure, and ends whether or not there is more to print.
 #[test]
-fn who_has_read_enough_makes_no_error() {
-    let data = folder("enough");
+fn a_closed_output_pipe_is_not_an_error() {
+    let data = scratch_dir("enough");
     let broker = start(&data);
     for (topic, count) in [("large", 50_000), ("small", 1)] {
         let lines = "a line that is printed\n".repeat(count);
@@ -92,8 +92,8 @@ fn who_has_read_enough_makes_no_error() {
         out.read_exact(&mut first).expect("read");
         drop(out);
         let out = ended(process);
-        let told = (out.status.code(), out.stderr);
-        assert_eq!(told, (Some(0), Vec::new()), "{topic}");
+        let output = (out.status.code(), out.stderr);
+        assert_eq!(output, (Some(0), Vec::new()), "{topic}");
     }
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
@@ -101,7 +101,7 @@ fn who_has_read_enough_makes_no_error() {
 
 #[test]
 fn lines_go_into_a_topic_that_takes_little_at_once() {
-    let data = folder("little");
+    let data = scratch_dir("little");
     let broker = start(&data);
     let little = ["topic", "create", "little", "--config"];
     client(
@@ -120,7 +120,7 @@ fn lines_go_into_a_topic_that_takes_little_at_once() {
 /// A topic refuses a whole batch for one record's timestamp. In a stream, those before it are written all the same.
 #[test]
 fn a_record_from_the_future_takes_none_before_it_with_it() {
-    let data = folder("future");
+    let data = scratch_dir("future");
     let broker = start(&data);
     client(&broker, &["topic", "create", "times"]);
     let mut command = Command::new(SEEDLOG);
@@ -132,12 +132,12 @@ fn a_record_from_the_future_takes_none_before_it_with_it() {
     let input = [line("one", ""), line("two", ""), far, line("three", "")].concat();
     let mut stdin = process.stdin.take().expect("piped");
     stdin.write_all(input.as_bytes()).expect("read");
-    let told = failed(&ended(process));
+    let output = failed(&ended(process));
     drop(stdin);
-    assert!(told.contains("INVALID_TIMESTAMP"), "{told}");
+    assert!(output.contains("INVALID_TIMESTAMP"), "{output}");
     assert!(
-        told.contains("line 3 of the input") && told.contains("the lines before it were sent"),
-        "{told}"
+        output.contains("line 3 of the input") && output.contains("the lines before it were sent"),
+        "{output}"
     );
     let read = client(&broker, &["consume", "times", "--until-end"]);
     assert!(
@@ -151,7 +151,7 @@ fn a_record_from_the_future_takes_none_before_it_with_it() {
 /// In a stream, the lines before a bad one are still sent. If that fails too, both errors are reported.
 #[test]
 fn a_bad_line_hides_no_record_that_was_refused() {
-    let data = folder("hides");
+    let data = scratch_dir("hides");
     let broker = start(&data);
     client(&broker, &words("topic create little"));
     let mut command = Command::new(SEEDLOG);
@@ -169,10 +169,10 @@ fn a_bad_line_hides_no_record_that_was_refused() {
     let input = format!("{{\"value\": \"{}\"}}\nno json\n", "x".repeat(1000));
     stdin.write_all(input.as_bytes()).expect("read");
     drop(stdin);
-    let told = failed(&ended(process));
-    assert!(told.contains("1 records acknowledged"), "{told}");
-    assert!(told.contains("line 3 of the input"), "{told}");
-    assert!(told.contains("MESSAGE_TOO_LARGE"), "{told}");
+    let output = failed(&ended(process));
+    assert!(output.contains("1 records acknowledged"), "{output}");
+    assert!(output.contains("line 3 of the input"), "{output}");
+    assert!(output.contains("MESSAGE_TOO_LARGE"), "{output}");
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
 }
@@ -228,7 +228,7 @@ fn await_records(broker: &Broker, topic: &str, wanted: &str) {
 /// The producer reconnects after an idle connection was closed, and a signal makes it report incomplete input.
 #[test]
 fn a_quiet_source_loses_no_line_with_its_connection_and_says_that_it_was_stopped() {
-    let data = folder("quiet");
+    let data = scratch_dir("quiet");
     let broker = start(&data);
     client(&broker, &["topic", "create", "quiet"]);
     let proxy = proxy(&broker);
@@ -244,9 +244,9 @@ fn a_quiet_source_loses_no_line_with_its_connection_and_says_that_it_was_stopped
     await_records(&broker, "quiet", "one\ntwo\n");
     send_to(&process, "-TERM");
     let out = ended(process);
-    let told = String::from_utf8_lossy(&out.stderr).into_owned();
-    assert_eq!(out.status.code(), Some(130), "{told}");
-    assert!(told.starts_with("2 records acknowledged"), "{told}");
+    let output = String::from_utf8_lossy(&out.stderr).into_owned();
+    assert_eq!(out.status.code(), Some(130), "{output}");
+    assert!(output.starts_with("2 records acknowledged"), "{output}");
     drop((input, broker));
     fs::remove_dir_all(&data).expect("removed");
 }
@@ -254,7 +254,7 @@ fn a_quiet_source_loses_no_line_with_its_connection_and_says_that_it_was_stopped
 /// A long-running consumer meets pauses, closed connections and broker restarts.
 #[test]
 fn a_reader_goes_on_after_a_pause_and_with_the_next_broker() {
-    let data = folder("reader");
+    let data = scratch_dir("reader");
     let mut broker = start(&data);
     client(&broker, &["topic", "create", "read"]);
     let proxy = proxy(&broker);
@@ -272,7 +272,7 @@ fn a_reader_goes_on_after_a_pause_and_with_the_next_broker() {
     reads(&broker, "one\n");
     // Ctrl-Z and `fg` interrupt the wait for a response, but must not cause a reconnect.
     for _ in 0..3 {
-        hold_still(&process);
+        suspend(&process);
         send_to(&process, "-CONT");
         reads(&broker, "after a pause\n");
     }
@@ -292,7 +292,7 @@ fn a_reader_goes_on_after_a_pause_and_with_the_next_broker() {
 
 /// With `2>&1 | less`, a broker would drop the line, but a command must wait to print its error.
 #[test]
-fn a_command_waits_until_its_failure_can_be_told() {
+fn a_command_waits_for_a_full_pipe_to_print_its_error() {
     let (mut reader, writer) = crate::full_pipe();
     let mut command = Command::new(SEEDLOG);
     command.args(["topic", "ls", "-b", "127.0.0.1:1"]);
@@ -302,17 +302,17 @@ fn a_command_waits_until_its_failure_can_be_told() {
     // It does nothing else that waits: a closed port refuses at once.
     let state = || fs::read_to_string(format!("/proc/{}/stat", process.id())).expect("not reaped");
     until(state, |it| it.contains(") S ") || it.contains(") Z "));
-    let mut told = String::new();
-    reader.read_to_string(&mut told).expect("text");
-    assert!(told.contains("Connection refused"));
+    let mut output = String::new();
+    reader.read_to_string(&mut output).expect("text");
+    assert!(output.contains("Connection refused"));
     assert_eq!(ended(process).status.code(), Some(3));
 }
 
 /// The parent may read standard error only after the process has exited.
 #[test]
-fn a_broker_does_not_wait_until_its_failure_can_be_told() {
+fn a_failing_broker_does_not_wait_for_a_full_pipe() {
     let (_reader, writer) = crate::full_pipe();
-    let mut command = dev(&folder("absent"));
+    let mut command = dev(&scratch_dir("absent"));
     let process = command.arg("--must-exist").stderr(writer).spawn();
     assert_eq!(ended(process.expect("run")).status.code(), Some(1));
 }
@@ -324,19 +324,19 @@ fn the_reason_for_a_stop_arrives_whole_behind_a_full_pipe() {
     let long = std::env::temp_dir().join("absent/".repeat(1000));
     let process = dev(&long).arg("--must-exist").stderr(writer).spawn();
     assert_eq!(ended(process.expect("run")).status.code(), Some(1));
-    let mut told = String::new();
-    reader.read_to_string(&mut told).expect("text");
-    let told = told.trim_start_matches('x');
+    let mut output = String::new();
+    reader.read_to_string(&mut output).expect("text");
+    let output = output.trim_start_matches('x');
     assert!(
-        told.contains(&format!("seedlog: {}", long.display())) && told.ends_with('\n'),
-        "{told}"
+        output.contains(&format!("seedlog: {}", long.display())) && output.ends_with('\n'),
+        "{output}"
     );
 }
 
 /// This takes half a minute, the interval at which `consume` checks for new partitions.
 #[test]
 fn a_partition_that_is_added_meanwhile_is_written_and_read_and_nothing_twice() {
-    let data = folder("added");
+    let data = scratch_dir("added");
     let broker = start(&data);
     client(&broker, &words("topic create t"));
     let [mut writer, mut reader] = ["produce t -o json", "consume t"].map(|line| {

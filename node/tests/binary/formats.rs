@@ -12,7 +12,7 @@ const KEPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/folders");
 pub fn copy_of(name: &str, test: &str) -> PathBuf {
     let (kept, data) = (
         Path::new(KEPT).join(name),
-        folder(&format!("format-{name}-{test}")),
+        scratch_dir(&format!("format-{name}-{test}")),
     );
     for (path, bytes) in contents(&kept) {
         let path = data.join(path.strip_prefix(&kept).expect("below it"));
@@ -23,7 +23,7 @@ pub fn copy_of(name: &str, test: &str) -> PathBuf {
 }
 
 #[test]
-fn every_kept_folder_is_checked_read_and_written_to() {
+fn every_saved_directory_is_checked_read_and_written_to() {
     let entries = fs::read_dir(KEPT)
         .expect("folders")
         .flatten()

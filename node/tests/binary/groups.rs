@@ -50,7 +50,7 @@ fn remove(broker: Broker, data: &Path) {
 
 #[test]
 fn a_group_goes_on_where_it_has_stopped_or_is_reset_to() {
-    let data = folder("group-reset");
+    let data = scratch_dir("group-reset");
     let broker = started(&mut dev_for_groups(&data));
     let lines = (0..4).map(|n| format!("{{\"value\": \"{n}\", \"timestamp\": {}}}\n", n * 1000));
     client_with(
@@ -72,10 +72,10 @@ fn a_group_goes_on_where_it_has_stopped_or_is_reset_to() {
         ("--shift -99", 0),
         ("--shift 9223372036854775807", 4),
     ] {
-        let told = run(&broker, &format!("group reset g {how}"));
+        let output = run(&broker, &format!("group reset g {how}"));
         assert!(
-            told.starts_with(&format!("t/0  4 -> {to}\nnothing")),
-            "{how}: {told}"
+            output.starts_with(&format!("t/0  4 -> {to}\nnothing")),
+            "{how}: {output}"
         );
     }
     run(&broker, "group reset g --shift -2 --execute");
@@ -92,17 +92,17 @@ fn a_group_goes_on_where_it_has_stopped_or_is_reset_to() {
 }
 
 #[test]
-fn a_member_reads_and_commits_by_topic_id_and_asks_no_metadata_for_that() {
-    let data = folder("group-ids");
+fn a_member_fetches_and_commits_by_topic_id_without_metadata_requests() {
+    let data = scratch_dir("group-ids");
     let broker = started(&mut dev_for_groups(&data));
     client_with(&broker, &words("produce t"), b"one\n");
-    let (address, asked) = watched(&broker);
+    let (address, requests) = watched(&broker);
     let line = format!("consume t -g g --until-end -b {address}");
     assert_eq!(
         output_of(Command::new(SEEDLOG).args(words(&line))).stdout,
         b"one\n"
     );
-    let later = asked.try_iter().skip_while(|it| it.0 != FETCH);
+    let later = requests.try_iter().skip_while(|it| it.0 != FETCH);
     let later = later.filter(|it| [FETCH, METADATA, OFFSET_COMMIT].contains(&it.0));
     // The first versions with ids are 13 and 10.
     let later = Vec::from_iter(later);
@@ -115,10 +115,10 @@ fn a_member_reads_and_commits_by_topic_id_and_asks_no_metadata_for_that() {
 
 #[test]
 fn members_share_partitions_and_hand_them_over_without_a_repeat() {
-    let data = folder("group-members");
+    let data = scratch_dir("group-members");
     let broker = started(&mut dev_for_groups(&data));
     run(&broker, "topic create t --partitions 4");
-    let outs = ["first", "second"].map(|name| folder(&format!("group-{name}")));
+    let outs = ["first", "second"].map(|name| scratch_dir(&format!("group-{name}")));
     let joined = |at: usize| member(&broker, File::create(&outs[at]).expect("made"));
     let printed = |at: usize| fs::read_to_string(&outs[at]).unwrap_or_default();
     let produce = |round: usize| {
@@ -152,10 +152,10 @@ fn members_share_partitions_and_hand_them_over_without_a_repeat() {
     read_up_to(120);
     send_to(&second, "-INT");
     ends_cleanly(second);
-    let told = run(&broker, "group describe g");
+    let output = run(&broker, "group describe g");
     assert!(
-        told.contains("members=0") && told.matches("lag=0").count() == 4,
-        "{told}"
+        output.contains("members=0") && output.matches("lag=0").count() == 4,
+        "{output}"
     );
     let mut all = Vec::from_iter(
         read_up_to(120)
@@ -171,7 +171,7 @@ fn members_share_partitions_and_hand_them_over_without_a_repeat() {
 
 #[test]
 fn what_could_not_be_printed_is_not_committed() {
-    let data = folder("group-pipe");
+    let data = scratch_dir("group-pipe");
     let broker = started(&mut dev_for_groups(&data));
     // More than a pipe holds, in one batch.
     client_with(
@@ -184,17 +184,17 @@ fn what_could_not_be_printed_is_not_committed() {
     std::io::Read::read_exact(&mut out, &mut [0]).expect("a byte");
     drop(out);
     ends_cleanly(process);
-    let told = run(&broker, "group describe g");
+    let output = run(&broker, "group describe g");
     assert!(
-        told.contains("members=0") && told.contains("lag=1"),
-        "{told}"
+        output.contains("members=0") && output.contains("lag=1"),
+        "{output}"
     );
     remove(broker, &data);
 }
 
 #[test]
-fn who_does_not_revoke_is_named() {
-    let data = folder("group-why");
+fn a_member_that_does_not_revoke_is_named() {
+    let data = scratch_dir("group-why");
     let broker = started(&mut dev_for_groups(&data));
     run(&broker, "topic create t --partitions 2");
     let beat = |member_epoch| {
@@ -207,8 +207,8 @@ fn who_does_not_revoke_is_named() {
             owned: (member_epoch == 0).then(Vec::new),
             ..ConsumerGroupHeartbeatRequest::default()
         };
-        match ask(&broker, &Request::ConsumerGroupHeartbeat(request)) {
-            Response::ConsumerGroupHeartbeat(told) => told.member_epoch,
+        match call(&broker, &Request::ConsumerGroupHeartbeat(request)) {
+            Response::ConsumerGroupHeartbeat(output) => output.member_epoch,
             other => panic!("{other:?}"),
         }
     };
@@ -227,7 +227,7 @@ fn who_does_not_revoke_is_named() {
 
 #[test]
 fn a_classic_group_is_described_with_its_owners() {
-    let data = folder("group-classic");
+    let data = scratch_dir("group-classic");
     let broker = started(&mut dev_for_groups(&data));
     run(&broker, "topic create t");
     run(&broker, "group reset g --to 0 --topic t --execute");
@@ -243,8 +243,8 @@ fn a_classic_group_is_described_with_its_owners() {
             }],
             ..JoinGroupRequest::default()
         };
-        match ask(&broker, &Request::JoinGroup(request)) {
-            Response::JoinGroup(told) => told,
+        match call(&broker, &Request::JoinGroup(request)) {
+            Response::JoinGroup(output) => output,
             other => panic!("{other:?}"),
         }
     };
@@ -270,7 +270,7 @@ fn a_classic_group_is_described_with_its_owners() {
         }],
         ..SyncGroupRequest::default()
     };
-    ask(&broker, &Request::SyncGroup(sync));
+    call(&broker, &Request::SyncGroup(sync));
     let owned = format!("t/0  committed=0 end=0 lag=0 owner={}", joined.member_id);
     described_with(&broker, &["state=Stable", &owned]);
     remove(broker, &data);

@@ -17,10 +17,10 @@ fn shown(line: &str, path: &Path) -> String {
 }
 
 /// The files with this extension whose directory's name starts with `dir`.
-fn files(data: &Path, folder: &str, extension: &str) -> Vec<PathBuf> {
+fn files(data: &Path, scratch_dir: &str, extension: &str) -> Vec<PathBuf> {
     let paths = contents(data).into_keys().filter(|path| {
         let parent = path.parent().and_then(Path::file_name).unwrap_or_default();
-        parent.to_string_lossy().starts_with(folder)
+        parent.to_string_lossy().starts_with(scratch_dir)
             && path.extension().is_some_and(|it| it == extension)
     });
     paths.collect()
@@ -29,29 +29,29 @@ fn files(data: &Path, folder: &str, extension: &str) -> Vec<PathBuf> {
 /// Forces a partition's records into segments. A clean shutdown leaves recent records only in the journal, but
 /// resharding writes them out. The topic's random id determines the shard, so shard counts are tried until the
 /// partition has moved.
-fn write_segments(data: &Path, folder: &str) {
+fn write_segments(data: &Path, scratch_dir: &str) {
     for shards in ["3", "4", "5", "7", "11", "13"] {
         let mut broker = started(dev(data).args(["--shards", shards]));
         assert_eq!(stop(&mut broker, "-TERM"), Some(0));
-        if !files(data, folder, "log").is_empty() {
+        if !files(data, scratch_dir, "log").is_empty() {
             return;
         }
     }
-    panic!("{folder} has no segment");
+    panic!("{scratch_dir} has no segment");
 }
 
 #[test]
 fn a_topic_is_altered_as_a_whole_or_not_at_all() {
-    let data = folder("alter");
+    let data = scratch_dir("alter");
     let broker = start(&data);
     let run = |line| client(&broker, &words(line));
     run("topic create t --config segment.ms=5000");
     run("topic alter t --config retention.ms=7000 --delete-config segment.ms --partitions 3");
-    let told = run("topic describe t");
-    assert_eq!(told.matches("leader=").count(), 3, "{told}");
+    let output = run("topic describe t");
+    assert_eq!(output.matches("leader=").count(), 3, "{output}");
     assert!(
-        told.ends_with("end=0\n  config retention.ms=7000\n"),
-        "{told}"
+        output.ends_with("end=0\n  config retention.ms=7000\n"),
+        "{output}"
     );
     for line in [
         "topic alter t --config retention.ms=1 --partitions 2",
@@ -60,14 +60,14 @@ fn a_topic_is_altered_as_a_whole_or_not_at_all() {
     ] {
         assert!(client_refused(&broker, &words(line)).contains("topic "));
     }
-    assert_eq!(run("topic describe t"), told);
+    assert_eq!(run("topic describe t"), output);
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
 }
 
 #[test]
 fn a_compacted_log_is_read_checked_and_inspected() {
-    let data = folder("compacted");
+    let data = scratch_dir("compacted");
     let mut broker = started(dev_for_groups(&data).args(["--shards", "2"]));
     // Each line comes from its own producer, whose last batch survives as an empty header. The final tombstone is
     // removed.
@@ -92,27 +92,27 @@ fn a_compacted_log_is_read_checked_and_inspected() {
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
     write_segments(&data, "__consumer_offsets");
     let before = contents(&data);
-    let told = shown("check", &data);
+    let output = shown("check", &data);
     assert!(
-        told.contains("t/0\tstart=0 end=5") && !told.contains("not listed"),
-        "{told}"
+        output.contains("t/0\tstart=0 end=5") && !output.contains("not listed"),
+        "{output}"
     );
-    let segments = |folder| {
+    let segments = |scratch_dir| {
         String::from_iter(
-            files(&data, folder, "log")
+            files(&data, scratch_dir, "log")
                 .iter()
                 .map(|it| shown("inspect segment --records", it)),
         )
     };
-    let told = segments("t-0");
+    let output = segments("t-0");
     assert!(
-        told.contains("key=\"a\" value=\"3\"") && !told.contains("value=\"1\""),
-        "{told}"
+        output.contains("key=\"a\" value=\"3\"") && !output.contains("value=\"1\""),
+        "{output}"
     );
-    let told = segments("__consumer_offsets");
+    let output = segments("__consumer_offsets");
     assert!(
-        told.contains("group=\"g\" Offset(\"t\", 0, Some(OffsetValue { offset: 5"),
-        "{told}"
+        output.contains("group=\"g\" Offset(\"t\", 0, Some(OffsetValue { offset: 5"),
+        "{output}"
     );
     assert!(contents(&data) == before, "something was written");
     fs::remove_dir_all(&data).expect("removed");
@@ -120,10 +120,13 @@ fn a_compacted_log_is_read_checked_and_inspected() {
 
 #[test]
 fn a_bad_checksum_is_shown_in_a_journal_and_in_a_segment() {
-    let data = folder("inspect");
+    let data = scratch_dir("inspect");
     let mut broker = started(dev(&data).args(["--shards", "1"]));
     client_with(&broker, &["produce", "t"], b"needle\n");
-    let (ring, copy) = (data.join("journal/shard-0.ring"), folder("inspect-copy"));
+    let (ring, copy) = (
+        data.join("journal/shard-0.ring"),
+        scratch_dir("inspect-copy"),
+    );
     let spoiled = |line, path: &Path| {
         let mut bytes = fs::read(path).expect("read");
         let at = bytes.windows(6).position(|it| it == b"needle");
@@ -137,10 +140,10 @@ fn a_bad_checksum_is_shown_in_a_journal_and_in_a_segment() {
         out
     };
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
-    let told = shown("inspect journal --all", &ring);
+    let output = shown("inspect journal --all", &ring);
     assert!(
-        told.contains("Batch offsets=0..0 records=1") && told.ends_with("damaged=0\n"),
-        "{told}"
+        output.contains("Batch offsets=0..0 records=1") && output.ends_with("damaged=0\n"),
+        "{output}"
     );
     spoiled("inspect journal --all", &ring);
     write_segments(&data, "t-0");

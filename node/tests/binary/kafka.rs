@@ -13,11 +13,11 @@ use seedlog_net::client::Connection;
 use seedlog_net::records::{self, Record};
 
 use crate::cluster::{logged, member, produce};
-use crate::operate::says;
+use crate::operate::wait_for_output;
 use crate::process::*;
 
 /// Sends a request at this version, and unwraps the response of the same API.
-macro_rules! ask_at {
+macro_rules! call_at {
     ($broker:expr, $version:expr, $api:ident, $request:expr) => {
         match exchange($broker, $version, &Request::$api($request)) {
             Response::$api(response) => response,
@@ -35,8 +35,8 @@ fn exchange(broker: &Broker, version: i16, request: &Request) -> Response {
         let mut chunk = [0; 4096];
         let size = stream.read(&mut chunk).expect("read");
         assert_ne!(size, 0, "closed");
-        let answers = codec.receive(chunk[..size].to_vec().into());
-        if let Some((_, response)) = answers.expect("an answer").pop() {
+        let responses = codec.receive(chunk[..size].to_vec().into());
+        if let Some((_, response)) = responses.expect("an answer").pop() {
             return response;
         }
     }
@@ -54,7 +54,7 @@ fn named(name: &str) -> TopicRef {
     }
 }
 
-/// Asks for one partition on these brokers.
+/// Builds a request for a topic with one partition on these brokers.
 fn creation(name: &str, brokers: &[i32]) -> CreateTopicsRequest {
     let mut topic = NewTopic {
         name: name.into(),
@@ -76,7 +76,7 @@ fn creation(name: &str, brokers: &[i32]) -> CreateTopicsRequest {
 }
 
 fn create(broker: &Broker, name: &str, brokers: &[i32]) -> ErrorCode {
-    ask_at!(broker, 7, CreateTopics, creation(name, brokers)).topics[0].error
+    call_at!(broker, 7, CreateTopics, creation(name, brokers)).topics[0].error
 }
 
 fn broker_config(broker: &Broker, id: &str, key: &str) -> String {
@@ -85,7 +85,7 @@ fn broker_config(broker: &Broker, id: &str, key: &str) -> String {
         resource_name: id.into(),
         keys: Some(vec![key.into()]),
     }];
-    let told = ask_at!(
+    let output = call_at!(
         broker,
         4,
         DescribeConfigs,
@@ -94,12 +94,12 @@ fn broker_config(broker: &Broker, id: &str, key: &str) -> String {
             ..Default::default()
         }
     );
-    told.results[0].configs[0].value.clone().expect(key)
+    output.results[0].configs[0].value.clone().expect(key)
 }
 
 #[test]
-fn a_cluster_keeps_the_settings_that_founded_it_and_a_broker_with_others_warns() {
-    let data = folder("settings");
+fn a_cluster_keeps_its_bootstrap_settings_and_a_broker_with_others_warns() {
+    let data = scratch_dir("settings");
     let first = " --config log.retention.hours=24 --config min.insync.replicas=3";
     let [one, two, mut three] = [1, 2, 3]
         .map(|id| start_member(&data, 8600, id, first))
@@ -137,20 +137,20 @@ fn a_follower_serves_consumers_that_know_of_followers(follower: &Broker) {
             topics,
             ..Default::default()
         };
-        let told = &ask_at!(follower, version, Fetch, request).topics[0].partitions[0];
-        format!("{:?} {}", told.error, told.high_watermark)
+        let output = &call_at!(follower, version, Fetch, request).topics[0].partitions[0];
+        format!("{:?} {}", output.error, output.high_watermark)
     };
     until(|| fetch(11, -1), |it| it == "None 10");
     assert_eq!(fetch(10, -2), "None 10");
     assert_eq!(fetch(10, -1), "NotLeaderOrFollower -1");
     let topics = vec![TopicIndexes::new(named("t"), vec![0])];
-    let told = ask_at!(
+    let output = call_at!(
         follower,
         0,
         DescribeProducers,
         DescribeProducersRequest { topics }
     );
-    assert_eq!(told.topics[0].partitions[0].error, ErrorCode::None);
+    assert_eq!(output.topics[0].partitions[0].error, ErrorCode::None);
 }
 
 /// Produces a batch with this first sequence number, and returns the error code.
@@ -169,7 +169,7 @@ fn send_from(broker: &Broker, topic: &str, producer: i64, sequence: i32) -> Erro
         topics,
         ..Default::default()
     };
-    ask_at!(broker, 9, Produce, request).topics[0].partitions[0].error
+    call_at!(broker, 9, Produce, request).topics[0].partitions[0].error
 }
 
 fn an_only_replica_takes_an_unknown_producer_unless_it_has_refused_an_earlier_batch(
@@ -198,9 +198,10 @@ fn old_versions_of_update_features_reach_the_controller(broker: &Broker) {
             validate_only: false,
         };
         let results = || {
-            let told = ask_at!(broker, version, UpdateFeatures, request.clone()).results;
+            let output = call_at!(broker, version, UpdateFeatures, request.clone()).results;
             String::from_iter(
-                told.iter()
+                output
+                    .iter()
                     .map(|it| format!("{} {:?}", it.feature, it.error)),
             )
         };
@@ -209,14 +210,14 @@ fn old_versions_of_update_features_reach_the_controller(broker: &Broker) {
 }
 
 #[test]
-fn three_brokers_answer_as_kafka_does() {
-    let data = folder("answers");
+fn three_brokers_respond_as_kafka_does() {
+    let data = scratch_dir("answers");
     let mut brokers = Vec::from(
         [1, 2, 3]
             .map(|id| start_member(&data, 8700, id, ""))
             .map(ready),
     );
-    says(&brokers[0], "cluster status", "up=1,2,3");
+    wait_for_output(&brokers[0], "cluster status", "up=1,2,3");
     assert_eq!(create(&brokers[0], "t", &[1, 2]), ErrorCode::None);
     produce(&brokers[0], 0..10);
     a_follower_serves_consumers_that_know_of_followers(&brokers[1]);
@@ -225,7 +226,7 @@ fn three_brokers_answer_as_kafka_does() {
         .iter()
         .for_each(old_versions_of_update_features_reach_the_controller);
     assert_eq!(stop(&mut brokers.remove(1), "-KILL"), None);
-    says(&brokers[0], "cluster status", "fenced=2");
+    wait_for_output(&brokers[0], "cluster status", "fenced=2");
     assert_eq!(
         create(&brokers[0], "fenced", &[2]),
         ErrorCode::InvalidReplicaAssignment
@@ -241,29 +242,29 @@ fn three_brokers_answer_as_kafka_does() {
         topics,
         timeout_ms: 30_000,
     };
-    let told = ask_at!(&brokers[0], 2, DeleteRecords, request).topics[0].partitions[0];
-    assert_eq!((told.error, told.low_watermark), (ErrorCode::None, 4));
+    let output = call_at!(&brokers[0], 2, DeleteRecords, request).topics[0].partitions[0];
+    assert_eq!((output.error, output.low_watermark), (ErrorCode::None, 4));
     drop(brokers);
     fs::remove_dir_all(&data).expect("removed");
 }
 
 #[test]
-fn a_topic_is_created_though_the_controller_never_answers() {
-    let data = folder("resent");
+fn a_topic_is_created_although_the_controller_stalls() {
+    let data = scratch_dir("resent");
     let mut brokers = Vec::from(
         [1, 2, 3]
             .map(|id| start_member(&data, 8800, id, ""))
             .map(ready),
     );
-    says(&brokers[0], "cluster status", "up=1,2,3");
-    let quorum = ask_at!(
+    wait_for_output(&brokers[0], "cluster status", "up=1,2,3");
+    let quorum = call_at!(
         &brokers[0],
         2,
         DescribeQuorum,
         DescribeQuorumRequest::of_metadata()
     );
     let controller = brokers.remove(quorum.topics[0].partitions[0].leader.0 as usize - 1);
-    hold_still(&controller.process);
+    suspend(&controller.process);
     assert_eq!(create(&brokers[0], "t", &[1, 2, 3]), ErrorCode::None);
     drop((brokers, controller));
     fs::remove_dir_all(&data).expect("removed");

@@ -11,7 +11,7 @@ use seedlog_core::error_code::ErrorCode;
 
 use crate::cluster::{address, logged, member};
 use crate::metrics::get;
-use crate::operate::says;
+use crate::operate::wait_for_output;
 use crate::process::*;
 
 const NEW: &str = "--cluster-id test --format-if-empty --metrics-port 0 --shards 2";
@@ -41,7 +41,7 @@ fn metadata(at: &str) -> MetadataResponse {
         topics: Some(vec![topic().into()]),
         ..Default::default()
     };
-    match ask_at(at, &Request::Metadata(request)) {
+    match call_at(at, &Request::Metadata(request)) {
         Response::Metadata(it) => it,
         other => panic!("{other:?}"),
     }
@@ -54,7 +54,7 @@ fn fetch(at: &str, index: i32, fetch_offset: i64) -> FetchResponse {
         ..Default::default()
     }];
     let topics = vec![TopicFetch::new(topic(), partitions)];
-    match ask_at(
+    match call_at(
         at,
         &Request::Fetch(FetchRequest {
             topics,
@@ -105,11 +105,11 @@ fn hint(at: &str, index: i32) -> (Option<i32>, Vec<String>) {
         acks: -1,
         ..Default::default()
     });
-    let Response::Produce(told) = ask_at(at, &request) else {
+    let Response::Produce(output) = call_at(at, &request) else {
         panic!("another answer");
     };
-    let leader = told.topics[0].partitions[0].leader.as_ref();
-    (leader.map(|it| it.node.0), hosts(&told.endpoints))
+    let leader = output.topics[0].partitions[0].leader.as_ref();
+    (leader.map(|it| it.node.0), hosts(&output.endpoints))
 }
 
 /// Broker 2 has the listener at which `at` is, and broker 3 lacks it.
@@ -129,7 +129,7 @@ fn coordinators_are_found_at_the_listener(any: &Broker, at: &str) {
                 "cluster reassign __consumer_offsets --replicas {id} --wait"
             )),
         );
-        let Response::FindCoordinator(found) = ask_at(at, &find) else {
+        let Response::FindCoordinator(found) = call_at(at, &find) else {
             panic!("another answer");
         };
         let found = &found.coordinators[0];
@@ -141,8 +141,8 @@ fn coordinators_are_found_at_the_listener(any: &Broker, at: &str) {
 }
 
 #[test]
-fn a_client_is_told_the_addresses_of_the_listener_that_it_asked() {
-    let data = folder("listeners");
+fn a_client_gets_the_addresses_of_its_own_listener() {
+    let data = scratch_dir("listeners");
     let inside = |id: usize| {
         format!(
             " --listener inside://{}?advertise=broker-{id}:1",
@@ -153,7 +153,7 @@ fn a_client_is_told_the_addresses_of_the_listener_that_it_asked() {
         .map(|(id, more)| node(&data, 7320, id, &more))
         .map(ready);
     create_spread(&brokers[0]);
-    says(&brokers[0], "cluster status", "up=1,2,3 ");
+    wait_for_output(&brokers[0], "cluster status", "up=1,2,3 ");
     let (at, outside) = (&address(7331), metadata(&brokers[0].address));
     assert_eq!(
         hosts(&outside.brokers),
@@ -164,10 +164,10 @@ fn a_client_is_told_the_addresses_of_the_listener_that_it_asked() {
         brokers[2].address
     );
 
-    let told = metadata(at);
-    assert_eq!(hosts(&told.brokers), ["broker-1:1", "broker-2:1"]);
-    assert!([1, 2].contains(&told.controller.0), "{told:?}");
-    let partitions = told.topics[0]
+    let output = metadata(at);
+    assert_eq!(hosts(&output.brokers), ["broker-1:1", "broker-2:1"]);
+    assert!([1, 2].contains(&output.controller.0), "{output:?}");
+    let partitions = output.topics[0]
         .partitions
         .iter()
         .map(|it| (it.leader.0, it.error, it.offline_replicas.len()));
@@ -182,7 +182,7 @@ fn a_client_is_told_the_addresses_of_the_listener_that_it_asked() {
     assert_eq!(hint(at, 1), (Some(2), vec!["broker-2:1".into()]));
     assert_eq!(hint(at, 2), (None, Vec::new()));
     let Response::DescribeCluster(cluster) =
-        ask_at(at, &Request::DescribeCluster(Default::default()))
+        call_at(at, &Request::DescribeCluster(Default::default()))
     else {
         panic!("another answer");
     };
@@ -203,7 +203,7 @@ fn a_client_is_told_the_addresses_of_the_listener_that_it_asked() {
 
 #[test]
 fn lag_needs_no_advertised_address_and_no_local_replica() {
-    let data = folder("lag");
+    let data = scratch_dir("lag");
     let more = |id: usize| {
         format!(
             " --advertise {} --listener tools://{}",
@@ -242,7 +242,7 @@ fn lag_needs_no_advertised_address_and_no_local_replica() {
 
 #[test]
 fn the_client_port_is_closed_until_the_node_serves() {
-    let data = folder("closed-port");
+    let data = scratch_dir("closed-port");
     let more = format!(" --listener tools://{}", address(7511));
     let mut first = node(&data, 7500, 1, &more);
     logged(&mut first.process, "waits for broker 2");
@@ -260,7 +260,7 @@ fn the_client_port_is_closed_until_the_node_serves() {
 
 #[test]
 fn a_survivor_serves_committed_records_and_claims_no_end() {
-    let data = folder("survivor");
+    let data = scratch_dir("survivor");
     let [mut first, second, third] = [1, 2, 3].map(|id| node(&data, 7520, id, "")).map(ready);
     let port = metrics_address(&mut first);
     client(
@@ -272,12 +272,12 @@ fn a_survivor_serves_committed_records_and_claims_no_end() {
     until(|| get(&port, "/readyz/in-sync"), |it| it.contains("200 OK"));
     drop((second, third));
     let fetched = |offset| {
-        let told = fetch(&first.address, 0, offset)
+        let output = fetch(&first.address, 0, offset)
             .topics
             .remove(0)
             .partitions
             .remove(0);
-        format!("{:?} {}", told.error, told.bytes() > 0)
+        format!("{:?} {}", output.error, output.bytes() > 0)
     };
     until(|| fetched(2), |it| it == "NotLeaderOrFollower false");
     assert_eq!(
@@ -295,7 +295,7 @@ fn a_survivor_serves_committed_records_and_claims_no_end() {
 
 #[test]
 fn a_node_that_catches_up_is_ready_and_not_in_sync() {
-    let data = folder("catches-up");
+    let data = scratch_dir("catches-up");
     let [first, second, third] = [1, 2, 3].map(|id| node(&data, 7540, id, "")).map(ready);
     client(
         &first,
@@ -320,7 +320,7 @@ fn a_node_that_catches_up_is_ready_and_not_in_sync() {
             resource_name: String::new(),
             configs,
         }];
-        ask(
+        call(
             &first,
             &Request::IncrementalAlterConfigs(IncrementalAlterConfigsRequest {
                 resources,
@@ -341,7 +341,7 @@ fn a_node_that_catches_up_is_ready_and_not_in_sync() {
 
 #[test]
 fn dev_takes_listeners_on_loopback_only() {
-    let data = folder("dev-listeners");
+    let data = scratch_dir("dev-listeners");
     let listener = |at: &str| -> Command {
         let mut command = dev(&data);
         command.args(["--listener", &format!("other://{at}")]);

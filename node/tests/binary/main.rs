@@ -39,15 +39,18 @@ use seedlog_net::client::Connection;
 use process::*;
 
 #[test]
-fn a_second_process_names_folder_and_owner_and_writes_nothing() {
-    let data = folder("owner");
+fn a_second_process_names_directory_and_owner_and_writes_nothing() {
+    let data = scratch_dir("owner");
     let broker = start(&data);
     // The broker writes periodically, so stop it. It keeps the lock meanwhile.
-    hold_still(&broker.process);
+    suspend(&broker.process);
     let before = contents(&data);
-    let told = refused(&output_of(&mut dev(&data)));
-    assert!(told.contains(&data.display().to_string()), "{told}");
-    assert!(told.contains(&broker.process.id().to_string()), "{told}");
+    let output = refused(&output_of(&mut dev(&data)));
+    assert!(output.contains(&data.display().to_string()), "{output}");
+    assert!(
+        output.contains(&broker.process.id().to_string()),
+        "{output}"
+    );
     assert!(contents(&data) == before, "something was written");
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
@@ -55,18 +58,18 @@ fn a_second_process_names_folder_and_owner_and_writes_nothing() {
 
 /// Otherwise its open files would take records that no start finds, or a second broker could start.
 #[test]
-fn a_broker_whose_folder_or_lock_or_journal_is_gone_ends() {
+fn a_broker_whose_directory_or_lock_or_journal_is_gone_ends() {
     for gone in ["", "lock", "journal", "journal/shard-0.ring"] {
-        let (data, moved) = (folder("removed"), folder("removed-moved"));
+        let (data, moved) = (scratch_dir("removed"), scratch_dir("removed-moved"));
         let mut broker = started(dev(&data).stderr(Stdio::piped()));
         fs::rename(data.join(gone), &moved).expect("moved");
-        let mut told = String::new();
+        let mut output = String::new();
         let stderr = broker.process.stderr.as_mut().expect("piped");
-        stderr.read_to_string(&mut told).expect("text");
+        stderr.read_to_string(&mut output).expect("text");
         let code = broker.process.wait().expect("ended").code();
-        assert_eq!(code, Some(1), "{told}");
-        assert!(told.contains(&data.display().to_string()), "{told}");
-        assert!(told.contains("while the broker ran"), "{told}");
+        assert_eq!(code, Some(1), "{output}");
+        assert!(output.contains(&data.display().to_string()), "{output}");
+        assert!(output.contains("while the broker ran"), "{output}");
         // Until it noticed it may have made files anew.
         for path in [data, moved] {
             let _ = fs::remove_dir_all(&path).or_else(|_| fs::remove_file(&path));
@@ -76,7 +79,7 @@ fn a_broker_whose_folder_or_lock_or_journal_is_gone_ends() {
 
 #[test]
 fn both_signals_stop_cleanly_and_topics_stay() {
-    let data = folder("signals");
+    let data = scratch_dir("signals");
     for (number, signal) in ["-TERM", "-INT"].into_iter().enumerate() {
         let mut broker = start(&data);
         let names: Vec<String> = (0..=number).map(|n| format!("topic-{n}")).collect();
@@ -90,18 +93,18 @@ fn both_signals_stop_cleanly_and_topics_stay() {
 
 #[test]
 fn a_limit_on_the_size_of_files_is_an_error_with_its_reason() {
-    let data = folder("fsize");
+    let data = scratch_dir("fsize");
     let mut command = Command::new("sh");
     command.args(["-c", "ulimit -f 16 && exec \"$@\"", "sh", SEEDLOG]);
-    let told = failed(&output_of(command.args(dev(&data).get_args())));
-    assert!(told.contains(".ring.new: File too large"), "{told}");
+    let output = failed(&output_of(command.args(dev(&data).get_args())));
+    assert!(output.contains(".ring.new: File too large"), "{output}");
     fs::remove_dir_all(&data).expect("removed");
 }
 
 /// `nohup` has the signal ignored, and a terminal has not.
 #[test]
 fn a_terminal_that_is_gone_stops_cleanly_unless_that_is_ignored() {
-    let data = folder("hangup");
+    let data = scratch_dir("hangup");
     for (how, stops) in [
         ("--default-signal=HUP", true),
         ("--ignore-signal=HUP", false),
@@ -122,8 +125,8 @@ fn a_terminal_that_is_gone_stops_cleanly_unless_that_is_ignored() {
 }
 
 #[test]
-fn what_cannot_be_written_is_said_and_no_panic() {
-    let data = folder("full-output");
+fn a_failed_output_write_is_an_error_and_no_panic() {
+    let data = scratch_dir("full-output");
     let broker = start(&data);
     client_with(&broker, &["produce", "a"], b"x\n");
     let full = || fs::OpenOptions::new().write(true).open("/dev/full");
@@ -137,9 +140,9 @@ fn what_cannot_be_written_is_said_and_no_panic() {
         command.args(args).args(["-b", &broker.address]);
         command.stdout(full().expect("a device"));
         let out = ended(command.stderr(Stdio::piped()).spawn().expect("run"));
-        let told = String::from_utf8_lossy(&out.stderr);
-        assert_eq!(out.status.code(), Some(1), "{args:?}: {told}");
-        assert!(told.contains("No space left"), "{args:?}: {told}");
+        let output = String::from_utf8_lossy(&out.stderr);
+        assert_eq!(out.status.code(), Some(1), "{args:?}: {output}");
+        assert!(output.contains("No space left"), "{args:?}: {output}");
     }
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
@@ -147,7 +150,7 @@ fn what_cannot_be_written_is_said_and_no_panic() {
 
 #[test]
 fn a_line_that_is_typed_is_sent_at_once() {
-    let data = folder("typed");
+    let data = scratch_dir("typed");
     let broker = start(&data);
     client(&broker, &["topic", "create", "a"]);
     let all = || client(&broker, &["consume", "a", "--until-end"]);
@@ -167,8 +170,8 @@ fn a_line_that_is_typed_is_sent_at_once() {
     typed.write_all(b"no end").expect("read");
     drop(typed);
     let out = process.wait_with_output().expect("ended");
-    let told = String::from_utf8_lossy(&out.stderr);
-    assert!(told.starts_with("4 records acknowledged"), "{told}");
+    let output = String::from_utf8_lossy(&out.stderr);
+    assert!(output.starts_with("4 records acknowledged"), "{output}");
     assert_eq!(all(), sent + "no end\n");
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
@@ -177,7 +180,7 @@ fn a_line_that_is_typed_is_sent_at_once() {
 /// With short lines, the per-record overhead is most of a batch.
 #[test]
 fn many_short_lines_fit_into_their_batches() {
-    let data = folder("short");
+    let data = scratch_dir("short");
     let broker = start(&data);
     client(&broker, &["topic", "create", "short"]);
     let lines: Vec<String> = (100_000..250_000).map(|n| n.to_string()).collect();
@@ -190,7 +193,7 @@ fn many_short_lines_fit_into_their_batches() {
 /// A pipe that nobody reads from, full to the last byte.
 fn full_pipe() -> (std::io::PipeReader, std::io::PipeWriter) {
     let (reader, mut writer) = std::io::pipe().expect("a pipe");
-    // As many as a pipe of Linux holds unless it is told otherwise (pipe(7)).
+    // The default capacity of a Linux pipe (pipe(7)).
     writer.write_all(&[b'x'; 64 << 10]).expect("taken");
     (reader, writer)
 }
@@ -198,7 +201,7 @@ fn full_pipe() -> (std::io::PipeReader, std::io::PipeWriter) {
 /// With `seedlog dev | less`, or a terminal held by Ctrl-S, nothing reads the broker's log.
 #[test]
 fn a_full_pipe_that_nobody_reads_stops_nothing() {
-    let data = folder("full-pipe");
+    let data = scratch_dir("full-pipe");
     let (_reader, writer) = full_pipe();
     let mut command = dev(&data);
     let mut broker = started(command.stderr(writer));
@@ -222,7 +225,7 @@ fn a_full_pipe_that_nobody_reads_stops_nothing() {
 
 #[test]
 fn a_damaged_journal_stops_the_start_with_its_name_and_is_left_alone() {
-    let data = folder("damaged");
+    let data = scratch_dir("damaged");
     let mut broker = start(&data);
     client(&broker, &["topic", "create", "kept"]);
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
@@ -232,8 +235,8 @@ fn a_damaged_journal_stops_the_start_with_its_name_and_is_left_alone() {
     bytes[20] ^= 1;
     bytes[4096 + 20] ^= 1;
     fs::write(&ring, &bytes).expect("written");
-    let told = refused(&output_of(&mut dev(&data)));
-    assert!(told.contains("journal/shard-0.ring"), "{told}");
+    let output = refused(&output_of(&mut dev(&data)));
+    assert!(output.contains("journal/shard-0.ring"), "{output}");
     let after = fs::read(&ring).expect("readable");
     assert!(after == bytes, "a refused journal was written to");
     fs::remove_dir_all(&data).expect("removed");
@@ -244,7 +247,7 @@ fn a_damaged_journal_stops_the_start_with_its_name_and_is_left_alone() {
 #[test]
 fn a_journal_that_is_cut_short_or_gone_stops_the_start() {
     for gone in [false, true] {
-        let data = folder("cut");
+        let data = scratch_dir("cut");
         let mut broker = start(&data);
         client(&broker, &["topic", "create", "kept"]);
         client_with(&broker, &["produce", "kept"], b"line");
@@ -258,12 +261,12 @@ fn a_journal_that_is_cut_short_or_gone_stops_the_start() {
                 file.and_then(|file| file.set_len(65_536)).expect("cut");
             }
         }
-        let told = refused(&output_of(&mut dev(&data)));
+        let output = refused(&output_of(&mut dev(&data)));
         match gone {
-            true => assert!(told.contains("journal: no journal found"), "{told}"),
+            true => assert!(output.contains("journal: no journal found"), "{output}"),
             false => {
-                assert!(told.contains("shard-0.ring"), "{told}");
-                assert!(told.contains("its end is missing"), "{told}");
+                assert!(output.contains("shard-0.ring"), "{output}");
+                assert!(output.contains("its end is missing"), "{output}");
                 assert_eq!(fs::metadata(&journal).expect("there").len(), 65_536);
             }
         }
@@ -274,8 +277,8 @@ fn a_journal_that_is_cut_short_or_gone_stops_the_start() {
 }
 
 #[test]
-fn what_is_no_file_is_refused_where_a_file_belongs_and_not_waited_for() {
-    let data = folder("pipe");
+fn an_irregular_file_is_refused_without_blocking() {
+    let data = scratch_dir("pipe");
     let mut broker = start(&data);
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
     // The journals may have a disk of their own, and others may have a link each.
@@ -289,9 +292,9 @@ fn what_is_no_file_is_refused_where_a_file_belongs_and_not_waited_for() {
     // As when the disk that it leads to is not mounted.
     fs::rename(&elsewhere, data.join("unmounted")).expect("moved");
     let out = output_of(&mut dev(&data));
-    let told = String::from_utf8_lossy(&out.stderr).into_owned();
-    assert_eq!(out.status.code(), Some(1), "{told}");
-    assert!(told.contains("is its disk mounted?"), "{told}");
+    let output = String::from_utf8_lossy(&out.stderr).into_owned();
+    assert_eq!(out.status.code(), Some(1), "{output}");
+    assert!(output.contains("is its disk mounted?"), "{output}");
     assert!(ring.is_symlink(), "it was replaced");
     fs::rename(data.join("unmounted"), &elsewhere).expect("moved");
     for name in ["journal/shard-0.ring", "local-store"] {
@@ -299,9 +302,9 @@ fn what_is_no_file_is_refused_where_a_file_belongs_and_not_waited_for() {
         let made = Command::new("mkfifo").arg(data.join(name)).status();
         assert!(made.expect("mkfifo").success());
         let out = output_of(&mut dev(&data));
-        let told = String::from_utf8_lossy(&out.stderr).into_owned();
-        assert_eq!(out.status.code(), Some(1), "{told}");
-        assert!(told.contains("is not a regular file"), "{told}");
+        let output = String::from_utf8_lossy(&out.stderr).into_owned();
+        assert_eq!(out.status.code(), Some(1), "{output}");
+        assert!(output.contains("is not a regular file"), "{output}");
         fs::rename(data.join("aside"), data.join(name)).expect("moved");
     }
     for copy in ["stamp.a", "stamp.b"] {
@@ -309,14 +312,14 @@ fn what_is_no_file_is_refused_where_a_file_belongs_and_not_waited_for() {
         let made = Command::new("mkfifo").arg(data.join(copy)).status();
         assert!(made.expect("mkfifo").success());
     }
-    let told = refused(&output_of(&mut dev(&data)));
-    assert!(told.contains("the stamp is not a file"), "{told}");
+    let output = refused(&output_of(&mut dev(&data)));
+    assert!(output.contains("the stamp is not a file"), "{output}");
     fs::remove_dir_all(&data).expect("removed");
 }
 
 #[test]
 fn lines_are_bytes_and_those_before_an_error_are_kept_and_counted() {
-    let data = folder("bytes");
+    let data = scratch_dir("bytes");
     let broker = start(&data);
     let mut command = Command::new(SEEDLOG);
     command.args(["produce", "bytes", "-b", &broker.address]);
@@ -326,15 +329,15 @@ fn lines_are_bytes_and_those_before_an_error_are_kept_and_counted() {
     let mut input = process.stdin.take().expect("piped");
     input.write_all(b"first\n\xff\xfe\n").expect("written");
     // A pipe that ends at once would be checked whole, and nothing of it sent.
-    operate::says(&broker, "topic describe bytes", "end=2");
+    operate::wait_for_output(&broker, "topic describe bytes", "end=2");
     // It ends before it has read everything.
     let _ = input.write_all(&[large.as_slice(), b"\nlast\n"].concat());
     drop(input);
     let out = ended(process);
-    let told = String::from_utf8_lossy(&out.stderr).into_owned();
-    assert_eq!(out.status.code(), Some(1), "{told}");
-    assert!(told.starts_with("2 records acknowledged\n"), "{told}");
-    assert!(told.contains("MESSAGE_TOO_LARGE"), "{told}");
+    let output = String::from_utf8_lossy(&out.stderr).into_owned();
+    assert_eq!(out.status.code(), Some(1), "{output}");
+    assert!(output.starts_with("2 records acknowledged\n"), "{output}");
+    assert!(output.contains("MESSAGE_TOO_LARGE"), "{output}");
     let mut command = Command::new(SEEDLOG);
     command.args(["consume", "bytes", "--until-end", "-b", &broker.address]);
     assert_eq!(output_of(&mut command).stdout, b"first\n\xff\xfe\n");
@@ -344,15 +347,15 @@ fn lines_are_bytes_and_those_before_an_error_are_kept_and_counted() {
 
 /// Every line of a topic as a reader that starts now finds it, sorted.
 fn all_lines(broker: &Broker, topic: &str) -> Vec<String> {
-    let told = client(broker, &["consume", topic, "--until-end"]);
-    let mut lines: Vec<String> = told.lines().map(str::to_string).collect();
+    let output = client(broker, &["consume", topic, "--until-end"]);
+    let mut lines: Vec<String> = output.lines().map(str::to_string).collect();
     lines.sort();
     lines
 }
 
 #[test]
 fn another_number_of_shards_is_only_another_start() {
-    let data = folder("shards");
+    let data = scratch_dir("shards");
     let with = |shards: &str| started(dev(&data).args(["--shards", shards]));
     let mut broker = with("2");
     client(&broker, &["topic", "create", "clicks", "--partitions", "6"]);
@@ -379,7 +382,7 @@ fn another_number_of_shards_is_only_another_start() {
 /// A batch larger than a journal block usually is: one block takes it whole.
 #[test]
 fn a_batch_of_ten_megabytes_goes_in_and_comes_out() {
-    let data = folder("megabytes");
+    let data = scratch_dir("megabytes");
     let mut command = Command::new(SEEDLOG);
     command.args(["dev", "--port", "0", "--shards", "1", "--data"]);
     let mut broker = started(command.arg(&data).stdin(Stdio::null()));
@@ -400,8 +403,8 @@ fn a_batch_of_ten_megabytes_goes_in_and_comes_out() {
 
 /// The broker accepts a request that is larger than its shard's whole receive budget.
 #[test]
-fn a_request_larger_than_its_shards_room_is_heard() {
-    let data = folder("large-request");
+fn a_request_larger_than_the_receive_budget_is_served() {
+    let data = scratch_dir("large-request");
     let mut command = dev(&data);
     let broker = started(command.args(["--shards", "16"]));
     client(&broker, &["topic", "create", "small"]);
@@ -424,9 +427,9 @@ fn a_request_larger_than_its_shards_room_is_heard() {
     for _ in 0..3 {
         let (_, bytes) = codec.request(&request);
         stream.write_all(&bytes).expect("taken");
-        match answers(&mut stream, &mut codec, 1).remove(0) {
-            Response::Produce(told) => {
-                let error = told.topics[0].partitions[0].error;
+        match responses(&mut stream, &mut codec, 1).remove(0) {
+            Response::Produce(output) => {
+                let error = output.topics[0].partitions[0].error;
                 assert_eq!(error, ErrorCode::CorruptMessage);
             }
             other => panic!("{other:?}"),
@@ -438,12 +441,12 @@ fn a_request_larger_than_its_shards_room_is_heard() {
 
 /// Complete requests wait for earlier responses to drain, which never happens if the client is gone.
 #[test]
-fn a_client_that_closes_on_its_answers_keeps_no_descriptor() {
-    let data = folder("reset");
+fn a_client_that_closes_with_unread_responses_keeps_no_descriptor() {
+    let data = scratch_dir("reset");
     let broker = start(&data);
-    let folder = format!("/proc/{}/fd", broker.process.id());
+    let scratch_dir = format!("/proc/{}/fd", broker.process.id());
     let sockets = || {
-        let open = fs::read_dir(&folder).expect("it runs");
+        let open = fs::read_dir(&scratch_dir).expect("it runs");
         let links = open.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
         let sockets = links.filter(|link| link.to_string_lossy().starts_with("socket"));
         sockets.count()
@@ -453,8 +456,8 @@ fn a_client_that_closes_on_its_answers_keeps_no_descriptor() {
     let mut codec = Connection::new("reset");
     for _ in 0..5 {
         let mut stream = TcpStream::connect(&broker.address).expect("connected");
-        let asked = Request::Metadata(MetadataRequest::default());
-        let all: Vec<Bytes> = (0..300_000).map(|_| codec.request(&asked).1).collect();
+        let requests = Request::Metadata(MetadataRequest::default());
+        let all: Vec<Bytes> = (0..300_000).map(|_| codec.request(&requests).1).collect();
         // The broker may stop reading before the last of it.
         let _ = stream.set_write_timeout(Some(Duration::from_millis(500)));
         let _ = stream.write_all(&all.concat());
@@ -496,7 +499,7 @@ fn fetch(topic: &str, max_wait_ms: i32) -> Request {
 }
 
 /// Reads responses until there are at least `count`.
-fn answers(stream: &mut TcpStream, codec: &mut Connection, count: usize) -> Vec<Response> {
+fn responses(stream: &mut TcpStream, codec: &mut Connection, count: usize) -> Vec<Response> {
     let mut found = Vec::new();
     let mut chunk = vec![0; 64 << 10];
     while found.len() < count {
@@ -510,9 +513,9 @@ fn answers(stream: &mut TcpStream, codec: &mut Connection, count: usize) -> Vec<
 }
 
 #[test]
-fn an_answer_holds_no_more_than_fetch_max_bytes() {
+fn a_response_holds_no_more_than_fetch_max_bytes() {
     const LINE: usize = 200_000;
-    let data = folder("fetch-max");
+    let data = scratch_dir("fetch-max");
     // A response ends where the segment does, and at most 8 of these 36 MB stay in the journal. One shard has the whole
     // pool.
     let start = |settings: &str| {
@@ -526,24 +529,24 @@ fn an_answer_holds_no_more_than_fetch_max_bytes() {
     for (settings, most) in [("", 8 << 20), ("--config fetch.max.bytes=20MB", 20_000_000)] {
         assert_eq!(stop(&mut broker, "-TERM"), Some(0));
         broker = start(settings);
-        let Response::Fetch(answer) = ask(&broker, &fetch("large", 10_000)) else {
+        let Response::Fetch(response) = call(&broker, &fetch("large", 10_000)) else {
             panic!("another answer");
         };
-        let bytes = answer.topics[0].partitions[0].bytes();
+        let bytes = response.topics[0].partitions[0].bytes();
         // A batch has 1 MiB at most.
         assert!((most - (2 << 20)..=most).contains(&bytes), "{bytes}");
     }
     drop(broker);
     let out = output_of(dev(&data).args(["--config", "fetch.max.bytes=1023"]));
-    let said = String::from_utf8_lossy(&out.stderr);
-    assert_eq!(out.status.code(), Some(2), "{said}");
-    assert!(said.contains("from 1024 to 57671680"), "{said}");
+    let printed = String::from_utf8_lossy(&out.stderr);
+    assert_eq!(out.status.code(), Some(2), "{printed}");
+    assert!(printed.contains("from 1024 to 57671680"), "{printed}");
     fs::remove_dir_all(&data).expect("removed");
 }
 
 #[test]
-fn a_stop_answers_who_waits() {
-    let data = folder("parked");
+fn a_shutdown_completes_waiting_fetches() {
+    let data = scratch_dir("parked");
     let mut broker = start(&data);
     client(&broker, &["topic", "create", "empty"]);
     let mut stream = TcpStream::connect(&broker.address).expect("connected");
@@ -554,17 +557,17 @@ fn a_stop_answers_who_waits() {
         .1;
     let second = codec.request(&fetch("empty", 600_000)).1;
     stream.write_all(&[first, second].concat()).expect("sent");
-    answers(&mut stream, &mut codec, 1);
+    responses(&mut stream, &mut codec, 1);
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
-    let answer = answers(&mut stream, &mut codec, 1);
-    assert!(matches!(&answer[0], Response::Fetch(fetch) if fetch.topics.len() == 1));
+    let response = responses(&mut stream, &mut codec, 1);
+    assert!(matches!(&response[0], Response::Fetch(fetch) if fetch.topics.len() == 1));
     fs::remove_dir_all(&data).expect("removed");
 }
 
 /// `printf ... | nc -N` closes its sending side. A waiting fetch then returns empty.
 #[test]
-fn a_client_that_sends_no_more_is_answered_and_then_let_go() {
-    let data = folder("half-closed");
+fn a_half_closed_client_gets_its_responses_and_is_then_closed() {
+    let data = scratch_dir("half-closed");
     let broker = start(&data);
     client(&broker, &["topic", "create", "empty"]);
     let mut stream = TcpStream::connect(&broker.address).expect("connected");
@@ -575,9 +578,9 @@ fn a_client_that_sends_no_more_is_answered_and_then_let_go() {
         .1;
     stream.write_all(&[first, second].concat()).expect("sent");
     stream.shutdown(std::net::Shutdown::Write).expect("ended");
-    let answers = answers(&mut stream, &mut codec, 2);
-    assert!(matches!(&answers[0], Response::Fetch(fetch) if fetch.topics.len() == 1));
-    assert!(matches!(&answers[1], Response::Metadata(_)));
+    let responses = responses(&mut stream, &mut codec, 2);
+    assert!(matches!(&responses[0], Response::Fetch(fetch) if fetch.topics.len() == 1));
+    assert!(matches!(&responses[1], Response::Metadata(_)));
     assert_eq!(stream.read(&mut [0]).expect("closed in order"), 0);
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
@@ -586,7 +589,7 @@ fn a_client_that_sends_no_more_is_answered_and_then_let_go() {
 /// As on a full disk: a shard has something to write, and will never have written it.
 #[test]
 fn a_stop_that_the_disk_holds_up_ends_all_the_same() {
-    let data = folder("held-up");
+    let data = scratch_dir("held-up");
     let mut command = dev(&data);
     command.args(["--disk-bytes-per-second", "1", "--stop-max-seconds", "1"]);
     let mut process = command.stderr(Stdio::piped()).spawn().expect("started");
@@ -599,17 +602,17 @@ fn a_stop_that_the_disk_holds_up_ends_all_the_same() {
     }
     send_to(&process, "-TERM");
     drop(watched);
-    let told = failed(&ended(process));
+    let output = failed(&ended(process));
     assert!(
-        told.contains("clean shutdown did not finish within 1 s"),
-        "{told}"
+        output.contains("clean shutdown did not finish within 1 s"),
+        "{output}"
     );
     fs::remove_dir_all(&data).expect("removed");
 }
 
 #[test]
 fn a_journal_larger_than_memory_stops_the_start() {
-    let data = folder("huge");
+    let data = scratch_dir("huge");
     let mut broker = start(&data);
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
     let journal = data.join("journal/shard-0.ring");
@@ -619,15 +622,15 @@ fn a_journal_larger_than_memory_stops_the_start() {
         &mut dev(&data),
         Command::new(SEEDLOG).arg("check").arg(&data),
     ] {
-        let told = failed(&output_of(command));
-        assert!(told.contains("shard-0.ring: cannot be read"), "{told}");
+        let output = failed(&output_of(command));
+        assert!(output.contains("shard-0.ring: cannot be read"), "{output}");
     }
     fs::remove_dir_all(&data).expect("removed");
 }
 
 #[test]
 fn a_second_signal_stops_at_once() {
-    let data = folder("twice");
+    let data = scratch_dir("twice");
     // The journal is so large that write-behind, which starts at a sixteenth of it, does not run. A response would
     // otherwise end where the segments do.
     let mut command = dev_with_journal(&data, "671088640");
@@ -647,10 +650,12 @@ fn a_second_signal_stops_at_once() {
     stream.read_exact(&mut size).expect("an answer begins");
     assert!(i32::from_be_bytes(size) > 20 << 20);
     send(&broker, "-TERM");
-    let mut told = String::new();
+    let mut output = String::new();
     let errors = broker.process.stderr.take().expect("piped");
-    BufReader::new(errors).read_line(&mut told).expect("a line");
-    assert!(told.contains("stopping"), "{told}");
+    BufReader::new(errors)
+        .read_line(&mut output)
+        .expect("a line");
+    assert!(output.contains("stopping"), "{output}");
     assert_eq!(stop(&mut broker, "-INT"), Some(130));
     fs::remove_dir_all(&data).expect("removed");
 }

@@ -26,7 +26,7 @@ fn wait_until(broker: &Broker, holds: impl Fn(usize) -> bool) {
 
 #[test]
 fn an_idle_broker_gives_back_what_a_request_took() {
-    let data = folder("purged");
+    let data = scratch_dir("purged");
     let broker = started(dev(&data).env_remove("MIMALLOC_PURGE_DELAY"));
     let idle = resident(&broker);
     let mut stream = TcpStream::connect(&broker.address).expect("connected");

@@ -12,14 +12,14 @@ use crate::process::*;
 pub fn get(address: &str, path: &str) -> String {
     let mut stream = TcpStream::connect(address).expect("connected");
     write!(stream, "GET {path} HTTP/1.1\r\nHost: test\r\n\r\n").expect("sent");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("text");
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).expect("text");
+    response
 }
 
 #[test]
 fn health_and_lag_are_served_and_a_scrape_makes_no_topic() {
-    let data = folder("metrics");
+    let data = scratch_dir("metrics");
     let mut broker = started(
         dev_for_groups(&data)
             .args(["--metrics-port", "0"])
@@ -48,10 +48,10 @@ fn health_and_lag_are_served_and_a_scrape_makes_no_topic() {
         ("/metrics", 200, "# EOF\n"),
         ("/", 404, "/readyz?verbose\n"),
     ] {
-        let told = get(address, path);
+        let output = get(address, path);
         assert!(
-            told.starts_with(&format!("HTTP/1.1 {status}")) && told.ends_with(end),
-            "{told}"
+            output.starts_with(&format!("HTTP/1.1 {status}")) && output.ends_with(end),
+            "{output}"
         );
     }
     assert_eq!(client(&broker, &["topic", "ls"]), "");
@@ -64,7 +64,7 @@ fn health_and_lag_are_served_and_a_scrape_makes_no_topic() {
         &broker,
         &words("group reset c\x1b\nd --topic t --to 3 --execute"),
     );
-    let told = get(address, "/metrics");
+    let output = get(address, "/metrics");
     for line in [
         r#"seedlog_group_lag{group="c\\u{1b}\nd",topic="t",partition="0"} 0"#,
         r#"seedlog_group_lag{group="a\"b",topic="t",partition="0"} 2"#,
@@ -72,7 +72,7 @@ fn health_and_lag_are_served_and_a_scrape_makes_no_topic() {
         r#"seedlog_group_members{group="a\"b"} 0"#,
         r#"seedlog_group_state{group="a\"b",protocol="classic",state="Empty"} 1"#,
     ] {
-        assert!(told.lines().any(|it| it == line), "{line}: {told}");
+        assert!(output.lines().any(|it| it == line), "{line}: {output}");
     }
     for mut stream in silent {
         stream.read_to_end(&mut Vec::new()).expect("closed");
@@ -82,18 +82,18 @@ fn health_and_lag_are_served_and_a_scrape_makes_no_topic() {
 }
 
 #[test]
-fn the_size_of_the_file_system_is_told() {
-    let data = folder("log-dirs");
+fn describe_log_dirs_reports_the_file_system_size() {
+    let data = scratch_dir("log-dirs");
     let broker = start(&data);
-    let Response::DescribeLogDirs(told) = ask(
+    let Response::DescribeLogDirs(output) = call(
         &broker,
         &Request::DescribeLogDirs(DescribeLogDirsRequest::default()),
     ) else {
         panic!("another answer");
     };
     assert!(
-        (1..=told.dirs[0].total_bytes).contains(&told.dirs[0].usable_bytes),
-        "{told:?}"
+        (1..=output.dirs[0].total_bytes).contains(&output.dirs[0].usable_bytes),
+        "{output:?}"
     );
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");

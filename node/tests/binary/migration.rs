@@ -37,8 +37,8 @@ fn consumed(broker: &Broker, topic: &str, partition: &str) -> String {
 
 fn checked(data: &std::path::Path) -> (bool, String) {
     let out = output_of(Command::new(SEEDLOG).arg("check").arg(data));
-    let told = String::from_utf8_lossy(&out.stdout).into_owned();
-    (out.status.success(), told)
+    let output = String::from_utf8_lossy(&out.stdout).into_owned();
+    (out.status.success(), output)
 }
 
 /// Sends ten records to `kept/0` as this producer.
@@ -66,20 +66,20 @@ fn produce(broker: &Broker, producer_id: i64, base_sequence: i32) -> (ErrorCode,
         }],
         ..Default::default()
     });
-    let Response::Produce(told) = ask(broker, &request) else {
+    let Response::Produce(output) = call(broker, &request) else {
         panic!("another answer");
     };
-    let told = &told.topics[0].partitions[0];
-    (told.error, told.base_offset)
+    let output = &output.topics[0].partitions[0];
+    (output.error, output.base_offset)
 }
 
 #[test]
 fn topics_ids_configs_offsets_and_log_starts_are_whole() {
     let data = copy_of("2-killed", "whole");
     let before = contents(&data);
-    let (is_whole, told) = checked(&data);
-    assert!(is_whole && told.contains(TOTALS), "{told}");
-    assert!(told.contains("the next start migrates it"), "{told}");
+    let (is_whole, output) = checked(&data);
+    assert!(is_whole && output.contains(TOTALS), "{output}");
+    assert!(output.contains("the next start migrates it"), "{output}");
     assert!(contents(&data) == before, "a check has written");
     // The second start finds what a kill has left of the first, and moves the partitions to other shards.
     for (shards, epoch) in [("2", 3), ("3", 4)] {
@@ -89,7 +89,7 @@ fn topics_ids_configs_offsets_and_log_starts_are_whole() {
         assert_eq!(consumed(&broker, "fresh", "0"), lines(13..20));
         assert_eq!(consumed(&broker, &"x".repeat(249), "0"), lines(0..10));
         let epoch = format!("epoch={epoch}");
-        for (topic, fact) in [
+        for (topic, wanted) in [
             ("kept", "id=N5R-jLFlwysB048R9DqTAA"),
             ("kept", "config segment.bytes=1000\n"),
             ("kept", "config retention.ms=-1\n"),
@@ -97,14 +97,14 @@ fn topics_ids_configs_offsets_and_log_starts_are_whole() {
             ("emptied", "start=5 end=5"),
             ("large", "config segment.bytes=2147483647\n"),
         ] {
-            let told = client(&broker, &["topic", "describe", topic]);
-            assert!(told.contains(fact), "{fact} is not in {told}");
+            let output = client(&broker, &["topic", "describe", topic]);
+            assert!(output.contains(wanted), "{wanted} is not in {output}");
         }
         assert!(!client(&broker, &["topic", "ls"]).contains("gone"));
     }
-    let (is_whole, told) = checked(&data);
-    assert!(is_whole && told.contains(TOTALS), "{told}");
-    assert_eq!(told.lines().count(), 7, "{told}");
+    let (is_whole, output) = checked(&data);
+    assert!(is_whole && output.contains(TOTALS), "{output}");
+    assert_eq!(output.lines().count(), 7, "{output}");
     fs::remove_dir_all(&data).expect("removed");
 }
 
@@ -119,10 +119,10 @@ fn producers_go_on_where_they_were() {
     assert_eq!(gap, ErrorCode::OutOfOrderSequenceNumber);
     assert_eq!(produce(&broker, 1000, 110), (ErrorCode::None, 210));
     let request = Request::InitProducerId(InitProducerIdRequest::default());
-    let Response::InitProducerId(told) = ask(&broker, &request) else {
+    let Response::InitProducerId(output) = call(&broker, &request) else {
         panic!("another answer");
     };
-    assert!(told.producer_id >= 2000, "{told:?}");
+    assert!(output.producer_id >= 2000, "{output:?}");
     drop(broker);
     fs::remove_dir_all(&data).expect("removed");
 }
@@ -137,11 +137,11 @@ fn a_damaged_batch_is_reported_and_stays_unreadable() {
         bytes[at] ^= 1;
         fs::write(&file, bytes).expect("written");
         let assert_damaged = || {
-            let (is_whole, told) = checked(&data);
-            let is_told = told.contains("kept/0\tDAMAGED 90 to 100");
+            let (is_whole, output) = checked(&data);
+            let is_reported = output.contains("kept/0\tDAMAGED 90 to 100");
             assert!(
-                !is_whole && is_told && told.contains(" records=382 "),
-                "{told}"
+                !is_whole && is_reported && output.contains(" records=382 "),
+                "{output}"
             );
         };
         assert_damaged();
@@ -149,8 +149,8 @@ fn a_damaged_batch_is_reported_and_stays_unreadable() {
         drop(started(
             dev(&data).stderr(fs::File::create(&log).expect("made")),
         ));
-        let told = fs::read_to_string(&log).expect("read");
-        assert!(told.contains("offsets 90 to 99 are damaged"), "{told}");
+        let output = fs::read_to_string(&log).expect("read");
+        assert!(output.contains("offsets 90 to 99 are damaged"), "{output}");
         assert_damaged();
         fs::remove_file(&log).expect("removed");
         fs::remove_dir_all(&data).expect("removed");
@@ -158,7 +158,7 @@ fn a_damaged_batch_is_reported_and_stays_unreadable() {
 }
 
 #[test]
-fn format_leaves_the_folder_to_the_next_start() {
+fn format_leaves_the_migration_to_the_next_start() {
     let data = copy_of("2-killed", "format");
     let stamp = fs::read(data.join("stamp.a")).expect("read");
     let cluster = seedlog_core::ids::Uuid(stamp[12..28].try_into().expect("an id"));
@@ -171,9 +171,9 @@ fn format_leaves_the_folder_to_the_next_start() {
         &cluster.to_base64(),
     ]);
     let out = output_of(command.arg("--data").arg(&data));
-    let told = String::from_utf8_lossy(&out.stdout);
-    assert!(told.contains("was already formatted"), "{out:?}");
-    assert!(told.contains("the next start migrates"), "{out:?}");
+    let output = String::from_utf8_lossy(&out.stdout);
+    assert!(output.contains("was already formatted"), "{out:?}");
+    assert!(output.contains("the next start migrates"), "{out:?}");
     assert_eq!(fs::read(data.join("stamp.a")).expect("read"), stamp);
     fs::remove_dir_all(&data).expect("removed");
 }

@@ -29,12 +29,12 @@ records() { seedlog consume "$1" --until-end -o json -b $B | sed 's/"timestamp":
 "#;
 
 /// Variables of the shell, and the addresses in them.
-fn places(broker: &Broker) -> [(&'static str, String); 7] {
+fn addresses(broker: &Broker) -> [(&'static str, String); 7] {
     [
         ("PEER", address(7990)),
         ("B", broker.address.clone()),
-        ("WEB", ports::saying("HTTP/1.1 400 Bad Request\r\n\r\n")),
-        ("SILENT", ports::saying("")),
+        ("WEB", ports::replying("HTTP/1.1 400 Bad Request\r\n\r\n")),
+        ("SILENT", ports::replying("")),
         ("CLOSING", ports::closing(broker)),
         ("CONTROLLER", ports::limited(broker, &[(METADATA, -1)])),
         // These versions have no topic ids.
@@ -55,11 +55,11 @@ fn on_terminal(mut command: Command) -> (String, std::process::ExitStatus) {
     let terminal = rustix::fs::open(name, flags, rustix::fs::Mode::empty()).expect("opened");
     let process = command.stdout(terminal).spawn().expect("run");
     drop(command);
-    let mut said = Vec::new();
+    let mut printed = Vec::new();
     // A terminal that its last user has closed gives an error instead of an end.
-    let _ = File::from(master).read_to_end(&mut said);
-    let said = String::from_utf8_lossy(&said).replace("\r\n", "\n");
-    (said, ended(process).status)
+    let _ = File::from(master).read_to_end(&mut printed);
+    let printed = String::from_utf8_lossy(&printed).replace("\r\n", "\n");
+    (printed, ended(process).status)
 }
 
 fn piped(mut command: Command) -> (String, std::process::ExitStatus) {
@@ -70,12 +70,12 @@ fn piped(mut command: Command) -> (String, std::process::ExitStatus) {
 /// Runs the session in `NAME.txt`, compares it with that file, and returns it.
 fn session(name: &str, run: fn(Command) -> (String, std::process::ExitStatus)) -> String {
     let golden = format!("{}/tests/binary/{name}.txt", env!("CARGO_MANIFEST_DIR"));
-    let here = folder(name);
-    let (broker, mut told) = (
+    let here = scratch_dir(name);
+    let (broker, mut output) = (
         started(&mut dev_for_groups(&here.join("data"))),
         String::new(),
     );
-    let places = places(&broker);
+    let addresses = addresses(&broker);
     let text = std::fs::read_to_string(&golden).expect("it is there");
     for line in text.lines().filter_map(|it| it.strip_prefix("$ ")) {
         // `timeout` kills everything that the line has started, which would otherwise keep the output open.
@@ -91,17 +91,17 @@ fn session(name: &str, run: fn(Command) -> (String, std::process::ExitStatus)) -
             ])
             .env_clear()
             .envs(std::env::var_os("PATH").map(|it| ("PATH", it)))
-            .envs(places.clone())
+            .envs(addresses.clone())
             .env("NO_COLOR", "1")
             .env("CARGO_MANIFEST_DIR", env!("CARGO_MANIFEST_DIR"))
             .current_dir(&here)
             .stdin(Stdio::null());
-        let (mut said, status) = run(shell);
-        for (name, address) in &places {
-            said = said.replace(address, &format!("${name}"));
+        let (mut printed, status) = run(shell);
+        for (name, address) in &addresses {
+            printed = printed.replace(address, &format!("${name}"));
         }
-        let said = said.replace(&format!("pid {}", broker.process.id()), "pid N");
-        told += &format!("$ {line}\n{said}({status})\n\n");
+        let printed = printed.replace(&format!("pid {}", broker.process.id()), "pid N");
+        output += &format!("$ {line}\n{printed}({status})\n\n");
     }
     drop(broker);
     std::fs::remove_dir_all(&here).expect("removed");
@@ -109,12 +109,12 @@ fn session(name: &str, run: fn(Command) -> (String, std::process::ExitStatus)) -
     let assert = snapbox::Assert::new()
         .action_env("SNAPSHOTS")
         .normalize_paths(false);
-    assert.eq(&told, snapbox::Data::read_from(Path::new(&golden), None));
-    told
+    assert.eq(&output, snapbox::Data::read_from(Path::new(&golden), None));
+    output
 }
 
 #[test]
-fn each_mistake_is_told_as_it_was_reviewed() {
+fn each_mistake_gets_its_expected_message() {
     assert!(
         session("mistakes", piped)
             .matches("(exit status: 1)")
@@ -145,10 +145,10 @@ fn a_terminal_gets_headings_and_no_control_characters() {
 
 #[test]
 fn a_log_of_json_has_an_object_in_every_line_and_the_reason_of_a_failure_too() {
-    let data = folder("json");
+    let data = scratch_dir("json");
     let broker = start(&data);
-    let told = refused(&output_of(dev(&data).args(["--log-format", "json"])));
-    let line: serde_json::Value = serde_json::from_str(&told).expect("an object");
+    let output = refused(&output_of(dev(&data).args(["--log-format", "json"])));
+    let line: serde_json::Value = serde_json::from_str(&output).expect("an object");
     assert!(
         line["level"] == "ERROR" && line["timestamp"].is_string(),
         "{line}"

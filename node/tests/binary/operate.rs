@@ -18,7 +18,7 @@ fn run(broker: &Broker, line: &str) -> String {
 }
 
 /// Wait until a command says this, whether it succeeds or not.
-pub fn says(broker: &Broker, line: &str, wanted: &str) -> String {
+pub fn wait_for_output(broker: &Broker, line: &str, wanted: &str) -> String {
     until(
         || String::from_utf8_lossy(&tried(broker, line).stdout).into(),
         |it| it.contains(wanted),
@@ -35,11 +35,11 @@ pub fn tried(broker: &Broker, line: &str) -> std::process::Output {
 
 /// Repeat a command that is refused until the controller has a fresh status of every node that it concerns.
 fn succeeds(broker: &Broker, line: &str) {
-    let look = || {
+    let poll = || {
         let done = tried(broker, line);
         format!("{} {done:?}", done.status.success())
     };
-    until(look, |it| it.starts_with("true"));
+    until(poll, |it| it.starts_with("true"));
 }
 
 /// One of three, in a rack of its own.
@@ -50,16 +50,16 @@ fn racked(data: &Path, ports: usize, id: usize) -> Broker {
 }
 
 #[test]
-fn a_lone_folder_grows_to_three_and_its_broker_leaves() {
-    let data = folder("grows");
-    let mut lone = started(dev_for_groups(&data.join("0")).args(["--shards", "1"]));
-    run(&lone, "topic create t --partitions 3");
-    produce(&lone, 0..100);
-    assert_eq!(consumed(&lone, " -g g"), Vec::from_iter(0..100));
-    let status = says(&lone, "cluster status", "5 of 5");
+fn a_standalone_broker_grows_to_three_and_then_leaves() {
+    let data = scratch_dir("grows");
+    let mut standalone = started(dev_for_groups(&data.join("0")).args(["--shards", "1"]));
+    run(&standalone, "topic create t --partitions 3");
+    produce(&standalone, 0..100);
+    assert_eq!(consumed(&standalone, " -g g"), Vec::from_iter(0..100));
+    let status = wait_for_output(&standalone, "cluster status", "5 of 5");
     let cluster = status.split_whitespace().nth(1).expect("an id");
-    assert!(client_refused(&lone, &words("cluster add-voter 0")).contains("is alone"));
-    assert_eq!(stop(&mut lone, "-TERM"), Some(0));
+    assert!(client_refused(&standalone, &words("cluster add-voter 0")).contains("is alone"));
+    assert_eq!(stop(&mut standalone, "-TERM"), Some(0));
     let [mut first, second, third] = [0, 1, 2].map(|id| {
         let (own, voter) = (address(7600 + id), address(7600));
         let line = format!(
@@ -85,7 +85,7 @@ fn a_lone_folder_grows_to_three_and_its_broker_leaves() {
     );
     assert_eq!(stop(&mut first, "-KILL"), None);
     produce(&second, 100..200);
-    says(&third, "cluster status", "0 of 5");
+    wait_for_output(&third, "cluster status", "0 of 5");
     assert!(client_refused(&third, &words("cluster unregister 0")).contains("is a voter"));
     run(
         &third,
@@ -93,7 +93,7 @@ fn a_lone_folder_grows_to_three_and_its_broker_leaves() {
     );
     succeeds(&third, "cluster remove-voter 0");
     run(&third, "cluster unregister 0");
-    assert!(says(&second, "cluster status", "up=1,2 fenced=\n").contains("5 of 5"));
+    assert!(wait_for_output(&second, "cluster status", "up=1,2 fenced=\n").contains("5 of 5"));
     assert_eq!(consumed(&third, ""), Vec::from_iter(0..200));
     assert_eq!(consumed(&second, " -g g"), Vec::from_iter(100..200));
     drop((second, third));
@@ -110,7 +110,7 @@ fn a_cancel_takes_the_throttle_of_an_interrupted_move_away(any: &Broker) {
         .stdout(Stdio::null())
         .spawn()
         .expect("started");
-    assert!(says(any, "topic describe t", " isr=").contains("throttled"));
+    assert!(wait_for_output(any, "topic describe t", " isr=").contains("throttled"));
     moving.kill().and_then(|()| moving.wait()).expect("ended");
     // Cancelling for a partition that is not moving must keep the throttle of the one that is.
     run(any, "topic alter t --partitions 2");
@@ -123,7 +123,7 @@ fn a_cancel_takes_the_throttle_of_an_interrupted_move_away(any: &Broker) {
 
 #[test]
 fn a_replica_moves_at_its_throttle_and_leaves_nothing_behind() {
-    let data = folder("moves");
+    let data = scratch_dir("moves");
     let brokers = [1, 2, 3].map(|id| racked(&data, 7700, id)).map(ready);
     let any = &brokers[0];
     run(
@@ -131,7 +131,7 @@ fn a_replica_moves_at_its_throttle_and_leaves_nothing_behind() {
         "topic create t --partitions 1 --config internal.segment.bytes=64KiB",
     );
     succeeds(any, "cluster downgrade --to 1");
-    says(any, "cluster status", "seedlog.version=1");
+    wait_for_output(any, "cluster status", "seedlog.version=1");
     assert!(
         client_refused(any, &words("cluster reassign t --replicas 1"))
             .contains("UNSUPPORTED_VERSION")
@@ -140,12 +140,12 @@ fn a_replica_moves_at_its_throttle_and_leaves_nothing_behind() {
     run(any, "cluster reassign t --replicas 1 --wait");
     let lines = format!("{}\n", "x".repeat(9_999)).repeat(600);
     client_with(any, &words("produce t"), lines.as_bytes());
-    let folders = || {
+    let data_dirs = || {
         fs::read_dir(data.join("1/topics"))
             .map_or(0, Iterator::count)
             .to_string()
     };
-    until(folders, |it| it == "1");
+    until(data_dirs, |it| it == "1");
     // Of the 6 MB, one second's worth and the last response are not throttled.
     let began = Instant::now();
     run(any, "cluster reassign t --replicas 2 --throttle 1500KB");
@@ -155,13 +155,13 @@ fn a_replica_moves_at_its_throttle_and_leaves_nothing_behind() {
         began.elapsed()
     );
     assert!(!run(any, "topic describe t").contains("throttled"));
-    until(folders, |it| it == "0");
+    until(data_dirs, |it| it == "0");
     a_cancel_takes_the_throttle_of_an_interrupted_move_away(any);
     run(any, "cluster reassign t --replicas 1,2 --wait");
     assert!(run(any, "consume t --until-end") == lines);
     run(any, "cluster reassign t/0 --replicas 2,1");
     assert_eq!(run(any, "cluster elect"), "t/0: its first replica leads\n");
-    says(
+    wait_for_output(
         any,
         "cluster status --why t/0",
         "all that was appended is committed",
@@ -185,7 +185,7 @@ fn clients_are_sent_to_the_leader_or_their_rack([follower, leader, _]: &[Broker;
                 ..Default::default()
             }],
         )];
-        let Response::Fetch(told) = ask(
+        let Response::Fetch(output) = call(
             broker,
             &Request::Fetch(FetchRequest {
                 topics,
@@ -195,8 +195,12 @@ fn clients_are_sent_to_the_leader_or_their_rack([follower, leader, _]: &[Broker;
         ) else {
             panic!("another answer");
         };
-        let told = &told.topics[0].partitions[0];
-        (told.error, told.preferred_read_replica.0, told.bytes() > 0)
+        let output = &output.topics[0].partitions[0];
+        (
+            output.error,
+            output.preferred_read_replica.0,
+            output.bytes() > 0,
+        )
     };
     let (served, elsewhere) = (
         (ErrorCode::None, -1, true),
@@ -220,7 +224,7 @@ fn clients_are_sent_to_the_leader_or_their_rack([follower, leader, _]: &[Broker;
         topic(),
         vec![PartitionProduce::default()],
     )];
-    let Response::Produce(told) = ask(
+    let Response::Produce(output) = call(
         follower,
         &Request::Produce(ProduceRequest {
             topics,
@@ -231,23 +235,23 @@ fn clients_are_sent_to_the_leader_or_their_rack([follower, leader, _]: &[Broker;
         panic!("another answer");
     };
     assert_eq!(
-        told.topics[0].partitions[0]
+        output.topics[0].partitions[0]
             .leader
             .as_ref()
             .map(|it| it.node),
         Some(NodeId(2))
     );
-    assert_eq!(told.endpoints[0].rack.as_deref(), Some("r2"));
+    assert_eq!(output.endpoints[0].rack.as_deref(), Some("r2"));
 }
 
 #[test]
-fn after_an_unclean_election_the_loss_is_told_and_the_longer_log_gives_way() {
-    let data = folder("unclean");
+fn an_unclean_election_reports_the_loss_and_replaces_the_longer_log() {
+    let data = scratch_dir("unclean");
     let [mut one, mut two, mut three] = [1, 2, 3].map(|id| racked(&data, 7800, id)).map(ready);
     run(&three, "topic create t --partitions 1");
     run(&three, "cluster reassign t --replicas 1,2 --wait");
     produce(&three, 0..10);
-    hold_still(&two.process);
+    suspend(&two.process);
     let both = format!("{},{}", two.address, three.address);
     let began = Instant::now();
     assert!(
@@ -259,30 +263,30 @@ fn after_an_unclean_election_the_loss_is_told_and_the_longer_log_gives_way() {
         began.elapsed() < Duration::from_secs(30),
         "it has waited for the broker that stands still"
     );
-    says(
+    wait_for_output(
         &three,
         "cluster status --why t",
         "held back: min.insync.replicas is 2, and the ISR has 1",
     );
-    says(&three, "cluster status", "under-min-isr");
+    wait_for_output(&three, "cluster status", "under-min-isr");
     stop(&mut two, "-KILL");
     run(&three, "topic alter t --config min.insync.replicas=1");
     produce(&three, 10..20);
     stop(&mut one, "-KILL");
     let two = ready(racked(&data, 7800, 2));
-    says(&three, "cluster status --why t", "start one of 1");
+    wait_for_output(&three, "cluster status --why t", "start one of 1");
     assert!(client_refused(&three, &words("cluster elect t"))
         .contains("PREFERRED_LEADER_NOT_AVAILABLE"));
     run(&three, "cluster elect t/0 --unclean");
     // Beyond the end of the other log, which would else be found too long.
     produce(&three, 20..40);
     let one = ready(racked(&data, 7800, 1));
-    says(&one, "cluster status --why t", "replicas=2,1 isr=2,1");
+    wait_for_output(&one, "cluster status --why t", "replicas=2,1 isr=2,1");
     run(&one, "cluster reassign t --replicas 1,2");
     run(&one, "cluster elect t");
-    says(&one, "cluster status --why t", "leader=1");
+    wait_for_output(&one, "cluster status --why t", "leader=1");
     assert_eq!(consumed(&one, ""), Vec::from_iter((0..10).chain(20..40)));
-    says(&three, "cluster status", "data loss   t/0: broker 2");
+    wait_for_output(&three, "cluster status", "data loss   t/0: broker 2");
     assert!(client_refused(&three, &words("cluster downgrade --to 1")).contains("data loss"));
     let metrics = scraped(&mut three);
     for line in [

@@ -38,7 +38,7 @@ fn frame(mut from: &TcpStream) -> io::Result<Vec<u8>> {
 }
 
 /// A server that sends this text and discards all input.
-pub fn saying(text: &'static str) -> String {
+pub fn replying(text: &'static str) -> String {
     serving(move |mut client| {
         client.write_all(text.as_bytes())?;
         io::copy(&mut client, &mut io::sink()).map(drop)
@@ -49,14 +49,14 @@ pub fn saying(text: &'static str) -> String {
 fn greet(mut client: &TcpStream, broker: &str, highest: &[(i16, i16)]) -> io::Result<TcpStream> {
     let mut server = TcpStream::connect(broker)?;
     server.write_all(&frame(client)?)?;
-    let mut answer = frame(&server)?;
+    let mut response = frame(&server)?;
     // After length, correlation id, error and count: key, lowest and highest version.
-    for api in answer[14..].chunks_mut(6) {
+    for api in response[14..].chunks_mut(6) {
         if let Some((_, version)) = highest.iter().find(|it| api[..2] == it.0.to_be_bytes()) {
             api[4..].copy_from_slice(&version.to_be_bytes());
         }
     }
-    client.write_all(&answer).map(|()| server)
+    client.write_all(&response).map(|()| server)
 }
 
 /// The broker, but it seems to serve these API keys only up to these versions.
@@ -77,17 +77,17 @@ pub fn limited(broker: &Broker, highest: &'static [(i16, i16)]) -> String {
 /// A proxy that reports the API key and version of every request after a connection's first. Each request must have a
 /// response.
 pub fn watched(broker: &Broker) -> (String, Receiver<(i16, i16)>) {
-    let (broker, (tell, asked)) = (broker.address.clone(), channel());
+    let (broker, (sender, requests)) = (broker.address.clone(), channel());
     let address = serving(move |mut client| {
         let mut server = greet(&client, &broker, &[])?;
         loop {
             let request = frame(&client)?;
-            let _ = tell.send(((&request[4..]).get_i16(), (&request[6..]).get_i16()));
+            let _ = sender.send(((&request[4..]).get_i16(), (&request[6..]).get_i16()));
             server.write_all(&request)?;
             client.write_all(&frame(&server)?)?;
         }
     });
-    (address, asked)
+    (address, requests)
 }
 
 /// A proxy that forwards ApiVersions, and closes the connection at the next request.

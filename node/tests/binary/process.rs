@@ -15,7 +15,7 @@ use seedlog_net::client::Connection;
 pub const SEEDLOG: &str = env!("CARGO_BIN_EXE_seedlog");
 
 /// The watchdog kills any process that runs longer, which ends every wait for it.
-pub const LIFE_MAX: Duration = Duration::from_secs(120);
+pub const PROCESS_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Kills a process that outlives [`PROCESS_TIMEOUT`], unless this is dropped first.
 pub struct Watchdog(#[allow(dead_code, reason = "dropping it tells the thread")] Sender<()>);
@@ -24,7 +24,7 @@ pub fn watch(process: &Child) -> Watchdog {
     let (done, over) = channel();
     let id = process.id().to_string();
     std::thread::spawn(move || {
-        if over.recv_timeout(LIFE_MAX) == Err(RecvTimeoutError::Timeout) {
+        if over.recv_timeout(PROCESS_TIMEOUT) == Err(RecvTimeoutError::Timeout) {
             let _ = Command::new("kill").args(["-KILL", &id]).status();
         }
     });
@@ -57,7 +57,7 @@ impl Drop for Broker {
     }
 }
 
-pub fn folder(name: &str) -> PathBuf {
+pub fn scratch_dir(name: &str) -> PathBuf {
     let path = std::env::temp_dir().join(format!("seedlog-binary-{}-{name}", std::process::id()));
     let _ = fs::remove_dir_all(&path);
     path
@@ -115,11 +115,11 @@ pub fn ready(mut broker: Broker) -> Broker {
         .strip_prefix("seedlog is ready on ")
         .and_then(|rest| rest.split(',').next());
     let address = address.unwrap_or_else(|| {
-        let mut told = String::new();
+        let mut output = String::new();
         if let Some(stderr) = process.stderr.as_mut() {
-            let _ = stderr.read_to_string(&mut told);
+            let _ = stderr.read_to_string(&mut output);
         }
-        panic!("not ready: {line}{told}")
+        panic!("not ready: {line}{output}")
     });
     broker.address = address.into();
     broker
@@ -140,8 +140,8 @@ pub fn client_with(broker: &Broker, args: &[&str], input: &[u8]) -> String {
     stdin.write_all(input).expect("read");
     drop(stdin);
     let out = process.wait_with_output().expect("ended");
-    let told = String::from_utf8_lossy(&out.stderr).into_owned();
-    assert!(out.status.success(), "{args:?}: {told}");
+    let output = String::from_utf8_lossy(&out.stderr).into_owned();
+    assert!(out.status.success(), "{args:?}: {output}");
     String::from_utf8_lossy(&out.stdout).into_owned()
 }
 
@@ -156,7 +156,7 @@ pub fn send_to(process: &Child, signal: &str) {
 }
 
 /// Stop every thread of a process where it is, and wait until the last one has.
-pub fn hold_still(process: &Child) {
+pub fn suspend(process: &Child) {
     send_to(process, "-STOP");
     let tasks = format!("/proc/{}/task", process.id());
     let stopped = |task: &fs::DirEntry| {
@@ -182,9 +182,9 @@ pub fn stop(broker: &mut Broker, signal: &str) -> Option<i32> {
 }
 
 /// Reads every file below a directory.
-pub fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+pub fn contents(scratch_dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
-    for entry in fs::read_dir(folder).expect("a folder") {
+    for entry in fs::read_dir(scratch_dir).expect("a folder") {
         let path = entry.expect("an entry").path();
         match path.is_dir() {
             true => found.extend(contents(&path)),
@@ -201,9 +201,9 @@ pub fn failed(out: &Output) -> String {
 }
 
 pub fn refused(out: &Output) -> String {
-    let told = failed(out);
-    assert_eq!(told.lines().count(), 1, "{told}");
-    told
+    let output = failed(out);
+    assert_eq!(output.lines().count(), 1, "{output}");
+    output
 }
 
 /// Run a command that is to fail; returns its one line.
@@ -216,24 +216,24 @@ pub fn client_refused(broker: &Broker, args: &[&str]) -> String {
 }
 
 /// Polls until the output satisfies `is_right`, and returns that output.
-pub fn until(mut look: impl FnMut() -> String, is_right: impl Fn(&str) -> bool) -> String {
+pub fn until(mut poll: impl FnMut() -> String, is_right: impl Fn(&str) -> bool) -> String {
     let began = Instant::now();
     loop {
-        let seen = look();
+        let seen = poll();
         if is_right(&seen) {
             return seen;
         }
-        assert!(began.elapsed() < LIFE_MAX / 2, "it stays so: {seen}");
+        assert!(began.elapsed() < PROCESS_TIMEOUT / 2, "it stays so: {seen}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
 /// Sends one request on a new connection.
-pub fn ask(broker: &Broker, request: &Request) -> Response {
-    ask_at(&broker.address, request)
+pub fn call(broker: &Broker, request: &Request) -> Response {
+    call_at(&broker.address, request)
 }
 
-pub fn ask_at(address: &str, request: &Request) -> Response {
+pub fn call_at(address: &str, request: &Request) -> Response {
     let mut stream = TcpStream::connect(address).expect("connected");
     let mut codec = Connection::new("test");
     stream.write_all(&codec.request(request).1).expect("sent");
@@ -241,8 +241,8 @@ pub fn ask_at(address: &str, request: &Request) -> Response {
         let mut chunk = [0; 4096];
         let size = stream.read(&mut chunk).expect("read");
         assert_ne!(size, 0, "closed");
-        let answers = codec.receive(chunk[..size].to_vec().into());
-        if let Some((_, response)) = answers.expect("an answer").pop() {
+        let responses = codec.receive(chunk[..size].to_vec().into());
+        if let Some((_, response)) = responses.expect("an answer").pop() {
             return response;
         }
     }

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use snapbox::{assert_data_eq, str};
 
 use crate::cluster::member;
-use crate::operate::{says, tried};
+use crate::operate::{tried, wait_for_output};
 use crate::process::*;
 use crate::repair::{flip, segments, FLAGS};
 
@@ -15,12 +15,12 @@ fn refusal(broker: &Broker, line: &str) -> String {
 }
 
 /// Broker 3 is down, so that no move to it ends.
-fn a_move_is_cancelled_under_who_waits_for_it(any: &Broker) {
+fn a_move_is_cancelled_while_a_command_waits_for_it(any: &Broker) {
     let mut command = Command::new(SEEDLOG);
     let line = format!("cluster reassign t --replicas 3 --wait -b {}", any.address);
     let command = command.args(words(&line)).stdout(Stdio::null());
     let waiting = command.stderr(Stdio::piped()).spawn().expect("started");
-    says(any, "cluster reassign t --cancel", "t/0: cancelled");
+    wait_for_output(any, "cluster reassign t --cancel", "t/0: cancelled");
     assert_data_eq!(
         refused(&ended(waiting)),
         str![[r#"
@@ -31,8 +31,8 @@ seedlog: t/0: another command changed or cancelled the reassignment
 }
 
 #[test]
-fn each_refusal_is_told_as_it_was_reviewed() {
-    let data = folder("refusals");
+fn each_refusal_gets_its_expected_message() {
+    let data = scratch_dir("refusals");
     let start = |id: usize| spawned(&mut member(&data.join(id.to_string()), 7300, id, FLAGS));
     // The first three vote, and the others have the partition.
     let [any, two, three, four, five, six] = [1, 2, 3, 4, 5, 6].map(start).map(ready);
@@ -40,8 +40,8 @@ fn each_refusal_is_told_as_it_was_reviewed() {
     run("topic create t --config internal.segment.bytes=100000 --config min.insync.replicas=1");
     run("cluster reassign t --replicas 4,5,6 --wait");
     drop((three, four));
-    says(&any, "cluster status", "fenced=3,4\n");
-    a_move_is_cancelled_under_who_waits_for_it(&any);
+    wait_for_output(&any, "cluster status", "fenced=3,4\n");
+    a_move_is_cancelled_while_a_command_waits_for_it(&any);
     for n in 0..24 {
         let line = format!("{n:030000}\n");
         client_with(&any, &words("produce t"), line.as_bytes());
@@ -49,10 +49,10 @@ fn each_refusal_is_told_as_it_was_reviewed() {
     let closed = || (segments(&data.join("5")).len() > 1).to_string();
     until(closed, |it| it == "true");
     drop(five);
-    says(&any, "topic describe t", "isr=6\n");
+    wait_for_output(&any, "topic describe t", "isr=6\n");
     run("cluster reassign t --replicas 4,5,6,3");
     drop(six);
-    says(&any, "cluster status", "fenced=3,4,5,6\n");
+    wait_for_output(&any, "cluster status", "fenced=3,4,5,6\n");
     let elect = "cluster elect t --unclean";
     assert_data_eq!(
         refusal(&any, elect),
@@ -63,7 +63,7 @@ seedlog: t/0: no replica is up; start one, or name only the other partitions
     );
 
     let back = [4, 5].map(start).map(ready);
-    says(&any, "cluster status", "fenced=3,6\n");
+    wait_for_output(&any, "cluster status", "fenced=3,6\n");
     assert_data_eq!(
         refusal(&any, "cluster elect t"),
         str![[r#"
@@ -79,7 +79,7 @@ seedlog: t/0 is being reassigned, so broker 4 would be elected although broker 5
 "#]]
     );
     flip(&segments(&data.join("5"))[0], 100);
-    says(&any, "cluster status", "broker 5 cannot read");
+    wait_for_output(&any, "cluster status", "broker 5 cannot read");
     assert_data_eq!(
         refusal(&any, elect),
         str![[r#"

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::cluster::{logged, member, scraped};
-use crate::operate::{says, tried};
+use crate::operate::{tried, wait_for_output};
 use crate::process::*;
 
 pub const FLAGS: &str =
@@ -40,11 +40,11 @@ fn check(data: &Path) -> Output {
 }
 
 /// All replicas lose the same batch, and then one gets it back.
-fn damage_beyond_repair_is_told(broker: &Broker, folders: &[PathBuf; 3]) {
-    let seconds = folders.each_ref().map(|it| segments(it).remove(1));
+fn damage_beyond_repair_is_reported(broker: &Broker, data_dirs: &[PathBuf; 3]) {
+    let seconds = data_dirs.each_ref().map(|it| segments(it).remove(1));
     seconds.iter().for_each(|it| flip(it, 100));
     for node in 1..=3 {
-        says(
+        wait_for_output(
             broker,
             "cluster status",
             &format!("broker {node} cannot read offsets 3 to "),
@@ -59,14 +59,14 @@ seedlog: t/0 would be left without an undamaged replica: broker 2 cannot read of
 "#]]
     );
     flip(&seconds[2], 100);
-    says(broker, "cluster status", "1 of 1 are as they should be");
+    wait_for_output(broker, "cluster status", "1 of 1 are as they should be");
 }
 
 #[test]
 fn damaged_segments_are_repaired_from_peers_and_a_lost_journal_is_refused() {
-    let data = folder("repair");
-    let folders = [1, 2, 3].map(|id| data.join(id.to_string()));
-    let command = |id: usize| member(&folders[id - 1], 7900, id, FLAGS);
+    let data = scratch_dir("repair");
+    let data_dirs = [1, 2, 3].map(|id| data.join(id.to_string()));
+    let command = |id: usize| member(&data_dirs[id - 1], 7900, id, FLAGS);
     let mut brokers = [1, 2, 3].map(|id| spawned(&mut command(id))).map(ready);
     client(
         &brokers[0],
@@ -77,7 +77,7 @@ fn damaged_segments_are_repaired_from_peers_and_a_lost_journal_is_refused() {
         client_with(&brokers[0], &words("produce t"), line.as_bytes());
     }
     // Each is damaged, the leader too, and no copy of the first segment is whole.
-    let firsts = folders.each_ref().map(|it| segments(it).remove(0));
+    let firsts = data_dirs.each_ref().map(|it| segments(it).remove(0));
     let whole = fs::read(&firsts[0]).expect("read");
     flip(&firsts[0], 100);
     flip(&firsts[1], 70_000);
@@ -87,7 +87,7 @@ fn damaged_segments_are_repaired_from_peers_and_a_lost_journal_is_refused() {
             || firsts[at].with_extension("seal").exists().to_string(),
             |is_there| is_there == "false",
         );
-        assert!(fs::read(&segments(&folders[at])[0]).expect("read") == whole);
+        assert!(fs::read(&segments(&data_dirs[at])[0]).expect("read") == whole);
         let metrics = scraped(broker);
         assert!(
             metrics.contains("repaired_segments_total 1\n") && metrics.contains("faulty_replicas"),
@@ -96,20 +96,20 @@ fn damaged_segments_are_repaired_from_peers_and_a_lost_journal_is_refused() {
         logged(&mut broker.process, "repaired from other brokers");
     }
     assert!(client(&brokers[1], &words("consume t --until-end")) == lines.concat());
-    damage_beyond_repair_is_told(&brokers[0], &folders);
+    damage_beyond_repair_is_reported(&brokers[0], &data_dirs);
     drop(brokers);
 
-    let checked = check(&folders[0]);
+    let checked = check(&data_dirs[0]);
     assert!(checked.status.success(), "{checked:?}");
-    flip(&segments(&folders[0])[0], 40_000);
-    let checked = check(&folders[0]);
+    flip(&segments(&data_dirs[0])[0], 40_000);
+    let checked = check(&data_dirs[0]);
     assert!(
         String::from_utf8_lossy(&checked.stdout).contains("DAMAGED 1 to 2")
             && !checked.status.success(),
         "{checked:?}"
     );
-    fs::remove_file(folders[0].join("journal/shard-0.ring")).expect("removed");
-    assert!(failed(&check(&folders[0])).contains("shard-0.ring"));
+    fs::remove_file(data_dirs[0].join("journal/shard-0.ring")).expect("removed");
+    assert!(failed(&check(&data_dirs[0])).contains("shard-0.ring"));
     assert!(failed(&output_of(&mut command(1))).contains("move this data directory aside"));
     fs::remove_dir_all(&data).expect("removed");
 }

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use seedlog_core::metadata::LEVEL;
 
 use crate::cluster::{address, consumed, produce};
-use crate::operate::says;
+use crate::operate::wait_for_output;
 use crate::process::*;
 
 /// A `start` command with this working directory.
@@ -25,7 +25,7 @@ fn start_in(cwd: &Path, more: &str) -> Command {
 
 #[test]
 fn a_start_without_voters_serves_survives_a_kill_and_grows() {
-    let cwd = folder("sole");
+    let cwd = scratch_dir("sole");
     let mut first = started(&mut start_in(&cwd, ""));
     produce(&first, 0..20);
     assert_eq!(consumed(&first, " -g g"), Vec::from_iter(0..20));
@@ -35,7 +35,7 @@ fn a_start_without_voters_serves_survives_a_kill_and_grows() {
     let mut first = started(&mut start_in(&cwd, &format!(" --peer-listen {peer}")));
     produce(&first, 20..30);
     assert_eq!(consumed(&first, " -g g"), Vec::from_iter(20..30));
-    let status = says(&first, "cluster status", "up=0");
+    let status = wait_for_output(&first, "cluster status", "up=0");
     let cluster = status.split_whitespace().nth(1).expect("an id");
     let joins = format!(" --node-id 1 --peer-listen {} --voters 0@{peer} --cluster-id {cluster} --data second --format-if-empty", address(7571));
     let mut second = started(&mut start_in(&cwd, &joins));
@@ -51,13 +51,13 @@ fn a_start_without_voters_serves_survives_a_kill_and_grows() {
 }
 
 #[test]
-fn only_the_default_folder_is_formatted_unasked() {
-    let cwd = folder("unmounted");
+fn only_the_default_directory_is_formatted_without_a_flag() {
+    let cwd = scratch_dir("unmounted");
     for data in ["disk", "./seedlog-data"] {
-        let told = refused(&output_of(&mut start_in(&cwd, &format!(" --data {data}"))));
+        let output = refused(&output_of(&mut start_in(&cwd, &format!(" --data {data}"))));
         assert!(
-            told.contains("is its disk mounted?") && told.contains("--format-if-empty"),
-            "{told}"
+            output.contains("is its disk mounted?") && output.contains("--format-if-empty"),
+            "{output}"
         );
     }
     assert_eq!(fs::read_dir(&cwd).expect("a folder").count(), 0);
@@ -72,14 +72,14 @@ fn only_the_default_folder_is_formatted_unasked() {
 
 #[test]
 fn a_single_node_raises_its_level_at_a_start() {
-    let cwd = folder("own-level");
+    let cwd = scratch_dir("own-level");
     let mut broker = started(&mut start_in(&cwd, ""));
     client(&broker, &words("cluster downgrade --to 3"));
     produce(&broker, 0..1);
-    says(&broker, "cluster status", "seedlog.version=3");
+    wait_for_output(&broker, "cluster status", "seedlog.version=3");
     assert_eq!(stop(&mut broker, "-TERM"), Some(0));
     let broker = started(&mut start_in(&cwd, ""));
-    says(
+    wait_for_output(
         &broker,
         "cluster status",
         &format!("seedlog.version={LEVEL}"),
@@ -89,8 +89,8 @@ fn a_single_node_raises_its_level_at_a_start() {
 }
 
 #[test]
-fn only_a_damaged_journal_gets_the_advice_to_move_the_folder_aside() {
-    let cwd = folder("newer-journal");
+fn only_a_damaged_journal_gets_the_advice_to_move_the_directory_aside() {
+    let cwd = scratch_dir("newer-journal");
     let command = || start_in(&cwd, &format!(" --peer-listen {}", address(7580)));
     assert_eq!(stop(&mut started(&mut command()), "-TERM"), Some(0));
     let ring = cwd.join("seedlog-data/journal/shard-0.ring");
@@ -106,10 +106,11 @@ fn only_a_damaged_journal_gets_the_advice_to_move_the_folder_aside() {
             header[54..58].copy_from_slice(&checksum.to_be_bytes());
         }
         fs::write(&ring, &bytes).expect("written");
-        let told = failed(&output_of(&mut command()));
+        let output = failed(&output_of(&mut command()));
         assert!(
-            told.contains(cause) && told.contains("move this data directory aside") != has_checksum,
-            "{told}"
+            output.contains(cause)
+                && output.contains("move this data directory aside") != has_checksum,
+            "{output}"
         );
     }
     fs::remove_dir_all(&cwd).expect("removed");
@@ -117,7 +118,7 @@ fn only_a_damaged_journal_gets_the_advice_to_move_the_folder_aside() {
 
 #[test]
 fn a_start_reserves_the_space_of_a_sparse_journal() {
-    let data = folder("sparse");
+    let data = scratch_dir("sparse");
     let command = || dev_with_journal(&data, "8MiB");
     assert_eq!(stop(&mut started(&mut command()), "-TERM"), Some(0));
     let ring = data.join("journal/shard-0.ring");
@@ -140,7 +141,7 @@ fn a_start_reserves_the_space_of_a_sparse_journal() {
 
 #[test]
 fn a_restart_does_not_hold_all_journals_in_memory() {
-    let data = folder("many-shards");
+    let data = scratch_dir("many-shards");
     let start = || started(dev_with_journal(&data, "32MiB").args(["--shards", "16"]));
     assert_eq!(stop(&mut start(), "-TERM"), Some(0));
     let broker = start();

@@ -25,7 +25,7 @@ fn journal(data: &Path) -> String {
 
 #[test]
 fn extents_outlive_a_kill_and_leave_the_journal_once_they_are_turned_off() {
-    let data = folder("through");
+    let data = scratch_dir("through");
     let (mut broker, mut all) = (start_with(&data, 10_000), String::new());
     let produce = || {
         let line = format!("{:020000}\n", all.len());

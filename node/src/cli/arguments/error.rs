@@ -26,7 +26,8 @@ pub enum ArgumentError {
         source: Box<toml::de::Error>,
     },
     #[error(
-        "{}\nThe file contains Kafka keys. To read it as a Kafka config, name it *.properties.", .0.to_string().trim_end()
+        "{}\nThe file contains Kafka keys. To read it as a Kafka config, name it *.properties.",
+        .0.to_string().trim_end()
     )]
     LooksLikeKafka(#[source] Box<ArgumentError>),
     #[error(
@@ -35,7 +36,8 @@ pub enum ArgumentError {
     )]
     ClientConfig { path: String },
     #[error(
-        "Seedlog does not support these keys and cannot safely ignore them; remove them to start:{}", indented(.0)
+        "Seedlog does not support these keys and cannot safely ignore them; remove them to start:{}",
+        indented(.0)
     )]
     UnsafeKeys(Vec<ArgumentError>),
     #[error(

@@ -34,8 +34,8 @@ pub fn read(path: &str, commands: [&Command; 2]) -> Result<Source, ArgumentError
         |_| bytes.iter().map(|it| char::from(*it)).collect(),
         String::from,
     );
-    let is_kafkas = kafka_file::is_kafkas(&text);
-    if path.ends_with(".properties") || (is_kafkas && !path.ends_with(".toml")) {
+    let is_kafka_config = kafka_file::is_kafka_config(&text);
+    if path.ends_with(".properties") || (is_kafka_config && !path.ends_with(".toml")) {
         return kafka_file::read(path, &text);
     }
     if let Err(error) = utf8 {
@@ -45,7 +45,7 @@ pub fn read(path: &str, commands: [&Command; 2]) -> Result<Source, ArgumentError
             line,
         });
     }
-    toml_file::read(path, &text, commands).map_err(|error| match is_kafkas {
+    toml_file::read(path, &text, commands).map_err(|error| match is_kafka_config {
         true => ArgumentError::LooksLikeKafka(Box::new(error)),
         false => error,
     })

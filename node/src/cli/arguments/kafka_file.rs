@@ -10,7 +10,7 @@ use super::source::{settings, Key, Source};
 use crate::config::suggest::closest;
 
 /// Keys that identify a Kafka config file, whatever its name.
-const TELLING: [&str; 6] = [
+const KAFKA_ONLY_KEYS: [&str; 6] = [
     "node.id",
     "broker.id",
     "log.dirs",
@@ -37,8 +37,9 @@ const SECURITY_WORDS: [&str; 13] = [
 ];
 
 /// Whether the text has keys that only Kafka's config files have.
-pub fn is_kafkas(text: &str) -> bool {
-    properties::parse(text).is_ok_and(|all| all.iter().any(|it| TELLING.contains(&&it.key[..])))
+pub fn is_kafka_config(text: &str) -> bool {
+    properties::parse(text)
+        .is_ok_and(|all| all.iter().any(|it| KAFKA_ONLY_KEYS.contains(&&it.key[..])))
 }
 
 /// Returns the reason why ignoring this property would expose or delete data, if it would.
@@ -149,10 +150,10 @@ impl File<'_> {
             self.flag("node-id", &it.value, it);
         }
         if let Some(it) = self.take("log.dirs").or_else(|| self.take("log.dir")) {
-            let [folder] = Vec::from_iter(items(&it.value))[..] else {
+            let [dir] = Vec::from_iter(items(&it.value))[..] else {
                 return Err(self.fault(&it, "a Seedlog broker has exactly one data directory"));
             };
-            self.flag("data", folder, &it);
+            self.flag("data", dir, &it);
         }
         if let Some(it) = self.take_set("broker.rack") {
             self.flag("rack", &it.value, &it);
@@ -190,8 +191,8 @@ impl File<'_> {
             if !it.value.contains(',') && listeners.is_own_controller(&it.value) {
                 own = Some(it.value);
             } else {
-                let why = "Seedlog finds its cluster by the ids and addresses of the voters; \
-                           set controller.quorum.voters, or remove this line for a single broker";
+                let why = "Seedlog finds its cluster by the ids and addresses of the voters; set \
+                           controller.quorum.voters, or remove this line for a single broker";
                 self.source.needs.push(("voters", self.fault(&it, why)));
             }
         }
@@ -258,15 +259,14 @@ impl File<'_> {
             return Err(ArgumentError::UnsafeKeys(refused));
         }
         let known = settings();
-        let names =
-            self.rest
-                .iter()
-                .map(|it| match closest(&it.key, known.iter().chain(&TELLING)) {
-                    Some(close) if *close != it.key => {
-                        format!("{} (did you mean {close}?)", it.key)
-                    }
-                    _ => it.key.clone(),
-                });
+        let names = self.rest.iter().map(|it| {
+            match closest(&it.key, known.iter().chain(&KAFKA_ONLY_KEYS)) {
+                Some(close) if *close != it.key => {
+                    format!("{} (did you mean {close}?)", it.key)
+                }
+                _ => it.key.clone(),
+            }
+        });
         let (path, names) = (self.path, Vec::from_iter(names).join(", "));
         let warning = format!("{path}: Seedlog does not read these keys; ignored: {names}");
         self.source
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_points_to_another_cluster_founds_none() {
+    fn a_file_that_points_to_another_cluster_bootstraps_none() {
         let own = "listeners=CONTROLLER://b:3\ncontroller.quorum.bootstrap.servers=";
         assert_eq!(flags(&format!("{own}b:3")), "peer-listen=b:3");
         for others in ["a:3", "b:3,a:3", "localhost:4,localhost:3"] {
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unsafe_to_ignore_is_refused_by_line_and_without_its_value() {
+    fn unsafe_keys_are_refused_by_line_and_without_their_values() {
         for text in [
             "ssl.keystore.password=hunter2",
             "listener.name.a.plain.sasl.jaas.config=hunter2",
@@ -352,12 +352,12 @@ mod tests {
             "log.dirs=",
             "broker.id=2",
         ] {
-            let told = read("f", &format!("node.id=1\n{text}"))
+            let message = read("f", &format!("node.id=1\n{text}"))
                 .expect_err(text)
                 .to_string();
             assert!(
-                told.contains("f, line 2: ") && !told.contains("hunter2"),
-                "{told}"
+                message.contains("f, line 2: ") && !message.contains("hunter2"),
+                "{message}"
             );
         }
     }

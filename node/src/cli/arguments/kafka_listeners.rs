@@ -71,7 +71,7 @@ impl Endpoint {
     }
 
     /// The address to advertise. As in Kafka, an empty host stands for the machine's name.
-    fn told(&self) -> String {
+    fn advertised_address(&self) -> String {
         let system = rustix::system::uname();
         match &self.host[..] {
             "" => format!("{}:{}", system.nodename().to_string_lossy(), self.port),
@@ -103,8 +103,11 @@ impl Listeners {
     /// Whether this `HOST:PORT` is the controller listener of this node.
     pub fn is_own_controller(&self, address: &str) -> bool {
         self.controller().is_some_and(|own| {
-            let told = self.advertised_as(&own.name).unwrap_or(own).told();
-            told == address
+            let public = self
+                .advertised_as(&own.name)
+                .unwrap_or(own)
+                .advertised_address();
+            public == address
                 || (is_loopback(address) && address.ends_with(&format!(":{}", own.port)))
         })
     }
@@ -114,16 +117,18 @@ impl Listeners {
     pub fn flags(&self, own_voter: Option<&str>, is_local: bool) -> Vec<(&'static str, String)> {
         let (mut flags, mut named) = (Vec::new(), Vec::new());
         for it in (self.bound.iter()).filter(|it| !self.controller_names.contains(&it.name)) {
-            let (bound, told) = (
+            let (bound, public) = (
                 it.bound(),
-                self.advertised_as(&it.name).unwrap_or(it).told(),
+                self.advertised_as(&it.name)
+                    .unwrap_or(it)
+                    .advertised_address(),
             );
             match &it.name[..] {
-                DEFAULT if told == bound => flags.push(("listen", bound)),
-                DEFAULT => flags.extend([("listen", bound), ("advertise", told)]),
-                name if told == bound => named.push(format!("{}://{bound}", name.to_lowercase())),
+                DEFAULT if public == bound => flags.push(("listen", bound)),
+                DEFAULT => flags.extend([("listen", bound), ("advertise", public)]),
+                name if public == bound => named.push(format!("{}://{bound}", name.to_lowercase())),
                 name => named.push(format!(
-                    "{}://{bound}?advertise={told}",
+                    "{}://{bound}?advertise={public}",
                     name.to_lowercase()
                 )),
             }
@@ -132,16 +137,19 @@ impl Listeners {
         let Some(own) = self.controller() else {
             return flags;
         };
-        let advertised = self.advertised_as(&own.name).map(Endpoint::told);
-        let told = (advertised.or(own_voter.map(String::from))).unwrap_or_else(|| own.told());
+        let advertised = self
+            .advertised_as(&own.name)
+            .map(Endpoint::advertised_address);
+        let public = (advertised.or(own_voter.map(String::from)))
+            .unwrap_or_else(|| own.advertised_address());
         // Kafka's stock file binds all interfaces for a quorum on localhost. Off loopback, peers would need a key.
-        let bound = match told.rsplit_once(':') {
-            Some((host, _)) if own.is_wildcard() && is_local && is_loopback(&told) => {
+        let bound = match public.rsplit_once(':') {
+            Some((host, _)) if own.is_wildcard() && is_local && is_loopback(&public) => {
                 format!("{host}:{}", own.port)
             }
             _ => own.bound(),
         };
-        flags.extend((told != bound).then_some(("peer-advertise", told)));
+        flags.extend((public != bound).then_some(("peer-advertise", public)));
         flags.push(("peer-listen", bound));
         flags
     }

@@ -41,7 +41,7 @@ const RETENTION: [&str; 3] = [
 #[derive(Debug, Default)]
 pub struct Arguments {
     /// The program and its subcommands.
-    head: Vec<OsString>,
+    commands: Vec<OsString>,
     /// The flags and values of the last subcommand.
     words: Vec<OsString>,
     /// The variable or file position of each key that did not come from the command line.
@@ -86,15 +86,15 @@ impl Arguments {
         let (mut built, mut arguments) = (cli(), Arguments::default());
         built.build();
         let command = arguments.split(&built, std::env::args_os());
-        let asks_help = arguments
+        let wants_help = arguments
             .words
             .iter()
             .any(|it| it == "-h" || it == "--help");
-        if !asks_help {
+        if !wants_help {
             let completed = arguments.complete(&built, command, &variables::environment());
             completed.unwrap_or_else(|error| refuse(&error.to_string()));
         }
-        match cli().try_get_matches_from(arguments.head.iter().chain(&arguments.words)) {
+        match cli().try_get_matches_from(arguments.commands.iter().chain(&arguments.words)) {
             Ok(matches) => (arguments, matches),
             Err(error) => arguments.fail(error),
         }
@@ -137,7 +137,7 @@ impl Arguments {
         mut typed: impl Iterator<Item = OsString>,
     ) -> &'a Command {
         let mut command = cli;
-        self.head.extend(typed.next());
+        self.commands.extend(typed.next());
         while let Some(word) = command.has_subcommands().then(|| typed.next()).flatten() {
             if let Some(rest) = ANYWHERE.iter().find_map(|it| after_flag(&word, it)) {
                 let value = rest.is_empty().then(|| typed.next()).flatten();
@@ -145,7 +145,7 @@ impl Arguments {
                 continue;
             }
             let next = command.find_subcommand(&word);
-            self.head.push(word);
+            self.commands.push(word);
             match next {
                 Some(next) => command = next,
                 None => break,
@@ -165,7 +165,7 @@ impl Arguments {
         if flag(command, "bootstrap").is_some() && !command.has_subcommands() {
             return self.add(command, variables::for_client(environment)?);
         }
-        if self.head.len() != 2 || !["start", "dev", "format"].contains(&command.get_name()) {
+        if self.commands.len() != 2 || !["start", "dev", "format"].contains(&command.get_name()) {
             return Ok(());
         }
         // One file and one environment serve all three commands.

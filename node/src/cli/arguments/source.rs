@@ -3,7 +3,7 @@
 use clap::{Arg, Command};
 
 use super::error::ArgumentError;
-use crate::config::settings::Chosen;
+use crate::config::settings::BrokerSettings;
 
 /// The flag that takes a file, or a setting as `name=value`.
 pub const CONFIG: &str = "config";
@@ -58,5 +58,5 @@ pub fn flag<'a>(command: &'a Command, long: &str) -> Option<&'a Arg> {
 
 /// The names of the broker's settings.
 pub fn settings() -> Vec<&'static str> {
-    Chosen::list().into_iter().map(|it| it.0).collect()
+    BrokerSettings::list().into_iter().map(|it| it.0).collect()
 }

@@ -6,7 +6,7 @@ use toml::{Table, Value};
 
 use super::error::ArgumentError;
 use super::source::{flags, settings, Key, Source};
-use crate::config::settings::Chosen;
+use crate::config::settings::BrokerSettings;
 use crate::config::suggest::closest;
 
 const SETTINGS: &str = "settings";
@@ -109,7 +109,7 @@ pub fn documented(start: &Command) -> String {
             &value,
         );
     }
-    let settings = Chosen::list()
+    let settings = BrokerSettings::list()
         .into_iter()
         .map(|(name, default, meaning)| entry(meaning, &format!("{name:?}"), &default));
     format!(

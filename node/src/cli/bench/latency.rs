@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use super::load::Writing;
+use super::load::WriteFlags;
 use super::report::Report;
-use crate::cli::error::Failure;
-use crate::cli::output::{progress, say};
-use crate::client::connection::{Line, PATIENCE};
+use crate::cli::error::CommandError;
+use crate::cli::output::{print_line, progress};
+use crate::client::connection::{BrokerConnection, REQUEST_TIMEOUT};
 use crate::client::records::produce_request;
 
 /// Records that fall due while a request is in flight go into one batch, up to this size.
@@ -23,7 +23,7 @@ const BATCH_BYTES: usize = 512 << 10;
 #[derive(Args, Debug)]
 pub struct Latency {
     #[command(flatten)]
-    writing: Writing,
+    writing: WriteFlags,
     /// Records per second.
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
@@ -38,7 +38,7 @@ struct Schedule {
     rate: f64,
     first: i64,
     end: i64,
-    /// The producer or the consumer has failed.
+    /// Set when the producer or the consumer has failed.
     is_off: AtomicBool,
 }
 
@@ -53,17 +53,17 @@ impl Schedule {
 }
 
 /// Runs `bench latency`.
-pub fn measure(options: &Latency) -> Result<(), Failure> {
+pub fn measure(options: &Latency) -> Result<(), CommandError> {
     let (writing, rate) = (&options.writing, f64::from(options.rate));
     writing.create_topic()?;
     let found = writing
-        .subject
+        .common
         .leaders(Some(0))?
         .pop()
-        .and_then(|(line, share)| Some((line, share.get(&0)?.end)));
-    let (producer, first) =
-        found.ok_or_else(|| Failure::failed("the broker returned no offset for partition 0"))?;
-    let consumer = Line::connect(producer.address(), PATIENCE)?;
+        .and_then(|(connection, share)| Some((connection, share.get(&0)?.end)));
+    let (producer, first) = found
+        .ok_or_else(|| CommandError::failed("the broker returned no offset for partition 0"))?;
+    let consumer = BrokerConnection::connect(producer.address(), REQUEST_TIMEOUT)?;
     let schedule = Schedule {
         // This gives the consumer's first fetch time to reach the broker.
         began: Instant::now() + Duration::from_millis(50),
@@ -72,7 +72,7 @@ pub fn measure(options: &Latency) -> Result<(), Failure> {
         end: first.saturating_add((options.duration.as_secs_f64() * rate).max(1.0) as i64),
         is_off: AtomicBool::new(false),
     };
-    let call_off = |_: &Failure| schedule.is_off.store(true, Relaxed);
+    let call_off = |_: &CommandError| schedule.is_off.store(true, Relaxed);
     let report = thread::scope(|scope| {
         let read = scope.spawn(|| read(writing, consumer, &schedule).inspect_err(call_off));
         let written = write(writing, producer, &schedule).inspect_err(call_off)?;
@@ -80,16 +80,20 @@ pub fn measure(options: &Latency) -> Result<(), Failure> {
             .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
             .map(|it| written.with(it))
     })?;
-    say(&report.text(
+    print_line(&report.text(
         schedule.began.elapsed().max(options.duration),
-        writing.subject.format,
+        writing.common.format,
     ))
 }
 
-fn write(writing: &Writing, mut line: Line, schedule: &Schedule) -> Result<Report, Failure> {
-    let (topic, most) = (&writing.subject.topic, writing.records_in(BATCH_BYTES));
-    let (noise, bar) = (
-        writing.noise(most)?,
+fn write(
+    writing: &WriteFlags,
+    mut connection: BrokerConnection,
+    schedule: &Schedule,
+) -> Result<Report, CommandError> {
+    let (topic, per_batch) = (&writing.common.topic, writing.records_in(BATCH_BYTES));
+    let (random_values, bar) = (
+        writing.random_values(per_batch)?,
         progress(Some((schedule.end - schedule.first) as u64)),
     );
     let (mut next, mut report) = (schedule.first, Report::default());
@@ -99,12 +103,12 @@ fn write(writing: &Writing, mut line: Line, schedule: &Schedule) -> Result<Repor
         let dues = (next..schedule.end)
             .map(|it| schedule.due(it))
             .take_while(|it| *it <= now);
-        let dues = Vec::from_iter(dues.take(most as usize));
-        let batch = writing.batch(&noise, dues.len() as u64);
+        let dues = Vec::from_iter(dues.take(per_batch as usize));
+        let batch = writing.batch(&random_values, dues.len() as u64);
         report.count(dues.len() as u64, batch.len());
-        line.send(&produce_request(topic, 0, batch))?;
-        if writing.subject.acknowledged(&mut line)? != next {
-            return Err(Failure::failed(format!(
+        connection.send(&produce_request(topic, 0, batch))?;
+        if writing.common.acknowledged(&mut connection)? != next {
+            return Err(CommandError::failed(format!(
                 "another producer is writing to {topic}/0; choose another topic"
             )));
         }
@@ -116,11 +120,15 @@ fn write(writing: &Writing, mut line: Line, schedule: &Schedule) -> Result<Repor
     Ok(report)
 }
 
-fn read(writing: &Writing, mut line: Line, schedule: &Schedule) -> Result<Report, Failure> {
+fn read(
+    writing: &WriteFlags,
+    mut connection: BrokerConnection,
+    schedule: &Schedule,
+) -> Result<Report, CommandError> {
     let (mut next, mut report) = (BTreeMap::from([(0, schedule.first)]), Report::default());
     while schedule.goes_on_at(next[&0]) {
         let from = next[&0];
-        writing.subject.fetch(&mut line, &mut next)?;
+        writing.common.fetch(&mut connection, &mut next)?;
         let now = Instant::now();
         (from..schedule.end.min(next[&0]))
             .for_each(|it| report.time("end_to_end", now - schedule.due(it)));

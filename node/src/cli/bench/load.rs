@@ -12,19 +12,21 @@ use seedlog_core::batch::{verify, BatchHeader};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::cli::target::Target;
-use crate::client::connection::{Line, PATIENCE};
-use crate::client::error::{check_code, patiently, ClientError, ClientErrorKind};
+use crate::client::connection::{BrokerConnection, REQUEST_TIMEOUT};
+use crate::client::error::{check_code, with_retries, ClientError, ClientErrorKind};
 use crate::client::records::fetch_request;
 use crate::client::routing::Client;
-use crate::client::topics::{create_topic, offsets, one_topic, only, topic_ref, EARLIEST, LATEST};
+use crate::client::topics::{
+    create_topic, describe_partitions, describe_topic, offsets, topic_ref, EARLIEST, LATEST,
+};
 use crate::logging::writer::Style;
 use crate::random::{self, RandomError};
 
 // The flags of every run.
 #[derive(Args, Debug)]
-pub struct Subject {
+pub struct BenchFlags {
     /// Topic name. The records stay until you delete the topic with `seedlog topic rm`.
     #[arg(default_value = "seedlog-bench")]
     pub topic: String,
@@ -37,9 +39,9 @@ pub struct Subject {
 
 // The flags of a run that writes.
 #[derive(Args, Debug)]
-pub struct Writing {
+pub struct WriteFlags {
     #[command(flatten)]
-    pub subject: Subject,
+    pub common: BenchFlags,
     /// Size of a record's value, such as 100B.
     #[arg(long, default_value = "1KiB", value_parser = size)]
     pub record_size: usize,
@@ -60,35 +62,37 @@ pub fn size(text: &str) -> Result<usize, String> {
 }
 
 /// A connection to a broker, and the initial offset range of each partition that it leads.
-pub type Leader = (Line, BTreeMap<i32, Range<i64>>);
+pub type Leader = (BrokerConnection, BTreeMap<i32, Range<i64>>);
 
-impl Subject {
+impl BenchFlags {
     /// Connects to the leaders of all partitions of the topic, or of only this one.
     pub fn leaders(&self, partition: Option<i32>) -> Result<Vec<Leader>, ClientError> {
         let client = &mut Client::connect(&self.target.bootstrap)?;
-        let topic = only(client, &self.topic, partition)?;
+        let topic = describe_partitions(client, &self.topic, partition)?;
         let (starts, ends) = (
             offsets(client, &topic, EARLIEST)?,
             offsets(client, &topic, LATEST)?,
         );
         let mut shares = BTreeMap::<_, BTreeMap<_, _>>::new();
         for ((index, start), end) in starts.into_iter().zip(ends.into_values()) {
-            let address = patiently(|| client.leader_address(&self.topic, index))?;
+            let address = with_retries(|| client.leader_address(&self.topic, index))?;
             shares.entry(address).or_default().insert(index, start..end);
         }
         shares
             .into_iter()
-            .map(|(address, share)| Ok((Line::connect(&address, PATIENCE)?, share)))
+            .map(|(address, share)| {
+                Ok((BrokerConnection::connect(&address, REQUEST_TIMEOUT)?, share))
+            })
             .collect()
     }
 
     /// Waits for the response to the oldest produce request on this connection. Returns its base offset.
-    pub fn acknowledged(&self, line: &mut Line) -> Result<i64, ClientError> {
-        let (_, response) = line.receive()?;
-        let Response::Produce(told) = &response else {
+    pub fn acknowledged(&self, connection: &mut BrokerConnection) -> Result<i64, ClientError> {
+        let (_, response) = connection.receive()?;
+        let Response::Produce(produced) = &response else {
             return Err(ClientError::unexpected(&response));
         };
-        let Some(part) = told.topics.first().and_then(|it| it.partitions.first()) else {
+        let Some(part) = produced.topics.first().and_then(|it| it.partitions.first()) else {
             return Err(ClientError::unexpected(&response));
         };
         check_code(
@@ -102,37 +106,37 @@ impl Subject {
     /// Fetches once and advances the `next` offsets. Returns the header of each batch.
     pub fn fetch(
         &self,
-        line: &mut Line,
+        connection: &mut BrokerConnection,
         next: &mut BTreeMap<i32, i64>,
     ) -> Result<Vec<BatchHeader>, ClientError> {
-        let told = match line.call(&fetch_request(topic_ref(&self.topic), next))? {
-            Response::Fetch(told) => told,
+        let response = match connection.call(&fetch_request(topic_ref(&self.topic), next))? {
+            Response::Fetch(response) => response,
             other => return Err(ClientError::unexpected(&other)),
         };
-        check_code(told.error, "fetch", None)?;
-        let mut heads = Vec::new();
-        for part in told.topics.into_iter().flat_map(|it| it.partitions) {
+        check_code(response.error, "fetch", None)?;
+        let mut headers = Vec::new();
+        for part in response.topics.into_iter().flat_map(|it| it.partitions) {
             let what = format!("fetch of {}/{}", self.topic, part.index);
             check_code(part.error, &what, None)?;
             let damaged = || ClientErrorKind::Malformed(format!("{what}: a batch is damaged"));
             for piece in part.records {
                 for (_, batch) in records::batches(piece).map_err(|_| damaged())? {
-                    let head = verify(&batch).map_err(|_| damaged())?;
+                    let header = verify(&batch).map_err(|_| damaged())?;
                     next.entry(part.index)
-                        .and_modify(|it| *it = head.next_offset());
-                    heads.push(head);
+                        .and_modify(|it| *it = header.next_offset());
+                    headers.push(header);
                 }
             }
         }
-        Ok(heads)
+        Ok(headers)
     }
 }
 
-impl Writing {
+impl WriteFlags {
     /// Creates the topic unless it exists. An existing topic with another partition count or replication factor is
     /// refused, because its results would be misleading.
-    pub fn create_topic(&self) -> Result<(), Failure> {
-        let Subject { topic, target, .. } = &self.subject;
+    pub fn create_topic(&self) -> Result<(), CommandError> {
+        let BenchFlags { topic, target, .. } = &self.common;
         let client = &mut Client::connect(&target.bootstrap)?;
         match create_topic(
             client,
@@ -144,7 +148,7 @@ impl Writing {
             Err(failure) if failure.code() == ErrorCode::TopicAlreadyExists => {}
             other => return Ok(other.map(drop)?),
         }
-        let found = one_topic(client, topic)?.partitions;
+        let found = describe_topic(client, topic)?.partitions;
         let (count, factor) = (
             found.len() as i32,
             found.first().map_or(0, |it| it.replicas.len() as i16),
@@ -152,8 +156,8 @@ impl Writing {
         if self.partitions.is_some_and(|it| it != count)
             || self.replication_factor.is_some_and(|it| it != factor)
         {
-            return Err(Failure::failed(format!("topic {topic} already exists with {count} partitions and replication factor {factor}; choose \
-                 another topic")));
+            return Err(CommandError::failed(format!("topic {topic} already exists with {count} partitions and \
+                                                     replication factor {factor}; choose another topic")));
         }
         Ok(())
     }
@@ -166,22 +170,24 @@ impl Writing {
     }
 
     /// Returns incompressible values for this many records.
-    pub fn noise(&self, records: u64) -> Result<Bytes, RandomError> {
-        let mut noise = vec![0; records as usize * self.record_size];
-        random::fill(&mut noise)?;
-        Ok(noise.into())
+    pub fn random_values(&self, records: u64) -> Result<Bytes, RandomError> {
+        let mut random_values = vec![0; records as usize * self.record_size];
+        random::fill(&mut random_values)?;
+        Ok(random_values.into())
     }
 
     /// Builds a batch from the first `records` of these values.
-    pub fn batch(&self, noise: &Bytes, records: u64) -> Bytes {
+    pub fn batch(&self, random_values: &Bytes, records: u64) -> Bytes {
         let timestamp = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default()
             .as_millis() as i64;
-        let values = noise.chunks(self.record_size).take(records as usize);
+        let values = random_values
+            .chunks(self.record_size)
+            .take(records as usize);
         let record = |value| Record {
             timestamp,
-            value: Some(noise.slice_ref(value)),
+            value: Some(random_values.slice_ref(value)),
             ..Record::default()
         };
         records::build(&Vec::from_iter(values.map(record)), None)

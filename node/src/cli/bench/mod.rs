@@ -10,7 +10,7 @@ mod throughput;
 
 use clap::Subcommand;
 
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 
 #[derive(Debug, Subcommand)]
 pub enum Bench {
@@ -18,17 +18,17 @@ pub enum Bench {
     Produce(throughput::Produce),
     /// Measure consume throughput. Reads a topic up to its current end, with one fetch in flight per leader, and
     /// verifies every batch's checksum.
-    Consume(load::Subject),
+    Consume(load::BenchFlags),
     /// Measure acknowledgement and end-to-end latency. Produces to one partition at a fixed rate, with one request in
     /// flight.
     Latency(latency::Latency),
 }
 
 /// Runs a `bench` subcommand.
-pub fn run(bench: &Bench) -> Result<(), Failure> {
+pub fn run(bench: &Bench) -> Result<(), CommandError> {
     match bench {
         Bench::Produce(options) => throughput::produce(options),
-        Bench::Consume(subject) => throughput::consume(subject),
+        Bench::Consume(common) => throughput::consume(common),
         Bench::Latency(options) => latency::measure(options),
     }
 }

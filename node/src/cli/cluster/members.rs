@@ -3,8 +3,8 @@
 use seedlog_core::api::DescribedBroker;
 use serde_json::{json, Value};
 
-use crate::cli::error::Failure;
-use crate::cli::output::{or_dash, say, say_json, say_table, Output};
+use crate::cli::error::CommandError;
+use crate::cli::output::{or_dash, print_json, print_line, print_table, Output};
 use crate::client::cluster;
 use crate::client::routing::Client;
 use crate::logging::escape;
@@ -82,7 +82,7 @@ impl Member<'_> {
 }
 
 /// Runs `cluster members`.
-pub fn members(client: &mut Client, output: Output) -> Result<(), Failure> {
+pub fn members(client: &mut Client, output: Output) -> Result<(), CommandError> {
     let quorum = cluster::quorum(client)?;
     let (brokers, all) = (
         cluster::cluster(client)?.brokers,
@@ -113,8 +113,8 @@ pub fn members(client: &mut Client, output: Output) -> Result<(), Failure> {
         "ID", "ROLE", "LAG", "STATE", "ADDRESS", "REPLICAS", "LEADS", "RACK",
     ];
     match output {
-        Output::Terminal => say_table(headings, members.map(|it| it.cells())),
-        Output::Piped => members.try_for_each(|it| say(&it.line())),
-        Output::Json => say_json(&members.map(|it| it.json()).collect()),
+        Output::Terminal => print_table(headings, members.map(|it| it.cells())),
+        Output::Piped => members.try_for_each(|it| print_line(&it.line())),
+        Output::Json => print_json(&members.map(|it| it.json()).collect()),
     }
 }

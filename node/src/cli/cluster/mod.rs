@@ -12,21 +12,21 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::{FEATURE, LEVEL};
 use serde_json::json;
 
-use crate::cli::error::Failure;
-use crate::cli::output::Printing;
+use crate::cli::error::CommandError;
+use crate::cli::output::OutputFlags;
 use crate::cli::target::Target;
-use crate::client::cluster::{self, Named, TIMEOUT_MS};
+use crate::client::cluster::{self, Selector, TIMEOUT_MS};
 use crate::client::error::{check_code, ClientError};
 use crate::client::routing::Client;
 
 #[derive(Args, Debug)]
-pub struct Operate {
+pub struct Cluster {
     #[command(subcommand)]
     command: Command,
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
-    printing: Printing,
+    printing: OutputFlags,
 }
 
 #[derive(Debug, Subcommand)]
@@ -35,7 +35,7 @@ enum Command {
     Status {
         /// Explain what holds back the high watermark of a partition, or of every partition of a topic.
         #[arg(long, value_name = "TOPIC[/PARTITION]")]
-        why: Option<Named>,
+        why: Option<Selector>,
     },
     /// List voters and observers, with their metadata lag.
     Members,
@@ -60,7 +60,7 @@ enum Command {
     Elect {
         /// Topics or partitions. The default is all.
         #[arg(value_name = "TOPIC[/PARTITION]")]
-        partitions: Vec<Named>,
+        partitions: Vec<Selector>,
         /// For partitions without a leader, elect the live replica with the longest log. Acknowledged records that it
         /// lacks are lost permanently, because all other replicas delete their logs.
         #[arg(long, requires = "partitions")]
@@ -81,7 +81,7 @@ enum Command {
 }
 
 /// Runs a `cluster` subcommand.
-pub fn run(options: &Operate) -> Result<(), Failure> {
+pub fn run(options: &Cluster) -> Result<(), CommandError> {
     let client = &mut Client::connect(&options.target.bootstrap)?;
     let output = options.printing.output();
     client.brokers()?;
@@ -134,7 +134,7 @@ pub fn run(options: &Operate) -> Result<(), Failure> {
     };
     change(client, &request, &what)?;
     let text = format!("{what} {done}");
-    output.say(&text, json!({"message": text}))
+    output.print_line(&text, json!({"message": text}))
 }
 
 /// The request for a feature level, its subject, and what to say when it is done.
@@ -164,7 +164,7 @@ fn change(client: &mut Client, request: &Request, what: &str) -> Result<(), Clie
     check_code(error, what, why.as_deref())
 }
 
-fn member(client: &mut Client, id: i32) -> Result<QuorumReplica, Failure> {
+fn member(client: &mut Client, id: i32) -> Result<QuorumReplica, CommandError> {
     let quorum = cluster::quorum(client)?;
     let found = quorum
         .voters
@@ -172,7 +172,7 @@ fn member(client: &mut Client, id: i32) -> Result<QuorumReplica, Failure> {
         .chain(quorum.observers)
         .find(|it| it.node.0 == id);
     found.ok_or_else(|| {
-        Failure::failed(format!(
+        CommandError::failed(format!(
             "node {id} is unknown to the controller; list the nodes with `seedlog cluster members`"
         ))
     })

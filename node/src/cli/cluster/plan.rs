@@ -36,14 +36,14 @@ impl Plan {
             return Some(before.to_vec());
         }
         self.count(before, -1);
-        let mut chosen: Vec<&DescribedBroker> = Vec::new();
-        while chosen.len() < factor {
+        let mut picked: Vec<&DescribedBroker> = Vec::new();
+        while picked.len() < factor {
             let left = self
                 .brokers
                 .iter()
-                .filter(|it| !chosen.contains(it) && (!it.is_fenced || before.contains(&it.node)));
-            chosen.push(left.min_by_key(|it| {
-                let in_rack = chosen.iter().filter(|other| other.rack == it.rack).count();
+                .filter(|it| !picked.contains(it) && (!it.is_fenced || before.contains(&it.node)));
+            picked.push(left.min_by_key(|it| {
+                let in_rack = picked.iter().filter(|other| other.rack == it.rack).count();
                 (
                     !before.contains(&it.node),
                     it.is_fenced,
@@ -52,7 +52,7 @@ impl Plan {
                 )
             })?);
         }
-        let mut replicas = Vec::from_iter(chosen.iter().map(|it| it.node));
+        let mut replicas = Vec::from_iter(picked.iter().map(|it| it.node));
         replicas.sort_by_key(|it| self.loads[it].1);
         self.count(&replicas, 1);
         Some(replicas)

@@ -14,16 +14,18 @@ use seedlog_core::metadata::ThrottleKeys;
 use serde_json::json;
 
 use super::plan::Plan;
-use crate::cli::error::Failure;
-use crate::cli::output::{ids, say, say_json, Output};
-use crate::client::cluster::{self, call, Key, Named, Partitions, AT_ONCE, TIMEOUT_MS};
-use crate::client::error::{check_code, patiently, ClientError};
+use crate::cli::error::CommandError;
+use crate::cli::output::{ids, print_json, print_line, Output};
+use crate::client::cluster::{
+    self, call, Partitions, Selector, TopicPartition, CHUNK_SIZE, TIMEOUT_MS,
+};
+use crate::client::error::{check_code, with_retries, ClientError};
 use crate::client::routing::Client;
-use crate::client::topics::configure;
+use crate::client::topics::alter_configs;
 
 const NO_ELECTION: &str = "no election is needed";
 /// The interval at which `--wait` polls.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("which").required(true).args(["partitions", "all"])))]
@@ -31,7 +33,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 pub struct Reassign {
     /// The topics or partitions to move.
     #[arg(value_name = "TOPIC[/PARTITION]")]
-    partitions: Vec<Named>,
+    partitions: Vec<Selector>,
     /// Move the partitions of all topics, including __consumer_offsets.
     #[arg(long)]
     all: bool,
@@ -57,24 +59,28 @@ pub struct Reassign {
 }
 
 /// The target replicas of each partition. `None` cancels its reassignment.
-type Moves = BTreeMap<Key, Option<Vec<NodeId>>>;
+type Moves = BTreeMap<TopicPartition, Option<Vec<NodeId>>>;
 
 /// Runs `cluster reassign`.
-pub fn reassign(client: &mut Client, options: &Reassign, output: Output) -> Result<(), Failure> {
-    let say = |text: &str| output.say(text, json!({"message": text}));
+pub fn reassign(
+    client: &mut Client,
+    options: &Reassign,
+    output: Output,
+) -> Result<(), CommandError> {
+    let print_line = |text: &str| output.print_line(text, json!({"message": text}));
     let all = cluster::partitions(client)?;
-    let chosen = cluster::chosen(all.clone(), &options.partitions)?;
-    let moves = plan(client, options, &all, &chosen)?;
-    keeps_fit_copies(client, &chosen, &moves)?;
+    let selected = cluster::select(all.clone(), &options.partitions)?;
+    let moves = plan(client, options, &all, &selected)?;
+    check_undamaged_replica_remains(client, &selected, &moves)?;
     if let Some(rate) = options.throttle {
-        throttle(client, &chosen, Some(rate.as_u64()))?;
+        throttle(client, &selected, Some(rate.as_u64()))?;
     }
     if let Err(refusal) = begin(client, &moves, output) {
         match options.throttle {
-            Some(_) if cluster::targets(client)?.is_empty() => throttle(client, &chosen, None)?,
-            Some(_) => {
-                say("the throttle stays for those that move, until a reassign --throttle ends")?
-            }
+            Some(_) if cluster::targets(client)?.is_empty() => throttle(client, &selected, None)?,
+            Some(_) => print_line(
+                "the throttle stays for those that move, until a reassign --throttle ends",
+            )?,
             None => {}
         }
         return Err(refusal);
@@ -82,67 +88,69 @@ pub fn reassign(client: &mut Client, options: &Reassign, output: Output) -> Resu
     // A throttle left by an interrupted command would slow down every replica that catches up. Kafka's tool removes it
     // too.
     if options.cancel && cluster::targets(client)?.is_empty() {
-        throttle(client, &chosen, None)?;
-        say("nothing moves, so any throttle of these topics and of all brokers is taken away")?;
+        throttle(client, &selected, None)?;
+        print_line(
+            "nothing moves, so any throttle of these topics and of all brokers is taken away",
+        )?;
     }
     if !options.wait && options.throttle.is_none() {
-        return say(&format!(
+        return print_line(&format!(
             "{} partitions are changed; `seedlog cluster status` lists those on their way",
             moves.len()
         ));
     }
-    while patiently(|| cluster::targets(client))?
+    while with_retries(|| cluster::targets(client))?
         .keys()
-        .any(|it| chosen.contains_key(it))
+        .any(|it| selected.contains_key(it))
     {
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
     let now = cluster::partitions(client)?;
     if options.throttle.is_some() {
-        throttle(client, &chosen, None)?;
+        throttle(client, &selected, None)?;
     }
     match moves.iter().find(|(key, target)| {
         target.is_some() && now.get(key).map(|it| &it.replicas) != target.as_ref()
     }) {
-        Some((key, _)) => Err(Failure::failed(format!(
+        Some((key, _)) => Err(CommandError::failed(format!(
             "{key}: another command changed or cancelled the reassignment"
         ))),
-        None if moves.is_empty() => say("no partition had to be changed; all have arrived"),
-        None => say("all have arrived"),
+        None if moves.is_empty() => print_line("no partition had to be changed; all have arrived"),
+        None => print_line("all have arrived"),
     }
 }
 
 /// Refuses a move that would leave only damaged replicas. The controller knows which replicas are in sync, but not
 /// which are readable.
-fn keeps_fit_copies(
+fn check_undamaged_replica_remains(
     client: &mut Client,
-    chosen: &Partitions,
+    selected: &Partitions,
     moves: &Moves,
-) -> Result<(), Failure> {
-    let mut shrinking = chosen.clone();
+) -> Result<(), CommandError> {
+    let mut shrinking = selected.clone();
     shrinking.retain(
         |key, it| matches!(moves.get(key), Some(Some(target)) if target.len() < it.replicas.len()),
     );
-    for (key, unfit) in cluster::unfit(client, &shrinking) {
+    for (key, disk_faults) in cluster::disk_faults(client, &shrinking) {
         let Some(Some(target)) = moves.get(&key) else {
             continue;
         };
-        let it = &chosen[&key];
+        let it = &selected[&key];
         let is_damaged = |node: &NodeId| {
-            unfit
+            disk_faults
                 .iter()
                 .any(|it| it.0 == *node && cluster::is_unreadable(&it.1))
         };
         // An added replica must copy the whole log before the move completes.
-        let is_sound = |node: &NodeId| {
+        let is_valid = |node: &NodeId| {
             !is_damaged(node) && (it.isr.contains(node) || !it.replicas.contains(node))
         };
-        let is_at_stake = !target.iter().any(is_sound);
-        if let Some((NodeId(node), why)) = unfit
+        let is_at_stake = !target.iter().any(is_valid);
+        if let Some((NodeId(node), why)) = disk_faults
             .iter()
             .find(|it| is_at_stake && target.contains(&it.0) && is_damaged(&it.0))
         {
-            return Err(Failure::failed(format!("{key} would be left without an undamaged replica: broker {node} {why}; nothing was changed")));
+            return Err(CommandError::failed(format!("{key} would be left without an undamaged replica: broker {node} {why}; nothing was changed")));
         }
     }
     Ok(())
@@ -152,13 +160,13 @@ fn plan(
     client: &mut Client,
     options: &Reassign,
     all: &Partitions,
-    chosen: &Partitions,
-) -> Result<Moves, Failure> {
+    selected: &Partitions,
+) -> Result<Moves, CommandError> {
     let (targets, mut brokers) = (cluster::targets(client)?, cluster::cluster(client)?.brokers);
     if options.cancel {
         return Ok(targets
             .into_keys()
-            .filter(|it| chosen.contains_key(it))
+            .filter(|it| selected.contains_key(it))
             .map(|it| (it, None))
             .collect());
     }
@@ -169,12 +177,12 @@ fn plan(
             .map_or(&all[key].replicas, |it| &it.replicas)[..]
     };
     let (mut plan, mut moves) = (Plan::new(brokers, all.keys().map(bound_for)), Moves::new());
-    for key in chosen.keys() {
+    for key in selected.keys() {
         let factor = options
             .replication_factor
             .map_or(bound_for(key).len(), usize::from);
         let too_few = || {
-            Failure::failed(format!(
+            CommandError::failed(format!(
                 "{key}: too few brokers are up for {factor} replicas"
             ))
         };
@@ -188,30 +196,29 @@ fn plan(
 }
 
 /// Prints the result for one partition. An error becomes the command's `outcome`, and the other partitions continue.
-fn tell(
-    outcome: &mut Result<(), Failure>,
-    key: &Key,
+fn print_result(
+    outcome: &mut Result<(), CommandError>,
+    key: &TopicPartition,
     result: Result<&str, ClientError>,
     output: Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let json =
         |field: &str, text: &str| json!({"topic": key.topic, "partition": key.index, field: text});
-    match result.map_err(Failure::from) {
-        Ok(done) => output.say(&format!("{key}: {done}"), json("message", done)),
+    match result.map_err(CommandError::from) {
+        Ok(done) => output.print_line(&format!("{key}: {done}"), json("message", done)),
         Err(failure) if output == Output::Json => {
-            let told = say_json(&json("error", &failure.to_string()));
+            let response = print_json(&json("error", &failure.to_string()));
             *outcome = Err(failure);
-            told
+            response
         }
-        Err(failure) => {
-            std::mem::replace(outcome, Err(failure)).or_else(|earlier| say(&earlier.to_string()))
-        }
+        Err(failure) => std::mem::replace(outcome, Err(failure))
+            .or_else(|earlier| print_line(&earlier.to_string())),
     }
 }
 
-fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), Failure> {
+fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), CommandError> {
     let mut outcome = Ok(());
-    for some in Vec::from_iter(moves).chunks(AT_ONCE) {
+    for some in Vec::from_iter(moves).chunks(CHUNK_SIZE) {
         let topics = some.iter().map(|&(key, replicas)| TopicTargets {
             name: key.topic.clone(),
             partitions: vec![PartitionTarget {
@@ -224,17 +231,21 @@ fn begin(client: &mut Client, moves: &Moves, output: Output) -> Result<(), Failu
             topics: topics.collect(),
             ..Default::default()
         };
-        let told = call!(client, AlterPartitionReassignments, request);
-        check_code(told.error, "reassignments", told.error_message.as_deref())?;
+        let response = call!(client, AlterPartitionReassignments, request);
+        check_code(
+            response.error,
+            "reassignments",
+            response.error_message.as_deref(),
+        )?;
         for ((key, target), it) in some
             .iter()
-            .zip(told.topics.into_iter().flat_map(|it| it.partitions))
+            .zip(response.topics.into_iter().flat_map(|it| it.partitions))
         {
             let done = target
                 .as_ref()
                 .map_or("cancelled".into(), |it| format!("to {}", ids(it)));
             let result = check_code(it.error, &key.to_string(), it.error_message.as_deref());
-            tell(&mut outcome, key, result.map(|()| &done[..]), output)?;
+            print_result(&mut outcome, key, result.map(|()| &done[..]), output)?;
         }
     }
     outcome
@@ -253,36 +264,36 @@ fn throttle(
         value,
     };
     let rates = ThrottleKeys::BOTH.map(|it| change(it.rate, rate.map(|it| it.to_string())));
-    configure(client, &[None], &rates)?;
+    alter_configs(client, &[None], &rates)?;
     let lists = ThrottleKeys::BOTH.map(|it| change(it.replicas, rate.map(|_| "*".into())));
     let topics = BTreeSet::from_iter(partitions.keys().map(|it| Some(&it.topic[..])));
     Vec::from_iter(topics)
-        .chunks(AT_ONCE)
-        .try_for_each(|some| configure(client, some, &lists))
+        .chunks(CHUNK_SIZE)
+        .try_for_each(|some| alter_configs(client, some, &lists))
 }
 
 /// Runs `cluster elect`.
 pub fn elect(
     client: &mut Client,
-    named: &[Named],
+    named: &[Selector],
     unclean: bool,
     output: Output,
-) -> Result<(), Failure> {
-    let mut chosen = cluster::chosen(cluster::partitions(client)?, named)?;
+) -> Result<(), CommandError> {
+    let mut selected = cluster::select(cluster::partitions(client)?, named)?;
     let (election_type, done) = if unclean {
-        chosen.retain(|_, it| it.leader == NodeId::NONE);
-        prefer_longest(client, &chosen, output)?;
+        selected.retain(|_, it| it.leader == NodeId::NONE);
+        prefer_longest(client, &selected, output)?;
         (ELECTION_UNCLEAN, "it has a leader, and records may be lost")
     } else {
-        chosen.retain(|_, it| it.replicas.first() != Some(&it.leader));
+        selected.retain(|_, it| it.replicas.first() != Some(&it.leader));
         (ELECTION_PREFERRED, "its first replica leads")
     };
-    let mut outcome = if chosen.is_empty() {
-        output.say(NO_ELECTION, json!({"message": NO_ELECTION}))
+    let mut outcome = if selected.is_empty() {
+        output.print_line(NO_ELECTION, json!({"message": NO_ELECTION}))
     } else {
         Ok(())
     };
-    for some in Vec::from_iter(chosen.keys()).chunks(AT_ONCE) {
+    for some in Vec::from_iter(selected.keys()).chunks(CHUNK_SIZE) {
         let topics = some.iter().map(|it| TopicElections {
             name: it.topic.clone(),
             partitions: vec![it.index],
@@ -292,11 +303,11 @@ pub fn elect(
             topics: Some(topics.collect()),
             timeout_ms: TIMEOUT_MS,
         };
-        let told = call!(client, ElectLeaders, request);
-        check_code(told.error, "elections", None)?;
+        let response = call!(client, ElectLeaders, request);
+        check_code(response.error, "elections", None)?;
         for (key, it) in some
             .iter()
-            .zip(told.topics.into_iter().flat_map(|it| it.partitions))
+            .zip(response.topics.into_iter().flat_map(|it| it.partitions))
         {
             let result = match it.error {
                 ErrorCode::ElectionNotNeeded => Ok(NO_ELECTION),
@@ -304,7 +315,7 @@ pub fn elect(
                     check_code(error, &key.to_string(), it.error_message.as_deref()).map(|()| done)
                 }
             };
-            tell(&mut outcome, key, result, output)?;
+            print_result(&mut outcome, key, result, output)?;
         }
     }
     outcome
@@ -318,7 +329,7 @@ fn prefer_longest(
     client: &mut Client,
     partitions: &Partitions,
     output: Output,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let (targets, mut moves) = (cluster::targets(client)?, Moves::new());
     for (key, it) in partitions {
         let mut ends = Vec::new();
@@ -327,30 +338,32 @@ fn prefer_longest(
             .iter()
             .filter(|node| !it.offline_replicas.contains(node))
         {
-            let told = patiently(|| cluster::standing(client, *node, key))?;
+            let response = with_retries(|| cluster::replica_status(client, *node, key))?;
             ends.push((
                 *node,
-                (told.epoch, told.end),
-                told.unfit.filter(|it| cluster::is_unreadable(it)),
+                (response.epoch, response.end),
+                response.disk_faults.filter(|it| cluster::is_unreadable(it)),
             ));
         }
         // In a tie, the first replica wins.
         let Some((longest, _, damage)) = ends.iter().rev().max_by_key(|it| (it.1, it.2.is_none()))
         else {
             // Otherwise a replica that starts meanwhile would be elected, whatever it holds.
-            return Err(Failure::failed(format!(
-                "{key}: no replica is up; start one, or name only the other partitions"
+            return Err(CommandError::failed(format!(
+                "{key}: no replica is up; start run_broker, or name only the other partitions"
             )));
         };
         if let Some(why) = damage.as_ref().filter(|_| ends.len() > 1) {
-            return Err(Failure::failed(format!("{key}: broker {} has the longest log but {why}, and the other replicas would delete their copies; \
-                 wait for its repair, or stop it", longest.0)));
+            return Err(CommandError::failed(format!("{key}: broker {} has the longest log but {why}, and the other \
+                                                     replicas would delete their copies; wait for its repair, or \
+                                                     stop it", longest.0)));
         }
         if targets.contains_key(key) {
             let (first, longest) = (ends[0].0 .0, longest.0);
             if first != longest {
-                return Err(Failure::failed(format!("{key} is being reassigned, so broker {first} would be elected although broker {longest} has a \
-                     longer log; stop broker {first} first")));
+                return Err(CommandError::failed(format!("{key} is being reassigned, so broker {first} would be \
+                                                         elected although broker {longest} has a longer log; stop \
+                                                         broker {first} first")));
             }
         } else if it.replicas[0] != *longest {
             // It also goes before replicas that are down, because one of them may be about to start with an empty log.

@@ -9,13 +9,13 @@ use seedlog_core::ids::NodeId;
 use seedlog_core::metadata::{DATA_LOSS, FEATURE};
 use serde_json::{json, Value};
 
-use crate::cli::error::Failure;
-use crate::cli::output::{ids, json_ids, say, say_json, Output};
-use crate::client::cluster::{self, Key, Partitions, Target};
+use crate::cli::error::CommandError;
+use crate::cli::output::{ids, json_ids, print_json, print_line, Output};
+use crate::client::cluster::{self, Partitions, ReassignmentTarget, TopicPartition};
 use crate::client::routing::Client;
 
 /// A partition's leader and replicas, as text.
-pub fn partition_line(key: &Key, it: &DescribedPartition) -> String {
+pub fn partition_line(key: &TopicPartition, it: &DescribedPartition) -> String {
     let elr = it.elr.as_deref().filter(|it| !it.is_empty());
     let elr = elr.map_or(String::new(), |it| format!(" elr={}", ids(it)));
     let (leader, epoch) = (it.leader.0, it.leader_epoch);
@@ -24,7 +24,7 @@ pub fn partition_line(key: &Key, it: &DescribedPartition) -> String {
 }
 
 /// A partition's leader and replicas, as JSON.
-pub fn partition_json(key: &Key, it: &DescribedPartition) -> Value {
+pub fn partition_json(key: &TopicPartition, it: &DescribedPartition) -> Value {
     json!({
         "topic": key.topic,
         "partition": key.index,
@@ -37,18 +37,18 @@ pub fn partition_json(key: &Key, it: &DescribedPartition) -> Value {
 }
 
 /// A partition that is unhealthy or being reassigned.
-struct Trouble {
+struct Unhealthy {
     kind: &'static str,
-    key: Key,
+    key: TopicPartition,
     /// The target replicas of its reassignment.
     target: Option<Vec<NodeId>>,
     /// Replicas with a disk fault, and the fault.
-    unfit: Vec<(NodeId, String)>,
+    disk_faults: Vec<(NodeId, String)>,
 }
 
 /// An unclean election.
 struct Loss {
-    key: Key,
+    key: TopicPartition,
     broker: i32,
     epoch: i32,
 }
@@ -58,12 +58,12 @@ struct Status {
     level: Option<i16>,
     quorum: Option<DescribedQuorum>,
     all: Partitions,
-    troubles: Vec<Trouble>,
+    troubles: Vec<Unhealthy>,
     losses: Vec<Loss>,
 }
 
 /// Runs `cluster status`.
-pub fn status(client: &mut Client, output: Output) -> Result<(), Failure> {
+pub fn status(client: &mut Client, output: Output) -> Result<(), CommandError> {
     let (cluster, all) = (cluster::cluster(client)?, cluster::partitions(client)?);
     // A controller that has just lost its majority still describes the quorum, but handles no other request.
     let (quorum, targets, outcome) =
@@ -80,8 +80,8 @@ pub fn status(client: &mut Client, output: Output) -> Result<(), Failure> {
         all,
     };
     match output {
-        Output::Json => say_json(&status.json())?,
-        _ => status.say(output)?,
+        Output::Json => print_json(&status.json())?,
+        _ => status.print_line(output)?,
     }
     outcome
 }
@@ -89,10 +89,10 @@ pub fn status(client: &mut Client, output: Output) -> Result<(), Failure> {
 fn troubles(
     client: &mut Client,
     all: &Partitions,
-    targets: &BTreeMap<Key, Target>,
-) -> Result<Vec<Trouble>, Failure> {
+    targets: &BTreeMap<TopicPartition, ReassignmentTarget>,
+) -> Result<Vec<Unhealthy>, CommandError> {
     let min_isrs = cluster::config(client, all, "min.insync.replicas")?;
-    let mut unfit = cluster::unfit(client, all);
+    let mut disk_faults = cluster::disk_faults(client, all);
     let troubles = all.iter().filter_map(|(key, it)| {
         let min_isr = min_isrs.get(&key.topic).and_then(|it| it.parse().ok());
         let target = targets.get(key);
@@ -101,27 +101,27 @@ fn troubles(
             _ if it.leader == NodeId::NONE => "offline",
             isr if isr < replicas.min(min_isr.unwrap_or(1)) => "under-min-isr",
             isr if isr < replicas => "under-replicated",
-            _ if unfit.contains_key(key) => "disk-trouble",
+            _ if disk_faults.contains_key(key) => "disk-trouble",
             _ => target.map(|_| "reassigning")?,
         };
-        Some(Trouble {
+        Some(Unhealthy {
             kind,
             key: key.clone(),
             target: target.map(|it| it.replicas.clone()),
-            unfit: unfit.remove(key).unwrap_or_default(),
+            disk_faults: disk_faults.remove(key).unwrap_or_default(),
         })
     });
     Ok(troubles.collect())
 }
 
-fn losses(client: &mut Client, all: &Partitions) -> Result<Vec<Loss>, Failure> {
+fn losses(client: &mut Client, all: &Partitions) -> Result<Vec<Loss>, CommandError> {
     let mut found = Vec::new();
     for (topic, losses) in cluster::config(client, all, DATA_LOSS)? {
         for loss in losses.split(',') {
             if let [Ok(index), Ok(broker), Ok(epoch)] =
                 Vec::from_iter(loss.split(':').map(str::parse))[..]
             {
-                let key = Key::new(&topic, index);
+                let key = TopicPartition::new(&topic, index);
                 found.push(Loss { key, broker, epoch });
             }
         }
@@ -142,14 +142,14 @@ impl Status {
             .collect()
     }
 
-    fn say(&self, output: Output) -> Result<(), Failure> {
+    fn print_line(&self, output: Output) -> Result<(), CommandError> {
         if self.quorum.is_none() {
-            say("There is no controller. What follows is what one broker last knew.")?;
+            print_line("There is no controller. What follows is what one broker last knew.")?;
         }
         let level = self
             .level
             .map_or(String::new(), |it| format!("  {FEATURE}={it}"));
-        say(&format!("cluster     {}{level}", self.cluster.cluster_id))?;
+        print_line(&format!("cluster     {}{level}", self.cluster.cluster_id))?;
         let (up, fenced) = (self.brokers(false), self.brokers(true));
         let brokers = if output == Output::Terminal {
             let named = |nodes: &[NodeId]| match nodes {
@@ -170,7 +170,7 @@ impl Status {
         } else {
             format!("up={} fenced={}", ids(&up), ids(&fenced))
         };
-        say(&format!("brokers     {brokers}"))?;
+        print_line(&format!("brokers     {brokers}"))?;
         if let Some(it) = &self.quorum {
             let (leader, epoch, voters) = (it.leader.0, it.leader_epoch, ids(&voters(it)));
             let word = if output == Output::Terminal {
@@ -178,32 +178,32 @@ impl Status {
             } else {
                 ""
             };
-            say(&format!(
+            print_line(&format!(
                 "controller  {word}{leader}  epoch={epoch} committed={} voters={voters}",
                 it.high_watermark
             ))?;
         }
         let (count, troubled) = (self.all.len(), self.troubles.len());
-        say(&format!(
+        print_line(&format!(
             "partitions  {} of {count} are as they should be",
             count - troubled
         ))?;
         for it in &self.troubles {
             let target =
                 (it.target.as_ref()).map_or(String::new(), |it| format!(" target={}", ids(it)));
-            say(&format!(
+            print_line(&format!(
                 "  {:16}  {}{target}",
                 it.kind,
                 partition_line(&it.key, &self.all[&it.key])
             ))?;
-            for (node, why) in &it.unfit {
-                say(&format!("{:20}broker {} {why}", "", node.0))?;
+            for (node, why) in &it.disk_faults {
+                print_line(&format!("{:20}broker {} {why}", "", node.0))?;
             }
         }
         self.losses
             .iter()
             .try_for_each(|Loss { key, broker, epoch }| {
-                say(&format!(
+                print_line(&format!(
                     "data loss   {key}: broker {broker} was elected uncleanly, in epoch {epoch}"
                 ))
             })
@@ -217,7 +217,7 @@ impl Status {
             let mut object = partition_json(&it.key, &self.all[&it.key]);
             object["trouble"] = it.kind.into();
             object["target"] = it.target.as_deref().map(json_ids).into();
-            object["disk_troubles"] = (it.unfit.iter())
+            object["disk_troubles"] = (it.disk_faults.iter())
                 .map(|(node, why)| json!({"broker": node.0, "why": why}))
                 .collect();
             object

@@ -6,9 +6,9 @@ use serde_json::{json, Value};
 
 use super::status::{partition_json, partition_line};
 use crate::cli::advice::with_advice;
-use crate::cli::error::Failure;
-use crate::cli::output::{ids, say, say_json, Output};
-use crate::client::cluster::{self, Key, Named, Standing};
+use crate::cli::error::CommandError;
+use crate::cli::output::{ids, print_json, print_line, Output};
+use crate::client::cluster::{self, ReplicaStatus, Selector, TopicPartition};
 use crate::client::error::ClientError;
 use crate::client::routing::Client;
 
@@ -22,49 +22,55 @@ enum NoStatus {
 }
 
 /// The status that each replica's broker reports, or the reason why there is none.
-type Standings = Vec<(NodeId, Result<Standing, NoStatus>)>;
+type ReplicaStatuses = Vec<(NodeId, Result<ReplicaStatus, NoStatus>)>;
 
 /// Runs `cluster status --why`.
-pub fn why(client: &mut Client, named: &Named, output: Output) -> Result<(), Failure> {
+pub fn why(client: &mut Client, named: &Selector, output: Output) -> Result<(), CommandError> {
     let mut objects = Vec::new();
     for (key, partition) in
-        &cluster::chosen(cluster::partitions(client)?, std::slice::from_ref(named))?
+        &cluster::select(cluster::partitions(client)?, std::slice::from_ref(named))?
     {
-        let standings = standings(client, key, partition);
-        let reasons = reasons(partition, &standings);
+        let statuses = statuses(client, key, partition);
+        let reasons = reasons(partition, &statuses);
         if output == Output::Json {
             let mut object = partition_json(key, partition);
-            object["brokers"] = standings.iter().map(standing_json).collect();
+            object["brokers"] = statuses.iter().map(status_json).collect();
             object["held_back_by"] = reasons.lines().collect();
             objects.push(object);
             continue;
         }
-        say(&partition_line(key, partition))?;
-        for (node, standing) in standings {
-            let told = standing.map_or_else(
+        print_line(&partition_line(key, partition))?;
+        for (node, status) in statuses {
+            let text = status.map_or_else(
                 |error| error.to_string(),
                 |it| {
-                    let unfit = it.unfit.map_or(String::new(), |why| format!(", and {why}"));
+                    let disk_faults = it
+                        .disk_faults
+                        .map_or(String::new(), |why| format!(", and {why}"));
                     format!(
-                        "high-watermark={} synced={} end={}{unfit}",
+                        "high-watermark={} synced={} end={}{disk_faults}",
                         it.high_watermark, it.synced, it.end
                     )
                 },
             );
-            say(&format!("  broker {}  {told}", node.0))?;
+            print_line(&format!("  broker {}  {text}", node.0))?;
         }
         if reasons.is_empty() {
-            say("  all that was appended is committed")?;
+            print_line("  all that was appended is committed")?;
         }
-        (reasons.lines()).try_for_each(|it| say(&format!("  held back: {it}")))?;
+        (reasons.lines()).try_for_each(|it| print_line(&format!("  held back: {it}")))?;
     }
     match output {
-        Output::Json => say_json(&objects.into()),
+        Output::Json => print_json(&objects.into()),
         _ => Ok(()),
     }
 }
 
-fn standings(client: &mut Client, key: &Key, partition: &DescribedPartition) -> Standings {
+fn statuses(
+    client: &mut Client,
+    key: &TopicPartition,
+    partition: &DescribedPartition,
+) -> ReplicaStatuses {
     let each =
         partition
             .replicas
@@ -73,31 +79,31 @@ fn standings(client: &mut Client, key: &Key, partition: &DescribedPartition) -> 
                 true => (*node, Err(NoStatus::Fenced)),
                 false => (
                     *node,
-                    cluster::standing(client, *node, key).map_err(NoStatus::from),
+                    cluster::replica_status(client, *node, key).map_err(NoStatus::from),
                 ),
             });
     each.collect()
 }
 
 /// One line for each thing that the high watermark waits for.
-fn reasons(partition: &DescribedPartition, standings: &Standings) -> String {
-    let of_leader = standings.iter().find(|it| it.0 == partition.leader);
-    let told = of_leader.and_then(|it| it.1.as_ref().ok()?.held_back_by.clone());
-    told.unwrap_or_else(|| match (partition.leader.0, partition.elr.as_deref().unwrap_or_default()) {
+fn reasons(partition: &DescribedPartition, statuses: &ReplicaStatuses) -> String {
+    let of_leader = statuses.iter().find(|it| it.0 == partition.leader);
+    let text = of_leader.and_then(|it| it.1.as_ref().ok()?.held_back_by.clone());
+    text.unwrap_or_else(|| match (partition.leader.0, partition.elr.as_deref().unwrap_or_default()) {
         (..0, []) => "no replica is sure to hold all that was committed; see `seedlog cluster elect --unclean`".into(),
         (..0, elr) => format!("no broker is up that holds all that was committed: start one of {}", ids(elr)),
         (leader, _) => format!("broker {leader} does not answer as the leader"),
     })
 }
 
-fn standing_json((node, standing): &(NodeId, Result<Standing, NoStatus>)) -> Value {
-    match standing {
+fn status_json((node, status): &(NodeId, Result<ReplicaStatus, NoStatus>)) -> Value {
+    match status {
         Ok(it) => json!({
             "id": node.0,
             "high_watermark": it.high_watermark,
             "synced": it.synced,
             "end": it.end,
-            "disk_trouble": it.unfit,
+            "disk_trouble": it.disk_faults,
         }),
         Err(error) => json!({"id": node.0, "error": error.to_string()}),
     }

@@ -10,12 +10,12 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
 use crate::cli::advice::with_advice;
-use crate::cli::position::Place;
-use crate::client::error::{check_code, patiently, ClientError};
+use crate::cli::position::Position;
+use crate::client::error::{check_code, with_retries, ClientError};
 use crate::client::groups::{self, MemberEpoch, Offsets};
 use crate::client::routing::Client;
-use crate::client::topics::{check_identity, offsets, one_topic, LATEST};
-use crate::logging::writer::tell;
+use crate::client::topics::{check_topic_id, describe_topic, offsets, LATEST};
+use crate::logging::writer::report_error;
 use crate::random::{self, RandomError};
 
 /// The rebalance timeout: Kafka's default `max.poll.interval.ms`.
@@ -30,12 +30,12 @@ pub struct Member {
     /// The subscribed topic.
     topic: TopicRef,
     /// Where to start in a partition without a committed offset.
-    place: Place,
+    position: Position,
     id: String,
     /// 0 until it has joined.
     epoch: i32,
     committed: BTreeMap<i32, i64>,
-    beat_at: Instant,
+    next_heartbeat_at: Instant,
 }
 
 /// Whether the error means that the group no longer includes this member.
@@ -51,31 +51,34 @@ fn is_fenced(failure: &ClientError) -> bool {
 
 impl Member {
     /// Creates a member, which joins at its first [`Member::poll`].
-    pub fn new(group: &str, topic: TopicRef, place: Place) -> Result<Member, RandomError> {
+    pub fn new(group: &str, topic: TopicRef, position: Position) -> Result<Member, RandomError> {
         Ok(Member {
             next: BTreeMap::new(),
             group: group.to_string(),
             topic,
-            place,
+            position,
             id: random::uuid()?.to_base64(),
             epoch: 0,
             committed: BTreeMap::new(),
-            beat_at: Instant::now(),
+            next_heartbeat_at: Instant::now(),
         })
     }
 
     /// Commits, and then sends a heartbeat if one is due. This order ensures that no partition is revoked before its
     /// commit.
-    pub fn keep_up(&mut self, client: &mut Client) -> Result<(), ClientError> {
-        match self.commit(client).and_then(|()| self.beat(client)) {
+    pub fn poll(&mut self, client: &mut Client) -> Result<(), ClientError> {
+        match self
+            .commit(client)
+            .and_then(|()| self.heartbeat_if_due(client))
+        {
             Err(failure) if self.epoch > 0 && is_fenced(&failure) => {
                 let text = with_advice(&failure);
-                tell(&format!(
+                report_error(&format!(
                     "{text}; rejoining the group, so uncommitted records will be read again"
                 ));
                 self.next.clear();
                 self.committed.clear();
-                (self.epoch, self.beat_at) = (0, Instant::now());
+                (self.epoch, self.next_heartbeat_at) = (0, Instant::now());
                 Ok(())
             }
             other => other,
@@ -122,18 +125,18 @@ impl Member {
         Ok(())
     }
 
-    fn beat(&mut self, client: &mut Client) -> Result<(), ClientError> {
-        while self.beat_at <= Instant::now() {
-            let told = self.heartbeat(client)?;
-            self.epoch = told.member_epoch;
-            let topics = told.assignment.map(|it| it.topics);
+    fn heartbeat_if_due(&mut self, client: &mut Client) -> Result<(), ClientError> {
+        while self.next_heartbeat_at <= Instant::now() {
+            let response = self.heartbeat(client)?;
+            self.epoch = response.member_epoch;
+            let topics = response.assignment.map(|it| it.topics);
             if topics
                 .iter()
                 .flatten()
                 .any(|it| it.topic_id != self.topic.id)
             {
                 // The topic may have been recreated, or the coordinator may not know yet that it was.
-                check_identity(client, &self.topic)?;
+                check_topic_id(client, &self.topic)?;
             }
             let given = topics.map(|topics| {
                 let mine = topics.into_iter().filter(|it| it.topic_id == self.topic.id);
@@ -146,8 +149,8 @@ impl Member {
                     self.take(client, given)?;
                 }
                 _ => {
-                    let pause = told.heartbeat_interval_ms.max(1).unsigned_abs();
-                    self.beat_at = Instant::now() + Duration::from_millis(pause.into());
+                    let pause = response.heartbeat_interval_ms.max(1).unsigned_abs();
+                    self.next_heartbeat_at = Instant::now() + Duration::from_millis(pause.into());
                     break;
                 }
             }
@@ -163,9 +166,9 @@ impl Member {
             return Ok(());
         }
         let committed = groups::committed_by(client, &self.group)?;
-        let topic = one_topic(client, &self.topic.name)?;
+        let topic = describe_topic(client, &self.topic.name)?;
         let ends = offsets(client, &topic, LATEST)?;
-        let mut begins = self.place.offsets(client, &topic, &ends)?;
+        let mut begins = self.position.offsets(client, &topic, &ends)?;
         for index in given {
             if let Some(at) = committed.get(&(self.topic.name.clone(), *index)) {
                 begins.insert(*index, *at);
@@ -196,9 +199,10 @@ impl Member {
             ..ConsumerGroupHeartbeatRequest::default()
         });
         let what = format!("member of group {}", self.group);
-        patiently(|| match client.call_anew(&request)? {
-            Response::ConsumerGroupHeartbeat(told) => {
-                check_code(told.error, &what, told.error_message.as_deref()).map(|()| told)
+        with_retries(|| match client.call_with_reconnect(&request)? {
+            Response::ConsumerGroupHeartbeat(response) => {
+                check_code(response.error, &what, response.error_message.as_deref())
+                    .map(|()| response)
             }
             other => Err(ClientError::unexpected(&other)),
         })

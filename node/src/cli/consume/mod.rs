@@ -17,20 +17,22 @@ use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
 use crate::cli::advice::with_advice;
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::cli::group::name::find_group;
-use crate::cli::position::Place;
+use crate::cli::position::Position;
 use crate::cli::record_text::{Format, Printer};
 use crate::cli::target::Target;
-use crate::client::error::{check_code, patiently, ClientError, ClientErrorKind};
-use crate::client::records::{fetch_request, PLAIN_BYTES_MAX};
+use crate::client::error::{check_code, with_retries, ClientError, ClientErrorKind};
+use crate::client::records::{fetch_request, DECOMPRESSED_BYTES_MAX};
 
-use crate::cli::interrupt::asked_to_stop;
-use crate::cli::output::say;
+use crate::cli::interrupt::stop_signal;
+use crate::cli::output::print_line;
 use crate::client::routing::Client;
-use crate::client::topics::{check_identity, offsets, one_topic, only, EARLIEST, LATEST};
+use crate::client::topics::{
+    check_topic_id, describe_partitions, describe_topic, offsets, EARLIEST, LATEST,
+};
 use crate::logging::nonblocking::is_ready;
-use crate::logging::writer::tell;
+use crate::logging::writer::report_error;
 use member::Member;
 
 #[derive(Args, Debug)]
@@ -40,7 +42,7 @@ pub struct Consume {
     /// Where to start in each partition: start, end, an offset, -10 for the last ten, an age (10m, 2h), or a time
     /// (2026-12-19T18:00:00Z).
     #[arg(long, default_value = "start", allow_negative_numbers = true)]
-    pub from: Place,
+    pub from: Position,
     /// The same as --from start, which is the default.
     #[arg(long, conflicts_with = "from")]
     pub from_beginning: bool,
@@ -76,10 +78,10 @@ fn count(text: &str) -> Result<u64, &'static str> {
 }
 
 /// The interval at which the consumer checks for added partitions.
-const LOOKED_EVERY: Duration = Duration::from_secs(30);
+const METADATA_REFRESH: Duration = Duration::from_secs(30);
 
 /// How long the consumer waits for an unreadable offset. A cluster repairs the leader's log, or elects another leader.
-const REPAIRED_WITHIN: Duration = Duration::from_secs(10);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause of a consumer that has nothing to read.
 const IDLE: Duration = Duration::from_millis(100);
@@ -112,10 +114,10 @@ impl Repairs {
             return false;
         }
         if self.0.get(&index).is_none_or(|it| it.0 != offset) {
-            tell(&format!("{}; waiting for its repair", with_advice(failure)));
+            report_error(&format!("{}; waiting for its repair", with_advice(failure)));
             self.0.insert(index, (offset, now));
         }
-        now < self.0[&index].1 + REPAIRED_WITHIN
+        now < self.0[&index].1 + REPAIR_TIMEOUT
     }
 }
 
@@ -129,9 +131,9 @@ struct Reader<'a> {
 }
 
 /// Runs `consume`.
-pub fn consume(options: &Consume) -> Result<(), Failure> {
+pub fn consume(options: &Consume) -> Result<(), CommandError> {
     let client = &mut Client::connect(&options.target.bootstrap)?;
-    let topic = only(client, &options.topic, options.partition)?;
+    let topic = describe_partitions(client, &options.topic, options.partition)?;
     let ends = offsets(client, &topic, LATEST)?;
     let read = TopicRef {
         name: options.topic.clone(),
@@ -144,12 +146,12 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
         left: options.count.unwrap_or(u64::MAX),
     };
     if options.meta && options.format == Format::Lines && io::stdout().is_terminal() {
-        say("PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE")?;
+        print_line("PART\tOFFSET\tTIMESTAMP\tKEY\tVALUE")?;
     }
     if let Some(group) = &options.group {
         let group = find_group(client, group)?;
         let mut member = Member::new(&group, read, options.from)?;
-        return match take_part(client, &mut reader, &mut member, &ends) {
+        return match consume_in_group(client, &mut reader, &mut member, &ends) {
             // The coordinator cannot be reached, so do not try to leave the group.
             Err(failure) if failure.is_unreachable() => Err(failure),
             Err(failure) if failure.exit_code() != 0 => {
@@ -161,34 +163,34 @@ pub fn consume(options: &Consume) -> Result<(), Failure> {
         };
     }
     let mut next = options.from.offsets(client, &topic, &ends)?;
-    let mut looked_at = Instant::now();
+    let mut refreshed_at = Instant::now();
     loop {
         let all = !options.until_end && options.partition.is_none();
-        if all && looked_at.elapsed() >= LOOKED_EVERY {
-            looked_at = Instant::now();
+        if all && refreshed_at.elapsed() >= METADATA_REFRESH {
+            refreshed_at = Instant::now();
             read_new_partitions(client, &options.topic, &mut next)?;
         }
         keep_unread(options, &mut next, &ends);
         if next.is_empty() || reader.left == 0 {
             return Ok(());
         }
-        is_still_read()?;
+        check_output_open()?;
         print_more(client, &mut reader, &mut next)?;
     }
 }
 
 /// Consumes as a group member. Returns at a signal, once enough is printed, or with `--until-end` at these end offsets.
-fn take_part(
+fn consume_in_group(
     client: &mut Client,
     reader: &mut Reader,
     member: &mut Member,
     ends: &BTreeMap<i32, i64>,
-) -> Result<(), Failure> {
-    let deaf = |e: io::Error| Failure::io("cannot install signal handlers", e);
-    let (stop, options) = (asked_to_stop().map_err(deaf)?, reader.options);
+) -> Result<(), CommandError> {
+    let no_signals = |e: io::Error| CommandError::io("cannot install signal handlers", e);
+    let (stop, options) = (stop_signal().map_err(no_signals)?, reader.options);
     while reader.left > 0 && !is_ready(&stop, PollFlags::IN).is_ok_and(|is| is) {
-        is_still_read()?;
-        member.keep_up(client)?;
+        check_output_open()?;
+        member.poll(client)?;
         let mut next = member.next.clone();
         keep_unread(options, &mut next, ends);
         if !next.is_empty() {
@@ -212,9 +214,9 @@ fn keep_unread(options: &Consume, next: &mut BTreeMap<i32, i64>, ends: &BTreeMap
 }
 
 /// Detects a closed output pipe. Without new records, no write would notice it.
-fn is_still_read() -> Result<(), Failure> {
+fn check_output_open() -> Result<(), CommandError> {
     match is_ready(&io::stdout(), PollFlags::empty()) {
-        Ok(true) => Err(Failure::output(ErrorKind::BrokenPipe.into())),
+        Ok(true) => Err(CommandError::output(ErrorKind::BrokenPipe.into())),
         _ => Ok(()),
     }
 }
@@ -224,11 +226,11 @@ fn print_more(
     client: &mut Client,
     reader: &mut Reader,
     next: &mut BTreeMap<i32, i64>,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let options = reader.options;
     let fetched = fetch(client, &reader.topic, next, &mut reader.repairs)?;
     if !fetched.out_of_range.is_empty() {
-        let topic = only(client, &options.topic, options.partition)?;
+        let topic = describe_partitions(client, &options.topic, options.partition)?;
         let starts = offsets(client, &topic, EARLIEST)?;
         for index in fetched.out_of_range {
             skip_to(next, &options.topic, index, starts.get(&index).copied())?;
@@ -255,9 +257,9 @@ fn print_more(
             reader.left -= 1;
             printer
                 .print(&mut out, index, record)
-                .map_err(Failure::output)?;
+                .map_err(CommandError::output)?;
         }
-        out.flush().map_err(Failure::output)?;
+        out.flush().map_err(CommandError::output)?;
         next.insert(index, after.max(next[&index]));
     }
     fetched.error.map_or(Ok(()), |error| Err(error.into()))
@@ -268,8 +270,8 @@ fn read_new_partitions(
     client: &mut Client,
     name: &str,
     next: &mut BTreeMap<i32, i64>,
-) -> Result<(), Failure> {
-    let found = one_topic(client, name).ok();
+) -> Result<(), CommandError> {
+    let found = describe_topic(client, name).ok();
     if let Some(topic) = found.filter(|it| it.partitions.len() > next.len()) {
         for (index, start) in offsets(client, &topic, EARLIEST)? {
             next.entry(index).or_insert(start);
@@ -284,15 +286,15 @@ fn skip_to(
     topic: &str,
     index: i32,
     start: Option<i64>,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     let wanted = next.get(&index).copied().unwrap_or(0);
     let Some(start) = start.filter(|start| *start > wanted) else {
         let text =
             format!("{topic}/{index}: cannot continue at offset {wanted}, which is beyond the end of the log");
-        return Err(Failure::failed(text));
+        return Err(CommandError::failed(text));
     };
     let last = start - 1;
-    tell(&format!(
+    report_error(&format!(
         "{topic}/{index}: offsets {wanted} to {last} were deleted before they could be read"
     ));
     next.insert(index, start);
@@ -307,14 +309,14 @@ fn fetch(
 ) -> Result<FetchResult, ClientError> {
     let request = fetch_request(topic.clone(), next);
     // A retry is safe: the offsets advance only when records are printed.
-    patiently(|| {
-        let response = match client.call_anew(&request)? {
+    with_retries(|| {
+        let response = match client.call_with_reconnect(&request)? {
             Response::Fetch(response) => response,
             other => return Err(ClientError::unexpected(&other)),
         };
         check_code(response.error, "fetch", None)?;
         if is_in_doubt(&response) {
-            check_identity(client, topic)?;
+            check_topic_id(client, topic)?;
         }
         let parts = response
             .topics
@@ -352,9 +354,9 @@ fn fetch(
 
 /// Whether the response may be about a deleted topic, or a new topic of the same name.
 fn is_in_doubt(response: &FetchResponse) -> bool {
-    response.topics.iter().any(|told| {
-        let is_by_name = told.topic.id.is_zero();
-        (told.partitions.iter())
+    response.topics.iter().any(|response| {
+        let is_by_name = response.topic.id.is_zero();
+        (response.partitions.iter())
             .any(|it| it.error != ErrorCode::None || (is_by_name && it.bytes() > 0))
     })
 }
@@ -365,21 +367,21 @@ fn decoded(topic: &str, from: i64, part: &PartitionFetched) -> Result<Fetched, C
     check_code(part.error, &what, None)?;
     let (mut after, mut found) = (0, Vec::new());
     let batches = records::batches(Bytes::from(part.records.concat()));
-    for (head, batch) in batches.map_err(|e| ClientErrorKind::Malformed(e.0.into()))? {
-        after = head.next_offset();
-        if head.attributes & ATTRIBUTE_CONTROL != 0 || head.record_count == 0 {
+    for (header, batch) in batches.map_err(|e| ClientErrorKind::Malformed(e.0.into()))? {
+        after = header.next_offset();
+        if header.attributes & ATTRIBUTE_CONTROL != 0 || header.record_count == 0 {
             // Skip transaction markers, and batches that compaction has emptied.
             continue;
         }
         let inside = batch.slice(HEAD_LEN..);
-        let plain = plain(head.attributes, &inside, PLAIN_BYTES_MAX).map_err(|_| {
-            let at = head.base_offset;
+        let plain = plain(header.attributes, &inside, DECOMPRESSED_BYTES_MAX).map_err(|_| {
+            let at = header.base_offset;
             ClientErrorKind::Malformed(format!(
                 "{what}: cannot decompress the batch at offset {at}"
             ))
         })?;
         found.extend(
-            records::read(&head, plain).map_err(|e| ClientErrorKind::Malformed(e.0.into()))?,
+            records::read(&header, plain).map_err(|e| ClientErrorKind::Malformed(e.0.into()))?,
         );
     }
     Ok(Fetched {
@@ -394,14 +396,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_damaged_place_is_waited_for_so_long_whatever_else_is_read() {
+    fn each_damaged_offset_has_its_own_repair_timeout() {
         let (mut repairs, now) = (Repairs::default(), Instant::now());
         let [damaged, other] = [ErrorCode::KafkaStorageError, ErrorCode::CorruptMessage]
             .map(|it| ClientError::broker(it, "", None));
         assert!(!repairs.awaits(0, 5, &other, now));
         assert!(repairs.awaits(0, 5, &damaged, now));
         let later = [(1, 5), (0, 5), (0, 6)]
-            .map(|it| repairs.awaits(it.0, it.1, &damaged, now + REPAIRED_WITHIN));
+            .map(|it| repairs.awaits(it.0, it.1, &damaged, now + REPAIR_TIMEOUT));
         assert_eq!(later, [true, false, true]);
     }
 

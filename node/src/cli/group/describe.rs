@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{json, Value};
 
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::cli::group::name::find_group;
-use crate::cli::output::{or_dash, say, say_json, say_table, Output};
+use crate::cli::output::{or_dash, print_json, print_line, print_table, Output};
 use crate::cli::target::Target;
 use crate::client::groups::{self, Described};
 use crate::client::routing::Client;
@@ -39,14 +39,19 @@ impl Progress<'_> {
 }
 
 /// The error for a group that does not exist.
-pub fn not_found(name: &str) -> Failure {
-    Failure::failed(format!(
+pub fn not_found(name: &str) -> CommandError {
+    CommandError::failed(format!(
         "group {name} does not exist; list the groups with `seedlog group ls`"
     ))
 }
 
 /// Runs `group describe`.
-pub fn describe(target: &Target, typed: &str, why: bool, output: Output) -> Result<(), Failure> {
+pub fn describe(
+    target: &Target,
+    typed: &str,
+    why: bool,
+    output: Output,
+) -> Result<(), CommandError> {
     let client = &mut Client::connect(&target.bootstrap)?;
     let name = &find_group(client, typed)?;
     let group = groups::describe_one(client, name, why)?.ok_or_else(|| not_found(name))?;
@@ -65,28 +70,28 @@ pub fn describe(target: &Target, typed: &str, why: bool, output: Output) -> Resu
         owner: owners.get(it).copied(),
     }));
     if output == Output::Json {
-        return say_json(&as_json(&group, &progress));
+        return print_json(&as_json(&group, &progress));
     }
-    say_members(&group, why, output)?;
+    print_members(&group, why, output)?;
     let mut rows = progress.iter().map(Progress::cells);
     if output == Output::Terminal {
-        say("")?;
-        return say_table(
+        print_line("")?;
+        return print_table(
             ["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "OWNER"],
             rows,
         );
     }
     rows.try_for_each(|[topic, index, at, end, lag, owner]| {
-        say(&format!(
+        print_line(&format!(
             "  {topic}/{index}  committed={at} end={end} lag={lag} owner={owner}"
         ))
     })
 }
 
-fn say_members(group: &Described, why: bool, output: Output) -> Result<(), Failure> {
+fn print_members(group: &Described, why: bool, output: Output) -> Result<(), CommandError> {
     let (id, members) = (escape::name(&group.id), &group.members);
     let (protocol, state, count) = (group.protocol, &group.state, members.len());
-    say(&format!(
+    print_line(&format!(
         "{id}  protocol={protocol} state={state} members={count}"
     ))?;
     let rows = members.iter().map(|it| {
@@ -101,16 +106,16 @@ fn say_members(group: &Described, why: bool, output: Output) -> Result<(), Failu
     });
     if output == Output::Piped {
         for [id, client, host, count, why] in rows {
-            say(&format!(
+            print_line(&format!(
                 "  member {id}  client={client} host={host} partitions={count}"
             ))?;
             if !why.is_empty() {
-                say(&format!("    {why}"))?;
+                print_line(&format!("    {why}"))?;
             }
         }
     } else if count > 0 {
-        say("")?;
-        say_table(
+        print_line("")?;
+        print_table(
             [
                 "MEMBER",
                 "CLIENT",
@@ -122,7 +127,7 @@ fn say_members(group: &Described, why: bool, output: Output) -> Result<(), Failu
         )?;
     }
     if why && members.iter().all(|member| member.why.is_empty()) {
-        say("  no member keeps it waiting")?;
+        print_line("  no member keeps it waiting")?;
     }
     Ok(())
 }

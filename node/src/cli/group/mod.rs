@@ -9,11 +9,11 @@ use seedlog_core::api::{DeleteGroupsRequest, Request, Response};
 use seedlog_core::error_code::ErrorCode;
 use serde_json::json;
 
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::cli::group::name::find_group;
-use crate::cli::output::{say, say_json, say_table, Output};
+use crate::cli::output::{print_json, print_line, print_table, Output};
 use crate::cli::target::Target;
-use crate::client::error::{check_code, patiently, ClientError};
+use crate::client::error::{check_code, with_retries, ClientError};
 use crate::client::groups;
 use crate::client::routing::Client;
 use crate::logging::escape;
@@ -49,7 +49,7 @@ pub enum Group {
 }
 
 /// Runs a `group` subcommand.
-pub fn run(command: &Group, output: Output) -> Result<(), Failure> {
+pub fn run(command: &Group, output: Output) -> Result<(), CommandError> {
     match command {
         Group::Ls { target } => list(target, output),
         Group::Describe { name, why, target } => describe::describe(target, name, *why, output),
@@ -58,7 +58,7 @@ pub fn run(command: &Group, output: Output) -> Result<(), Failure> {
     }
 }
 
-fn list(target: &Target, output: Output) -> Result<(), Failure> {
+fn list(target: &Target, output: Output) -> Result<(), CommandError> {
     let client = &mut Client::connect(&target.bootstrap)?;
     let mut groups = groups::list(client)?;
     for broker in client.brokers()? {
@@ -69,24 +69,24 @@ fn list(target: &Target, output: Output) -> Result<(), Failure> {
     if output == Output::Json {
         let each = (groups.iter())
             .map(|it| json!({"name": it.group_id, "protocol": it.group_type, "state": it.state}));
-        return say_json(&each.collect());
+        return print_json(&each.collect());
     }
     let mut rows =
         (groups.into_iter()).map(|it| [escape::name(&it.group_id), it.group_type, it.state]);
     match output {
-        Output::Terminal => say_table(["GROUP", "PROTOCOL", "STATE"], rows),
-        _ => rows.try_for_each(|it| say(&it.join("\t"))),
+        Output::Terminal => print_table(["GROUP", "PROTOCOL", "STATE"], rows),
+        _ => rows.try_for_each(|it| print_line(&it.join("\t"))),
     }
 }
 
-fn remove(target: &Target, typed: &str, output: Output) -> Result<(), Failure> {
+fn remove(target: &Target, typed: &str, output: Output) -> Result<(), CommandError> {
     let client = &mut Client::connect(&target.bootstrap)?;
     let name = &find_group(client, typed)?;
     let request = Request::DeleteGroups(DeleteGroupsRequest {
         groups: vec![name.to_string()],
     });
     let subject = format!("group {name}");
-    let deleted = patiently(|| match client.call(&request)? {
+    let deleted = with_retries(|| match client.call(&request)? {
         Response::DeleteGroups(response) => {
             (response.groups.iter()).try_for_each(|it| check_code(it.error, &subject, None))
         }
@@ -97,7 +97,7 @@ fn remove(target: &Target, typed: &str, output: Output) -> Result<(), Failure> {
         ErrorCode::NonEmptyGroup => reset::has_members(name),
         _ => error.into(),
     })?;
-    output.say(
+    output.print_line(
         &format!("deleted {}", escape::name(name)),
         json!({"deleted": name}),
     )

@@ -6,15 +6,15 @@ use clap::{ArgGroup, Args};
 use seedlog_core::error_code::ErrorCode;
 use serde_json::{json, Value};
 
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::cli::group::name::find_group;
-use crate::cli::output::{or_dash, say, say_json, say_table, Output};
-use crate::cli::position::Place;
+use crate::cli::output::{or_dash, print_json, print_line, print_table, Output};
+use crate::cli::position::Position;
 use crate::cli::target::Target;
 use crate::client::error::ClientError;
 use crate::client::groups::{self, Offsets};
 use crate::client::routing::Client;
-use crate::client::topics::{offsets, only, EARLIEST, LATEST};
+use crate::client::topics::{describe_partitions, offsets, EARLIEST, LATEST};
 use crate::logging::escape;
 
 #[derive(Args, Debug)]
@@ -25,7 +25,7 @@ pub struct Reset {
     /// New position: earliest, latest, an offset, -10 for ten before the end, an age (10m, 2h), or a time
     /// (2026-12-19T18:00:00Z).
     #[arg(long, allow_negative_numbers = true)]
-    to: Option<Place>,
+    to: Option<Position>,
     /// Move the committed offsets by this amount; a negative number moves them back.
     #[arg(long, allow_negative_numbers = true)]
     shift: Option<i64>,
@@ -43,15 +43,15 @@ pub struct Reset {
 }
 
 /// The error for a group with members, which would overwrite the new offsets.
-pub fn has_members(name: &str) -> Failure {
+pub fn has_members(name: &str) -> CommandError {
     let name = escape::name(name);
-    Failure::failed(format!(
+    CommandError::failed(format!(
         "group {name} has members; stop them first. `seedlog group describe {name}` lists them"
     ))
 }
 
 /// Runs `group reset`.
-pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
+pub fn reset(options: &Reset, output: Output) -> Result<(), CommandError> {
     let client = &mut Client::connect(&options.target.bootstrap)?;
     let name = &find_group(client, &options.name)?;
     if groups::describe_one(client, name, false)?.is_some_and(|it| !it.members.is_empty()) {
@@ -68,7 +68,7 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
         planned.extend(plan.map(|(index, offset)| ((topic.clone(), index), offset)));
     }
     if planned.is_empty() {
-        return Err(Failure::failed(format!(
+        return Err(CommandError::failed(format!(
             "group {name} has no committed offsets; set some with --topic NAME --to earliest|latest|OFFSET"
         )));
     }
@@ -87,7 +87,7 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
                 json!({"topic": topic, "partition": index, "before": before, "after": after})
             });
             let offsets = Value::from_iter(rows);
-            return say_json(
+            return print_json(
                 &json!({"group": name, "executed": options.execute, "offsets": offsets}),
             );
         }
@@ -100,17 +100,17 @@ pub fn reset(options: &Reset, output: Output) -> Result<(), Failure> {
                     after.to_string(),
                 ]
             });
-            say_table(["TOPIC", "PARTITION", "BEFORE", "AFTER"], rows)?;
+            print_table(["TOPIC", "PARTITION", "BEFORE", "AFTER"], rows)?;
         }
         Output::Piped => {
             for (topic, index, before, after) in rows {
-                say(&format!("{topic}/{index}  {} -> {after}", or_dash(before)))?;
+                print_line(&format!("{topic}/{index}  {} -> {after}", or_dash(before)))?;
             }
         }
     }
     match options.execute {
-        true => say(&format!("reset {}", escape::name(name))),
-        false => say("nothing was changed; --execute does it"),
+        true => print_line(&format!("reset {}", escape::name(name))),
+        false => print_line("nothing was changed; --execute does it"),
     }
 }
 
@@ -121,10 +121,10 @@ fn plan(
     name: &str,
     committed: &Offsets,
 ) -> Result<BTreeMap<i32, i64>, ClientError> {
-    let topic = only(client, name, options.partition)?;
+    let topic = describe_partitions(client, name, options.partition)?;
     let ends = offsets(client, &topic, LATEST)?;
-    if let Some(place) = options.to {
-        return place.offsets(client, &topic, &ends);
+    if let Some(position) = options.to {
+        return position.offsets(client, &topic, &ends);
     }
     let starts = offsets(client, &topic, EARLIEST)?.into_iter();
     let shifted = starts.filter_map(|(index, start)| {

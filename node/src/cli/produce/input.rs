@@ -13,8 +13,8 @@ use rustix::io::Errno;
 use seedlog_core::limits::Limits;
 
 use super::line_error::LineError;
-use crate::cli::error::Failure;
-use crate::cli::interrupt::asked_to_stop;
+use crate::cli::error::CommandError;
+use crate::cli::interrupt::stop_signal;
 use crate::config::encoding::{DecodeError, Decoder};
 
 /// Bytes that are read at a time.
@@ -25,21 +25,21 @@ const LINE_BYTES_MAX: usize = Limits::DEFAULT.request_max_bytes;
 const HOLD_FOR: Duration = Duration::from_secs(1);
 const HELD_BYTES_MAX: usize = 32 << 20;
 
-fn failed(error: impl Into<io::Error>) -> Failure {
-    Failure::io("standard input", error.into())
+fn failed(error: impl Into<io::Error>) -> CommandError {
+    CommandError::io("standard input", error.into())
 }
 
 /// The reason why `produce` stops before the end of its input.
 #[derive(Debug)]
-pub enum Halt {
+pub enum Stop {
     /// The line that was read last is invalid.
     BadLine(LineError),
-    Failed(Failure),
+    Failed(CommandError),
 }
 
-impl From<Failure> for Halt {
-    fn from(failure: Failure) -> Halt {
-        Halt::Failed(failure)
+impl From<CommandError> for Stop {
+    fn from(failure: CommandError) -> Stop {
+        Stop::Failed(failure)
     }
 }
 
@@ -66,26 +66,27 @@ pub enum Content {
 #[derive(Debug)]
 pub struct Input {
     stdin: File,
-    /// Readable once a signal asks the command to stop.
+    /// Becomes readable at a stop signal.
     stop: UnixStream,
     /// The initial position, if the input is a file.
     start: Option<u64>,
     /// The first bytes of a pipe.
     held: Vec<u8>,
-    /// The pipe ended after `held`.
+    /// Whether the pipe ended after `held`.
     is_all_held: bool,
     content: Content,
 }
 
 impl Input {
     /// Takes standard input, and waits briefly for the end of a pipe.
-    pub fn open(content: Content) -> Result<Input, Failure> {
+    pub fn open(content: Content) -> Result<Input, CommandError> {
         let mut stdin = File::from(io::stdin().as_fd().try_clone_to_owned().map_err(failed)?);
         let is_file = stdin.metadata().map_err(failed)?.is_file();
         let mut input = Input {
             start: is_file.then(|| stdin.stream_position().ok()).flatten(),
             stdin,
-            stop: asked_to_stop().map_err(|e| Failure::io("cannot install signal handlers", e))?,
+            stop: stop_signal()
+                .map_err(|e| CommandError::io("cannot install signal handlers", e))?,
             held: Vec::new(),
             is_all_held: false,
             content,
@@ -96,7 +97,7 @@ impl Input {
         Ok(input)
     }
 
-    fn hold(&mut self) -> Result<(), Failure> {
+    fn hold(&mut self) -> Result<(), CommandError> {
         let (until, mut piece) = (Instant::now() + HOLD_FOR, vec![0; PIECE_BYTES]);
         // Untouched pages cost nothing, and growing would leave each smaller copy resident.
         self.held.reserve(HELD_BYTES_MAX + PIECE_BYTES);
@@ -112,7 +113,7 @@ impl Input {
         Ok(())
     }
 
-    fn wait(&self, timeout: Option<Duration>) -> Result<Woken, Failure> {
+    fn wait(&self, timeout: Option<Duration>) -> Result<Woken, CommandError> {
         let timeout = timeout.and_then(|it| Timespec::try_from(it).ok());
         let mut both = [
             PollFd::new(&self.stdin, PollFlags::IN),
@@ -135,7 +136,7 @@ impl Input {
     }
 
     /// The lines from the first one on.
-    pub fn lines(&self) -> Result<Lines<'_>, Failure> {
+    pub fn lines(&self) -> Result<Lines<'_>, CommandError> {
         if let Some(start) = self.start {
             (&self.stdin).seek(SeekFrom::Start(start)).map_err(failed)?;
         }
@@ -166,7 +167,7 @@ pub struct Lines<'a> {
     /// Decoded text, of which `taken` bytes were returned.
     text: Vec<u8>,
     taken: usize,
-    /// Nothing follows `text`: the input has ended, or cannot be decoded.
+    /// Set once nothing follows `text`, because the input has ended or cannot be decoded.
     end: Option<Result<(), DecodeError>>,
     /// The number of the line that was read last.
     pub number: u64,
@@ -176,8 +177,8 @@ impl Lines<'_> {
     /// The next line without its LF or CR LF. `idle` is called before a wait for more input.
     pub fn next(
         &mut self,
-        mut idle: impl FnMut() -> Result<(), Failure>,
-    ) -> Result<Option<&[u8]>, Halt> {
+        mut idle: impl FnMut() -> Result<(), CommandError>,
+    ) -> Result<Option<&[u8]>, Stop> {
         self.number += 1;
         let mut length = 0;
         loop {
@@ -185,7 +186,7 @@ impl Lines<'_> {
             let found = unseen.iter().position(|it| *it == b'\n');
             length += found.unwrap_or(unseen.len());
             if length > LINE_BYTES_MAX {
-                return Err(Halt::BadLine(LineError::TooLong {
+                return Err(Stop::BadLine(LineError::TooLong {
                     max_bytes: LINE_BYTES_MAX,
                 }));
             }
@@ -196,14 +197,14 @@ impl Lines<'_> {
                     let line = &self.text[line];
                     return Ok(Some(line.strip_suffix(b"\r").unwrap_or(line)));
                 }
-                (None, Some(Err(why))) => return Err(Halt::BadLine(why.into())),
+                (None, Some(Err(why))) => return Err(Stop::BadLine(why.into())),
                 (None, Some(Ok(()))) => {
                     self.taken = line.end;
                     let line = &self.text[line];
-                    // Such a file would become one record.
+                    // A file with CR line endings would become a single record.
                     let is_all = self.number == 1 && self.input.content == Content::Fields;
                     if is_all && line.trim_ascii().contains(&b'\r') {
-                        return Err(Halt::BadLine(LineError::CarriageReturns));
+                        return Err(Stop::BadLine(LineError::CarriageReturns));
                     }
                     return Ok((length > 0).then_some(line));
                 }
@@ -212,7 +213,10 @@ impl Lines<'_> {
         }
     }
 
-    fn read_more(&mut self, mut idle: impl FnMut() -> Result<(), Failure>) -> Result<(), Failure> {
+    fn read_more(
+        &mut self,
+        mut idle: impl FnMut() -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
         self.text.drain(..std::mem::take(&mut self.taken));
         let piece;
         if !self.held.is_empty() || self.input.is_all_held {
@@ -224,7 +228,7 @@ impl Lines<'_> {
                 woken = self.input.wait(None)?;
             }
             if woken == Woken::Stopped {
-                return Err(Failure::Interrupted);
+                return Err(CommandError::Interrupted);
             }
             let size = (&self.input.stdin).read(&mut self.piece).map_err(failed)?;
             piece = &self.piece[..size];

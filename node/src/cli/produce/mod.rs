@@ -16,14 +16,14 @@ use clap::Args;
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::cli::record_json::{self, Parsed};
 use crate::cli::record_text::{self, Format};
 use crate::cli::target::Target;
 use crate::client::routing::Client;
 use crate::client::topics::{metadata, topic_ref};
 use crate::config::encoding::UTF8_MARK;
-use input::{Content, Halt, Input, Lines};
+use input::{Content, Input, Lines, Stop};
 use line_error::LineError;
 use sender::Sender;
 
@@ -69,7 +69,7 @@ fn header(text: &str) -> Result<(String, String), &'static str> {
 }
 
 /// Runs `produce`.
-pub fn produce(options: &Produce) -> Result<(), Failure> {
+pub fn produce(options: &Produce) -> Result<(), CommandError> {
     let mut client = Client::connect(&options.target.bootstrap)?;
     let found = metadata(&mut client, Some(&options.topic))?;
     let is_new = found
@@ -93,19 +93,19 @@ pub fn produce(options: &Produce) -> Result<(), Failure> {
     let mut sender = Sender::new(client, &options.topic)?;
     let sent = check(&input, options, |it| sender.check(it, now()))
         .and_then(|()| send(&mut sender, options, &input));
-    let told = report(sender.finish());
-    sent.and(told)
+    let printed = report(sender.finish());
+    sent.and(printed)
 }
 
-fn none_sent(failure: Failure) -> Failure {
+fn none_sent(failure: CommandError) -> CommandError {
     // Report the first error, not a later one.
     let _ = report(0);
     failure
 }
 
 /// Prints the number of acknowledged records, however the command ended.
-fn report(acknowledged: u64) -> Result<(), Failure> {
-    writeln!(io::stderr(), "{acknowledged} records acknowledged").map_err(Failure::output)
+fn report(acknowledged: u64) -> Result<(), CommandError> {
+    writeln!(io::stderr(), "{acknowledged} records acknowledged").map_err(CommandError::output)
 }
 
 fn now() -> i64 {
@@ -118,54 +118,54 @@ fn check(
     input: &Input,
     options: &Produce,
     mut admit: impl FnMut(&Parsed) -> Result<(), LineError>,
-) -> Result<(), Failure> {
+) -> Result<(), CommandError> {
     if !input.is_repeatable() {
         return Ok(());
     }
     let mut lines = input.lines()?;
     let mut check_all = || {
         while let Some(line) = lines.next(|| Ok(()))? {
-            let parsed = parse(line, options).map_err(Halt::BadLine)?;
+            let parsed = parse(line, options).map_err(Stop::BadLine)?;
             parsed
                 .iter()
                 .try_for_each(&mut admit)
-                .map_err(Halt::BadLine)?;
+                .map_err(Stop::BadLine)?;
         }
         Ok(())
     };
-    check_all().map_err(|halt| failure(halt, lines.number, "; nothing was sent"))
+    check_all().map_err(|stop| failure(stop, lines.number, "; nothing was sent"))
 }
 
-fn failure(halt: Halt, line: u64, consequence: &'static str) -> Failure {
-    match halt {
-        Halt::BadLine(source) => Failure::Line {
+fn failure(stop: Stop, line: u64, consequence: &'static str) -> CommandError {
+    match stop {
+        Stop::BadLine(source) => CommandError::Line {
             number: line,
             source,
             consequence,
         },
-        Halt::Failed(failure) => failure,
+        Stop::Failed(failure) => failure,
     }
 }
 
-fn send(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), Failure> {
+fn send(sender: &mut Sender, options: &Produce, input: &Input) -> Result<(), CommandError> {
     let mut lines = input.lines()?;
-    let halt = match send_lines(sender, options, &mut lines) {
+    let stop = match send_lines(sender, options, &mut lines) {
         Ok(()) => return Ok(sender.flush_all()?),
-        Err(Halt::Failed(failure)) if failure.is_unreachable() => return Err(failure),
-        Err(halt) => halt,
+        Err(Stop::Failed(failure)) if failure.is_unreachable() => return Err(failure),
+        Err(stop) => stop,
     };
     // A stream cannot be read again, so the lines before the fault are sent.
     Err(match sender.flush_all() {
-        Ok(()) if lines.number == 1 => failure(halt, 1, "; nothing was sent"),
-        Ok(()) => failure(halt, lines.number, "; the lines before it were sent"),
-        Err(then) => Failure::Both {
-            first: Box::new(failure(halt, lines.number, "")),
+        Ok(()) if lines.number == 1 => failure(stop, 1, "; nothing was sent"),
+        Ok(()) => failure(stop, lines.number, "; the lines before it were sent"),
+        Err(then) => CommandError::Both {
+            first: Box::new(failure(stop, lines.number, "")),
             then: Box::new(then.into()),
         },
     })
 }
 
-fn send_lines(sender: &mut Sender, options: &Produce, lines: &mut Lines) -> Result<(), Halt> {
+fn send_lines(sender: &mut Sender, options: &Produce, lines: &mut Lines) -> Result<(), Stop> {
     // Someone who types a line expects it to be sent at once.
     while let Some(line) = lines.next(|| {
         if options.batch {
@@ -174,11 +174,11 @@ fn send_lines(sender: &mut Sender, options: &Produce, lines: &mut Lines) -> Resu
             Ok(sender.flush_all()?)
         }
     })? {
-        if let Some(mut parsed) = parse(line, options).map_err(Halt::BadLine)? {
+        if let Some(mut parsed) = parse(line, options).map_err(Stop::BadLine)? {
             let now = now();
-            sender.check(&parsed, now).map_err(Halt::BadLine)?;
+            sender.check(&parsed, now).map_err(Stop::BadLine)?;
             parsed.record.timestamp = parsed.timestamp.unwrap_or(now);
-            sender.add(parsed).map_err(Failure::from)?;
+            sender.add(parsed).map_err(CommandError::from)?;
         }
     }
     Ok(())

@@ -11,7 +11,7 @@ use super::line_error::LineError;
 use crate::cli::record_json::Parsed;
 use crate::client::error::ClientError;
 use crate::client::routing::Client;
-use crate::client::topics::{one_topic, topic_configs};
+use crate::client::topics::{describe_topic, topic_configs};
 
 /// An upper bound on how much larger a batch of one record is than [`Parsed::size_bound`].
 const BATCH_OVERHEAD: usize = 128;
@@ -31,7 +31,7 @@ pub struct Rules {
 impl Rules {
     /// Requests the limits of a topic that must exist. A config that the broker does not return is not checked here.
     pub fn of(client: &mut Client, topic: &str) -> Result<Rules, ClientError> {
-        let partitions = one_topic(client, topic)?.partitions.len().max(1) as u32;
+        let partitions = describe_topic(client, topic)?.partitions.len().max(1) as u32;
         let configs = topic_configs(client, topic).unwrap_or_default();
         let text = |name: &str| configs.iter().find(|it| it.name == name)?.value.as_deref();
         let bound = |name| {
@@ -89,7 +89,7 @@ impl Rules {
             return refused(ErrorCode::InvalidTimestamp, why);
         }
         let most = self.batch_bytes_max;
-        if parsed.weight() + BATCH_OVERHEAD > most {
+        if parsed.size_bound() + BATCH_OVERHEAD > most {
             let size = records::build(std::slice::from_ref(record), None).len();
             if size > most {
                 let why = format!("the record takes {size} bytes, and {topic} allows {most}");

@@ -16,14 +16,14 @@ use super::line_error::LineError;
 use super::rules::Rules;
 use crate::cli::output::progress;
 use crate::cli::record_json::Parsed;
-use crate::client::error::{check_code, patiently, ClientError};
+use crate::client::error::{check_code, with_retries, ClientError};
 use crate::client::records::produce_request;
 use crate::client::routing::Client;
 
 /// A partition's batch is sent once it has this many bytes.
 const BATCH_BYTES: usize = 512 << 10;
 /// The interval at which the producer checks for added partitions.
-const COUNTED_EVERY: Duration = Duration::from_secs(60);
+const METADATA_REFRESH: Duration = Duration::from_secs(60);
 
 /// Kafka's murmur2 (`Utils.java`): keyed records go to the same partition as with every client.
 fn murmur2(data: &[u8]) -> u32 {
@@ -52,7 +52,7 @@ pub struct Sender<'a> {
     topic: &'a str,
     rules: Rules,
     /// When `rules` was last refreshed.
-    asked_at: Instant,
+    refreshed_at: Instant,
     producer: (i64, i16),
     sequences: BTreeMap<i32, i32>,
     pending: BTreeMap<i32, (Vec<Record>, usize)>,
@@ -67,7 +67,7 @@ impl Sender<'_> {
     pub fn new(mut client: Client, topic: &str) -> Result<Sender<'_>, ClientError> {
         Ok(Sender {
             rules: Rules::of(&mut client, topic)?,
-            asked_at: Instant::now(),
+            refreshed_at: Instant::now(),
             producer: new_producer(&mut client)?,
             client,
             topic,
@@ -88,25 +88,25 @@ impl Sender<'_> {
     }
 
     /// Refreshes the topic's limits. Keeps the old ones if the request fails.
-    fn ask_for_rules(&mut self) {
+    fn refresh_rules(&mut self) {
         if let Ok(rules) = Rules::of(&mut self.client, self.topic) {
             self.rules = rules;
         }
-        self.asked_at = Instant::now();
+        self.refreshed_at = Instant::now();
     }
 
     /// Checks that the topic would accept this record. The limits are refreshed before a refusal, because they may have
     /// changed.
     pub fn check(&mut self, parsed: &Parsed, now: i64) -> Result<(), LineError> {
         self.rules.check(parsed, now).or_else(|_| {
-            self.ask_for_rules();
+            self.refresh_rules();
             self.rules.check(parsed, now)
         })
     }
 
     fn partition_for(&mut self, key: Option<&Bytes>) -> i32 {
-        if self.asked_at.elapsed() >= COUNTED_EVERY {
-            self.ask_for_rules();
+        if self.refreshed_at.elapsed() >= METADATA_REFRESH {
+            self.refresh_rules();
         }
         let number = key.map(|it| murmur2(it) & 0x7fff_ffff).unwrap_or_else(|| {
             self.keyless = self.keyless.wrapping_add(1);
@@ -118,7 +118,7 @@ impl Sender<'_> {
 
     /// Adds a record to its partition's batch, and sends the batch if it is full.
     pub fn add(&mut self, parsed: Parsed) -> Result<(), ClientError> {
-        let (added, record) = (parsed.weight(), parsed.record);
+        let (added, record) = (parsed.size_bound(), parsed.record);
         let partition =
             (parsed.partition).unwrap_or_else(|| self.partition_for(record.key.as_ref()));
         let waiting = self.pending.get(&partition).map_or(0, |(_, size)| *size);
@@ -185,7 +185,7 @@ impl Sender<'_> {
             produce_request(self.topic, partition, batch),
         );
         // A retry is safe: the broker detects a duplicate by its sequence number.
-        patiently(|| match client.call_anew(&request)? {
+        with_retries(|| match client.call_with_reconnect(&request)? {
             Response::Produce(response) => {
                 for part in response.topics.iter().flat_map(|topic| &topic.partitions) {
                     let what = format!("produce to {}/{}", topic, part.index);
@@ -215,7 +215,7 @@ fn new_producer(client: &mut Client) -> Result<(i64, i16), ClientError> {
         producer_epoch: -1,
     };
     let request = Request::InitProducerId(request);
-    patiently(|| match client.call(&request)? {
+    with_retries(|| match client.call(&request)? {
         Response::InitProducerId(response) => {
             check_code(response.error, "a producer id", None)?;
             Ok((response.producer_id, response.producer_epoch))

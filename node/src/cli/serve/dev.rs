@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use seedlog_core::ids::NodeId;
 
-use super::flags::Serving;
-use super::process::{greet, one};
+use super::flags::BrokerFlags;
+use super::process::{print_banner, run_broker};
 use super::start::{bind, BROKERS_MAX};
 use crate::cli::arguments::Arguments;
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::config::listeners::{self, HostPort, Listener};
 use crate::disk::data_dir::stamp_of;
 use crate::random;
@@ -30,14 +30,14 @@ pub struct Dev {
     #[arg(long)]
     must_exist: bool,
     #[command(flatten)]
-    pub serving: Serving,
+    pub flags: BrokerFlags,
 }
 
 /// Runs `dev`.
-pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), Failure> {
-    let mut options = given.serving.options(arguments, given.must_exist);
+pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), CommandError> {
+    let mut options = given.flags.options(arguments, given.must_exist);
     if let Some(it) = options.listeners.iter().find(|it| !it.listen.is_loopback()) {
-        return Err(Failure::failed(format!(
+        return Err(CommandError::failed(format!(
             "{}: `dev` listens on loopback only; use `seedlog start` for other addresses",
             it.listen
         )));
@@ -48,32 +48,31 @@ pub fn dev(given: Dev, arguments: &Arguments) -> Result<(), Failure> {
     options.listeners = listeners::checked(options.listeners)?;
     if given.brokers == 1 {
         let inside = (1..)
-            .take_while(|id| folder_of(&options.data, *id).is_dir())
+            .take_while(|id| broker_dir(&options.data, *id).is_dir())
             .count();
         if inside > 1 {
-            return Err(Failure::failed(format!(
+            return Err(CommandError::failed(format!(
                 "{}: the directory holds the data of {inside} brokers; start them with --brokers {inside}",
                 options.data.display()
             )));
         }
-        return one(options, None);
+        return run_broker(options, None);
     }
     let all = in_one_process(&options, given.brokers)?;
-    let folders = Vec::from_iter(all.iter().map(|it| it.data.display().to_string()));
+    let data_dirs = Vec::from_iter(all.iter().map(|it| it.data.display().to_string()));
     Ok(broker::run(all, move |addresses| {
-        let rows = (1..).zip(addresses).zip(&folders);
-        let rows =
-            rows.map(|((id, address), folder)| format!("  broker {id}  {address}  {folder}\n"));
-        greet(addresses[0], &options.data, &String::from_iter(rows));
+        let rows = (1..).zip(addresses).zip(&data_dirs);
+        let rows = rows.map(|((id, address), dir)| format!("  broker {id}  {address}  {dir}\n"));
+        print_banner(addresses[0], &options.data, &String::from_iter(rows));
     })?)
 }
 
 /// Adds an offset to a port. Port 0 stays 0, so that the system chooses.
-fn above(port: u16, by: u16) -> Result<u16, Failure> {
+fn above(port: u16, by: u16) -> Result<u16, CommandError> {
     match port {
         0 => Ok(0),
         _ => port.checked_add(by).ok_or_else(|| {
-            Failure::failed(format!(
+            CommandError::failed(format!(
                 "there are too few ports above {port} for all brokers; choose a lower port"
             ))
         }),
@@ -81,7 +80,7 @@ fn above(port: u16, by: u16) -> Result<u16, Failure> {
 }
 
 /// Adds an offset to the bound and the advertised port of a listener.
-fn listener_above(mut listener: Listener, by: u16) -> Result<Listener, Failure> {
+fn listener_above(mut listener: Listener, by: u16) -> Result<Listener, CommandError> {
     for address in std::iter::once(&mut listener.listen).chain(&mut listener.advertise) {
         address.port = above(address.port, by)?;
     }
@@ -89,21 +88,21 @@ fn listener_above(mut listener: Listener, by: u16) -> Result<Listener, Failure> 
 }
 
 /// The data directory of one broker of `dev --brokers`.
-fn folder_of(data: &Path, id: u16) -> PathBuf {
+fn broker_dir(data: &Path, id: u16) -> PathBuf {
     data.join(format!("broker-{id}"))
 }
 
 /// Builds the options of each broker of `dev --brokers`, with subdirectories and consecutive ports.
-fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, Failure> {
+fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, CommandError> {
     let name = options.data.display();
     if stamp_of(&options.data)?.is_some() {
-        return Err(Failure::failed(format!("{name}: the directory holds a single broker's data, which `dev` cannot turn into a cluster; choose \
-             another directory with --data")));
+        return Err(CommandError::failed(format!("{name}: the directory holds a single broker's data, which `dev` \
+                                                 cannot turn into a cluster; choose another directory with --data")));
     }
-    let folder = |id: u16| folder_of(&options.data, id);
+    let dir = |id: u16| broker_dir(&options.data, id);
     let (mut cluster, mut voters, mut listeners) = (None, Vec::new(), Vec::new());
     for id in 1..=brokers {
-        cluster = cluster.or(stamp_of(&folder(id))?.map(|stamp| stamp.cluster));
+        cluster = cluster.or(stamp_of(&dir(id))?.map(|stamp| stamp.cluster));
         let (listener, address) = bind((Ipv4Addr::LOCALHOST, 0).into())?;
         voters.push((NodeId(id.into()), address.to_string()));
         listeners.push(listener);
@@ -123,7 +122,7 @@ fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, Failu
         Ok(Options {
             listeners: for_clients.collect::<Result<_, _>>()?,
             metrics: metrics.transpose()?,
-            data: folder(id),
+            data: dir(id),
             cluster: Some(Membership {
                 me: Identity {
                     node: NodeId(id.into()),

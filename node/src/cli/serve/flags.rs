@@ -9,7 +9,7 @@ use clap::Args;
 
 use crate::cli::arguments::Arguments;
 use crate::config::listeners::Listener;
-use crate::config::settings::Chosen;
+use crate::config::settings::BrokerSettings;
 use crate::disk::data_dir;
 use crate::logging::writer::Style;
 use crate::server::options::{JournalSize, Options};
@@ -19,12 +19,12 @@ pub fn broker_help() -> String {
     format!(
         "Each flag and setting has an environment variable: SEEDLOG_DATA for --data, SEEDLOG_NUM_PARTITIONS for \
          num.partitions.\nA flag overrides a variable, and a variable overrides the file.\n\n{}",
-        Chosen::help()
+        BrokerSettings::help()
     )
 }
 
 #[derive(Args, Debug)]
-pub struct Serving {
+pub struct BrokerFlags {
     /// Serve /metrics, /livez and /readyz over HTTP on this port.
     #[arg(long)]
     metrics_port: Option<u16>,
@@ -62,11 +62,11 @@ pub struct Serving {
     disk_bytes_per_second: Option<u64>,
 }
 
-impl Serving {
+impl BrokerFlags {
     /// Builds the options of a standalone broker that has only the named listeners.
     pub fn options(self, arguments: &Arguments, must_exist: bool) -> Options {
-        let fits = |it: Chosen| it.check_journal(self.journal_max_bytes).map(|()| it);
-        let chosen = Chosen::parse(&self.configs)
+        let fits = |it: BrokerSettings| it.check_journal(self.journal_max_bytes).map(|()| it);
+        let settings = BrokerSettings::parse(&self.configs)
             .and_then(fits)
             .unwrap_or_else(|error| arguments.refuse_setting(&error));
         Options {
@@ -82,7 +82,7 @@ impl Serving {
                 initial: self.journal_initial_bytes.min(self.journal_max_bytes),
                 max: self.journal_max_bytes,
             },
-            chosen,
+            settings,
             stop_max: Duration::from_secs(self.stop_max_seconds.into()),
             disk_bytes_per_second: self.disk_bytes_per_second,
         }

@@ -6,7 +6,7 @@ use clap::Args;
 use seedlog_core::ids::{NodeId, Uuid};
 
 use crate::config::cluster_id::cluster_id;
-use crate::disk::data_dir::{self, stamp_of, DataDirError, Folder};
+use crate::disk::data_dir::{self, stamp_of, DataDir, DataDirError};
 
 // A doc comment here would be taken for that of the command.
 #[derive(Args, Debug)]
@@ -27,7 +27,7 @@ impl Format {
     pub fn run(&self) -> Result<String, DataDirError> {
         let was = stamp_of(&self.data)?.map_or("is now", |_| "was already");
         let owner = Some((self.cluster_id, NodeId(self.node_id)));
-        let Folder { stamp, format, .. } = Folder::open(&self.data, false, owner)?;
+        let DataDir { stamp, format, .. } = DataDir::open(&self.data, false, owner)?;
         let older = match format {
             data_dir::Format::Current => "",
             _ => "; it has format 2, which the next start migrates",

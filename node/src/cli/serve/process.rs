@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use tracing::Level;
 
 use crate::cli::arguments::Arguments;
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::logging::writer::{self, log, Style};
 use crate::server::options::Options;
 use crate::server::{broker, panics};
@@ -15,9 +15,9 @@ use crate::server::{broker, panics};
 pub fn serve(
     style: Style,
     arguments: &Arguments,
-    run: impl FnOnce() -> Result<(), Failure>,
+    run: impl FnOnce() -> Result<(), CommandError>,
 ) -> ExitCode {
-    panics::end_the_process();
+    panics::exit_on_panic();
     writer::start_log(style);
     arguments
         .warnings
@@ -30,16 +30,16 @@ pub fn serve(
 }
 
 /// Runs one broker, which logs `when_ready` once it serves.
-pub fn one(options: Options, when_ready: Option<String>) -> Result<(), Failure> {
+pub fn run_broker(options: Options, when_ready: Option<String>) -> Result<(), CommandError> {
     let data = options.data.clone();
     Ok(broker::run(vec![options], move |addresses| {
         when_ready.iter().for_each(|it| log(Level::INFO, it));
-        greet(addresses[0], &data, "");
+        print_banner(addresses[0], &data, "");
     })?)
 }
 
 /// Prints the startup banner. Scripts parse its first line.
-pub fn greet(address: SocketAddr, data: &std::path::Path, table: &str) {
+pub fn print_banner(address: SocketAddr, data: &std::path::Path, table: &str) {
     let me = std::env::current_exe().map_or("seedlog".into(), |path| path.display().to_string());
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+".contains(c);
     let me = match me.chars().all(plain) {
@@ -51,9 +51,9 @@ pub fn greet(address: SocketAddr, data: &std::path::Path, table: &str) {
         9092 if address.ip() == Ipv4Addr::LOCALHOST => String::new(),
         _ => format!(" -b {address}"),
     };
-    let folder = data.display();
-    writer::greet(&format!(
-        "seedlog is ready on {address}, data in {folder}\n\
+    let dir = data.display();
+    writer::write_banner(&format!(
+        "seedlog is ready on {address}, data in {dir}\n\
          {table}try:\n  \
          {me} topic create clicks --partitions 3{to}\n  \
          echo 'user1:hello' | {me} produce clicks --key-separator :{to}\n  \

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use clap::Args;
 use seedlog_core::ids::{NodeId, Uuid};
 
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::config::cluster_id::cluster_id;
 use crate::config::cluster_key::read_key;
 use crate::config::listeners::{self, HostPort, Listener};
@@ -29,14 +29,14 @@ fn voter(text: &str) -> Result<(NodeId, HostPort), &'static str> {
 }
 
 /// Binds the peer port. Returns it with its actual address.
-pub fn bind(address: SocketAddr) -> Result<(Arc<TcpListener>, SocketAddr), Failure> {
+pub fn bind(address: SocketAddr) -> Result<(Arc<TcpListener>, SocketAddr), CommandError> {
     let bound =
         TcpListener::bind(address).and_then(|it| it.local_addr().map(|at| (Arc::new(it), at)));
-    bound.map_err(|e| Failure::io(format!("cannot listen for peers on {address}"), e))
+    bound.map_err(|e| CommandError::io(format!("cannot listen for peers on {address}"), e))
 }
 
 #[derive(Args, Debug)]
-pub struct Seat {
+pub struct ClusterFlags {
     /// This node's id. Without --voters it defaults to the id in the data directory, or to 0 in a new one.
     #[arg(long, value_parser = clap::value_parser!(i32).range(0..))]
     node_id: Option<i32>,
@@ -79,9 +79,9 @@ pub struct Seat {
 /// The default client port.
 const KAFKA_PORT: u16 = 9092;
 
-impl Seat {
+impl ClusterFlags {
     /// Reads the cluster key. Only a cluster on loopback may run without one.
-    fn key(&self) -> Result<Key, Failure> {
+    fn key(&self) -> Result<Key, CommandError> {
         let mut addresses = self
             .voters
             .iter()
@@ -90,20 +90,20 @@ impl Seat {
         match (&self.cluster_key_file, addresses.find(|at| !at.is_loopback())) {
             (Some(path), _) => Ok(read_key(path)?),
             (None, None) => Ok(Key::default()),
-            (None, Some(at)) => Err(Failure::failed(format!(
-                "peer address {at} is not on loopback, so --cluster-key-file is required; without a key anyone could \
-                 connect as a broker"
+            (None, Some(at)) => Err(CommandError::failed(format!(
+                "peer address {at} is not on loopback, so --cluster-key-file is required; without a key anyone \
+                 could connect as a broker"
             ))),
         }
     }
 
     /// Builds the identity that this node presents to its peers.
-    fn identity(&self, cluster: Uuid, node: NodeId) -> Result<Identity, Failure> {
+    fn identity(&self, cluster: Uuid, node: NodeId) -> Result<Identity, CommandError> {
         let mut voters = Vec::from_iter(self.voters.iter().map(|(id, at)| (*id, at.to_string())));
         voters.sort();
         if voters.windows(2).any(|pair| pair[0].0 == pair[1].0) || voters.len() > BROKERS_MAX.into()
         {
-            return Err(Failure::failed(format!(
+            return Err(CommandError::failed(format!(
                 "--voters must list each node once, and at most {BROKERS_MAX} nodes"
             )));
         }
@@ -116,7 +116,7 @@ impl Seat {
             .or(self.peer_listen.as_ref());
         let address = own.map(HostPort::to_string).unwrap_or_default();
         if own.is_some_and(|it| it.is_unspecified() || it.port == 0) {
-            return Err(Failure::failed(format!("cannot advertise {address} to peers; give a reachable address with --peer-advertise HOST:PORT")));
+            return Err(CommandError::failed(format!("cannot advertise {address} to peers; give a reachable address with --peer-advertise HOST:PORT")));
         }
         if voters.is_empty() {
             voters.push((node, address.clone()));
@@ -131,14 +131,14 @@ impl Seat {
     }
 
     /// Returns the error for an unformatted data directory, or `None` if the start may format it.
-    fn refusal_to_format(&self, data: &Path, is_default_folder: bool) -> Option<String> {
+    fn refusal_to_format(&self, data: &Path, is_default_dir: bool) -> Option<String> {
         let (data, has_peers) = (data.display(), !self.voters.is_empty());
         match (self.format_if_empty, has_peers) {
             (true, true) if self.cluster_id.is_none() => Some(format!(
                 "--format-if-empty needs --cluster-id, the same on all nodes, to format {data}"
             )),
             (true, _) => None,
-            (false, false) if is_default_folder => None,
+            (false, false) if is_default_dir => None,
             (false, _) => Some(format!(
                 "{data}: the directory holds no broker data; is its disk mounted? To start a new replica here, run \
                  `seedlog format` or add --format-if-empty{}",
@@ -148,12 +148,14 @@ impl Seat {
     }
 
     /// Adds the cluster flags to the options that every broker has. `is_default_dir` means that --data was not given.
-    pub fn take(self, mut options: Options, is_default_folder: bool) -> Result<Options, Failure> {
+    pub fn take(self, mut options: Options, is_default_dir: bool) -> Result<Options, CommandError> {
         if self.rack.as_ref().is_some_and(|it| it.len() > 255) {
-            return Err(Failure::failed("--rack must be at most 255 bytes long"));
+            return Err(CommandError::failed(
+                "--rack must be at most 255 bytes long",
+            ));
         }
         if self.controller_only && self.peer_listen.is_none() {
-            return Err(Failure::failed(
+            return Err(CommandError::failed(
                 "--controller-only needs --peer-listen, so that brokers can connect to this node",
             ));
         }
@@ -174,9 +176,9 @@ impl Seat {
                 .push(Listener::unnamed(listen, self.advertise.clone()));
         }
         let listeners = listeners::checked(options.listeners)?;
-        let refusal = self.refusal_to_format(&options.data, is_default_folder);
+        let refusal = self.refusal_to_format(&options.data, is_default_dir);
         if let (None, Some(why)) = (stamp, &refusal) {
-            return Err(Failure::failed(why));
+            return Err(CommandError::failed(why));
         }
         let peer_port = self
             .peer_listen

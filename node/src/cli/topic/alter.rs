@@ -4,11 +4,11 @@ use clap::{ArgGroup, Args};
 use seedlog_core::api::*;
 use serde_json::json;
 
-use crate::cli::error::Failure;
+use crate::cli::error::CommandError;
 use crate::cli::output::Output;
 use crate::cli::target::Target;
 use crate::client::routing::Client;
-use crate::client::topics::{configure, grow};
+use crate::client::topics::{alter_configs, create_partitions};
 use crate::config::units::name_and_value;
 
 #[derive(Args, Debug)]
@@ -32,7 +32,7 @@ pub struct Alter {
 }
 
 /// Runs `topic alter`.
-pub fn alter(options: &Alter, output: Output) -> Result<(), Failure> {
+pub fn alter(options: &Alter, output: Output) -> Result<(), CommandError> {
     let change = |name: &str, operation, value: Option<&str>| ConfigChange {
         name: name.to_string(),
         operation,
@@ -55,13 +55,13 @@ pub fn alter(options: &Alter, output: Output) -> Result<(), Failure> {
     );
     // This takes two requests. Validate the second one first, so that nothing has changed if either is refused.
     if let Some(total) = options.partitions {
-        grow(client, name, total, true)?;
+        create_partitions(client, name, total, true)?;
     }
     if !changes.is_empty() {
-        configure(client, &[Some(name)], &changes)?;
+        alter_configs(client, &[Some(name)], &changes)?;
     }
     if let Some(total) = options.partitions {
-        grow(client, name, total, false)?;
+        create_partitions(client, name, total, false)?;
     }
-    output.say(&format!("altered {name}"), json!({"altered": name}))
+    output.print_line(&format!("altered {name}"), json!({"altered": name}))
 }

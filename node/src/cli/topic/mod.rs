@@ -9,13 +9,13 @@ use clap::Subcommand;
 use seedlog_core::api::*;
 use serde_json::{json, Value};
 
-use crate::cli::error::Failure;
-use crate::cli::output::{ids, json_ids, or_dash, say, say_json, say_table, Output};
+use crate::cli::error::CommandError;
+use crate::cli::output::{ids, json_ids, or_dash, print_json, print_line, print_table, Output};
 use crate::cli::target::Target;
 use crate::client::error::{check_code, ClientError};
 use crate::client::routing::Client;
 use crate::client::topics::{
-    create_topic, metadata, offsets, one_topic, topic_configs, topic_ref, EARLIEST, LATEST,
+    create_topic, describe_topic, metadata, offsets, topic_configs, topic_ref, EARLIEST, LATEST,
 };
 use crate::config::units::name_and_value;
 use alter::Alter;
@@ -67,7 +67,7 @@ pub enum Topic {
 }
 
 /// Runs a `topic` subcommand.
-pub fn run(command: &Topic, output: Output) -> Result<(), Failure> {
+pub fn run(command: &Topic, output: Output) -> Result<(), CommandError> {
     match command {
         Topic::Ls { target } => list(target, output),
         Topic::Create {
@@ -84,7 +84,7 @@ pub fn run(command: &Topic, output: Output) -> Result<(), Failure> {
             let configs = configs.iter().map(parse).collect::<Result<_, _>>()?;
             let made = create_topic(client, name, *partitions, *replication_factor, configs)?;
             let json = json!({"created": name, "partitions": made});
-            output.say(&format!("created {name} with {made} partitions"), json)
+            output.print_line(&format!("created {name} with {made} partitions"), json)
         }
         Topic::Alter(options) => alter::alter(options, output),
         Topic::Describe { name, all, target } => describe(target, name, *all, output),
@@ -92,13 +92,13 @@ pub fn run(command: &Topic, output: Output) -> Result<(), Failure> {
     }
 }
 
-fn list(target: &Target, output: Output) -> Result<(), Failure> {
+fn list(target: &Target, output: Output) -> Result<(), CommandError> {
     let client = &mut Client::connect(&target.bootstrap)?;
     let topics = metadata(client, None)?;
     if output == Output::Piped {
         let line =
             |it: &TopicMetadata| format!("{}\t{} partitions", it.name(), it.partitions.len());
-        return topics.iter().try_for_each(|it| say(&line(it)));
+        return topics.iter().try_for_each(|it| print_line(&line(it)));
     }
     let sizes = partition_sizes(client, &topics);
     let rows = topics.iter().map(|topic| {
@@ -110,7 +110,7 @@ fn list(target: &Target, output: Output) -> Result<(), Failure> {
         (name, partitions.len(), replicas, each.sum::<Option<u64>>())
     });
     if output == Output::Json {
-        return say_json(&Value::from_iter(rows.map(|(name, partitions, replicas, bytes)| {
+        return print_json(&Value::from_iter(rows.map(|(name, partitions, replicas, bytes)| {
             json!({"name": name, "partitions": partitions, "replication_factor": replicas, "bytes": bytes})
         })));
     }
@@ -122,7 +122,7 @@ fn list(target: &Target, output: Output) -> Result<(), Failure> {
             or_dash(bytes.map(ByteSize)),
         ]
     });
-    say_table(["NAME", "PARTITIONS", "REPLICAS", "SIZE"], rows)
+    print_table(["NAME", "PARTITIONS", "REPLICAS", "SIZE"], rows)
 }
 
 /// The size of each partition's largest replica, among the brokers that respond.
@@ -136,10 +136,10 @@ fn partition_sizes(client: &mut Client, topics: &[TopicMetadata]) -> BTreeMap<(S
     let request = Request::DescribeLogDirs(DescribeLogDirsRequest { topics: None });
     let mut sizes = BTreeMap::new();
     for node in BTreeSet::from_iter(up) {
-        let Ok(Response::DescribeLogDirs(told)) = client.call_at(*node, &request) else {
+        let Ok(Response::DescribeLogDirs(response)) = client.call_at(*node, &request) else {
             continue;
         };
-        for topic in told.dirs.iter().flat_map(|it| &it.topics) {
+        for topic in response.dirs.iter().flat_map(|it| &it.topics) {
             for it in &topic.partitions {
                 let size = sizes
                     .entry((topic.topic.name.clone(), it.index))
@@ -151,20 +151,20 @@ fn partition_sizes(client: &mut Client, topics: &[TopicMetadata]) -> BTreeMap<(S
     sizes
 }
 
-fn remove(target: &Target, name: &str, output: Output) -> Result<(), Failure> {
+fn remove(target: &Target, name: &str, output: Output) -> Result<(), CommandError> {
     let request = DeleteTopicsRequest {
         topics: vec![topic_ref(name).into()],
         topic_names: Vec::new(),
         timeout_ms: 30_000,
     };
     match Client::connect(&target.bootstrap)?.call(&Request::DeleteTopics(request))? {
-        Response::DeleteTopics(response) => response.topics.iter().try_for_each(|told| {
+        Response::DeleteTopics(response) => response.topics.iter().try_for_each(|response| {
             check_code(
-                told.error,
+                response.error,
                 &format!("topic {name}"),
-                told.error_message.as_deref(),
+                response.error_message.as_deref(),
             )?;
-            output.say(&format!("deleted {name}"), json!({"deleted": name}))
+            output.print_line(&format!("deleted {name}"), json!({"deleted": name}))
         }),
         other => Err(ClientError::unexpected(&other).into()),
     }
@@ -189,9 +189,9 @@ struct Description {
     ends: BTreeMap<i32, i64>,
 }
 
-fn describe(target: &Target, name: &str, all: bool, output: Output) -> Result<(), Failure> {
+fn describe(target: &Target, name: &str, all: bool, output: Output) -> Result<(), CommandError> {
     let client = &mut Client::connect(&target.bootstrap)?;
-    let topic = one_topic(client, name)?;
+    let topic = describe_topic(client, name)?;
     // A partition without a leader is what an operator most needs to see.
     let mut led = topic.clone();
     led.partitions.retain(|it| it.leader.0 >= 0);
@@ -205,12 +205,12 @@ fn describe(target: &Target, name: &str, all: bool, output: Output) -> Result<()
         ends,
     };
     if output == Output::Json {
-        return say_json(&description.json(&topic_configs(client, name)?));
+        return print_json(&description.json(&topic_configs(client, name)?));
     }
-    say(&format!("{name}  id={}", description.topic.id.to_base64()))?;
+    print_line(&format!("{name}  id={}", description.topic.id.to_base64()))?;
     match output {
-        Output::Terminal => description.say_table()?,
-        _ => description.say_lines()?,
+        Output::Terminal => description.print_table()?,
+        _ => description.print_lines()?,
     }
     let mut configs = topic_configs(client, name)?;
     configs.retain(|it| all || it.source == SOURCE_TOPIC);
@@ -225,19 +225,19 @@ fn describe(target: &Target, name: &str, all: bool, output: Output) -> Result<()
         return rows
             .into_iter()
             .try_for_each(|[name, value, source]| match &source[..] {
-                "topic" => say(&format!("  config {name}={value}")),
-                _ => say(&format!("  inherited {name}={value} source={source}")),
+                "topic" => print_line(&format!("  config {name}={value}")),
+                _ => print_line(&format!("  inherited {name}={value} source={source}")),
             });
     }
-    say("")?;
+    print_line("")?;
     match configs.is_empty() {
-        true => say("No config is set for this topic; --all shows the inherited ones."),
-        false => say_table(["CONFIG", "VALUE", "SOURCE"], rows),
+        true => print_line("No config is set for this topic; --all shows the inherited ones."),
+        false => print_table(["CONFIG", "VALUE", "SOURCE"], rows),
     }
 }
 
 impl Description {
-    fn say_lines(&self) -> Result<(), Failure> {
+    fn print_lines(&self) -> Result<(), CommandError> {
         self.topic.partitions.iter().try_for_each(|it| {
             let (index, leader, epoch) = (it.index, it.leader.0, it.leader_epoch);
             let [start, end] =
@@ -246,13 +246,13 @@ impl Description {
                 true => String::new(),
                 false => format!(" replicas={} isr={}", ids(&it.replicas), ids(&it.isr)),
             };
-            say(&format!(
+            print_line(&format!(
                 "  {index}  leader={leader} epoch={epoch} start={start} end={end}{copies}"
             ))
         })
     }
 
-    fn say_table(&self) -> Result<(), Failure> {
+    fn print_table(&self) -> Result<(), CommandError> {
         let rows = self.topic.partitions.iter().map(|it| {
             [
                 it.index.to_string(),
@@ -264,8 +264,8 @@ impl Description {
                 or_dash(self.ends.get(&it.index)),
             ]
         });
-        say("")?;
-        say_table(
+        print_line("")?;
+        print_table(
             [
                 "PARTITION",
                 "LEADER",

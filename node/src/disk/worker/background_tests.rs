@@ -16,7 +16,7 @@ fn worker() -> Worker {
 }
 
 fn done(worker: &mut Worker, request: DiskRequest) {
-    assert_eq!(worker.answer(&request), Ok(DiskDone::Done));
+    assert_eq!(worker.execute(&request), Ok(DiskDone::Done));
 }
 
 #[test]
@@ -25,7 +25,7 @@ fn zeroes_overwrite_no_block_of_this_or_an_earlier_incarnation() {
     let (file, mut held) = (|| path.to_str().expect("text").into(), Vec::new());
     // Each incarnation grows the ring to this many pages, and writes blocks: first page, page count, and whether to
     // sync.
-    let lives = [
+    let incarnations = [
         (
             700,
             [
@@ -47,7 +47,7 @@ fn zeroes_overwrite_no_block_of_this_or_an_earlier_incarnation() {
             ],
         ),
     ];
-    for (pages, blocks) in lives {
+    for (pages, blocks) in incarnations {
         let (worker, len) = (&mut worker(), pages * PAGE);
         done(worker, DiskRequest::Allocate { file: file(), len });
         held.resize(len as usize, 0);
@@ -68,7 +68,7 @@ fn zeroes_overwrite_no_block_of_this_or_an_earlier_incarnation() {
         }
         let behind = worker
             .unwritten
-            .zeroes_behind(&file(), len - 2 * PAGE..len - PAGE);
+            .zeroes_after(&file(), len - 2 * PAGE..len - PAGE);
         assert_eq!(behind.count(), usize::from(pages == 700));
     }
     fs::remove_file(&path).expect("removed");
@@ -145,7 +145,7 @@ fn other_segment() -> Segment {
 
 #[test]
 fn a_sequential_reader_waits_only_for_what_is_beyond_its_window() {
-    let _alone = POOL_USER.lock();
+    let _exclusive = POOL_USER.lock();
     let blind = !cache_can_be_seen("ahead-seen");
     for (len, is_ready) in [
         (PIECE, true),
@@ -165,7 +165,7 @@ fn a_sequential_reader_waits_only_for_what_is_beyond_its_window() {
 
 #[test]
 fn a_window_gives_nothing_from_before_a_change_or_of_another_file() {
-    let _alone = POOL_USER.lock();
+    let _exclusive = POOL_USER.lock();
     let changes: [fn(&mut Consumer); 7] = [
         |it| it.write(2 * PIECE),
         // In the window's last block.
@@ -226,15 +226,15 @@ fn a_window_gives_nothing_from_before_a_change_or_of_another_file() {
 
 #[test]
 fn a_last_block_that_was_partial_is_read_again() {
-    let _alone = POOL_USER.lock();
+    let _exclusive = POOL_USER.lock();
     let mut consumer = Consumer::of(3 * PIECE);
     consumer.segment.append(&[100], false);
     consumer.read(2 * PIECE..3 * PIECE + 100);
 }
 
 #[test]
-fn read_ahead_leaves_the_reserve_and_gives_back_what_nobody_comes_for() {
-    let _alone = POOL_USER.lock();
+fn read_ahead_leaves_the_reserve_and_releases_unused_windows() {
+    let _exclusive = POOL_USER.lock();
     let all = |reserve| Vec::from_iter(std::iter::from_fn(|| BUFFERS.take(1, reserve)));
     let lent = all(RESERVE);
     assert_eq!(Consumer::of(6 * MIB).worker.reader.idle_after(), None);
@@ -251,16 +251,16 @@ fn read_ahead_leaves_the_reserve_and_gives_back_what_nobody_comes_for() {
 fn a_rename_that_fails_brings_no_zeroes_to_its_target() {
     let (mut worker, from, to) = (worker(), "absent/draft".into(), "absent/ring".into());
     worker.unwritten.allocated(&from, 0..100 * PAGE);
-    assert!(worker.answer(&DiskRequest::Rename { from, to }).is_err());
+    assert!(worker.execute(&DiskRequest::Rename { from, to }).is_err());
     let zeroes = worker
         .unwritten
-        .zeroes_behind("absent/ring", 40 * PAGE..41 * PAGE);
+        .zeroes_after("absent/ring", 40 * PAGE..41 * PAGE);
     assert_eq!(zeroes.count(), 0);
 }
 
 #[test]
 fn a_change_on_another_thread_ends_a_window_even_if_it_fails() {
-    let _alone = POOL_USER.lock();
+    let _exclusive = POOL_USER.lock();
     let mut consumer = Consumer::of(6 * MIB);
     let ((send, jobs), (done, _events)) = (channel(), tokio::sync::mpsc::unbounded_channel());
     // This length makes the truncation fail.
@@ -282,8 +282,8 @@ fn a_change_on_another_thread_ends_a_window_even_if_it_fails() {
 }
 
 #[test]
-fn a_thread_without_jobs_looks_after_its_windows() {
-    let _alone = POOL_USER.lock();
+fn an_idle_thread_expires_its_windows() {
+    let _exclusive = POOL_USER.lock();
     let (mut consumer, (send, jobs)) = (Consumer::of(6 * MIB), channel());
     let waiting = std::thread::spawn(move || consumer.worker.next_job(&jobs));
     let is_given_back = (0..3_000).any(|_| {
@@ -313,5 +313,5 @@ fn a_block_on_one_thread_paces_the_appends_of_others() {
     let (device, before) = (Device::default(), Instant::now());
     worker().run(device.clone(), Recent::default(), &jobs, &done);
     fs::remove_file(&path).expect("removed");
-    assert!(device.pace.next_slice(MIB, before).0 < MIB);
+    assert!(device.pacer.next_slice(MIB, before).0 < MIB);
 }

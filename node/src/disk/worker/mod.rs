@@ -18,21 +18,21 @@ use seedlog_core::disk::{DiskDone, DiskError, DiskOp, DiskRequest, DiskResult};
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::Level;
 
-use crate::disk::handle::{no_file, open_to_read, read_exact, Failure, Handle, WriteBuffer};
+use crate::disk::handle::{not_a_file, open_to_read, read_exact, Handle, IoFailure, WriteBuffer};
 use crate::disk::huge_pages::ALIGNED;
-use crate::disk::journal_zeroing::Unwritten;
+use crate::disk::journal_zeroing::UnwrittenRange;
 use crate::disk::open_files::OpenFiles;
-use crate::disk::pacing::Pace;
+use crate::disk::pacing::Pacer;
 use crate::disk::planted::planted;
 use crate::disk::reads::{Reader, Recent};
-use crate::disk::slow_disk::Throttle;
+use crate::disk::slow_disk::SlowDisk;
 use crate::disk::syncs::Syncs;
-use crate::logging::rate_limit::Rarely;
+use crate::logging::rate_limit::RateLimited;
 use crate::server::event::Event;
 use crate::server::memory::check_fits;
 
 /// The minimum time between two log lines about a worker's failed operations.
-const TELL_EVERY: Duration = Duration::from_secs(10);
+const WARN_INTERVAL: Duration = Duration::from_secs(10);
 /// An idle worker frees its write buffer after this time. Otherwise each of a shard's six write-through threads would
 /// keep a huge page.
 const BUFFER_KEPT_FOR: Duration = Duration::from_millis(500);
@@ -55,7 +55,7 @@ pub fn path_of(request: &DiskRequest) -> &str {
     }
 }
 
-fn call_of(request: &DiskRequest) -> &'static str {
+fn operation_name(request: &DiskRequest) -> &'static str {
     match request {
         DiskRequest::List { .. } => "list",
         DiskRequest::Read { .. } => "read",
@@ -82,8 +82,8 @@ pub enum Job {
 /// State that the workers of all shards share, because they write to one device.
 #[derive(Clone, Debug, Default)]
 pub struct Device {
-    pub throttle: Throttle,
-    pub pace: Pace,
+    pub slow_disk: SlowDisk,
+    pub pacer: Pacer,
 }
 
 /// The state of one worker thread.
@@ -97,12 +97,12 @@ pub struct Worker {
     buffer: WriteBuffer,
     device: Device,
     reader: Reader,
-    unwritten: Unwritten,
+    unwritten: UnwrittenRange,
     /// Limits the log, because a failing disk fails many operations.
-    told: Rarely,
+    warnings: RateLimited,
 }
 
-type Outcome = Result<DiskDone, Failure>;
+type Outcome = Result<DiskDone, IoFailure>;
 
 /// Checks that a read fits in memory. A journal is read in pieces but kept whole, so its full `size` counts.
 pub fn check_memory(name: &str, size: u64, wanted: usize) -> io::Result<()> {
@@ -115,14 +115,14 @@ pub fn check_memory(name: &str, size: u64, wanted: usize) -> io::Result<()> {
 
 /// The error for a dangling link. If it counted as absent, a new journal would replace the link and the old one would
 /// be lost.
-fn leads_nowhere(name: &str) -> io::Error {
+fn dangling_link(name: &str) -> io::Error {
     io::Error::other(format!(
         "{name} is a link to a missing file; is its disk mounted?"
     ))
 }
 
 /// Returns the sorted names and sizes of the files directly in `dir`. A missing directory counts as empty.
-pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, Failure> {
+pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, IoFailure> {
     let entries = match fs::read_dir(root.join(dir)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         other => other?,
@@ -141,7 +141,7 @@ pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, Failure> {
         let meta = match fs::metadata(entry.path()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 if is_journal && entry.path().is_symlink() {
-                    return Err(leads_nowhere(&name).into());
+                    return Err(dangling_link(&name).into());
                 }
                 continue;
             }
@@ -152,22 +152,22 @@ pub fn list(root: &Path, dir: &str) -> Result<Vec<(String, u64)>, Failure> {
         } else if is_journal {
             // An entry with a journal's name must never count as absent. Other entries, such as `lost+found`, are
             // skipped.
-            return Err(no_file(&name).into());
+            return Err(not_a_file(&name).into());
         }
     }
     files.sort();
     Ok(files)
 }
 
-impl Failure {
+impl IoFailure {
     /// Splits the failure into the error for the core and the text for the log. A missing file is not logged.
     pub fn split(self) -> (DiskError, Option<String>) {
         match self {
-            Failure::Short(written) => (
+            IoFailure::Short(written) => (
                 DiskError::Short(written),
                 Some(format!("short write of {written} bytes")),
             ),
-            Failure::System(error) => match error.kind() {
+            IoFailure::System(error) => match error.kind() {
                 io::ErrorKind::NotFound => (DiskError::NotFound, None),
                 io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
                     (DiskError::NoSpace, Some(error.to_string()))
@@ -189,8 +189,8 @@ impl Worker {
             buffer: WriteBuffer::default(),
             device: Device::default(),
             reader: Reader::default(),
-            unwritten: Unwritten::default(),
-            told: Rarely::every(TELL_EVERY),
+            unwritten: UnwrittenRange::default(),
+            warnings: RateLimited::every(WARN_INTERVAL),
         })
     }
 
@@ -206,7 +206,7 @@ impl Worker {
         while let Some(job) = self.next_job(receive) {
             let goes_on = match job {
                 Job::Op(DiskOp { op, request }) => {
-                    let result = self.answer(&request);
+                    let result = self.execute(&request);
                     done.send(Event::Input(Input::Disk { op, result })).is_ok()
                 }
                 Job::Signal(other) => other.send(()).is_ok(),
@@ -240,22 +240,22 @@ impl Worker {
     }
 
     /// Executes one request, and logs the cause of a failure.
-    pub fn answer(&mut self, request: &DiskRequest) -> DiskResult {
-        let outcome = self.carry_out(request);
+    pub fn execute(&mut self, request: &DiskRequest) -> DiskResult {
+        let outcome = self.try_execute(request);
         self.unwritten.after(request, outcome.is_ok());
         self.reader.recent().after(request);
         outcome.map_err(|failure| {
-            let (error, told) = failure.split();
-            if let Some(told) = told {
-                let (call, name) = (call_of(request), path_of(request));
-                self.told
-                    .log(Level::WARN, &format!("{call} {name}: {told}"));
+            let (error, message) = failure.split();
+            if let Some(message) = message {
+                let (call, name) = (operation_name(request), path_of(request));
+                self.warnings
+                    .log(Level::WARN, &format!("{call} {name}: {message}"));
             }
             error
         })
     }
 
-    fn carry_out(&mut self, request: &DiskRequest) -> Outcome {
+    fn try_execute(&mut self, request: &DiskRequest) -> Outcome {
         let done = match request {
             DiskRequest::List { dir } => return list(&self.root, dir).map(DiskDone::Listing),
             DiskRequest::Read {
@@ -320,7 +320,7 @@ impl Worker {
                 }
             }
         };
-        done.map(|()| DiskDone::Done).map_err(Failure::from)
+        done.map(|()| DiskDone::Done).map_err(IoFailure::from)
     }
 
     fn handle(&mut self, name: &str, create: bool) -> io::Result<&mut Handle> {
@@ -364,7 +364,7 @@ impl Worker {
 
     fn write(&mut self, name: &str, offset: u64, pieces: &[Bytes], sync: bool) -> Outcome {
         let size: usize = pieces.iter().map(Bytes::len).sum();
-        self.device.throttle.wait(size as u64);
+        self.device.slow_disk.wait(size as u64);
         if sync && self.lost {
             let text = "an earlier write was lost";
             return Err(io::Error::other(text).into());
@@ -372,7 +372,7 @@ impl Worker {
         // Acknowledgements wait for write-through as they do for journal blocks, so both count as journal load.
         let is_through = sync && name.ends_with(".log");
         if is_through || name.ends_with(".ring") {
-            self.device.pace.note_block(size, Instant::now());
+            self.device.pacer.record_block(size, Instant::now());
         }
         let whole = size.is_multiple_of(ALIGNED) && offset.is_multiple_of(ALIGNED as u64);
         let handle = open(&mut self.open, &self.root, name, true)?;
@@ -385,12 +385,12 @@ impl Worker {
                 pieces,
                 &mut self.buffer,
                 self.reader.recent().is_followed(name, Instant::now()),
-                Some(&self.device.pace).filter(|_| !is_through),
+                Some(&self.device.pacer).filter(|_| !is_through),
             )?;
         } else if whole && sync && name.ends_with(".ring") {
             let zeroes = self
                 .unwritten
-                .zeroes_behind(name, offset..offset + size as u64);
+                .zeroes_after(name, offset..offset + size as u64);
             let pieces = Vec::from_iter(pieces.iter().cloned().chain(zeroes));
             handle.write_blocks(offset, &pieces, &mut self.buffer)?;
         } else {
@@ -411,7 +411,7 @@ fn open<'a>(
     create: bool,
 ) -> io::Result<&'a mut Handle> {
     if files.get(name).is_none() {
-        files.make_room();
+        files.evict_for_one();
         let path = root.join(name);
         let mut options = OpenOptions::new();
         // Opened this way, a named pipe does not block.
@@ -428,7 +428,7 @@ fn open<'a>(
             other => other?,
         };
         if !file.metadata()?.is_file() {
-            return Err(no_file(name));
+            return Err(not_a_file(name));
         }
         files.keep(name, Handle::new(file));
     }
@@ -497,7 +497,7 @@ mod tests {
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
     #[test]
-    fn what_is_written_past_the_cache_lands_in_the_file_it_names() {
+    fn a_direct_write_lands_in_the_file_it_names() {
         let root = std::env::temp_dir().join(format!("seedlog-direct-{}", std::process::id()));
         let _ = fs::remove_dir_all(&root);
         fs::create_dir_all(root.join("journal")).expect("made");
@@ -508,11 +508,11 @@ mod tests {
             let file: DiskPath = format!("journal/{name}").into();
             let len = ALIGNED as u64;
             // A direct write creates nothing.
-            let made = worker.answer(&DiskRequest::Allocate {
+            let made = worker.execute(&DiskRequest::Allocate {
                 file: file.clone(),
                 len,
             });
-            let written = worker.answer(&DiskRequest::Write {
+            let written = worker.execute(&DiskRequest::Write {
                 file,
                 offset: 0,
                 pieces,
@@ -547,7 +547,7 @@ mod tests {
         fs::create_dir_all(&root).expect("made");
         let mut worker = Worker::new(&root, 1).expect("open");
         let mut write = |name: &str, offset| {
-            worker.answer(&DiskRequest::Write {
+            worker.execute(&DiskRequest::Write {
                 file: name.into(),
                 offset,
                 pieces: vec![Bytes::from("four")],
@@ -575,8 +575,8 @@ mod tests {
         let file = OpenOptions::new().write(true).open(&path).expect("open");
         let len = 2 * ZEROES_AT_ONCE + 100;
         // A file that is already longer keeps its length.
-        for asked in [len, 10] {
-            fill_up(&file, asked as u64).expect("filled");
+        for requested in [len, 10] {
+            fill_up(&file, requested as u64).expect("filled");
             let held = fs::read(&path).expect("read");
             assert_eq!((held.len(), &held[..4]), (len, &b"held"[..]));
             assert!(held[4..].iter().all(|byte| *byte == 0));
@@ -585,24 +585,24 @@ mod tests {
     }
 
     #[test]
-    fn the_operator_hears_why_and_absence_is_no_fault() {
-        let split = |error: rustix::io::Errno| Failure::from(io::Error::from(error)).split();
+    fn disk_errors_are_logged_except_for_a_missing_file() {
+        let split = |error: rustix::io::Errno| IoFailure::from(io::Error::from(error)).split();
         assert_eq!(split(Errno::NOENT), (DiskError::NotFound, None));
-        for (errno, told, why) in [
+        for (errno, message, why) in [
             (Errno::NOSPC, DiskError::NoSpace, "No space left"),
             (Errno::DQUOT, DiskError::NoSpace, "quota"),
             (Errno::IO, DiskError::Io, "Input/output error"),
             (Errno::ROFS, DiskError::Io, "Read-only"),
         ] {
             let (error, text) = split(errno);
-            assert_eq!(error, told, "{errno}");
+            assert_eq!(error, message, "{errno}");
             assert!(text.is_some_and(|text| text.contains(why)), "{errno}");
         }
-        assert_eq!(Failure::Short(7).split().0, DiskError::Short(7));
+        assert_eq!(IoFailure::Short(7).split().0, DiskError::Short(7));
     }
 
     #[test]
-    fn an_empty_folder_goes_and_a_gone_one_counts_as_synced() {
+    fn an_empty_directory_is_removed_and_a_missing_one_counts_as_synced() {
         let root = std::env::temp_dir().join(format!("seedlog-rmdir-{}", std::process::id()));
         let _ = fs::remove_dir_all(&root);
         fs::create_dir_all(root.join("topics")).expect("made");
@@ -630,7 +630,7 @@ mod tests {
             (sync, Ok(DiskDone::Done)),
         ];
         for (step, (request, wanted)) in steps.into_iter().enumerate() {
-            assert_eq!(worker.answer(&request), wanted, "step {step}");
+            assert_eq!(worker.execute(&request), wanted, "step {step}");
         }
         assert!(!root.join("topics/a-0").exists());
         fs::remove_dir_all(&root).expect("removed");
@@ -662,15 +662,15 @@ mod tests {
             let mut worker = Worker::new(&root, 1).expect("open");
             let mine = ("shard-0.ring".to_string(), 4);
             let dir: DiskPath = "journal".into();
-            let mut answers = Vec::new();
-            while answers.len() < 300 || renamed.load(Ordering::Relaxed) < 2000 {
-                answers.push(worker.answer(&DiskRequest::List { dir: dir.clone() }));
+            let mut results = Vec::new();
+            while results.len() < 300 || renamed.load(Ordering::Relaxed) < 2000 {
+                results.push(worker.execute(&DiskRequest::List { dir: dir.clone() }));
             }
             listed.store(true, Ordering::Relaxed);
-            for answer in answers {
+            for result in results {
                 let lists_mine =
-                    matches!(&answer, Ok(DiskDone::Listing(files)) if files.contains(&mine));
-                assert!(lists_mine, "{answer:?}");
+                    matches!(&result, Ok(DiskDone::Listing(files)) if files.contains(&mine));
+                assert!(lists_mine, "{result:?}");
             }
         });
         fs::remove_dir_all(&root).expect("removed");

@@ -7,7 +7,7 @@ use seedlog_core::api::Response;
 use seedlog_core::contract::HaltCause;
 
 use crate::disk::data_dir::DataDirError;
-use crate::disk::handle::Failure;
+use crate::disk::handle::IoFailure;
 use crate::offline::format2::ReadError;
 
 /// The data directory is damaged, or could not be checked.
@@ -37,7 +37,7 @@ pub enum Refusal {
     #[error(transparent)]
     OldFormat(#[from] ReadError),
     #[error("{0:?}")]
-    ListJournals(Failure),
+    ListJournals(IoFailure),
     #[error("recovery makes no progress: {stages}")]
     Stuck { stages: String },
     #[error("unexpected response: {0:?}")]

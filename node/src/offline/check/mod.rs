@@ -18,13 +18,13 @@ use std::path::Path;
 use seedlog_core::api::{MetadataRequest, Request, Response, TopicRef};
 use seedlog_core::config::Config;
 
-use crate::disk::data_dir::{Folder, Format};
+use crate::disk::data_dir::{DataDir, Format};
 use crate::logging::escape;
 use crate::offline::format2;
 use crate::server::options::{shard_config, JournalSize};
 pub use error::CheckError;
 use error::Refusal;
-use offline_broker::Offline;
+use offline_broker::OfflineBroker;
 use overlay::Overlay;
 use partitions::{Contents, Fault, Partition};
 
@@ -45,43 +45,43 @@ struct Totals {
 
 impl Totals {
     /// Prints a partition's lines, and counts it.
-    fn tell(&mut self, name: &str, found: &Contents) -> Result<(), CheckError> {
+    fn report(&mut self, name: &str, found: &Contents) -> Result<(), CheckError> {
         self.partitions += 1;
         self.damaged += usize::from(!found.faults.is_empty());
         self.records += found.records;
         self.bytes += found.bytes;
-        tell_of(name, found)
+        print_partition(name, found)
     }
 }
 
 /// Checks a data directory, and prints the results on standard output.
 pub fn check(data: &Path) -> Result<(), CheckError> {
-    let (folder, bad_stamp) = Folder::look(data)?;
+    let (data_dir, bad_stamp) = DataDir::open_read_only(data)?;
     let mut totals = Totals::default();
-    let remarks = match folder.format {
-        Format::Current => read_current(&folder, &mut totals)?,
-        Format::Two => read_format_2(&folder, &mut totals)?,
-        Format::Migrating => return Err(CheckError::Migrating(folder.path)),
+    let remarks = match data_dir.format {
+        Format::Current => read_current(&data_dir, &mut totals)?,
+        Format::Two => read_format_2(&data_dir, &mut totals)?,
+        Format::Migrating => return Err(CheckError::Migrating(data_dir.path)),
     };
     if let Some(copy) = bad_stamp {
-        say(&format!(
+        print_line(&format!(
             "{copy}: this copy of the stamp is bad; the next start rewrites it"
         ))?;
     }
-    remarks.iter().try_for_each(|line| say(line))?;
+    remarks.iter().try_for_each(|line| print_line(line))?;
     let Totals {
         partitions,
         damaged,
         records,
         bytes,
     } = totals;
-    say(&format!(
+    print_line(&format!(
         "partitions={partitions} damaged={damaged} records={records} bytes={bytes}"
     ))?;
     match damaged {
         0 => Ok(()),
         _ => Err(CheckError::Damaged {
-            path: folder.path,
+            path: data_dir.path,
             damaged,
             partitions,
         }),
@@ -89,40 +89,40 @@ pub fn check(data: &Path) -> Result<(), CheckError> {
 }
 
 /// Reads every partition. Returns further remarks for the operator.
-fn read_current(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, CheckError> {
-    let owner = folder.stamp.owner().map(|(_, node)| node);
-    let shards = folder.shards_to_run(1)?;
+fn read_current(data_dir: &DataDir, totals: &mut Totals) -> Result<Vec<String>, CheckError> {
+    let owner = data_dir.stamp.owner().map(|(_, node)| node);
+    let shards = data_dir.shards_to_run(1)?;
     let config = |shard: seedlog_core::ids::ShardId, running| Config {
         voters: Vec::from_iter(owner),
-        ..shard_config(folder, shard.0, shards, running, JOURNAL_BYTES)
+        ..shard_config(data_dir, shard.0, shards, running, JOURNAL_BYTES)
     };
-    let mut broker = Offline::start(Overlay::new(&folder.path), shards, config)?;
+    let mut broker = OfflineBroker::start(Overlay::new(&data_dir.path), shards, config)?;
     if owner.is_some() {
         let shards = broker.shards.iter();
         for replica in shards.flat_map(|it| it.replicas().chain(it.metadata_replica())) {
             let found = replicas::read(replica.log(), &mut broker.disk);
-            totals.tell(replica.log().dir(), &found)?;
+            totals.report(replica.log().dir(), &found)?;
         }
     } else {
         for it in partitions(&mut broker)? {
             let found = it.read(&mut broker)?;
-            totals.tell(&format!("{}/{}", it.topic.name, it.index), &found)?;
+            totals.report(&format!("{}/{}", it.topic.name, it.index), &found)?;
         }
     }
-    let told = broker.disk.errors.iter().chain(&broker.told).cloned();
-    Ok(told.chain(broker.unlisted()).collect())
+    let lines = broker.disk.errors.iter().chain(&broker.log_lines).cloned();
+    Ok(lines.chain(broker.unlisted()).collect())
 }
 
 /// Like [`read_current`], for a data directory that has not been migrated yet.
-fn read_format_2(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, CheckError> {
-    let old = format2::read(&folder.path, &folder.stamp, 0).map_err(Refusal::from)?;
+fn read_format_2(data_dir: &DataDir, totals: &mut Totals) -> Result<Vec<String>, CheckError> {
+    let old = format2::read(&data_dir.path, &data_dir.stamp, 0).map_err(Refusal::from)?;
     for (id, log) in &old.logs {
         let name = match old.metadata.topics.get(&id.topic) {
             Some(topic) => format!("{}/{}", topic.name, id.index),
             None => log.dir.clone(),
         };
-        let found = old_format::read(&folder.path, log).map_err(Refusal::from)?;
-        totals.tell(&name, &found)?;
+        let found = old_format::read(&data_dir.path, log).map_err(Refusal::from)?;
+        totals.report(&name, &found)?;
     }
     let mut remarks = old.warnings;
     remarks.push("the data directory has format 2; the next start migrates it".into());
@@ -130,17 +130,17 @@ fn read_format_2(folder: &Folder, totals: &mut Totals) -> Result<Vec<String>, Ch
 }
 
 /// Prints a line. A closed pipe is not an error, because the exit code must still report the result.
-fn say(text: &str) -> Result<(), CheckError> {
+fn print_line(text: &str) -> Result<(), CheckError> {
     match writeln!(io::stdout(), "{}", escape::lines(text)) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(CheckError::Output(error)),
         _ => Ok(()),
     }
 }
 
-fn partitions(broker: &mut Offline) -> Result<Vec<Partition>, Refusal> {
-    match broker.ask(Request::Metadata(MetadataRequest::default()))? {
-        Response::Metadata(answer) => {
-            let each = answer.topics.into_iter().flat_map(|topic| {
+fn partitions(broker: &mut OfflineBroker) -> Result<Vec<Partition>, Refusal> {
+    match broker.call(Request::Metadata(MetadataRequest::default()))? {
+        Response::Metadata(response) => {
+            let each = response.topics.into_iter().flat_map(|topic| {
                 let (name, id) = (topic.name.unwrap_or_default(), topic.id);
                 let (topic, partitions) = (TopicRef { name, id }, topic.partitions);
                 partitions.into_iter().map(move |partition| Partition {
@@ -154,11 +154,11 @@ fn partitions(broker: &mut Offline) -> Result<Vec<Partition>, Refusal> {
     }
 }
 
-fn tell_of(name: &str, found: &Contents) -> Result<(), CheckError> {
+fn print_partition(name: &str, found: &Contents) -> Result<(), CheckError> {
     let ((start, end), bytes) = (found.range, found.bytes);
-    say(&format!("{name}\tstart={start} end={end}\t{bytes} bytes"))?;
+    print_line(&format!("{name}\tstart={start} end={end}\t{bytes} bytes"))?;
     for Fault { from, to, reason } in &found.faults {
-        say(&format!("{name}\tDAMAGED {from} to {to}: {reason}"))?;
+        print_line(&format!("{name}\tDAMAGED {from} to {to}: {reason}"))?;
     }
     Ok(())
 }

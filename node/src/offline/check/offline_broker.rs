@@ -19,46 +19,46 @@ use crate::logging::events;
 
 /// An operation that takes this long on the simulated clock is stuck. The clock skips ahead whenever the shards are
 /// idle.
-const PATIENCE_MS: u64 = 600_000;
+const STUCK_AFTER_MS: u64 = 600_000;
 /// The only client.
 const CLIENT: ConnId = ConnId(1);
 
 /// A broker that runs on the calling thread.
 #[derive(Debug)]
-pub struct Offline {
+pub struct OfflineBroker {
     /// The data directory, with the changes that recovery makes.
     pub disk: Overlay,
     /// The lines that a real broker would log.
-    pub told: BTreeSet<String>,
+    pub log_lines: BTreeSet<String>,
     /// The data shards, followed by the metadata shard.
     pub shards: Vec<Shard>,
     inputs: VecDeque<(ShardId, Input)>,
     now: Now,
     ready: usize,
     calls: u64,
-    answer: Option<Response>,
-    over: Vec<(ShardId, Halt)>,
+    response: Option<Response>,
+    halts: Vec<(ShardId, Halt)>,
 }
 
-impl Offline {
+impl OfflineBroker {
     /// Starts the broker and waits until it serves or, for a cluster node, until it has recovered. `config` builds a
     /// shard's config from its id and the number of running shards.
     pub fn start(
         disk: Overlay,
         wanted: u16,
         config: impl Fn(ShardId, u16) -> Config,
-    ) -> Result<Offline, Refusal> {
-        let mut this = Offline {
+    ) -> Result<OfflineBroker, Refusal> {
+        let mut this = OfflineBroker {
             disk,
-            told: BTreeSet::new(),
+            log_lines: BTreeSet::new(),
             shards: Vec::new(),
             inputs: VecDeque::new(),
             // The clock starts long before any record, so that retention removes nothing before it is checked.
             now: Now::default(),
             ready: 0,
             calls: 0,
-            answer: None,
-            over: Vec::new(),
+            response: None,
+            halts: Vec::new(),
         };
         loop {
             let journals = this.disk.list("journal").map_err(Refusal::ListJournals)?;
@@ -67,13 +67,13 @@ impl Offline {
             this.boot((0..=running).map(|shard| config(ShardId(shard), running)));
             if !config(ShardId(0), running).is_alone() {
                 // The voters are not known here. Recovery compares them last, after it has found that nothing is lost.
-                return match this.run_until(|it| it.inputs.is_empty() && it.over.is_empty()) {
+                return match this.run_until(|it| it.inputs.is_empty() && it.halts.is_empty()) {
                     Ok(()) | Err(Refusal::Halted(HaltCause::OtherVoters)) => Ok(this),
                     Err(refusal) => Err(refusal),
                 };
             }
-            let up = |it: &Offline| it.ready >= usize::from(wanted);
-            this.run_until(|it| up(it) || it.over.len() == it.shards.len())?;
+            let up = |it: &OfflineBroker| it.ready >= usize::from(wanted);
+            this.run_until(|it| up(it) || it.halts.len() == it.shards.len())?;
             if up(&this) {
                 return Ok(this);
             }
@@ -84,7 +84,7 @@ impl Offline {
     fn boot(&mut self, configs: impl Iterator<Item = Config>) {
         self.shards.clear();
         self.inputs.clear();
-        self.over.clear();
+        self.halts.clear();
         self.ready = 0;
         for config in configs {
             let (me, mut out) = (config.shard, Effects::default());
@@ -92,33 +92,33 @@ impl Offline {
             let seed = [0; 32];
             self.shards
                 .push(Shard::boot(config, seed, self.now, &mut out));
-            self.hand_out(me, out);
+            self.dispatch_effects(me, out);
         }
     }
 
     /// Sends a client request, and runs the broker until it responds.
-    pub fn ask(&mut self, request: Request) -> Result<Response, Refusal> {
+    pub fn call(&mut self, request: Request) -> Result<Response, Refusal> {
         let home = ShardId(0);
         if self.calls == 0 {
             self.inputs
                 .push_back((home, Input::Connect { conn: CLIENT }));
         }
         self.calls += 1;
-        let asked = Input::Client {
+        let input = Input::Client {
             conn: CLIENT,
             call: CallId(self.calls),
             request,
             held: 0,
         };
-        self.inputs.push_back((home, asked));
-        self.run_until(|it| it.answer.is_some())?;
-        let answer = self.answer.take().ok_or(Refusal::EmptyResponse)?;
+        self.inputs.push_back((home, input));
+        self.run_until(|it| it.response.is_some())?;
+        let response = self.response.take().ok_or(Refusal::EmptyResponse)?;
         let taken = Input::Sent {
             conn: CLIENT,
-            bytes: answer.held_bytes(),
+            bytes: response.held_bytes(),
         };
         self.inputs.push_back((home, taken));
-        Ok(answer)
+        Ok(response)
     }
 
     /// Returns a line for each partition directory that has files which the journal does not list.
@@ -160,10 +160,10 @@ impl Offline {
         lines.collect()
     }
 
-    fn run_until(&mut self, done: impl Fn(&Offline) -> bool) -> Result<(), Refusal> {
-        let patience = self.now.mono.plus_millis(PATIENCE_MS);
+    fn run_until(&mut self, done: impl Fn(&OfflineBroker) -> bool) -> Result<(), Refusal> {
+        let deadline = self.now.mono.plus_millis(STUCK_AFTER_MS);
         while !done(self) {
-            let stopped = self.over.iter().find_map(|(shard, halt)| match halt {
+            let stopped = self.halts.iter().find_map(|(shard, halt)| match halt {
                 Halt::Fatal(reason) => {
                     let cause = self.shards[usize::from(shard.0)].halt_cause().cloned();
                     Some(cause.unwrap_or_else(|| HaltCause::Other(reason.clone())))
@@ -173,7 +173,7 @@ impl Offline {
             if let Some(cause) = stopped {
                 return Err(cause.into());
             }
-            if self.now.mono > patience {
+            if self.now.mono > deadline {
                 let stages = self.shards.iter().map(Shard::stage_name);
                 let stages = stages.collect::<Vec<_>>().join("; ");
                 return Err(Refusal::Stuck { stages });
@@ -198,14 +198,14 @@ impl Offline {
         }
         for (at, mut out) in outs.into_iter().enumerate() {
             self.shards[at].settle(self.now, &mut out);
-            self.hand_out(ShardId(at as u16), out);
+            self.dispatch_effects(ShardId(at as u16), out);
         }
         self.now.mono.0 += 1;
     }
 
-    fn hand_out(&mut self, me: ShardId, out: Effects) {
+    fn dispatch_effects(&mut self, me: ShardId, out: Effects) {
         for op in out.disk {
-            let result = self.disk.answer(&op.request);
+            let result = self.disk.execute(&op.request);
             self.inputs
                 .push_back((me, Input::Disk { op: op.op, result }));
         }
@@ -219,13 +219,13 @@ impl Offline {
                 .push_back((to, Input::Neighbour { from: me, message }));
         }
         for (_, _, response) in out.replies {
-            self.answer = Some(response);
+            self.response = Some(response);
         }
         for note in out.notes {
             self.ready += usize::from(note == Note::Ready);
-            self.told
+            self.log_lines
                 .extend(events::text(self.shards[usize::from(me.0)].config(), &note));
         }
-        self.over.extend(out.halt.map(|halt| (me, halt)));
+        self.halts.extend(out.halt.map(|halt| (me, halt)));
     }
 }

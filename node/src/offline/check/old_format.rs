@@ -17,14 +17,14 @@ pub fn read(root: &Path, log: &Log) -> Result<Contents, ReadError> {
     for segment in log.segments() {
         let mut reader = SegmentReader::open(root, log, segment)?;
         while let Some(batch) = reader.next_batch()? {
-            damage.note(log, &batch);
+            damage.add(log, &batch);
             if batch.is_whole {
                 count(batch.base, batch.next, batch.size as usize);
             }
         }
     }
-    for (head, _) in log.tail() {
-        count(head.base_offset, head.next_offset(), head.size);
+    for (header, _) in log.tail() {
+        count(header.base_offset, header.next_offset(), header.size);
     }
     let why = "the batches fail their checksums";
     let faults = damage.ranges.into_iter();

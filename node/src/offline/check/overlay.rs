@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use seedlog_core::disk::{DiskDone, DiskRequest, DiskResult};
 
-use crate::disk::handle::Failure;
+use crate::disk::handle::IoFailure;
 use crate::disk::worker;
 
 /// Changes are stored in pages of this size.
@@ -46,18 +46,18 @@ impl Overlay {
     }
 
     /// Executes one request, with the same result as a real disk worker.
-    pub fn answer(&mut self, request: &DiskRequest) -> DiskResult {
-        self.carry_out(request).map_err(|failure| {
-            let (error, told) = failure.split();
-            if let Some(told) = told {
+    pub fn execute(&mut self, request: &DiskRequest) -> DiskResult {
+        self.try_execute(request).map_err(|failure| {
+            let (error, reason) = failure.split();
+            if let Some(reason) = reason {
                 let name = worker::path_of(request);
-                self.errors.insert(format!("{name}: {told}"));
+                self.errors.insert(format!("{name}: {reason}"));
             }
             error
         })
     }
 
-    fn carry_out(&mut self, request: &DiskRequest) -> Result<DiskDone, Failure> {
+    fn try_execute(&mut self, request: &DiskRequest) -> Result<DiskDone, IoFailure> {
         match request {
             DiskRequest::List { dir } => return self.list(dir).map(DiskDone::Listing),
             DiskRequest::Read {
@@ -111,7 +111,7 @@ impl Overlay {
     }
 
     /// Returns the names and sizes of the files in a directory.
-    pub fn list(&self, dir: &str) -> Result<Vec<(String, u64)>, Failure> {
+    pub fn list(&self, dir: &str) -> Result<Vec<(String, u64)>, IoFailure> {
         let mut files: BTreeMap<String, u64> = worker::list(&self.root, dir)?.into_iter().collect();
         for (name, changed) in self.changed_in(dir) {
             match changed {
@@ -145,7 +145,7 @@ impl Overlay {
         Ok(())
     }
 
-    fn read(&self, name: &str, offset: u64, len: u64) -> Result<Bytes, Failure> {
+    fn read(&self, name: &str, offset: u64, len: u64) -> Result<Bytes, IoFailure> {
         match self.changed.get(name) {
             Some(Some(changed)) => Ok(changed.read(offset, len)?.into()),
             Some(None) => Err(io::Error::from(ErrorKind::NotFound).into()),
@@ -162,7 +162,7 @@ impl Overlay {
                 let path = self.root.join(name);
                 let found = match fs::metadata(&path) {
                     Ok(found) if !found.is_file() => {
-                        return Err(crate::disk::handle::no_file(name))
+                        return Err(crate::disk::handle::not_a_file(name))
                     }
                     Ok(found) => Some(Changed {
                         base: Some(path),
@@ -248,7 +248,7 @@ fn read_file(path: &Path, offset: u64, len: u64) -> io::Result<Vec<u8>> {
         .open(path)?;
     let found = file.metadata()?;
     if !found.is_file() {
-        return Err(crate::disk::handle::no_file(&path.display().to_string()));
+        return Err(crate::disk::handle::not_a_file(&path.display().to_string()));
     }
     let wanted = len.min(found.len().saturating_sub(offset)) as usize;
     worker::check_memory(&path.to_string_lossy(), found.len(), wanted)?;
@@ -301,7 +301,7 @@ mod tests {
         ]
     }
 
-    fn folder(name: &str) -> PathBuf {
+    fn data_dir(name: &str) -> PathBuf {
         let path = std::env::temp_dir().join(format!("seedlog-{name}-{}", std::process::id()));
         let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(path.join("d")).expect("made");
@@ -316,14 +316,14 @@ mod tests {
 
         /// Every result equals that of a real disk, and the underlying files stay unchanged.
         #[test]
-        fn it_answers_as_a_disk_does(requests in prop::collection::vec(request(), 1..40)) {
-            let (below, real) = (folder("overlay"), folder("overlaid"));
+        fn the_overlay_behaves_like_a_real_disk(requests in prop::collection::vec(request(), 1..40)) {
+            let (below, real) = (data_dir("overlay"), data_dir("overlaid"));
             let mut overlay = Overlay::new(&below);
             let mut worker = Worker::new(&real, 4).expect("open");
             for request in &requests {
-                prop_assert_eq!(overlay.answer(request), worker.answer(request), "{:?}", request);
+                prop_assert_eq!(overlay.execute(request), worker.execute(request), "{:?}", request);
             }
-            let untouched = folder("untouched");
+            let untouched = data_dir("untouched");
             for name in NAMES {
                 prop_assert_eq!(fs::read(below.join(name)).ok(), fs::read(untouched.join(name)).ok());
             }
@@ -334,14 +334,14 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_is_removed_once_all_that_was_in_it_is_gone() {
-        let below = folder("emptied");
+    fn a_directory_is_removed_only_once_it_is_empty() {
+        let below = data_dir("emptied");
         let mut overlay = Overlay::new(&below);
         let remove = DiskRequest::RemoveDir { dir: "d".into() };
-        assert!(overlay.answer(&remove).is_err());
+        assert!(overlay.execute(&remove).is_err());
         let gone = DiskRequest::Unlink { file: "d/b".into() };
-        assert_eq!(overlay.answer(&gone), Ok(DiskDone::Done));
-        assert_eq!(overlay.answer(&remove), Ok(DiskDone::Done));
+        assert_eq!(overlay.execute(&gone), Ok(DiskDone::Done));
+        assert_eq!(overlay.execute(&remove), Ok(DiskDone::Done));
         fs::remove_dir_all(&below).expect("removed");
     }
 }

@@ -9,7 +9,7 @@ use seedlog_core::batch;
 use seedlog_core::error_code::ErrorCode;
 
 use super::error::Refusal;
-use super::offline_broker::Offline;
+use super::offline_broker::OfflineBroker;
 
 /// The size of one read.
 pub const READ_BYTES: i32 = 8 << 20;
@@ -55,7 +55,7 @@ pub struct Partition {
 
 impl Partition {
     /// Reads the whole partition. Fails only if the broker halts.
-    pub fn read(&self, broker: &mut Offline) -> Result<Contents, Refusal> {
+    pub fn read(&self, broker: &mut OfflineBroker) -> Result<Contents, Refusal> {
         let mut found = Contents::default();
         let (start, end) = match (self.offset(broker, -2)?, self.offset(broker, -1)?) {
             (Ok(start), Ok(end)) => (start, end),
@@ -97,7 +97,7 @@ impl Partition {
 
     fn offset(
         &self,
-        broker: &mut Offline,
+        broker: &mut OfflineBroker,
         timestamp: i64,
     ) -> Result<Result<i64, ErrorCode>, Refusal> {
         let query = PartitionOffsetQuery {
@@ -110,9 +110,12 @@ impl Partition {
             timeout_ms: 30_000,
             isolation: 0,
         };
-        match broker.ask(Request::ListOffsets(request))? {
-            Response::ListOffsets(answer) => {
-                let parts = answer.topics.into_iter().flat_map(|topic| topic.partitions);
+        match broker.call(Request::ListOffsets(request))? {
+            Response::ListOffsets(response) => {
+                let parts = response
+                    .topics
+                    .into_iter()
+                    .flat_map(|topic| topic.partitions);
                 let part = parts.last().ok_or(Refusal::EmptyResponse)?;
                 Ok(match part.error {
                     ErrorCode::None => Ok(part.offset),
@@ -123,7 +126,7 @@ impl Partition {
         }
     }
 
-    fn read_from(&self, broker: &mut Offline, offset: i64) -> Result<Read, Refusal> {
+    fn read_from(&self, broker: &mut OfflineBroker, offset: i64) -> Result<Read, Refusal> {
         let wanted = PartitionFetch {
             follower: None,
             index: self.index,
@@ -141,9 +144,12 @@ impl Partition {
             }],
             ..FetchRequest::default()
         };
-        match broker.ask(Request::Fetch(request))? {
-            Response::Fetch(answer) => {
-                let parts = answer.topics.into_iter().flat_map(|topic| topic.partitions);
+        match broker.call(Request::Fetch(request))? {
+            Response::Fetch(response) => {
+                let parts = response
+                    .topics
+                    .into_iter()
+                    .flat_map(|topic| topic.partitions);
                 let part = parts.last().ok_or(Refusal::EmptyResponse)?;
                 Ok(match part.error {
                     ErrorCode::None => batches(offset, &part.records),
@@ -158,7 +164,12 @@ impl Partition {
 
     /// Finds the first readable offset after `bad`, or `end`. It probes in doubling steps and then bisects, so intact
     /// batches between two damaged ones may be reported as damaged too.
-    fn readable_from(&self, broker: &mut Offline, bad: i64, end: i64) -> Result<i64, Refusal> {
+    fn readable_from(
+        &self,
+        broker: &mut OfflineBroker,
+        bad: i64,
+        end: i64,
+    ) -> Result<i64, Refusal> {
         let (mut bad, mut step) = (bad, 1);
         let mut good = loop {
             let at = bad.saturating_add(step).min(end);
@@ -182,26 +193,26 @@ impl Partition {
 fn batches(offset: i64, records: &[Bytes]) -> Read {
     let stored = records.concat();
     let (mut next, mut at, mut count) = (offset, 0, 0);
-    let mut trouble = "nothing is there".to_string();
+    let mut reason = "nothing is there".to_string();
     while at < stored.len() {
-        let head = match batch::verify(&stored[at..]) {
-            Ok(head) => head,
+        let header = match batch::verify(&stored[at..]) {
+            Ok(header) => header,
             Err(error) => {
-                trouble = format!("{error:?}");
+                reason = format!("{error:?}");
                 break;
             }
         };
         // A fetch may start inside a batch. Offset gaps are legal if the batch index has them, which the core has
         // checked.
-        let follows = head.base_offset >= next || at == 0;
-        if !follows || head.next_offset() <= next {
-            trouble = format!("{} stands there", head.base_offset);
+        let follows = header.base_offset >= next || at == 0;
+        if !follows || header.next_offset() <= next {
+            reason = format!("{} stands there", header.base_offset);
             break;
         }
         // Compaction leaves fewer records than offsets.
-        count += i64::from(head.record_count).min(head.next_offset() - next);
-        next = head.next_offset();
-        at += head.size;
+        count += i64::from(header.record_count).min(header.next_offset() - next);
+        next = header.next_offset();
+        at += header.size;
     }
     match next > offset {
         true => Read::Batches {
@@ -209,6 +220,6 @@ fn batches(offset: i64, records: &[Bytes]) -> Read {
             records: count as u64,
             bytes: at as u64,
         },
-        false => Read::Unreadable { reason: trouble },
+        false => Read::Unreadable { reason: reason },
     }
 }

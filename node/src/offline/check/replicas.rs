@@ -14,15 +14,15 @@ use super::partitions::{Contents, Fault, READ_BYTES};
 pub fn read(log: &Log, disk: &mut Overlay) -> Contents {
     let (mut records, mut bytes) = (0, 0);
     let mut count = |batch: &Bytes| {
-        if let Ok(head) = header_alone(batch) {
-            records += head.record_count as u64;
-            bytes += head.size as u64;
+        if let Ok(header) = header_alone(batch) {
+            records += header.record_count as u64;
+            bytes += header.size as u64;
         }
     };
     let mut faults: Vec<Fault> = Vec::new();
     let mut walk = Walk::new(log.start(), READ_BYTES as u64);
     while let Some(read) = walk.next_read(log) {
-        match walk.read_done(log, &read, disk.answer(&read.request())) {
+        match walk.read_done(log, &read, disk.execute(&read.request())) {
             Found::Nothing => {}
             Found::Whole(_, batches) => batches.iter().for_each(&mut count),
             Found::Faulty(range) => {

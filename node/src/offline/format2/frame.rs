@@ -24,7 +24,7 @@ pub enum Change {
         dir: String,
     },
     Batch {
-        seal: u32,
+        identity_checksum: u32,
         batch: Bytes,
     },
     LogStart(i64),
@@ -62,7 +62,7 @@ pub struct Segment {
     pub end: i64,
     /// The number of valid bytes. The file may be longer.
     pub size: u64,
-    pub row_count: u64,
+    pub entry_count: u64,
     max_timestamp: i64,
     /// Wall time of its first write.
     pub begun_ms: i64,
@@ -85,7 +85,7 @@ impl Frame {
                 dir: dir(body)?,
             },
             2 => Change::Batch {
-                seal: body.try_get_u32()?,
+                identity_checksum: body.try_get_u32()?,
                 // A slice would keep the whole ring in memory.
                 batch: Bytes::copy_from_slice(&body),
             },
@@ -148,7 +148,7 @@ fn segment(bytes: &mut Bytes) -> Result<Segment, Malformed> {
         base: offset(bytes)?,
         end: offset(bytes)?,
         size: bytes.try_get_u64()?,
-        row_count: bytes.try_get_u64()?,
+        entry_count: bytes.try_get_u64()?,
         max_timestamp: bytes.try_get_i64()?,
         begun_ms: bytes.try_get_i64()?,
         last_ms: bytes.try_get_i64()?,
@@ -166,7 +166,7 @@ fn producer(bytes: &mut Bytes) -> Result<(i64, Producer), Malformed> {
         if first_sequence.min(delta) < 0 || sequence_after(first_sequence, delta) != last_sequence {
             return Err(Malformed);
         }
-        let head = BatchHeader {
+        let header = BatchHeader {
             base_offset,
             last_offset_delta: delta,
             producer_id: id,
@@ -180,7 +180,7 @@ fn producer(bytes: &mut Bytes) -> Result<(i64, Producer), Malformed> {
             max_timestamp: -1,
             record_count: 0,
         };
-        producer.record(&head, last_seen_ms);
+        producer.record(&header, last_seen_ms);
     }
     Ok((id, producer))
 }

@@ -43,22 +43,22 @@ impl Version {
     }
 }
 
-/// A ring that was read back.
+/// The contents of one journal.
 #[derive(Debug)]
 pub struct Journal {
     pub version: Version,
     /// Sequence and payload of each live block, oldest first.
     pub blocks: Vec<(u64, Bytes)>,
-    /// A block behind the last live one is incomplete or damaged.
+    /// Whether a block after the last live one is incomplete or damaged.
     is_torn: bool,
-    /// A topic may have been acknowledged without a sync, and no clean stop followed.
+    /// Whether records may have been acknowledged without a sync, and no clean shutdown followed.
     unsynced_acks: bool,
 }
 
 struct FileHeader {
     version: Version,
     ring: u64,
-    /// The file has had at least so many pages.
+    /// The minimum number of pages that the file must have.
     pages: u64,
 }
 
@@ -71,11 +71,11 @@ struct Block {
     seq: u64,
     /// `None` if its checksum is wrong.
     payload: Option<Bytes>,
-    /// What the next block has as its `previous`.
+    /// The checksum by which the next block refers to this one, as its `previous`.
     link: u32,
     previous: u32,
     attested: u64,
-    /// The oldest block that is still needed.
+    /// The sequence of the oldest block that is still needed.
     tail: u64,
     unsynced_acks: bool,
 }
@@ -118,8 +118,8 @@ impl Journal {
     /// Warnings about records that a crash may have lost.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let torn = "the last write is incomplete or damaged, and is ignored";
-        let unsynced = "the broker did not stop cleanly; after a loss of power, a topic with \
-                        flush.messages above 1 may lack its last records";
+        let unsynced = "the broker did not stop cleanly; after a loss of power, a topic with flush.messages above 1 \
+                        may lack its last records";
         let all = [(self.is_torn, torn), (self.unsynced_acks, unsynced)];
         all.into_iter().filter(|it| it.0).map(|it| it.1.into())
     }

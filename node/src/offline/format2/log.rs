@@ -13,7 +13,7 @@ use super::frame::{Change, Manifest, Segment};
 use super::journal::Version;
 use super::metadata::short_dir_name;
 
-/// Linux takes no longer name for a folder.
+/// The longest directory name that Linux accepts.
 const DIR_NAME_MAX: usize = 255;
 
 /// A partition's log: segments, and behind them a tail that only the journal has.
@@ -32,7 +32,7 @@ pub struct Log {
     pub producers: BTreeMap<i64, Producer>,
     /// The metadata offset at which its topic was last seen.
     pub(super) seen: Option<i64>,
-    /// These two may begin with records below `start`.
+    /// The segments and the tail may both begin with records below `start`.
     segments: Vec<Segment>,
     tail: Vec<(BatchHeader, Bytes)>,
     /// The batches below this offset have left the journal, so a later manifest must list them.
@@ -64,7 +64,7 @@ impl Log {
 
     /// The batches of the tail that the log start has not passed.
     pub fn tail(&self) -> &[(BatchHeader, Bytes)] {
-        let is_passed = |(head, _): &(BatchHeader, Bytes)| head.next_offset() <= self.start;
+        let is_passed = |(header, _): &(BatchHeader, Bytes)| header.next_offset() <= self.start;
         &self.tail[self.tail.partition_point(is_passed)..]
     }
 
@@ -80,12 +80,12 @@ impl Log {
     }
 
     /// The identity checksum, which binds a batch to its partition and offset.
-    pub(super) fn seal(&self, head: &BatchHeader) -> u32 {
+    pub(super) fn identity_checksum(&self, header: &BatchHeader) -> u32 {
         let mut identity = [self.cluster.0, self.id.topic.0].concat();
         identity.put_u32(self.id.index);
-        identity.put_i64(head.base_offset);
-        identity.put_i32(head.leader_epoch);
-        identity.put_u32(head.crc);
+        identity.put_i64(header.base_offset);
+        identity.put_i32(header.leader_epoch);
+        identity.put_u32(header.crc);
         crc32c::crc32c(&identity)
     }
 
@@ -95,7 +95,10 @@ impl Log {
                 *self = Log::new(self.cluster, self.id, self.version);
                 (self.seen, self.dir) = (seen, dir);
             }
-            Change::Batch { seal, batch } => self.append(seal, batch, now_ms)?,
+            Change::Batch {
+                identity_checksum,
+                batch,
+            } => self.append(identity_checksum, batch, now_ms)?,
             Change::LogStart(offset) => self.start = self.start.max(offset),
             Change::Manifest(manifest) => self.adopt(manifest),
             Change::Carried(base) => self.skip_to(base),
@@ -108,10 +111,15 @@ impl Log {
         (self.end, self.awaits_manifest) = (base, Some(base));
     }
 
-    fn append(&mut self, seal: u32, batch: Bytes, now_ms: i64) -> Result<(), ReplayError> {
-        let head = verify(&batch).map_err(ReplayError::InvalidBatch)?;
-        let base = head.base_offset;
-        if self.seal(&head) != seal || head.size != batch.len() {
+    fn append(
+        &mut self,
+        identity_checksum: u32,
+        batch: Bytes,
+        now_ms: i64,
+    ) -> Result<(), ReplayError> {
+        let header = verify(&batch).map_err(ReplayError::InvalidBatch)?;
+        let base = header.base_offset;
+        if self.identity_checksum(&header) != identity_checksum || header.size != batch.len() {
             return Err(ReplayError::IdentityChecksum);
         }
         if base < self.end {
@@ -123,22 +131,26 @@ impl Log {
         if base > self.end {
             self.skip_to(base);
         }
-        if self.epochs.last().is_none_or(|it| it.0 < head.leader_epoch) {
+        if self
+            .epochs
+            .last()
+            .is_none_or(|it| it.0 < header.leader_epoch)
+        {
             self.epochs.retain(|(_, start)| *start < base);
-            self.epochs.push((head.leader_epoch, base));
+            self.epochs.push((header.leader_epoch, base));
         }
-        if head.has_producer() {
-            let producer = self.producers.entry(head.producer_id).or_default();
-            producer.record(&head, now_ms);
+        if header.has_producer() {
+            let producer = self.producers.entry(header.producer_id).or_default();
+            producer.record(&header, now_ms);
         }
-        self.end = head.next_offset();
-        self.tail.push((head, batch));
+        self.end = header.next_offset();
+        self.tail.push((header, batch));
         Ok(())
     }
 
     fn adopt(&mut self, manifest: Manifest) {
         let end = manifest.end;
-        self.tail.retain(|(head, _)| head.base_offset >= end);
+        self.tail.retain(|(header, _)| header.base_offset >= end);
         (self.start, self.end) = (self.start.max(manifest.log_start), self.end.max(end));
         self.awaits_manifest = self.awaits_manifest.filter(|base| *base > end);
         (self.seen, self.dir) = (manifest.seen, manifest.dir);
@@ -154,7 +166,7 @@ impl Log {
         let stored = self.segments().iter().map(|it| it.base..it.end);
         let tail = self.tail().iter();
         let mut ranges = stored
-            .chain(tail.map(|(head, _)| head.base_offset..head.next_offset()))
+            .chain(tail.map(|(header, _)| header.base_offset..header.next_offset()))
             .peekable();
         let first = ranges
             .peek()

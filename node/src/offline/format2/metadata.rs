@@ -22,9 +22,9 @@ pub struct Topic {
 
 #[derive(Debug, Default)]
 pub struct Metadata {
-    /// Starts of the broker so far, which is the leader epoch of every partition.
+    /// The number of starts so far, which is also the leader epoch of every partition.
     pub incarnation: i32,
-    /// Journals that may hold something; 0 until the first start is over.
+    /// The number of journals that may hold data; 0 until the first start has completed.
     pub journals: u16,
     pub next_producer_id: i64,
     pub topics: BTreeMap<Uuid, Topic>,
@@ -32,7 +32,7 @@ pub struct Metadata {
     removed: BTreeSet<Uuid>,
     /// The offset of the next batch; `None` before the first.
     offset: Option<i64>,
-    /// Earlier records have left the journal, and no snapshot has followed yet.
+    /// Whether earlier records have left the journal without a snapshot to replace them yet.
     awaits_snapshot: bool,
 }
 

@@ -34,7 +34,7 @@ pub use metadata::Metadata;
 pub use segments::{list, Damage, SegmentReader, StoredBatch, Unlisted};
 
 /// Either file shows that a broker has started here, so that a lost journal is not mistaken for a new one.
-pub const FOUNDED: [&str; 2] = ["founded", "journal/founded"];
+pub const BOOTSTRAP_MARKERS: [&str; 2] = ["founded", "journal/founded"];
 
 /// The state that the journals of a data directory describe.
 #[derive(Debug, Default)]
@@ -130,7 +130,7 @@ impl Contents {
     /// Refuses a blank journal that once held something.
     fn check_journals(&self, root: &Path, blank: &BTreeSet<u16>) -> Result<(), ReadError> {
         let mut is_used = !self.logs.is_empty();
-        for name in FOUNDED.into_iter().chain([TOPICS]) {
+        for name in BOOTSTRAP_MARKERS.into_iter().chain([TOPICS]) {
             let exists = root.join(name).try_exists();
             is_used |= exists.map_err(|source| ReadError::Io {
                 path: name.into(),

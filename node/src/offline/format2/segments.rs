@@ -18,7 +18,7 @@ use super::log::Log;
 use crate::disk::handle::open_to_read;
 use crate::disk::worker;
 
-const ROW_LEN: usize = 44;
+const ENTRY_LEN: usize = 44;
 const READ_BYTES: usize = 1 << 20;
 
 /// A batch in a segment, as its index entry describes it.
@@ -30,7 +30,7 @@ pub struct StoredBatch {
     pub size: u32,
     pub max_timestamp: i64,
     /// The batch header; `None` if it fails the identity checksum in the index entry.
-    pub head: Option<BatchHeader>,
+    pub header: Option<BatchHeader>,
     /// Whether the header and the records are both intact.
     pub is_whole: bool,
 }
@@ -44,7 +44,7 @@ pub struct Damage {
 
 impl Damage {
     /// Adds the batch if it is damaged and not below the log start.
-    pub fn note(&mut self, log: &Log, batch: &StoredBatch) {
+    pub fn add(&mut self, log: &Log, batch: &StoredBatch) {
         match self.ranges.last_mut() {
             _ if batch.is_whole || batch.next <= log.start => {}
             Some((_, end)) if *end == batch.base => *end = batch.next,
@@ -99,27 +99,27 @@ impl Input {
 pub struct SegmentReader<'a> {
     log: &'a Log,
     segment: &'a Segment,
-    rows: Input,
+    index: Input,
     batches: Input,
     /// The initial value of each index entry's checksum.
     owner: u32,
     /// The offset, file position and index entry number of the next batch.
     next: i64,
     position: u64,
-    row: u64,
+    entry: u64,
     buffer: Vec<u8>,
 }
 
 impl<'a> SegmentReader<'a> {
     pub fn open(root: &Path, log: &'a Log, segment: &'a Segment) -> Result<Self, ReadError> {
         let stem = format!("{}/{}", log.dir, SegmentName::at(segment.base));
-        let row_bytes = segment.row_count.saturating_mul(ROW_LEN as u64);
-        let index = log.id.index.to_be_bytes();
-        let identity = [&log.cluster.0[..], &log.id.topic.0, &index].concat();
+        let index_bytes = segment.entry_count.saturating_mul(ENTRY_LEN as u64);
+        let partition = log.id.index.to_be_bytes();
+        let identity = [&log.cluster.0[..], &log.id.topic.0, &partition].concat();
         Ok(SegmentReader {
             log,
             segment,
-            rows: Input::open(root, format!("{stem}.seal"), row_bytes)?,
+            index: Input::open(root, format!("{stem}.seal"), index_bytes)?,
             batches: Input::open(root, format!("{stem}.log"), segment.size)?,
             owner: match log.version {
                 Version::Four => 0,
@@ -127,7 +127,7 @@ impl<'a> SegmentReader<'a> {
             },
             next: segment.base,
             position: 0,
-            row: 0,
+            entry: 0,
             buffer: Vec::new(),
         })
     }
@@ -135,44 +135,46 @@ impl<'a> SegmentReader<'a> {
     /// The next batch; `None` after the last.
     pub fn next_batch(&mut self) -> Result<Option<StoredBatch>, ReadError> {
         let segment = self.segment;
-        if self.row == segment.row_count {
+        if self.entry == segment.entry_count {
             return match (self.next, self.position) == (segment.end, segment.size) {
                 true => Ok(None),
-                false => Err(self.bad_row()),
+                false => Err(self.bad_entry()),
             };
         }
-        let mut row = [0; ROW_LEN];
-        self.rows.fill(&mut row)?;
-        let mut fields = &row[..];
+        let mut entry = [0; ENTRY_LEN];
+        self.index.fill(&mut entry)?;
+        let mut fields = &entry[..];
         let (base, next, position) = (fields.get_i64(), fields.get_i64(), fields.get_u64());
-        let (size, max_timestamp, seal) = (fields.get_u32(), fields.get_i64(), fields.get_u32());
-        let is_sound = fields.get_u32() == crc32c::crc32c_append(self.owner, &row[..ROW_LEN - 4])
+        let (size, max_timestamp, identity_checksum) =
+            (fields.get_u32(), fields.get_i64(), fields.get_u32());
+        let is_valid = fields.get_u32()
+            == crc32c::crc32c_append(self.owner, &entry[..ENTRY_LEN - 4])
             && (base, position) == (self.next, self.position)
             && (base + 1..=segment.end).contains(&next)
             && (HEAD_LEN as u64..=segment.size - position).contains(&size.into());
-        if !is_sound {
-            return Err(self.bad_row());
+        if !is_valid {
+            return Err(self.bad_entry());
         }
         self.buffer.resize(size as usize, 0);
         self.batches.fill(&mut self.buffer)?;
-        (self.next, self.position, self.row) = (next, position + u64::from(size), self.row + 1);
-        let head = header_alone(&self.buffer).ok().filter(|head| {
-            (head.base_offset, head.next_offset(), head.size) == (base, next, size as usize)
-                && self.log.seal(head) == seal
+        (self.next, self.position, self.entry) = (next, position + u64::from(size), self.entry + 1);
+        let header = header_alone(&self.buffer).ok().filter(|header| {
+            (header.base_offset, header.next_offset(), header.size) == (base, next, size as usize)
+                && self.log.identity_checksum(header) == identity_checksum
         });
         Ok(Some(StoredBatch {
             base,
             next,
             size,
             max_timestamp,
-            head,
-            is_whole: head.is_some() && crc_holds(&self.buffer, size as usize),
+            header,
+            is_whole: header.is_some() && crc_holds(&self.buffer, size as usize),
         }))
     }
 
-    fn bad_row(&self) -> ReadError {
+    fn bad_entry(&self) -> ReadError {
         ReadError::IndexDamaged {
-            path: self.rows.name.clone(),
+            path: self.index.name.clone(),
             offset: self.next,
         }
     }
@@ -184,7 +186,7 @@ pub struct Unlisted {
     pub name: SegmentName,
     /// Their paths, relative to the data directory.
     pub files: Vec<String>,
-    /// The log start has passed its records, or the journal has them too.
+    /// Whether the log start has passed its records, or the journal has them too.
     pub is_redundant: bool,
 }
 

@@ -15,7 +15,7 @@ use seedlog_core::log::journal::{
     BlockHeader, BLOCK_HEADER, FILE_MAGIC, FILE_PRELUDE, FIRST_PAGE, FORMAT_VERSION, PAGE,
 };
 
-use super::segment::told;
+use super::segment::describe_batch;
 
 /// Prints the journal. Returns the number of damaged places among the blocks that are still needed.
 pub fn show(file: &File, all: bool) -> io::Result<u64> {
@@ -29,33 +29,33 @@ pub fn show(file: &File, all: bool) -> io::Result<u64> {
     for page in FIRST_PAGE..pages {
         let mut bytes = [0; BLOCK_HEADER];
         file.read_exact_at(&mut bytes, page * PAGE)?;
-        let head = BlockHeader::decode(&bytes).filter(|head| head.ring == ring);
-        blocks.extend(head.map(|head| (head, page)));
+        let header = BlockHeader::decode(&bytes).filter(|header| header.ring == ring);
+        blocks.extend(header.map(|header| (header, page)));
     }
-    blocks.sort_by_key(|(head, _)| head.seq);
-    let tail = blocks.last().map_or(0, |(head, _)| head.tail);
-    blocks.retain(|(head, _)| all || head.seq >= tail);
+    blocks.sort_by_key(|(header, _)| header.seq);
+    let tail = blocks.last().map_or(0, |(header, _)| header.tail);
+    blocks.retain(|(header, _)| all || header.seq >= tail);
     let (mut damaged, mut next) = (0, tail.max(1));
-    for (head, page) in &blocks {
+    for (header, page) in &blocks {
         let BlockHeader {
             seq,
             payload,
             written_ms,
             attested,
             ..
-        } = *head;
+        } = *header;
         if seq > next {
             writeln!(out, "DAMAGED: blocks {next} to {} are not found", seq - 1)?;
             damaged += 1;
         }
         next = next.max(seq.saturating_add(1));
-        let bytes = payload_of(file, head, *page, pages)?;
+        let bytes = payload_of(file, header, *page, pages)?;
         let verdict = if bytes.is_some() { "ok" } else { "BAD" };
-        let standing = if seq >= tail { "needed" } else { "free" };
+        let state = if seq >= tail { "needed" } else { "free" };
         writeln!(
             out,
-            "block {seq}  page={page} bytes={payload} time={written_ms} attested={attested} tail={} {standing} crc={verdict}",
-            head.tail
+            "block {seq}  page={page} bytes={payload} time={written_ms} attested={attested} tail={} {state} crc={verdict}",
+            header.tail
         )?;
         let is_whole = match bytes {
             Some(bytes) => show_frames(&mut out, bytes)?,
@@ -93,16 +93,16 @@ fn ring_of(file: &File) -> io::Result<u64> {
 /// Reads a block's payload. Returns `None` if it extends beyond the file or fails its checksum.
 fn payload_of(
     file: &File,
-    head: &BlockHeader,
+    header: &BlockHeader,
     page: u64,
     pages: u64,
 ) -> io::Result<Option<Vec<u8>>> {
-    if page + head.pages() > pages {
+    if page + header.pages() > pages {
         return Ok(None);
     }
-    let mut bytes = vec![0; head.payload as usize];
+    let mut bytes = vec![0; header.payload as usize];
     file.read_exact_at(&mut bytes, page * PAGE + BLOCK_HEADER as u64)?;
-    Ok((crc32c::crc32c(&bytes) == head.payload_crc).then_some(bytes))
+    Ok((crc32c::crc32c(&bytes) == header.payload_crc).then_some(bytes))
 }
 
 /// Prints a block's frames. Returns whether all of them could be decoded.
@@ -121,13 +121,15 @@ fn show_frames(out: &mut impl Write, payload: Vec<u8>) -> io::Result<bool> {
             Fact::Batch {
                 committed, batch, ..
             } => match batch::verify(&batch) {
-                Ok(head) => format!("Batch {} committed={committed}", told(&head)),
+                Ok(header) => format!("Batch {} committed={committed}", describe_batch(&header)),
                 Err(why) => return writeln!(out, "  DAMAGED batch: {why:?}").map(|()| false),
             },
             Fact::Extent {
-                committed, head, ..
-            } => match batch::header_alone(&head) {
-                Ok(head) => format!("Extent {} committed={committed}", told(&head)),
+                committed,
+                head: header,
+                ..
+            } => match batch::header_alone(&header) {
+                Ok(header) => format!("Extent {} committed={committed}", describe_batch(&header)),
                 Err(why) => return writeln!(out, "  DAMAGED extent: {why:?}").map(|()| false),
             },
             other => format!("{other:?}"),

@@ -12,7 +12,7 @@ use seedlog_core::metadata::OFFSETS_TOPIC;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
-use crate::client::records::PLAIN_BYTES_MAX;
+use crate::client::records::DECOMPRESSED_BYTES_MAX;
 
 /// Attribute bits and their printed names.
 const FLAGS: [(i16, &str); 4] = [
@@ -28,7 +28,7 @@ pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
     let (len, of_groups) = (file.metadata()?.len(), is_of_groups(path));
     let (mut at, mut batches, mut count, mut damaged) = (0, 0, 0, 0);
     while at < len {
-        let (head, bytes) = match batch_at(file, at, len - at)? {
+        let (header, bytes) = match batch_at(file, at, len - at)? {
             Ok(found) => found,
             Err(why) => {
                 // Without a valid length, the next batch cannot be found.
@@ -41,13 +41,18 @@ pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
                 break;
             }
         };
-        let holds = batch::crc_holds(&bytes, head.size);
+        let holds = batch::crc_holds(&bytes, header.size);
         let verdict = if holds { "ok" } else { "BAD" };
-        writeln!(out, "at={at}  {} crc={verdict}", told(&head))?;
+        writeln!(out, "at={at}  {} crc={verdict}", describe_batch(&header))?;
         damaged += u64::from(!holds);
-        if holds && with_records && head.record_count > 0 {
-            let inside = plain(head.attributes, &bytes.slice(HEAD_LEN..), PLAIN_BYTES_MAX).ok();
-            match inside.and_then(|it| records::read(&head, it).ok()) {
+        if holds && with_records && header.record_count > 0 {
+            let inside = plain(
+                header.attributes,
+                &bytes.slice(HEAD_LEN..),
+                DECOMPRESSED_BYTES_MAX,
+            )
+            .ok();
+            match inside.and_then(|it| records::read(&header, it).ok()) {
                 Some(records) => (records.iter())
                     .try_for_each(|it| writeln!(out, "  {}", record_line(it, of_groups)))?,
                 None => {
@@ -56,8 +61,8 @@ pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
                 }
             }
         }
-        at += head.size as u64;
-        (batches, count) = (batches + 1, count + i64::from(head.record_count));
+        at += header.size as u64;
+        (batches, count) = (batches + 1, count + i64::from(header.record_count));
     }
     writeln!(
         out,
@@ -69,8 +74,8 @@ pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
 /// Whether the file is in a partition directory of `__consumer_offsets`. Those are named NAME-INDEX.ID.
 fn is_of_groups(path: &Path) -> bool {
     let path = path.canonicalize().unwrap_or_default();
-    let folder = path.parent().and_then(Path::file_name).unwrap_or_default();
-    (folder.to_string_lossy().rsplit_once('-')).is_some_and(|(name, _)| name == OFFSETS_TOPIC)
+    let dir = path.parent().and_then(Path::file_name).unwrap_or_default();
+    (dir.to_string_lossy().rsplit_once('-')).is_some_and(|(name, _)| name == OFFSETS_TOPIC)
 }
 
 fn batch_at(
@@ -80,35 +85,39 @@ fn batch_at(
 ) -> io::Result<Result<(BatchHeader, Bytes), batch::BatchError>> {
     let mut bytes = vec![0; left.min(HEAD_LEN as u64) as usize];
     file.read_exact_at(&mut bytes, at)?;
-    let head = match batch::header_alone(&bytes) {
-        Ok(head) if head.size as u64 <= left => head,
+    let header = match batch::header_alone(&bytes) {
+        Ok(header) if header.size as u64 <= left => header,
         Ok(_) => return Ok(Err(batch::BatchError::Truncated)),
         Err(why) => return Ok(Err(why)),
     };
-    bytes.resize(head.size, 0);
+    bytes.resize(header.size, 0);
     file.read_exact_at(&mut bytes, at)?;
-    Ok(Ok((head, bytes.into())))
+    Ok(Ok((header, bytes.into())))
 }
 
 /// Formats a batch header.
-pub fn told(head: &BatchHeader) -> String {
+pub fn describe_batch(header: &BatchHeader) -> String {
     let codecs = ["none", "gzip", "snappy", "lz4", "zstd"];
-    let codec = codecs.get((head.attributes & batch::ATTRIBUTE_COMPRESSION) as usize);
+    let codec = codecs.get((header.attributes & batch::ATTRIBUTE_COMPRESSION) as usize);
     let mut text = format!(
         "offsets={}..{} records={} bytes={} epoch={} time={} compression={}",
-        head.base_offset,
-        head.last_offset(),
-        head.record_count,
-        head.size,
-        head.leader_epoch,
-        head.max_timestamp,
+        header.base_offset,
+        header.last_offset(),
+        header.record_count,
+        header.size,
+        header.leader_epoch,
+        header.max_timestamp,
         codec.unwrap_or(&"unknown"),
     );
-    if head.has_producer() {
-        let (id, epoch, sequence) = (head.producer_id, head.producer_epoch, head.base_sequence);
+    if header.has_producer() {
+        let (id, epoch, sequence) = (
+            header.producer_id,
+            header.producer_epoch,
+            header.base_sequence,
+        );
         text += &format!(" producer={id}/{epoch} sequence={sequence}");
     }
-    let flags = FLAGS.iter().filter(|(bit, _)| head.attributes & bit != 0);
+    let flags = FLAGS.iter().filter(|(bit, _)| header.attributes & bit != 0);
     text.extend(flags.map(|(_, name)| *name));
     text
 }

@@ -44,8 +44,8 @@ impl MetadataLog {
             let values = Vec::from_iter(records.chunks(1).map(encode_records));
             let pairs = Vec::from_iter(values.iter().map(|it| (None, &it[..])));
             let batch = build_batch(BatchSpec::plain(now_ms), &pairs);
-            let (head, front, rest) = place(&batch, base, epoch, None);
-            (head, [front, rest].concat().into())
+            let (header, front, rest) = place(&batch, base, epoch, None);
+            (header, [front, rest].concat().into())
         });
         Ok(MetadataLog {
             batches: batches.collect(),

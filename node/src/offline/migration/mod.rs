@@ -28,7 +28,7 @@ use seedlog_core::metadata::METADATA;
 use serde::{Deserialize, Serialize};
 use tracing::Level;
 
-use crate::disk::data_dir::{self, Folder, Format, Stamp};
+use crate::disk::data_dir::{self, DataDir, Format, Stamp};
 use crate::disk::worker::{path_of, Worker};
 use crate::logging::writer::log;
 use crate::offline::format2;
@@ -64,9 +64,9 @@ struct Migration<'a> {
 }
 
 /// Brings the data directory to the current format, resuming an interrupted migration if there is one.
-pub fn run(folder: &Folder, journal_bytes: u64) -> Result<(), MigrationError> {
-    let (root, name) = (&folder.path, folder.path.display());
-    if !is_due(folder) {
+pub fn run(data_dir: &DataDir, journal_bytes: u64) -> Result<(), MigrationError> {
+    let (root, name) = (&data_dir.path, data_dir.path.display());
+    if !is_due(data_dir) {
         return Ok(());
     }
     log(
@@ -78,20 +78,20 @@ pub fn run(folder: &Folder, journal_bytes: u64) -> Result<(), MigrationError> {
     let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let migration = Migration {
         root,
-        stamp: folder.stamp,
+        stamp: data_dir.stamp,
         journal_bytes,
         now_ms: since_1970.as_millis() as i64,
         ring_id: u128::from_be_bytes(random::uuid()?.0) as u64,
     };
     let mut worker = Worker::new(root, OPEN_FILES).map_err(|e| MigrationError::io(root, e))?;
-    let mut disk = |request: DiskRequest| match worker.answer(&request) {
+    let mut disk = |request: DiskRequest| match worker.execute(&request) {
         Ok(_) => Ok(()),
         Err(error) => Err(MigrationError::Disk {
             path: path_of(&request).into(),
             error,
         }),
     };
-    let resumed = migration.resume(folder.format, &mut disk);
+    let resumed = migration.resume(data_dir.format, &mut disk);
     resumed.map_err(|source| MigrationError::InDirectory {
         path: root.clone(),
         source: Box::new(source),
@@ -100,8 +100,8 @@ pub fn run(folder: &Folder, journal_bytes: u64) -> Result<(), MigrationError> {
     Ok(())
 }
 
-fn is_due(folder: &Folder) -> bool {
-    folder.format != Format::Current || folder.path.join(PLAN).exists()
+fn is_due(data_dir: &DataDir) -> bool {
+    data_dir.format != Format::Current || data_dir.path.join(PLAN).exists()
 }
 
 impl Migration<'_> {
@@ -180,7 +180,7 @@ impl Migration<'_> {
 
     fn remove_old_files(&self, plan: &Plan, disk: &mut Disk) -> Result<(), MigrationError> {
         let replaced = plan.files.iter().map(|name| format!("{name}{REPLACED}"));
-        for file in replaced.chain(format2::FOUNDED.map(String::from)) {
+        for file in replaced.chain(format2::BOOTSTRAP_MARKERS.map(String::from)) {
             disk(DiskRequest::Unlink { file: file.into() })?;
         }
         for dir in &plan.empty_dirs {

@@ -48,7 +48,7 @@ pub struct Stage<'a, 'b> {
 }
 
 /// A segment whose batch index is being written.
-struct Rows {
+struct IndexWriter {
     id: PartitionId,
     segment: Segment,
     file: DiskPath,
@@ -115,7 +115,7 @@ impl<'a, 'b> Stage<'a, 'b> {
     ) -> Result<Manifest, MigrationError> {
         let segment = self.new_segment(METADATA, METADATA_DIR, batches, now_ms)?;
         let end = segment.as_ref().map_or(0, |it| it.end);
-        let first = batches.first().map(|(head, _)| (head.leader_epoch, 0));
+        let first = batches.first().map(|(header, _)| (header.leader_epoch, 0));
         Ok(Manifest {
             seen: -1,
             segments: Vec::from_iter(segment),
@@ -135,12 +135,12 @@ impl<'a, 'b> Stage<'a, 'b> {
         let (mut segments, mut damage) = (Vec::new(), Damage::default());
         for segment in old.segments() {
             let mut reader = SegmentReader::open(self.root, old, segment)?;
-            let mut rows = self.begin_rows(old.id, &old.dir, segment.base)?;
+            let mut index = self.begin_index(old.id, &old.dir, segment.base)?;
             while let Some(batch) = reader.next_batch()? {
-                damage.note(old, &batch);
-                self.add_row(&mut rows, &batch)?;
+                damage.add(old, &batch);
+                self.add_entry(&mut index, &batch)?;
             }
-            segments.push(self.end_rows(rows, segment.begun_ms, segment.last_ms)?);
+            segments.push(self.end_index(index, segment.begun_ms, segment.last_ms)?);
         }
         for (from, to) in damage.ranges {
             let (dir, last) = (&old.dir, to - 1);
@@ -201,33 +201,33 @@ impl<'a, 'b> Stage<'a, 'b> {
         batches: &[(BatchHeader, Bytes)],
         now_ms: i64,
     ) -> Result<Option<Segment>, MigrationError> {
-        let Some(base) = batches.first().map(|(head, _)| head.base_offset) else {
+        let Some(base) = batches.first().map(|(header, _)| header.base_offset) else {
             return Ok(None);
         };
         let file = self.create(&format!("{dir}/{}.log", SegmentName::at(base)))?;
         self.write(&file, 0, batches.iter().map(|it| it.1.clone()).collect())?;
-        let mut rows = self.begin_rows(id, dir, base)?;
-        for (head, _) in batches {
+        let mut index = self.begin_index(id, dir, base)?;
+        for (header, _) in batches {
             let batch = StoredBatch {
-                base: head.base_offset,
-                next: head.next_offset(),
-                size: head.size as u32,
-                max_timestamp: head.max_timestamp,
-                head: Some(*head),
+                base: header.base_offset,
+                next: header.next_offset(),
+                size: header.size as u32,
+                max_timestamp: header.max_timestamp,
+                header: Some(*header),
                 is_whole: true,
             };
-            self.add_row(&mut rows, &batch)?;
+            self.add_entry(&mut index, &batch)?;
         }
-        self.end_rows(rows, now_ms, now_ms).map(Some)
+        self.end_index(index, now_ms, now_ms).map(Some)
     }
 
-    fn begin_rows(
+    fn begin_index(
         &mut self,
         id: PartitionId,
         dir: &str,
         base: i64,
-    ) -> Result<Rows, MigrationError> {
-        Ok(Rows {
+    ) -> Result<IndexWriter, MigrationError> {
+        Ok(IndexWriter {
             id,
             segment: Segment::empty(base, 0),
             file: self.create(&format!("{dir}/{}.seal", SegmentName::at(base)))?,
@@ -237,43 +237,47 @@ impl<'a, 'b> Stage<'a, 'b> {
         })
     }
 
-    fn add_row(&mut self, rows: &mut Rows, batch: &StoredBatch) -> Result<(), MigrationError> {
+    fn add_entry(
+        &mut self,
+        index: &mut IndexWriter,
+        batch: &StoredBatch,
+    ) -> Result<(), MigrationError> {
         // A header that failed its old identity checksum must not get a valid new one.
-        let sealed = batch.head.map(|it| seal(self.cluster, rows.id, 0, &it));
-        let row = Row {
+        let checksum = batch.header.map(|it| seal(self.cluster, index.id, 0, &it));
+        let entry = Row {
             base: batch.base,
             next: batch.next,
-            position: rows.segment.size,
+            position: index.segment.size,
             size: batch.size,
             max_timestamp: batch.max_timestamp,
-            seal: sealed.unwrap_or(0),
+            seal: checksum.unwrap_or(0),
             generation: 0,
         };
-        row.encode(Owner::of(self.cluster, rows.id), &mut rows.pending);
-        rows.segment.add(&row, 0, rows.rows_per_page);
-        match rows.pending.len() >= WRITE_BYTES {
-            true => self.write_rows(rows),
+        entry.encode(Owner::of(self.cluster, index.id), &mut index.pending);
+        index.segment.add(&entry, 0, index.rows_per_page);
+        match index.pending.len() >= WRITE_BYTES {
+            true => self.write_index(index),
             false => Ok(()),
         }
     }
 
-    fn write_rows(&mut self, rows: &mut Rows) -> Result<(), MigrationError> {
-        let (at, bytes) = (rows.written, rows.pending.split().freeze());
-        rows.written += bytes.len() as u64;
-        self.write(&rows.file, at, vec![bytes])
+    fn write_index(&mut self, index: &mut IndexWriter) -> Result<(), MigrationError> {
+        let (at, bytes) = (index.written, index.pending.split().freeze());
+        index.written += bytes.len() as u64;
+        self.write(&index.file, at, vec![bytes])
     }
 
-    fn end_rows(
+    fn end_index(
         &mut self,
-        mut rows: Rows,
+        mut index: IndexWriter,
         begun_ms: i64,
         last_ms: i64,
     ) -> Result<Segment, MigrationError> {
-        self.write_rows(&mut rows)?;
+        self.write_index(&mut index)?;
         Ok(Segment {
             begun_ms,
             last_ms,
-            ..rows.segment
+            ..index.segment
         })
     }
 

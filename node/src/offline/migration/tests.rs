@@ -48,11 +48,11 @@ impl Drop for Scratch {
 impl Scratch {
     fn with(files: &Files) -> Scratch {
         let name = format!("seedlog-migration-{:?}", random::uuid().expect("drawn").0);
-        let folder = Scratch(std::env::temp_dir().join(name));
+        let dir = Scratch(std::env::temp_dir().join(name));
         for (name, bytes) in files {
-            folder.file(name).write_all_at(bytes, 0).expect("written");
+            dir.file(name).write_all_at(bytes, 0).expect("written");
         }
-        folder
+        dir
     }
 
     fn file(&self, name: &str) -> fs::File {
@@ -88,24 +88,24 @@ impl Scratch {
 
     /// Migrates as a start does, but fails request number `full_at` as a full disk would. Returns the requests.
     fn start_until(&self, full_at: usize) -> Result<Vec<DiskRequest>, Box<dyn Error>> {
-        let folder = Folder::open(&self.0, true, None)?;
+        let dir = DataDir::open(&self.0, true, None)?;
         let migration = Migration {
             root: &self.0,
-            stamp: folder.stamp,
+            stamp: dir.stamp,
             journal_bytes: 0,
             now_ms: 1_800_000_000_000,
             ring_id: 7,
         };
         let mut requests = Vec::new();
-        if is_due(&folder) {
-            migration.resume(folder.format, &mut |request| {
+        if is_due(&dir) {
+            migration.resume(dir.format, &mut |request| {
                 requests.push(request.clone());
-                let has_room = requests.len() - 1 != full_at;
+                let has_space = requests.len() - 1 != full_at;
                 let full = MigrationError::Disk {
                     path: path_of(&request).into(),
                     error: DiskError::NoSpace,
                 };
-                has_room.then(|| self.apply(&request)).ok_or(full)
+                has_space.then(|| self.apply(&request)).ok_or(full)
             })?;
         }
         Ok(requests)
@@ -115,7 +115,7 @@ impl Scratch {
         self.start_until(usize::MAX)
     }
 
-    /// Everything that the reader finds, and whether it has reported something.
+    /// Returns everything that the format 2 reader finds, and whether it has reported a warning or damage.
     fn read(&self) -> Result<(String, bool), Box<dyn Error>> {
         let stamp = data_dir::stamp_of(&self.0)?.expect("a stamp");
         let old = format2::read(&self.0, &stamp, 0)?;
@@ -124,7 +124,7 @@ impl Scratch {
             for segment in log.segments() {
                 let mut reader = SegmentReader::open(&self.0, log, segment)?;
                 while let Some(batch) = reader.next_batch()? {
-                    damage.note(log, &batch);
+                    damage.add(log, &batch);
                 }
             }
         }
@@ -156,8 +156,8 @@ fn is_synced(request: &DiskRequest, later: &[DiskRequest]) -> bool {
 fn a_migration_that_is_interrupted_at_any_step_ends_with_the_same_files() {
     let [older, mut killed] = KEPT.map(kept);
     // This orphan file has the name that the segment for the journal's records will get.
-    let stray = format!("{KEPT_0}/00000000000000000200.log");
-    killed.insert(stray, b"other records".into());
+    let orphan = format!("{KEPT_0}/00000000000000000200.log");
+    killed.insert(orphan, b"other records".into());
     for old in [older, killed] {
         let whole = Scratch::with(&old);
         let (steps, wanted) = (whole.start().expect("migrated"), whole.files());
@@ -181,12 +181,12 @@ fn a_migration_that_is_interrupted_at_any_step_ends_with_the_same_files() {
                     .extend(single.filter(|it| !matches!(done[it[0]], DiskRequest::Unlink { .. })));
             }
             for lost in losses {
-                let folder = Scratch::with(&old);
+                let dir = Scratch::with(&old);
                 let kept = (0..done.len()).filter(|at| !lost.contains(at));
-                kept.for_each(|at| folder.apply(&done[at]));
+                kept.for_each(|at| dir.apply(&done[at]));
                 let case = format!("after {} steps, without {lost:?}", done.len());
-                folder.start().expect(&case);
-                assert!(folder.files() == wanted, "{case}");
+                dir.start().expect(&case);
+                assert!(dir.files() == wanted, "{case}");
             }
         }
     }
@@ -196,10 +196,10 @@ fn a_migration_that_is_interrupted_at_any_step_ends_with_the_same_files() {
 fn no_old_file_changes_before_both_stamps_do_and_none_goes_before_the_last_stamp() {
     let old = kept("2-killed");
     let steps = Scratch::with(&old).start().expect("migrated");
-    let folder = Scratch::with(&old);
+    let dir = Scratch::with(&old);
     for step in &steps {
-        folder.apply(step);
-        let now = folder.files();
+        dir.apply(step);
+        let now = dir.files();
         let formats = data_dir::COPIES.map(|it| now[it][11]);
         for (name, bytes) in old.iter().filter(|it| !it.0.starts_with("stamp")) {
             let is_in_place = now.get(name) == Some(bytes);
@@ -211,27 +211,27 @@ fn no_old_file_changes_before_both_stamps_do_and_none_goes_before_the_last_stamp
 }
 
 #[test]
-fn a_disk_that_fills_while_files_are_staged_gets_its_room_back() {
+fn a_disk_that_fills_during_staging_gets_its_space_back() {
     let old = kept("2-killed");
     let steps = Scratch::with(&old).start().expect("migrated");
     let is_plan =
         |it: &DiskRequest| matches!(it, DiskRequest::Write { file, .. } if &**file == PLAN);
     for full_at in 0..=steps.iter().position(is_plan).expect("a plan") {
-        let folder = Scratch::with(&old);
-        let refusal = folder
+        let dir = Scratch::with(&old);
+        let refusal = dir
             .start_until(full_at)
             .expect_err("it is full")
             .to_string();
         assert!(refusal.contains("stays at format 2"), "{refusal}");
-        assert!(folder.files() == old, "full at {full_at}");
+        assert!(dir.files() == old, "full at {full_at}");
     }
 }
 
 #[test]
 fn a_flipped_bit_is_refused_or_reported_unless_nothing_needs_that_place() {
     for old in KEPT.map(kept) {
-        let folder = Scratch::with(&old);
-        let (whole, is_reported) = folder.read().expect("it is whole");
+        let dir = Scratch::with(&old);
+        let (whole, is_reported) = dir.read().expect("it is whole");
         assert!(!is_reported);
         let mut refused = 0;
         for (name, bytes) in old.iter().filter(|it| it.0.ends_with(".ring")) {
@@ -240,10 +240,10 @@ fn a_flipped_bit_is_refused_or_reported_unless_nothing_needs_that_place() {
                 .step_by(4096)
                 .flat_map(|it| [it + 13, it + 80])
             {
-                let file = folder.file(name);
+                let file = dir.file(name);
                 let put = |byte| file.write_all_at(&[byte], at as u64).expect("written");
                 put(bytes[at] ^ 1);
-                match folder.read() {
+                match dir.read() {
                     Ok((found, is_reported)) => {
                         assert!(found == whole || is_reported, "{name} {at}")
                     }
@@ -290,10 +290,10 @@ fn a_lost_or_damaged_file_refuses_the_migration_and_nothing_is_changed() {
             let mut harmed = old.clone();
             harmed.remove(&name);
             harmed.extend(harm.map(|it| (name.clone(), it)));
-            let folder = Scratch::with(&harmed);
-            let refusal = folder.start().expect_err(&name).to_string();
+            let dir = Scratch::with(&harmed);
+            let refusal = dir.start().expect_err(&name).to_string();
             assert!(refusal.starts_with(&name), "{refusal}");
-            assert!(folder.files() == harmed, "{refusal}");
+            assert!(dir.files() == harmed, "{refusal}");
         }
     }
 }
@@ -318,14 +318,14 @@ fn an_unlisted_segment_is_set_aside_unless_the_journal_has_its_records() {
     let migrated = whole.files();
     let is_tail = |it: &&String| it.starts_with(KEPT_0) && !old.contains_key(*it);
     let tail = migrated.keys().find(is_tail).expect("a new segment");
-    for (stray, is_copy) in [(&migrated[tail][..100], true), (b"other records", false)] {
+    for (orphan, is_copy) in [(&migrated[tail][..100], true), (b"other records", false)] {
         let mut files = old.clone();
-        files.insert(tail.clone(), stray.into());
-        let folder = Scratch::with(&files);
-        folder.start().expect("migrated");
+        files.insert(tail.clone(), orphan.into());
+        let dir = Scratch::with(&files);
+        dir.start().expect("migrated");
         let mut wanted = migrated.clone();
-        wanted.extend((!is_copy).then(|| (format!("{tail}.unlisted"), stray.into())));
-        assert!(folder.files() == wanted, "{:?}", folder.files().keys());
+        wanted.extend((!is_copy).then(|| (format!("{tail}.unlisted"), orphan.into())));
+        assert!(dir.files() == wanted, "{:?}", dir.files().keys());
     }
 }
 
@@ -335,13 +335,13 @@ fn a_migration_does_not_finish_while_the_disk_of_the_topics_is_away() {
     let steps = Scratch::with(&old).start().expect("migrated");
     let is_stamp =
         |it: &DiskRequest| matches!(it, DiskRequest::Rename { to, .. } if &**to == "stamp.b");
-    let folder = Scratch::with(&old);
+    let dir = Scratch::with(&old);
     let stamped = steps.iter().position(is_stamp).expect("a stamp");
-    steps[..=stamped].iter().for_each(|it| folder.apply(it));
-    let (topics, away) = (folder.0.join("topics"), folder.0.join("away"));
+    steps[..=stamped].iter().for_each(|it| dir.apply(it));
+    let (topics, away) = (dir.0.join("topics"), dir.0.join("away"));
     fs::rename(&topics, &away).expect("moved");
-    let refusal = folder.start().expect_err("refused").to_string();
+    let refusal = dir.start().expect_err("refused").to_string();
     assert!(refusal.contains("is its disk mounted?"), "{refusal}");
     fs::rename(&away, &topics).expect("moved");
-    folder.start().expect("migrated");
+    dir.start().expect("migrated");
 }

@@ -13,37 +13,37 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{timeout, Instant};
 use tracing::Level;
 
-use super::handshake::{is_refusal, MET_WITHIN};
+use super::handshake::{is_protocol_error, HANDSHAKE_TIMEOUT};
 use super::links::{Link, LinkId, Peers, Queued};
-use super::resolver::Name;
-use crate::logging::rate_limit::Once;
+use super::resolver::Resolver;
+use crate::logging::rate_limit::LogOnce;
 use crate::logging::writer::log;
 
 /// The backoff between connection attempts doubles from the minimum to the maximum.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(250);
+const BACKOFF_MIN: Duration = Duration::from_millis(5);
+const BACKOFF_MAX: Duration = Duration::from_millis(250);
 /// A new attempt is quicker than waiting for the kernel's SYN backoff.
-const CONNECTED_WITHIN: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of frames in one write.
 const FRAMES_AT_ONCE: usize = 64;
 
 /// Keeps a link connected, forever.
 pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceiver<Queued>) {
     let LinkId { node, is_bulk } = link.id;
-    let (mut pause, mut was_up, mut refusals) = (PAUSE_MIN, false, Once::default());
-    let mut names = Default::default();
+    let (mut pause, mut was_up, mut refusals) = (BACKOFF_MIN, false, LogOnce::default());
+    let mut resolvers = Default::default();
     loop {
-        let whom = format!("broker {} at {}", node.0, *link.address.borrow());
-        let error = match dial(&peers, &link, &mut names).await {
+        let peer = format!("broker {} at {}", node.0, *link.address.borrow());
+        let error = match dial(&peers, &link, &mut resolvers).await {
             Ok(stream) => {
-                link.trouble.send_replace(None);
-                (was_up, refusals) = (true, Once::default());
+                link.last_error.send_replace(None);
+                (was_up, refusals) = (true, LogOnce::default());
                 let since = Instant::now();
                 let Err(error) = write(stream, &mut queue).await;
                 // Reset the backoff only if the connection lasted, so that a peer that keeps hanging up does not cause
                 // a busy loop.
-                if since.elapsed() > PAUSE_MAX {
-                    pause = PAUSE_MIN;
+                if since.elapsed() > BACKOFF_MAX {
+                    pause = BACKOFF_MIN;
                 }
                 error
             }
@@ -53,20 +53,20 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceive
         if !is_bulk && was_up && error.kind() == ErrorKind::ConnectionRefused {
             was_up = false;
             peers.lost(node);
-            log(Level::INFO, &format!("{whom} is down"));
+            log(Level::INFO, &format!("{peer} is down"));
         }
-        if !is_bulk && is_refusal(&error) {
+        if !is_bulk && is_protocol_error(&error) {
             refusals.log(
                 Level::ERROR,
-                format!("the handshake with {whom} failed: {error}"),
+                format!("the handshake with {peer} failed: {error}"),
             );
         }
-        link.trouble.send_replace(Some(error.to_string()));
+        link.last_error.send_replace(Some(error.to_string()));
         // A queued datagram survives until the next attempt has failed, so a response to a peer that has just started
         // is not lost.
         while queue.try_recv().is_ok() {}
-        let _ = timeout(pause, link.called.notified()).await;
-        pause = PAUSE_MAX.min(2 * pause);
+        let _ = timeout(pause, link.peer_connected.notified()).await;
+        pause = BACKOFF_MAX.min(2 * pause);
     }
 }
 
@@ -74,24 +74,29 @@ pub async fn run(peers: Arc<Peers>, link: Arc<Link>, mut queue: UnboundedReceive
 async fn dial(
     peers: &Peers,
     link: &Link,
-    [of_voters, of_peer]: &mut [Name; 2],
+    [of_voters, of_peer]: &mut [Resolver; 2],
 ) -> io::Result<TcpStream> {
-    let told = link.address.borrow().clone();
+    let advertised = link.address.borrow().clone();
     if let Some((_, named)) = peers
         .me
         .voters
         .iter()
-        .find(|it| it.0 == link.id.node && it.1 != told)
+        .find(|it| it.0 == link.id.node && it.1 != advertised)
     {
         if let Ok(stream) = dial_at(peers, link.id, of_voters, named).await {
             return Ok(stream);
         }
     }
-    dial_at(peers, link.id, of_peer, &told).await
+    dial_at(peers, link.id, of_peer, &advertised).await
 }
 
 /// Connects and performs the handshake. The name is resolved each time, because a broker may return at another address.
-async fn dial_at(peers: &Peers, id: LinkId, name: &mut Name, text: &str) -> io::Result<TcpStream> {
+async fn dial_at(
+    peers: &Peers,
+    id: LinkId,
+    name: &mut Resolver,
+    text: &str,
+) -> io::Result<TcpStream> {
     let mut connected = Err(io::Error::other("the host name has no address"));
     for address in name.resolve(text).await? {
         connected = match (connected, connect(address).await) {
@@ -104,7 +109,11 @@ async fn dial_at(peers: &Peers, id: LinkId, name: &mut Name, text: &str) -> io::
         }
     }
     let mut stream = connected?;
-    timeout(MET_WITHIN, peers.me.call(&mut stream, id.node, id.is_bulk)).await??;
+    timeout(
+        HANDSHAKE_TIMEOUT,
+        peers.me.dial_handshake(&mut stream, id.node, id.is_bulk),
+    )
+    .await??;
     Ok(stream)
 }
 
@@ -116,7 +125,7 @@ async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     // The kernel may pick the port of a stopped broker on this host as the source port. That broker must still be able
     // to bind it.
     socket.set_reuseaddr(true)?;
-    timeout(CONNECTED_WITHIN, socket.connect(address)).await?
+    timeout(CONNECT_TIMEOUT, socket.connect(address)).await?
 }
 
 /// Writes queued frames until the connection breaks.

@@ -18,9 +18,9 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// The time limit for a handshake.
-pub const MET_WITHIN: Duration = Duration::from_secs(5);
+pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The TCP keepalive interval.
-const PROBED_EVERY: Duration = Duration::from_secs(1);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const PROOF_LEN: usize = 32;
 const DIALER: &[u8] = b"seedlog dialer";
 const LISTENER: &[u8] = b"seedlog listener";
@@ -43,7 +43,7 @@ pub struct Identity {
     pub node: NodeId,
     /// The cluster id.
     pub cluster: Uuid,
-    /// Where other nodes reach it.
+    /// The address at which other nodes reach this one.
     pub address: String,
     /// The nodes of `--voters`, sorted by id, with their peer addresses.
     pub voters: Vec<(NodeId, String)>,
@@ -52,27 +52,30 @@ pub struct Identity {
 }
 
 /// An error that the peer caused, as opposed to the network. Such errors are logged.
-pub fn refusal(why: impl Into<String>) -> io::Error {
+pub fn protocol_error(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
 
 /// Whether the error came from [`protocol_error`].
-pub fn is_refusal(error: &io::Error) -> bool {
+pub fn is_protocol_error(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::InvalidData
 }
 
 /// The [`protocol_error`] for bytes that cannot be decoded.
 pub fn malformed(why: Malformed) -> io::Error {
-    refusal(why.0)
+    protocol_error(why.0)
 }
 
 /// Reads the next frame, which may have up to `max_bytes`.
-pub async fn read_frame(stream: &mut (impl AsyncRead + Unpin), most: usize) -> io::Result<Bytes> {
-    let mut head = [0; HEAD_LEN];
-    stream.read_exact(&mut head).await?;
-    let len = frame_len(&head, most).map_err(malformed)?;
+pub async fn read_frame(
+    stream: &mut (impl AsyncRead + Unpin),
+    max_bytes: usize,
+) -> io::Result<Bytes> {
+    let mut header = [0; HEAD_LEN];
+    stream.read_exact(&mut header).await?;
+    let len = frame_len(&header, max_bytes).map_err(malformed)?;
     let mut frame = Vec::with_capacity(len).limit(len);
-    frame.put_slice(&head);
+    frame.put_slice(&header);
     while frame.has_remaining_mut() {
         if stream.read_buf(&mut frame).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
@@ -83,10 +86,10 @@ pub async fn read_frame(stream: &mut (impl AsyncRead + Unpin), most: usize) -> i
 
 /// Makes the kernel close a connection whose peer acknowledges nothing for three seconds. By default TCP retries for 15
 /// minutes with growing pauses, and so stays silent long after the network has healed.
-fn watch(stream: &TcpStream) -> io::Result<()> {
+fn set_keepalive(stream: &TcpStream) -> io::Result<()> {
     sockopt::set_socket_keepalive(stream, true)?;
-    sockopt::set_tcp_keepidle(stream, PROBED_EVERY)?;
-    sockopt::set_tcp_keepintvl(stream, PROBED_EVERY)?;
+    sockopt::set_tcp_keepidle(stream, KEEPALIVE_INTERVAL)?;
+    sockopt::set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL)?;
     #[cfg(target_os = "linux")]
     sockopt::set_tcp_user_timeout(stream, 3_000)?;
     stream.set_nodelay(true)
@@ -121,14 +124,19 @@ impl Identity {
     }
 
     /// Performs the dialer's side of the handshake.
-    pub async fn call(&self, stream: &mut TcpStream, to: NodeId, is_bulk: bool) -> io::Result<()> {
-        watch(stream)?;
+    pub async fn dial_handshake(
+        &self,
+        stream: &mut TcpStream,
+        to: NodeId,
+        is_bulk: bool,
+    ) -> io::Result<()> {
+        set_keepalive(stream)?;
         let ours = self.hello(to, is_bulk)?;
         stream.write_all(&ours.encode()).await?;
         let hellos = [ours.encode(), read_frame(stream, HELLO_BYTES_MAX).await?];
         let theirs = Hello::decode(hellos[1].clone()).map_err(malformed)?;
         if let Some(why) = ours.mismatch(&theirs) {
-            return Err(refusal(why));
+            return Err(protocol_error(why));
         }
         stream
             .write_all(&self.proof(DIALER, &hellos).finalize().into_bytes())
@@ -136,12 +144,12 @@ impl Identity {
         let mut proof = [0; PROOF_LEN];
         stream.read_exact(&mut proof).await?;
         let proven = self.proof(LISTENER, &hellos).verify_slice(&proof);
-        proven.map_err(|_| refusal(OTHER_KEY))
+        proven.map_err(|_| protocol_error(OTHER_KEY))
     }
 
     /// Performs the listener's side of the handshake. Returns the dialer's authenticated hello.
-    pub async fn answer(&self, stream: &mut TcpStream) -> io::Result<Hello> {
-        watch(stream)?;
+    pub async fn accept_handshake(&self, stream: &mut TcpStream) -> io::Result<Hello> {
+        set_keepalive(stream)?;
         let first = read_frame(stream, HELLO_BYTES_MAX).await?;
         let theirs = Hello::decode(first.clone()).map_err(malformed)?;
         let ours = self.hello(theirs.from, theirs.is_bulk)?;
@@ -149,14 +157,14 @@ impl Identity {
         // Respond before checking, so that a refused peer can log the reason.
         stream.write_all(&hellos[1]).await?;
         if let Some(why) = ours.mismatch(&theirs) {
-            return Err(refusal(why));
+            return Err(protocol_error(why));
         }
         let mut proof = [0; PROOF_LEN];
         stream.read_exact(&mut proof).await?;
         if self.proof(DIALER, &hellos).verify_slice(&proof).is_err() {
             // Send no real proof: it would let an attacker guess keys offline.
             stream.write_all(&[0; PROOF_LEN]).await?;
-            return Err(refusal(OTHER_KEY));
+            return Err(protocol_error(OTHER_KEY));
         }
         stream
             .write_all(&self.proof(LISTENER, &hellos).finalize().into_bytes())

@@ -22,7 +22,7 @@ const OVERHEAD: usize = 512;
 /// The bytes of one link that may wait for the shards. A larger frame takes the whole budget.
 const INCOMING_BYTES: usize = 8 << 20;
 /// The maximum time that a clean shutdown waits for queued datagrams to be sent.
-const FLUSHED_WITHIN: Duration = Duration::from_millis(500);
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Identifies one of the two links to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,12 +42,12 @@ pub type Undialed = (Arc<Link>, UnboundedReceiver<Queued>);
 pub struct Link {
     /// The peer and the kind of traffic.
     pub id: LinkId,
-    /// Where the peer listens.
+    /// The peer's address.
     pub address: watch::Sender<String>,
     /// The last error, while the link is down.
-    pub trouble: watch::Sender<Option<String>>,
+    pub last_error: watch::Sender<Option<String>>,
     /// Notified when the peer connects to this node, so that the dialer retries at once.
-    pub called: Notify,
+    pub peer_connected: Notify,
     queue: UnboundedSender<Queued>,
     outgoing: Arc<Semaphore>,
     incoming: Arc<Semaphore>,
@@ -56,7 +56,7 @@ pub struct Link {
 /// A broker's peers. It outlives the shards, which may be started again.
 #[derive(Debug)]
 pub struct Peers {
-    /// This broker.
+    /// This node's identity.
     pub me: Identity,
     /// The maximum size of a frame. An outgoing queue holds twice this.
     pub frame_max: usize,
@@ -82,13 +82,13 @@ impl Peers {
             .iter()
             .filter(|(node, _)| *node != peers.me.node)
         {
-            peers.locate(*node, address);
+            peers.set_address(*node, address);
         }
         (peers, undialed)
     }
 
     /// Records a node's address, as the node or the metadata reports it. Returns its control link and its bulk link.
-    pub fn locate(&self, node: NodeId, address: &str) -> [Arc<Link>; 2] {
+    pub fn set_address(&self, node: NodeId, address: &str) -> [Arc<Link>; 2] {
         let mut links = self.links.write().unwrap_or_else(PoisonError::into_inner);
         [false, true].map(|is_bulk| {
             let id = LinkId { node, is_bulk };
@@ -97,8 +97,8 @@ impl Peers {
                 let link = Arc::new(Link {
                     id,
                     address: watch::Sender::new(address.into()),
-                    trouble: watch::Sender::new(Some("not connected yet".into())),
-                    called: Notify::new(),
+                    last_error: watch::Sender::new(Some("not connected yet".into())),
+                    peer_connected: Notify::new(),
                     queue,
                     outgoing: Arc::new(Semaphore::new(2 * self.frame_max)),
                     incoming: Arc::new(Semaphore::new(INCOMING_BYTES)),
@@ -138,22 +138,22 @@ impl Peers {
         let frame = encode(&datagram);
         let bytes = frame.iter().map(Bytes::len).sum::<usize>() + OVERHEAD;
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
-        if let Ok(room) = link.outgoing.clone().try_acquire_many_owned(bytes) {
+        if let Ok(permit) = link.outgoing.clone().try_acquire_many_owned(bytes) {
             // Dialers run as long as the process.
-            let _ = link.queue.send((frame, room));
+            let _ = link.queue.send((frame, permit));
         }
     }
 
     /// Passes a received datagram of this size to its shard, once the link's budget allows it.
     pub(super) async fn deliver(&self, link: &Link, datagram: Datagram, bytes: usize) {
         let bytes = (bytes + OVERHEAD).min(INCOMING_BYTES) as u32;
-        let room = link.incoming.clone().acquire_many_owned(bytes).await;
+        let permit = link.incoming.clone().acquire_many_owned(bytes).await;
         let shards = self.shards.borrow();
         let quorum = shards.len().checked_sub(1);
         let receiver = quorum.and_then(|last| datagram.receiver(ShardId(last as u16)));
-        if let (Some(shard), Ok(room)) = (receiver, room) {
+        if let (Some(shard), Ok(permit)) = (receiver, permit) {
             // While the shards restart the datagram is dropped, which the protocol tolerates.
-            let _ = shards[usize::from(shard.0)].send(Event::Peer(Box::new(datagram), room));
+            let _ = shards[usize::from(shard.0)].send(Event::Peer(Box::new(datagram), permit));
         }
     }
 
@@ -165,11 +165,11 @@ impl Peers {
     }
 
     /// Describes each peer that cannot be reached, with the reason.
-    pub fn unreached(&self) -> Vec<String> {
+    pub fn unreachable(&self) -> Vec<String> {
         let links = self.links();
         let control = links.iter().filter(|(id, _)| !id.is_bulk);
         let lines = control.filter_map(|(LinkId { node, .. }, link)| {
-            let why = link.trouble.borrow().clone()?;
+            let why = link.last_error.borrow().clone()?;
             Some(format!(
                 "broker {} at {} ({why})",
                 node.0,
@@ -185,11 +185,11 @@ impl Peers {
         let emptied = async {
             for link in links
                 .values()
-                .filter(|link| link.trouble.borrow().is_none())
+                .filter(|link| link.last_error.borrow().is_none())
             {
                 let _ = link.outgoing.acquire_many(2 * self.frame_max as u32).await;
             }
         };
-        let _ = tokio::time::timeout(FLUSHED_WITHIN, emptied).await;
+        let _ = tokio::time::timeout(FLUSH_TIMEOUT, emptied).await;
     }
 }

@@ -15,37 +15,40 @@ use tokio::task::{yield_now, AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tracing::Level;
 
-use super::handshake::{is_refusal, malformed, read_frame, refusal, MET_WITHIN};
+use super::handshake::{
+    is_protocol_error, malformed, protocol_error, read_frame, HANDSHAKE_TIMEOUT,
+};
 use super::links::{Link, LinkId, Peers};
-use crate::logging::rate_limit::{Once, Rarely};
+use crate::logging::rate_limit::{LogOnce, RateLimited};
 
 /// The maximum number of unauthenticated connections. The oldest is closed first, so silent ones cannot keep a peer
 /// out.
-pub const STRANGERS_MAX: usize = 64;
+pub const UNAUTHENTICATED_MAX: usize = 64;
 /// The pause after a failed accept.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// The minimum time between two log lines about invalid frames.
-const TOLD_EVERY: Duration = Duration::from_secs(60);
+const WARN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Accepts peer connections forever. Bulk links are read on the `bulk` runtime.
 pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
-    let (mut meetings, mut strangers) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
+    let (mut handshakes, mut unauthenticated) = (JoinSet::new(), VecDeque::<AbortHandle>::new());
     let (mut readers, mut current) = (JoinSet::new(), BTreeMap::<_, (AbortHandle, String)>::new());
-    let (mut refusals, mut faults) = (Once::default(), Rarely::every(TOLD_EVERY));
+    let (mut refusals, mut faults) = (LogOnce::default(), RateLimited::every(WARN_INTERVAL));
     loop {
         tokio::select! {
             biased;
-            Some(met) = meetings.join_next() => match met {
+            Some(finished) = handshakes.join_next() => match finished {
                 Ok((host, Ok((hello, stream)))) => {
                     let Hello { from, is_bulk, address, .. } = hello;
                     let id = LinkId { node: from, is_bulk };
                     // A restarted peer is not refused for long: the connection of a dead process ends within seconds.
                     if let Some((_, first)) = current.get(&id).filter(|(old, at)| !old.is_finished() && *at != address) {
-                        refusals.log(Level::ERROR, format!("refused a peer from {host}: broker {} is already connected from {first}, and a second \
-                             one claims {address}", from.0));
+                        refusals.log(Level::ERROR, format!("refused a peer from {host}: broker {} is already \
+                                                            connected from {first}, and a second one claims \
+                                                            {address}", from.0));
                         continue;
                     }
-                    let link = peers.locate(from, &address)[usize::from(is_bulk)].clone();
+                    let link = peers.set_address(from, &address)[usize::from(is_bulk)].clone();
                     let runtime = if is_bulk { bulk.clone() } else { Handle::current() };
                     let reading = read(peers.clone(), link.clone(), stream);
                     let reader = readers.spawn_on(async move { (from, reading.await) }, &runtime);
@@ -53,29 +56,29 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
                     if let Some((old, _)) = current.insert(id, (reader, address)) {
                         old.abort();
                     }
-                    link.called.notify_one();
+                    link.peer_connected.notify_one();
                 }
-                Ok((host, Err(error))) if is_refusal(&error) => {
+                Ok((host, Err(error))) if is_protocol_error(&error) => {
                     refusals.log(Level::WARN, format!("refused a peer from {host}: {error}"));
                 }
                 _ => {}
             },
             Some(ended) = readers.join_next() => match ended {
-                Ok((node, Err(error))) if is_refusal(&error) => {
+                Ok((node, Err(error))) if is_protocol_error(&error) => {
                     faults.log(Level::ERROR, &format!("closed the connection from broker {}: {error}", node.0));
                 }
                 _ => {}
             },
             accepted = listener.accept() => {
                 let Ok((stream, from)) = accepted else {
-                    sleep(PAUSE).await;
+                    sleep(ACCEPT_BACKOFF).await;
                     continue;
                 };
-                let meeting = meet(peers.clone(), stream);
-                strangers.retain(|it| !it.is_finished());
-                strangers.push_back(meetings.spawn(async move { (from.ip(), meeting.await) }));
-                let excess = strangers.len().saturating_sub(STRANGERS_MAX);
-                strangers.drain(..excess).for_each(|oldest| oldest.abort());
+                let handshake = authenticate(peers.clone(), stream);
+                unauthenticated.retain(|it| !it.is_finished());
+                unauthenticated.push_back(handshakes.spawn(async move { (from.ip(), handshake.await) }));
+                let excess = unauthenticated.len().saturating_sub(UNAUTHENTICATED_MAX);
+                unauthenticated.drain(..excess).for_each(|oldest| oldest.abort());
                 // Let the aborted task close its socket before another is accepted.
                 yield_now().await;
             }
@@ -83,11 +86,11 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
     }
 }
 
-async fn meet(
+async fn authenticate(
     peers: Arc<Peers>,
     mut stream: TcpStream,
 ) -> io::Result<(Hello, std::net::TcpStream)> {
-    let hello = timeout(MET_WITHIN, peers.me.answer(&mut stream)).await??;
+    let hello = timeout(HANDSHAKE_TIMEOUT, peers.me.accept_handshake(&mut stream)).await??;
     Ok((hello, stream.into_std()?))
 }
 
@@ -107,7 +110,7 @@ async fn read(
             is_bulk: datagram.is_bulk(),
         };
         if id != link.id || datagram.to.node != peers.me.node {
-            return Err(refusal(
+            return Err(protocol_error(
                 "a datagram's sender or receiver does not match its connection",
             ));
         }

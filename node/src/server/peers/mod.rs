@@ -25,7 +25,7 @@ pub use links::Peers;
 /// The descriptors to reserve for a cluster of up to 16 nodes: four connections per peer, unauthenticated connections,
 /// the listener and two runtimes.
 pub fn descriptors(me: &Identity) -> u64 {
-    (4 * me.voters.len().max(16) + listener::STRANGERS_MAX + 12) as u64
+    (4 * me.voters.len().max(16) + listener::UNAUTHENTICATED_MAX + 12) as u64
 }
 
 /// Starts the threads that listen and dial until the process ends.
@@ -37,7 +37,7 @@ pub fn start(
     let (control, bulk) = (runtime("peers-control")?, runtime("peers-bulk")?);
     listener.set_nonblocking(true)?;
     let listener = {
-        let _inside = control.enter();
+        let _entered = control.enter();
         TcpListener::from_std(listener.try_clone()?)?
     };
     let (peers, mut links) = Peers::new(me, frame_max);

@@ -8,13 +8,13 @@ use tokio::task::{spawn_blocking, JoinHandle};
 use tokio::time::timeout;
 
 /// How long a dial waits for DNS before it takes the remembered addresses.
-const ANSWERED_WITHIN: Duration = Duration::from_millis(500);
+const DNS_TIMEOUT: Duration = Duration::from_millis(500);
 
 type Addresses = io::Result<Vec<SocketAddr>>;
 
 /// Resolves the `HOST:PORT` of one peer.
 #[derive(Debug)]
-pub struct Name {
+pub struct Resolver {
     text: String,
     look_up: fn(&str) -> Addresses,
     remembered: Vec<SocketAddr>,
@@ -22,9 +22,9 @@ pub struct Name {
     running: Option<JoinHandle<Addresses>>,
 }
 
-impl Default for Name {
-    fn default() -> Name {
-        Name {
+impl Default for Resolver {
+    fn default() -> Resolver {
+        Resolver {
             text: String::new(),
             look_up: |text| text.to_socket_addrs().map(Vec::from_iter),
             remembered: Vec::new(),
@@ -33,7 +33,7 @@ impl Default for Name {
     }
 }
 
-impl Name {
+impl Resolver {
     /// Resolves `text`. If it differs from the previous call's, the remembered addresses are dropped.
     pub async fn resolve(&mut self, text: &str) -> Addresses {
         if let Ok(address) = text.parse() {
@@ -46,7 +46,7 @@ impl Name {
         let running = self
             .running
             .get_or_insert_with(|| spawn_blocking(move || look_up(&text)));
-        let found = match timeout(ANSWERED_WITHIN, running).await {
+        let found = match timeout(DNS_TIMEOUT, running).await {
             Ok(ended) => {
                 self.running = None;
                 ended?
@@ -74,14 +74,14 @@ mod tests {
         fn at(port: u16) -> Vec<SocketAddr> {
             vec![([127, 0, 0, 1], port).into()]
         }
-        async fn answered(name: &mut Name, port: u16) {
+        async fn resolves_to(name: &mut Resolver, port: u16) {
             while name.resolve("peer:1").await.ok() != Some(at(port)) {}
         }
-        let mut name = Name {
+        let mut name = Resolver {
             look_up: |_| Ok(at(1)),
-            ..Name::default()
+            ..Resolver::default()
         };
-        answered(&mut name, 1).await;
+        resolves_to(&mut name, 1).await;
         name.look_up = |_| Err(io::Error::other("no such name"));
         assert_eq!(name.resolve("peer:1").await.ok(), Some(at(1)));
         let (speak, silent) = std::sync::mpsc::channel::<()>();
@@ -97,7 +97,7 @@ mod tests {
         };
         assert_eq!(name.resolve("peer:1").await.ok(), Some(at(1)));
         drop(speak);
-        answered(&mut name, 2).await;
+        resolves_to(&mut name, 2).await;
         name.look_up = |_| Err(io::Error::other("no such name"));
         assert!(name.resolve("other:1").await.is_err());
     }

@@ -17,7 +17,7 @@ use crate::server::event::Event;
 
 const FRAME_MAX: usize = 1 << 20;
 
-struct Scene {
+struct Fixture {
     one: Arc<Peers>,
     events: UnboundedReceiver<Event>,
     two: Identity,
@@ -30,8 +30,8 @@ async fn soon<T>(future: impl Future<Output = T>) -> T {
         .expect("in time")
 }
 
-impl Scene {
-    async fn new() -> Scene {
+impl Fixture {
+    async fn new() -> Fixture {
         let port = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let port_of_two = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let addresses =
@@ -44,9 +44,9 @@ impl Scene {
             key: Key(b"secret".into()),
         };
         let one = start(identity(1), &port, FRAME_MAX).expect("started");
-        let (lane, events) = unbounded_channel();
-        one.deliver_to(&[lane]);
-        Scene {
+        let (sender, events) = unbounded_channel();
+        one.deliver_to(&[sender]);
+        Fixture {
             one,
             events,
             two: identity(2),
@@ -63,7 +63,7 @@ impl Scene {
     async fn call(&self) -> TcpStream {
         let mut stream = self.connect().await;
         self.two
-            .call(&mut stream, NodeId(1), false)
+            .dial_handshake(&mut stream, NodeId(1), false)
             .await
             .expect("met");
         stream
@@ -89,42 +89,48 @@ fn datagram(from: i32, to: i32, bytes: usize) -> Datagram {
 }
 
 #[tokio::test]
-async fn a_peer_is_heard_under_its_own_name_alone() {
-    let mut scene = Scene::new().await;
-    let mut stream = scene.call().await;
+async fn a_peer_can_send_only_under_its_own_id() {
+    let mut fixture = Fixture::new().await;
+    let mut stream = fixture.call().await;
     let frames = [2, 3].map(|from| encode(&datagram(from, 1, 100_000)).concat());
     stream.write_all(&frames.concat()).await.expect("sent");
     soon(stream.read_u8()).await.expect_err("closed");
     assert!(
-        matches!(scene.events.try_recv(), Ok(Event::Peer(it, _)) if *it == datagram(2, 1, 100_000))
+        matches!(fixture.events.try_recv(), Ok(Event::Peer(it, _)) if *it == datagram(2, 1, 100_000))
     );
-    assert!(scene.events.is_empty());
+    assert!(fixture.events.is_empty());
 }
 
 #[tokio::test]
 async fn another_key_is_refused_at_both_ends() {
-    let mut scene = Scene::new().await;
-    scene.two.key = Key(b"a guess".into());
-    let mut stream = scene.connect().await;
-    let told = scene.two.call(&mut stream, NodeId(1), false).await;
-    assert!(told
+    let mut fixture = Fixture::new().await;
+    fixture.two.key = Key(b"a guess".into());
+    let mut stream = fixture.connect().await;
+    let result = fixture
+        .two
+        .dial_handshake(&mut stream, NodeId(1), false)
+        .await;
+    assert!(result
         .expect_err("refused")
         .to_string()
         .contains("cluster key"));
     let _ = stream.write_all(&encode(&datagram(2, 1, 1)).concat()).await;
     soon(stream.read_u8()).await.expect_err("closed");
-    assert!(scene.events.is_empty());
+    assert!(fixture.events.is_empty());
 }
 
 #[tokio::test]
-async fn silent_strangers_keep_no_peer_out_and_do_not_stay() {
-    let scene = Scene::new().await;
+async fn silent_connections_keep_no_peer_out_and_are_closed() {
+    let fixture = Fixture::new().await;
     let mut silent = Vec::new();
-    for _ in 0..listener::STRANGERS_MAX + 8 {
-        silent.push(scene.connect().await);
+    for _ in 0..listener::UNAUTHENTICATED_MAX + 8 {
+        silent.push(fixture.connect().await);
     }
-    scene.call().await;
-    let oldest = scene.two.call(&mut silent[0], NodeId(1), false).await;
+    fixture.call().await;
+    let oldest = fixture
+        .two
+        .dial_handshake(&mut silent[0], NodeId(1), false)
+        .await;
     oldest.expect_err("it has given way");
     for mut stream in silent {
         soon(stream.read_u8()).await.expect_err("closed");
@@ -132,15 +138,15 @@ async fn silent_strangers_keep_no_peer_out_and_do_not_stay() {
 }
 
 #[tokio::test]
-async fn the_shards_of_the_present_life_hear_of_a_peer_that_is_gone() {
-    let scene = Scene::new().await;
-    let (lane, mut events) = unbounded_channel();
-    scene.one.deliver_to(&[unbounded_channel().0, lane]);
+async fn the_current_shards_are_notified_of_a_lost_peer() {
+    let fixture = Fixture::new().await;
+    let (sender, mut events) = unbounded_channel();
+    fixture.one.deliver_to(&[unbounded_channel().0, sender]);
     loop {
-        let (mut stream, _) = soon(scene.port_of_two.accept()).await.expect("a call");
-        if scene
+        let (mut stream, _) = soon(fixture.port_of_two.accept()).await.expect("a call");
+        if fixture
             .two
-            .answer(&mut stream)
+            .accept_handshake(&mut stream)
             .await
             .is_ok_and(|it| !it.is_bulk)
         {
@@ -148,24 +154,24 @@ async fn the_shards_of_the_present_life_hear_of_a_peer_that_is_gone() {
         }
     }
     assert!(events.is_empty());
-    drop(scene.port_of_two);
-    let heard = soon(events.recv()).await;
+    drop(fixture.port_of_two);
+    let event = soon(events.recv()).await;
     assert!(matches!(
-        heard,
+        event,
         Some(Event::Input(Input::PeerLost(NodeId(2))))
     ));
 }
 
 #[tokio::test]
 async fn queues_are_bounded_in_bytes() {
-    let (two, mut links) = Peers::new(Scene::new().await.two, FRAME_MAX);
+    let (two, mut links) = Peers::new(Fixture::new().await.two, FRAME_MAX);
     let (link, mut queue) = links.try_recv().expect("a link");
     for _ in 0..2 {
         (0..100).for_each(|_| two.send(datagram(2, 1, 100_000)));
         assert_eq!(std::iter::from_fn(|| queue.try_recv().ok()).count(), 20);
     }
-    let (lane, mut events) = unbounded_channel();
-    two.deliver_to(&[lane]);
+    let (sender, mut events) = unbounded_channel();
+    two.deliver_to(&[sender]);
     let deliver = || {
         timeout(
             Duration::ZERO,
