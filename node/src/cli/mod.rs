@@ -45,7 +45,9 @@ use serve::process::{run_broker, serve};
 use serve::start::ClusterFlags;
 use topic::Topic;
 
-const EXIT_CODES: &str = "Exit codes: 0 success, 1 failed or refused, 2 usage error, 3 no broker reachable, 130 interrupted.";
+const EXIT_CODES: &str =
+    "Exit codes: 0 success, 1 failed or refused, 2 usage error, 3 no broker reachable, 130 \
+     interrupted.";
 
 /// A durable log that speaks the Kafka protocol.
 #[derive(Debug, Parser)]

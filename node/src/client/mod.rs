@@ -1,8 +1,8 @@
 //! A blocking Kafka client, used by the command line.
 //!
-//! `connection.rs` talks to one broker, and `routing.rs` sends each request to the broker that can serve it. `topics.rs`,
-//! `records.rs`, `groups.rs` and `cluster.rs` wrap the requests that commands need. Errors are typed (`error.rs`), and
-//! carry no exit codes and no advice: the command line adds those.
+//! `connection.rs` talks to one broker, and `routing.rs` sends each request to the broker that can serve it.
+//! `topics.rs`, `records.rs`, `groups.rs` and `cluster.rs` wrap the requests that commands need. Errors are typed
+//! (`error.rs`), and carry no exit codes and no advice: the command line adds those.
 
 pub mod cluster;
 pub mod connection;

@@ -20,7 +20,9 @@ pub fn cluster_id(text: &str) -> Result<Uuid, &'static str> {
 pub fn explain(text: &str) -> Option<String> {
     let id = cluster_id(text).ok()?.to_base64();
     (id != text).then(|| {
-        format!("the cluster name '{text}' maps to the id {id}, which clients and commands show; --cluster-id \
-                 accepts either")
+        format!(
+            "the cluster name '{text}' maps to the id {id}, which clients and commands show; \
+             --cluster-id accepts either"
+        )
     })
 }

@@ -355,10 +355,15 @@ impl Shards {
 fn describe_wait(peers: &Peers) -> String {
     let me = peers.me.node.0;
     match peers.unreachable().join(", ").as_str() {
-        "" => format!("broker {me} can reach all known nodes, and is recovering or waiting to be registered. \
-                       Registration needs a majority of the voters, not counting those with empty data directories, \
-                       and they must be able to reach this broker: see their logs"),
-        others => format!("broker {me} waits for {others}: a new cluster needs all voters, and an existing one needs a majority"),
+        "" => format!(
+            "broker {me} can reach all known nodes, and is recovering or waiting to be \
+             registered. Registration needs a majority of the voters, not counting those with \
+             empty data directories, and they must be able to reach this broker: see their logs"
+        ),
+        others => format!(
+            "broker {me} waits for {others}: a new cluster needs all voters, and an existing one \
+             needs a majority"
+        ),
     }
 }
 

@@ -59,7 +59,7 @@ pub fn is_cached(file: &File, offset: u64) -> bool {
     resident & 1 == 1
 }
 
-/// The smallest memory limit of a process's control groups and of those above them. `groups` is its `/proc/self/cgroup`.
+/// The smallest memory limit of a process's control groups and their ancestors. `groups` is its `/proc/self/cgroup`.
 fn cgroup_limit(root: &Path, groups: &str) -> Option<u64> {
     let files = groups.lines().filter_map(|line| {
         let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;

@@ -44,7 +44,9 @@ pub fn is_kafka_config(text: &str) -> bool {
 
 /// Returns the reason why ignoring this property would expose or delete data, if it would.
 fn danger(Property { key, value, .. }: &Property) -> Option<&'static str> {
-    const SECURITY: &str = "Seedlog has no TLS, authentication or authorization yet, and would serve any client in plaintext";
+    const SECURITY: &str =
+        "Seedlog has no TLS, authentication or authorization yet, and would serve any client in \
+         plaintext";
     let is_above = |default| value.parse().is_ok_and(|it: i64| it > default);
     let compaction = "compaction would remove records earlier; set the config on the topics";
     match &key[..] {
@@ -177,7 +179,9 @@ impl File<'_> {
             quorum.extend(items(&it.value).map(String::from));
             self.flag("voters", &it.value, it);
             if listeners.controller().is_none() {
-                let why = "every Seedlog node listens for its peers, and this file has no controller listener; add --peer-listen HOST:PORT";
+                let why =
+                    "every Seedlog node listens for its peers, and this file has no controller \
+                     listener; add --peer-listen HOST:PORT";
                 self.source.needs.push(("peer-listen", self.fault(it, why)));
             }
         }
@@ -192,7 +196,7 @@ impl File<'_> {
                 own = Some(it.value);
             } else {
                 let why = "Seedlog finds its cluster by the ids and addresses of the voters; set \
-                           controller.quorum.voters, or remove this line for a single broker";
+                     controller.quorum.voters, or remove this line for a single broker";
                 self.source.needs.push(("voters", self.fault(&it, why)));
             }
         }

@@ -89,7 +89,10 @@ pub fn documented(start: &Command) -> String {
         true => format!("\n# {meaning}\n#{key} = {value}\n"),
         false => format!("\n# {meaning}\n#{key} = {value:?}\n"),
     };
-    let mut text = "# For --config FILE of `seedlog format`, `start` and `dev`. A flag or a SEEDLOG_* variable overrides its key.\n".to_string();
+    let mut text =
+        "# For --config FILE of `seedlog format`, `start` and `dev`. A flag or a SEEDLOG_* \
+         variable overrides its key.\n"
+            .to_string();
     for (key, it) in flags(start) {
         let default = it
             .get_default_values()

@@ -156,8 +156,10 @@ impl WriteFlags {
         if self.partitions.is_some_and(|it| it != count)
             || self.replication_factor.is_some_and(|it| it != factor)
         {
-            return Err(CommandError::failed(format!("topic {topic} already exists with {count} partitions and \
-                                                     replication factor {factor}; choose another topic")));
+            return Err(CommandError::failed(format!(
+                "topic {topic} already exists with {count} partitions and replication factor \
+                 {factor}; choose another topic"
+            )));
         }
         Ok(())
     }

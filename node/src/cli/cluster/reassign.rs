@@ -150,7 +150,10 @@ fn check_undamaged_replica_remains(
             .iter()
             .find(|it| is_at_stake && target.contains(&it.0) && is_damaged(&it.0))
         {
-            return Err(CommandError::failed(format!("{key} would be left without an undamaged replica: broker {node} {why}; nothing was changed")));
+            return Err(CommandError::failed(format!(
+                "{key} would be left without an undamaged replica: broker {node} {why}; nothing \
+                 was changed"
+            )));
         }
     }
     Ok(())
@@ -354,16 +357,19 @@ fn prefer_longest(
             )));
         };
         if let Some(why) = damage.as_ref().filter(|_| ends.len() > 1) {
-            return Err(CommandError::failed(format!("{key}: broker {} has the longest log but {why}, and the other \
-                                                     replicas would delete their copies; wait for its repair, or \
-                                                     stop it", longest.0)));
+            return Err(CommandError::failed(format!(
+                "{key}: broker {} has the longest log but {why}, and the other replicas would \
+                 delete their copies; wait for its repair, or stop it",
+                longest.0
+            )));
         }
         if targets.contains_key(key) {
             let (first, longest) = (ends[0].0 .0, longest.0);
             if first != longest {
-                return Err(CommandError::failed(format!("{key} is being reassigned, so broker {first} would be \
-                                                         elected although broker {longest} has a longer log; stop \
-                                                         broker {first} first")));
+                return Err(CommandError::failed(format!(
+                    "{key} is being reassigned, so broker {first} would be elected although \
+                     broker {longest} has a longer log; stop broker {first} first"
+                )));
             }
         } else if it.replicas[0] != *longest {
             // It also goes before replicas that are down, because one of them may be about to start with an empty log.

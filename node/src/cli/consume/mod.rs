@@ -20,7 +20,7 @@ use crate::cli::advice::with_advice;
 use crate::cli::error::CommandError;
 use crate::cli::group::name::find_group;
 use crate::cli::position::Position;
-use crate::cli::record_text::{Format, Printer};
+use crate::cli::record_text::{separator, Format, Printer};
 use crate::cli::target::Target;
 use crate::client::error::{check_code, with_retries, ClientError, ClientErrorKind};
 use crate::client::records::{fetch_request, DECOMPRESSED_BYTES_MAX};
@@ -63,7 +63,7 @@ pub struct Consume {
     #[arg(long)]
     pub meta: bool,
     /// Print the key and this separator before the value.
-    #[arg(long, short = 'K', conflicts_with_all = ["meta", "format"], value_parser = crate::cli::record_text::separator)]
+    #[arg(long, short = 'K', conflicts_with_all = ["meta", "format"], value_parser = separator)]
     pub key_separator: Option<String>,
     /// Output format. On a terminal, control characters are escaped.
     #[arg(long, short = 'o', default_value = "lines")]

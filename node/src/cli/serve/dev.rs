@@ -96,8 +96,10 @@ fn broker_dir(data: &Path, id: u16) -> PathBuf {
 fn in_one_process(options: &Options, brokers: u16) -> Result<Vec<Options>, CommandError> {
     let name = options.data.display();
     if stamp_of(&options.data)?.is_some() {
-        return Err(CommandError::failed(format!("{name}: the directory holds a single broker's data, which `dev` \
-                                                 cannot turn into a cluster; choose another directory with --data")));
+        return Err(CommandError::failed(format!(
+            "{name}: the directory holds a single broker's data, which `dev` cannot turn into a \
+             cluster; choose another directory with --data"
+        )));
     }
     let dir = |id: u16| broker_dir(&options.data, id);
     let (mut cluster, mut voters, mut listeners) = (None, Vec::new(), Vec::new());

@@ -116,7 +116,10 @@ impl ClusterFlags {
             .or(self.peer_listen.as_ref());
         let address = own.map(HostPort::to_string).unwrap_or_default();
         if own.is_some_and(|it| it.is_unspecified() || it.port == 0) {
-            return Err(CommandError::failed(format!("cannot advertise {address} to peers; give a reachable address with --peer-advertise HOST:PORT")));
+            return Err(CommandError::failed(format!(
+                "cannot advertise {address} to peers; give a reachable address with \
+                 --peer-advertise HOST:PORT"
+            )));
         }
         if voters.is_empty() {
             voters.push((node, address.clone()));

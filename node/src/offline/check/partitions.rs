@@ -220,6 +220,6 @@ fn batches(offset: i64, records: &[Bytes]) -> Read {
             records: count as u64,
             bytes: at as u64,
         },
-        false => Read::Unreadable { reason: reason },
+        false => Read::Unreadable { reason },
     }
 }

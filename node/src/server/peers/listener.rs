@@ -43,9 +43,11 @@ pub async fn run(peers: Arc<Peers>, listener: TcpListener, bulk: Handle) {
                     let id = LinkId { node: from, is_bulk };
                     // A restarted peer is not refused for long: the connection of a dead process ends within seconds.
                     if let Some((_, first)) = current.get(&id).filter(|(old, at)| !old.is_finished() && *at != address) {
-                        refusals.log(Level::ERROR, format!("refused a peer from {host}: broker {} is already \
-                                                            connected from {first}, and a second one claims \
-                                                            {address}", from.0));
+                        refusals.log(Level::ERROR, format!(
+                            "refused a peer from {host}: broker {} is already connected from \
+                             {first}, and a second one claims {address}",
+                            from.0
+                        ));
                         continue;
                     }
                     let link = peers.set_address(from, &address)[usize::from(is_bulk)].clone();
