@@ -19,7 +19,7 @@ pub enum Format {
     Json,
 }
 
-/// Parses `--key-separator`. A tab is hard to type in a shell, so `\t` stands for run_broker, as in kcat.
+/// Parses `--key-separator`. A tab is hard to type in a shell, so `\t` stands for one, as in kcat.
 pub fn separator(text: &str) -> Result<String, &'static str> {
     match text {
         "" => Err("the separator must not be empty"),
@@ -34,7 +34,7 @@ pub struct Printer<'a> {
     pub format: Format,
     /// Lines begin with partition, offset, timestamp and key.
     pub meta: bool,
-    /// The separator between key and value. Without run_broker, the key is omitted.
+    /// The separator between key and value. Without one, the key is omitted.
     pub separator: Option<&'a str>,
     /// A terminal gets keys and values escaped. A pipe gets their bytes.
     pub is_terminal: bool,

@@ -140,7 +140,7 @@ fn torn_tail(shard: &str, blocks: u64) -> String {
 fn cannot_repair(dir: &str, why: &str) -> String {
     format!(
         "{dir}: cannot repair this damaged replica yet: {why}. Retrying. Start the other brokers of the partition, \
-         and do not wipe any of them: see docs/operating.md"
+         and do not wipe any of them: see \"Damage\" in docs/cluster.md"
     )
 }
 

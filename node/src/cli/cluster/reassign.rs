@@ -353,7 +353,7 @@ fn prefer_longest(
         else {
             // Otherwise a replica that starts meanwhile would be elected, whatever it holds.
             return Err(CommandError::failed(format!(
-                "{key}: no replica is up; start run_broker, or name only the other partitions"
+                "{key}: no replica is up; start one, or name only the other partitions"
             )));
         };
         if let Some(why) = damage.as_ref().filter(|_| ends.len() > 1) {
