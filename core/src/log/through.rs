@@ -1,5 +1,7 @@
 //! What of a tail stands in the last segment's files already: see `write_through.rs`.
 
+use crate::log::format::checkpoint::CheckpointPosition;
+
 /// How far a log is written through.
 #[derive(Clone, Debug, Default)]
 pub struct Through {
@@ -11,7 +13,7 @@ pub struct Through {
     /// No more bytes than these are staged and neither written through nor being so.
     pub(super) fresh_bytes: u64,
     /// The base of the last segment that a write-behind has begun, and where in the checkpoint log it is first listed.
-    pub(super) listed_at: Option<(i64, (u32, u64))>,
+    pub(super) listed_at: Option<(i64, CheckpointPosition)>,
 }
 
 /// Writes that are under way.

@@ -1,12 +1,11 @@
-//! What other rooms may do to a replica, beside producing to it: its role changes, others are heard, and its log
-//! begins an epoch, follows a leader, is cut at either end, or turns out to be damaged.
-//!
-//! Nothing happens if the partition is not hosted here.
+//! Changes to a replica other than produced batches: its role, its peers' progress, epochs, replicated and ledger
+//! batches, truncation, the log start and faulty ranges. A partition that is not hosted here is left alone.
 
 use bytes::Bytes;
 
 use super::journal::Change;
-use super::{Released, Storage};
+use super::replicas::Requester;
+use super::Storage;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
 use crate::log::format::frame::{Frame, JournalRecord};
@@ -15,55 +14,49 @@ use crate::partition::{Leadership, Replica, Watermark};
 use crate::turn::Turn;
 
 impl Storage {
-    /// `change` says whether the high watermark moved; others are told where it is.
+    /// Applies `change`, which returns whether the high watermark has advanced, and tells the shard and replication.
     pub(super) fn change_replica(
         &mut self,
         id: PartitionId,
         change: impl FnOnce(&mut Replica) -> bool,
     ) {
-        if let Some(replica) = self.replicas.get_mut(&id) {
-            self.unreplicated.touch(id);
-            let moved = change(replica);
-            self.released.push_back(Released::Visible {
-                id,
-                watermark: replica.watermark(),
-                moved,
-            });
+        if self.replicas.change(id, change) {
+            self.backlog.touch(id);
         }
     }
 
-    /// Stage frames of a partition, behind its first one.
+    /// Stages frames of a partition, after its `Create` frame.
     pub(super) fn stage(
         &mut self,
         id: PartitionId,
         frames: impl IntoIterator<Item = Bytes>,
         change: Change,
     ) {
-        self.unreplicated.staged(id);
+        self.backlog.staged(id);
         self.stage_create(id);
         self.journal.stage(id, frames, change);
         self.consider_through(id);
     }
 
-    /// Stage what `act` has changed of a log, if anything.
-    fn stage_fact(
+    /// Lets `act` change a log, and stages the journal record that it returns.
+    fn stage_record(
         &mut self,
         id: PartitionId,
         change: Change,
         act: impl FnOnce(&mut Log) -> Option<JournalRecord>,
     ) {
         let log = self.replicas.log_mut(&id);
-        if let Some(frame) = log.and_then(|log| act(log).map(|fact| log.frame(fact))) {
+        if let Some(frame) = log.and_then(|log| act(log).map(|record| log.frame(record))) {
             self.stage(id, [frame], change);
         }
     }
 
-    /// This broker leads. Nothing is written: a log learns of an epoch with its first batch, or by
+    /// Makes this broker the leader. This writes nothing: a log records an epoch with its first batch, or through
     /// [`Storage::begin_epoch`].
     pub fn lead(&mut self, id: PartitionId, leadership: Leadership) {
-        let has_peers = self.unreplicated.has_peers();
+        let has_peers = self.backlog.has_peers();
         self.change_replica(id, |replica| {
-            // Also the only replica may have been a follower, before a reassignment and a restart.
+            // Even a sole replica may have been a follower, before a reassignment and a restart.
             if has_peers && leadership.epoch != replica.leader_epoch() {
                 replica.log_mut().lead_shared();
             }
@@ -71,7 +64,7 @@ impl Storage {
         });
     }
 
-    /// Another broker leads in this epoch. What waited for the high watermark ends.
+    /// Makes this broker a follower in `epoch`. Requests that wait for the high watermark end.
     pub fn resign(&mut self, id: PartitionId, epoch: i32) {
         self.change_replica(id, |replica| {
             replica.follow(epoch);
@@ -79,23 +72,23 @@ impl Storage {
         });
     }
 
-    /// A follower tells its durable end, or the leader its high watermark, as far as both logs are known to be the
-    /// same. What is of another epoch is dropped.
-    pub fn receive_watermark(&mut self, id: PartitionId, from: NodeId, told: Watermark) {
-        self.change_replica(id, |replica| replica.heard(from, told));
+    /// Takes a follower's durable end or the leader's high watermark, each limited to the prefix that both logs are
+    /// known to share. A watermark of another epoch is ignored.
+    pub fn receive_watermark(&mut self, id: PartitionId, from: NodeId, watermark: Watermark) {
+        self.change_replica(id, |replica| replica.heard(from, watermark));
     }
 
-    /// The journal is to say that the leader's epoch has begun.
+    /// Records the start of the current leader epoch in the journal.
     pub fn begin_epoch(&mut self, id: PartitionId) {
         let epoch = self
             .replica(id)
             .map(Replica::leader_epoch)
             .filter(|epoch| *epoch >= 0);
-        self.stage_fact(id, Change::Noted, |log| Some(log.begin_epoch(epoch?)));
+        self.stage_record(id, Change::Noted, |log| Some(log.begin_epoch(epoch?)));
     }
 
-    /// The journal has room for a truncation. That keeps the log's blocks until its frame is durable: were the frame to
-    /// wait for the ring to be freed, each would wait for the other.
+    /// Whether a `Truncate` frame can be written without freeing a block first. A truncation holds the log's blocks
+    /// until its frame is durable, so a frame that waited for free space could deadlock.
     pub fn has_space_to_truncate(&self) -> bool {
         let frame = Frame {
             partition: PartitionId::default(),
@@ -105,11 +98,11 @@ impl Storage {
         self.journal.is_sure_to_write(frame.encode().len())
     }
 
-    /// Cut off the batches that end after this offset. The replica must not be leading, and there must be room
-    /// ([`Storage::has_space_to_truncate`]).
+    /// Removes the batches that end after `offset`. The replica must not be the leader, and
+    /// [`Storage::has_space_to_truncate`] must be true.
     ///
     /// # Errors
-    /// If a committed record would go.
+    /// If that would remove a committed record.
     pub fn truncate(&mut self, turn: &Turn, id: PartitionId, offset: i64) -> Result<(), Committed> {
         assert!(
             self.replica(id).is_none_or(|it| it.leader_epoch() < 0),
@@ -118,17 +111,17 @@ impl Storage {
         let Some(log) = self.replicas.log_mut(&id).filter(|log| offset < log.end()) else {
             return Ok(());
         };
-        let fact = log.truncate(offset, self.journal.open_seq(), turn.now.wall_ms)?;
+        let record = log.truncate(offset, self.journal.open_seq(), turn.now.wall_ms)?;
         let change = Change::Truncated(log.position().generation);
         assert!(self.has_space_to_truncate(), "a truncation without room");
-        self.stage_fact(id, change, |_| Some(fact));
+        self.stage_record(id, change, |_| Some(record));
         Ok(())
     }
 
-    /// [`Log::append_replicated`] on a follower.
+    /// Appends a batch from the leader with [`Log::append_replicated`], and stages its frame.
     ///
     /// # Errors
-    /// As there; NOT_LEADER_OR_FOLLOWER; KAFKA_STORAGE_ERROR while the journal has no room.
+    /// Those of the log; NOT_LEADER_OR_FOLLOWER; KAFKA_STORAGE_ERROR while the journal has no space.
     pub fn append_replicated(
         &mut self,
         turn: &Turn,
@@ -151,11 +144,11 @@ impl Storage {
         Ok(())
     }
 
-    /// Append batches of a ledger, which has asked for room before; a `snapshot` begins a segment, so that those before
-    /// it can go as a whole.
+    /// Appends the batches of a ledger, which has checked for journal space. A `snapshot` starts a new segment, so that
+    /// the earlier segments can be deleted whole.
     ///
     /// # Errors
-    /// NOT_LEADER_OR_FOLLOWER, and nothing is appended.
+    /// NOT_LEADER_OR_FOLLOWER, with nothing appended.
     pub fn append_own(
         &mut self,
         turn: &Turn,
@@ -163,7 +156,7 @@ impl Storage {
         batches: &[Bytes],
         snapshot: bool,
     ) -> Result<(), ErrorCode> {
-        self.stage_fact(id, Change::Noted, |log| snapshot.then(|| log.roll()));
+        self.stage_record(id, Change::Noted, |log| snapshot.then(|| log.roll()));
         for batch in batches {
             let replica = self
                 .replicas
@@ -178,18 +171,19 @@ impl Storage {
         Ok(())
     }
 
-    /// The log starts at this committed offset once that is durable; the ask is answered then.
-    pub fn stage_log_start(&mut self, id: PartitionId, offset: i64, ask: Option<(u64, u32)>) {
-        self.stage_fact(id, Change::LogStart(offset, ask), |log| {
+    /// Moves the log start to a committed offset once its frame is durable. `requester` then gets a
+    /// [`Released::Start`](super::Released::Start).
+    pub fn stage_log_start(&mut self, id: PartitionId, offset: i64, requester: Option<Requester>) {
+        self.stage_record(id, Change::LogStart(offset, requester), |log| {
             log.start_staged(offset);
             Some(JournalRecord::LogStart(offset))
         });
     }
 
-    /// A client's read has found these offsets `faulty`, or whole. In a cluster only the scrubber's word counts: a mark
-    /// moves leaders, and the page cache may hold what the disk has lost.
+    /// Reports that a client's read found these offsets faulty or intact. In a cluster this only raises a suspicion for
+    /// the scrubber, because a mark moves leadership and the page cache may hold what the disk has lost.
     pub fn report_range(&mut self, id: PartitionId, range: OffsetRange, faulty: bool) {
-        match self.unreplicated.has_peers() {
+        match self.backlog.has_peers() {
             false => self.mark_range(id, range, faulty),
             true if faulty => self
                 .replicas
@@ -200,10 +194,10 @@ impl Storage {
         }
     }
 
-    /// The journal is to say so. Without room in the journal it is left to the next read.
+    /// Records the range as faulty or intact. Without journal space it does nothing, and the next read tries again.
     pub(super) fn mark_range(&mut self, id: PartitionId, range: OffsetRange, faulty: bool) {
         if self.has_space_for(0, false) {
-            self.stage_fact(id, Change::Noted, |log| log.mark_range(range, faulty));
+            self.stage_record(id, Change::Noted, |log| log.mark_range(range, faulty));
         }
     }
 }

@@ -80,6 +80,15 @@ schema! {
     }
 }
 
+/// A position in the checkpoint log. Later positions compare greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct CheckpointPosition {
+    /// The number of the file.
+    pub file: u32,
+    /// The byte offset in that file.
+    pub offset: u64,
+}
+
 /// What the checkpoint log says of one partition.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Entry {

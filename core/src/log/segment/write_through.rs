@@ -18,6 +18,7 @@ use bytes::{Bytes, BytesMut};
 
 use crate::disk::DiskRequest;
 use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
+use crate::log::format::checkpoint::CheckpointPosition;
 use crate::log::through::Writing;
 use crate::log::{ColdRead, Log, SegmentName, TailBatch};
 
@@ -89,7 +90,7 @@ impl Log {
     }
 
     /// A write-behind has ended, and the manifest at this place of the checkpoint log will say so.
-    pub(crate) fn listed_at(&mut self, place: (u32, u64)) {
+    pub(crate) fn listed_at(&mut self, place: CheckpointPosition) {
         let base = self.segments.last().map(|it| it.base);
         if base != self.through.listed_at.map(|it| it.0) {
             self.through.listed_at = base.map(|base| (base, place));
@@ -102,7 +103,7 @@ impl Log {
     }
 
     /// Its last segment can take more now. Compaction wants closed segments, and a topic that opts out of syncing no syncs.
-    fn may_write_through(&self, is_proved: impl Fn((u32, u64)) -> bool) -> bool {
+    fn may_write_through(&self, is_proved: impl Fn(CheckpointPosition) -> bool) -> bool {
         let is_found = self.through.listed_at.is_some_and(|(base, place)| {
             self.segments.last().is_some_and(|it| it.base == base)
                 && (is_proved(place) || planted!(self, WriteThroughToUnlistedSegment))
@@ -121,7 +122,7 @@ impl Log {
         &mut self,
         least: u64,
         now_ms: i64,
-        is_proved: impl Fn((u32, u64)) -> bool,
+        is_proved: impl Fn(CheckpointPosition) -> bool,
     ) -> Option<[DiskRequest; 2]> {
         if !self.may_write_through(is_proved) {
             return None;

@@ -1,9 +1,10 @@
-//! The write side of a shard's checkpoint log (`log/format/checkpoint.rs`): entries are staged, written with one sync, and
-//! then proved by the journal's next block.
+//! The write side of a shard's checkpoint log (`log/format/checkpoint.rs`). Entries are staged, written with one sync,
+//! and then *proved*: the journal's next block records the log's length and checksum, and only then does recovery read
+//! them.
 //!
-//! Two files take turns, and are never shortened, so their room is there on a full disk. Once the newer one has
-//! doubled, entries go into the other, and every log gets a whole manifest there, some in each turn. Until the last
-//! has, both files count.
+//! Two files alternate. They are never shortened, so their space is still there on a full disk. Once the newer file has
+//! doubled, new entries go to the other one, and every log gets a whole manifest there, a few per turn. Both files
+//! count until the last log has one.
 
 use std::ops::Bound;
 
@@ -12,23 +13,23 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::config::Config;
 use crate::disk::{DiskRequest, Path};
 use crate::ids::PartitionId;
-use crate::log::format::checkpoint::{Entry, CHECKPOINT_HEADER};
+use crate::log::format::checkpoint::{CheckpointPosition, Entry, CHECKPOINT_HEADER};
 use crate::log::format::ring::{Extent, Proof, PAGE};
 
-/// Bytes of entries that are staged at once where nobody waits for them: some milliseconds of a turn.
+/// The most bytes of non-urgent entries that are staged at once. Encoding them takes a few milliseconds.
 const STAGED_MAX: u64 = 1 << 20;
 
-/// The checkpoint file of this number.
+/// The path of the checkpoint file with this number.
 pub fn checkpoint_path(config: &Config, file: u32) -> Path {
     format!("journal/{}.checkpoints{}", config.shard_name(), file % 2).into()
 }
 
-/// Entries on their way to the disk.
+/// A write of staged entries.
 #[derive(Clone, Debug)]
 struct Write {
     offset: u64,
     bytes: Bytes,
-    /// What counts once they are there.
+    /// The proof that covers the log once this write is synced.
     proof: Proof,
     needed_seq: Option<u64>,
     step: Step,
@@ -38,18 +39,18 @@ struct Write {
 enum Step {
     ToWrite,
     Writing,
-    /// The file may be new: its folder is synced.
-    Naming,
+    /// The file may be new, so its directory is being synced.
+    SyncingName,
 }
 
-/// How far a compaction is.
+/// The progress of a compaction into the other file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Compaction {
     #[default]
     None,
-    /// Logs from here on may still need the older file.
+    /// The logs from this partition on may still depend on the older file.
     Copying(Bound<PartitionId>),
-    /// None does once the staged entries are written.
+    /// No log depends on the older file once the staged entries are written.
     Copied,
 }
 
@@ -59,20 +60,20 @@ pub struct CheckpointLog {
     /// The file that staged entries go to.
     file: u32,
     staged: BytesMut,
-    /// The oldest block that the staged entries stand in for.
+    /// The oldest journal block that the staged entries replace.
     needed_seq: Option<u64>,
     write: Option<Write>,
-    /// What is synced, and what a durable block says.
+    /// What is synced. `proved` is what the last durable journal block records.
     synced: Proof,
     proved: Proof,
     compaction: Compaction,
-    /// Bytes of one whole manifest of every log, when that was last known.
+    /// The last known size of one whole manifest for every log.
     compact_len: u64,
     refused: bool,
 }
 
 impl CheckpointLog {
-    /// As the journal's last block has it.
+    /// Continues from the proof in the journal's last block.
     pub fn new(proof: Proof) -> CheckpointLog {
         let compaction = match proof.older.len {
             0 => Compaction::None,
@@ -87,51 +88,52 @@ impl CheckpointLog {
         }
     }
 
-    /// Whole manifests of all that was read back have so many bytes.
+    /// Sets the size of one whole manifest for every recovered log.
     pub fn opened(&mut self, compact_len: u64) {
         self.compact_len = compact_len;
     }
 
-    /// Number of the file that the next entry goes to.
+    /// The number of the file that the next entry goes to.
     pub fn file(&self) -> u32 {
         self.file
     }
 
-    /// Number of the file that is being written.
+    /// The number of the file that is being written.
     pub fn writes_to(&self) -> u32 {
         self.write.as_ref().map_or(self.file, |it| it.proof.file)
     }
 
-    /// One more entry. Blocks from `needed_seq` on stay until it is synced.
+    /// Stages an entry. The journal keeps its blocks from `needed_seq` on until the entry is synced.
     pub fn stage(&mut self, id: PartitionId, entry: &Entry, needed_seq: Option<u64>) {
         self.staged.put_slice(&entry.encode(id));
         self.needed_seq = self.needed_seq.into_iter().chain(needed_seq).min();
     }
 
-    /// Where the write begins that the next entry goes out with: file and byte.
-    pub fn next_place(&self) -> (u32, u64) {
+    /// Where the write that takes the next entry will begin.
+    pub fn next_position(&self) -> CheckpointPosition {
         let last = self.write.as_ref().map_or(self.synced, |it| it.proof);
-        (
-            self.file,
-            if last.file == self.file {
-                last.newer.len
-            } else {
-                0
-            },
-        )
+        let offset = if last.file == self.file {
+            last.newer.len
+        } else {
+            0
+        };
+        CheckpointPosition {
+            file: self.file,
+            offset,
+        }
     }
 
-    /// A start would find the write that began there.
-    pub fn has_proved(&self, place: (u32, u64)) -> bool {
-        (self.proved.file, self.proved.newer.len) > place
+    /// Whether recovery would find the write that began at this position.
+    pub fn has_proved(&self, position: CheckpointPosition) -> bool {
+        (self.proved.file, self.proved.newer.len) > (position.file, position.offset)
     }
 
-    /// Entries that can wait do so.
+    /// Whether non-urgent entries should wait for a later turn.
     pub fn has_enough_staged(&self, config: &Config) -> bool {
         self.staged.len() as u64 >= STAGED_MAX.min(config.journal_max_bytes / 128)
     }
 
-    /// The oldest block that is needed for entries that are not synced.
+    /// The oldest journal block that unsynced entries hold.
     pub fn needed_seq(&self) -> Option<u64> {
         self.write
             .iter()
@@ -140,7 +142,7 @@ impl CheckpointLog {
             .min()
     }
 
-    /// Where a compaction goes on.
+    /// The partition at which a compaction continues.
     pub fn to_copy(&self) -> Option<Bound<PartitionId>> {
         match self.compaction {
             Compaction::Copying(from) => Some(from),
@@ -148,14 +150,14 @@ impl CheckpointLog {
         }
     }
 
-    /// It is done with this partition; with all, if there is none.
+    /// Advances the compaction past this partition, or to its end for `None`.
     pub fn copied(&mut self, id: Option<PartitionId>) {
         self.compaction = id.map_or(Compaction::Copied, |id| {
             Compaction::Copying(Bound::Excluded(id))
         });
     }
 
-    /// The next write, unless one is under way or there is nothing to write. [`CheckpointLog::done`] or
+    /// The next write, unless one is in flight or nothing is staged. [`CheckpointLog::done`] or
     /// [`CheckpointLog::no_space`] follows.
     pub fn next_write(&mut self, config: &Config) -> Option<DiskRequest> {
         if self.write.is_none()
@@ -195,7 +197,7 @@ impl CheckpointLog {
             (proof.older, self.compaction) = (Extent::default(), Compaction::None);
             self.compact_len = proof.newer.len;
         }
-        // The other file is overwritten only once no start would read it.
+        // The other file is overwritten only once recovery would no longer read it.
         let other_is_free = self.proved.file == self.file && self.proved.older.len == 0;
         if other_is_free && proof.newer.len > 2 * self.compact_len + config.journal_max_bytes / 16 {
             (self.file, self.compaction) = (self.file + 1, Compaction::Copying(Bound::Unbounded));
@@ -209,14 +211,14 @@ impl CheckpointLog {
         }
     }
 
-    /// What was asked of the disk is done. Returns what is to be asked next.
+    /// The last operation has succeeded. Returns the next one, if the write needs another.
     pub fn done(&mut self, config: &Config) -> Option<DiskRequest> {
         let write = self.write.as_mut()?;
         if write.offset == 0
             && write.step == Step::Writing
             && !planted!(config, CheckpointFileNameNotSynced)
         {
-            write.step = Step::Naming;
+            write.step = Step::SyncingName;
             return Some(DiskRequest::SyncDir {
                 dir: "journal".into(),
             });
@@ -225,39 +227,40 @@ impl CheckpointLog {
         None
     }
 
-    /// The disk is full. The next try writes every page again, so it trusts nothing that this one left in a cache.
+    /// The disk was full. The retry writes every page again, and so trusts nothing that the failed write left in a
+    /// cache.
     pub fn no_space(&mut self) {
         if let Some(write) = &mut self.write {
             (write.step, self.refused) = (Step::ToWrite, true);
         }
     }
 
-    /// The last write found the disk full.
+    /// Whether the last write found the disk full.
     pub fn is_refused(&self) -> bool {
         self.refused
     }
 
-    /// What the next block says.
+    /// The proof for the next journal block.
     pub fn proof(&self) -> Proof {
         self.synced
     }
 
-    /// A block that says this is durable.
+    /// Records that a block with this proof is durable.
     pub fn proved(&mut self, proof: Proof) {
         self.proved = proof;
     }
 
-    /// More is synced than a start would take.
+    /// Whether synced entries are waiting for a block that proves them.
     pub fn owes_proof(&self) -> bool {
         self.proved != self.synced
     }
 
-    /// Every entry is synced.
+    /// Whether every entry is synced.
     pub fn is_idle(&self) -> bool {
         self.write.is_none() && self.staged.is_empty()
     }
 
-    /// A start would find every entry.
+    /// Whether recovery would find every entry.
     pub fn is_proved(&self) -> bool {
         self.is_idle() && !self.owes_proof()
     }

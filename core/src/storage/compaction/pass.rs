@@ -1,9 +1,9 @@
-//! One pass of compaction over one log (Kafka's `Cleaner.java`).
+//! One compaction pass over one log, like Kafka's `Cleaner`.
 //!
-//! First the keys of what is new are gathered, as many as there is memory for. Then all segments up to there are read
-//! from the log's start on, and written anew without the records that are replaced, some adjacent ones into one. They
-//! are swapped in that order, so a tombstone never goes before what it replaces. A pass has one read or job under way,
-//! and its writes beside that; it says what it needs next, and is told the outcome.
+//! The pass first builds a map of the keys in the dirty segments, as far as memory allows. It then rewrites all
+//! segments from the log start to the end of that map without the superseded records, merging small neighbours.
+//! Segments are swapped in oldest first, so a tombstone never goes before the values that it deletes. A pass has one
+//! read or CPU job in flight at a time, plus its writes.
 
 use bytes::Bytes;
 
@@ -14,9 +14,9 @@ use crate::log::{ColdRead, Log, ReadPlan, Segment, SegmentName};
 use crate::work::keys::{KeyMap, Run, ENTRY_BYTES};
 use crate::work::{Filter, WorkRequest, WorkResult};
 
-/// Bytes that are read, and given to a job, at once.
+/// The bytes that one read fetches and one job processes.
 const PIECE_BYTES: u64 = 1 << 20;
-/// Entries of a leaf at most: merging takes as much memory again as a few leaves have.
+/// The most entries in a leaf of the key map. A merge needs extra memory for a few leaves.
 const LEAF_MAX: u64 = 1 << 17;
 
 /// What a pass needs next.
@@ -24,15 +24,15 @@ const LEAF_MAX: u64 = 1 << 17;
 pub enum Next {
     Read(ColdRead),
     Work(WorkRequest),
-    /// The new segment is whole: once its writes are done, this makes it durable.
+    /// The new segment is complete. This request makes it durable once its writes have completed.
     Sync(DiskRequest),
-    /// It is over.
+    /// The pass is complete.
     Done,
-    /// The log has changed under it.
+    /// The log has changed in a way that ends the pass.
     Overtaken,
 }
 
-/// A segment that is being written, in place of others that end at this offset.
+/// The segment being written. It replaces the `old` ones, which end at `end`.
 #[derive(Clone, Debug)]
 struct Output {
     segment: Segment,
@@ -42,24 +42,24 @@ struct Output {
 
 #[derive(Clone, Debug)]
 enum Phase {
-    /// Keys are gathered.
+    /// Collecting keys.
     Index,
-    /// What was gathered is merged into this leaf next; those before it have become these.
+    /// Merging the collected keys into the leaf with this index. The earlier leaves have become the given runs.
     Merge(usize, Vec<Run>),
     Rewrite(Option<Output>),
 }
 
 #[derive(Clone, Debug)]
 pub struct Pass {
-    /// The end of the segments that it may touch.
+    /// The pass touches only segments below this offset.
     to: i64,
     map: KeyMap,
-    /// Keys that are not in the map's leaves yet.
+    /// Keys that are not merged into the map's leaves yet.
     runs: Vec<Run>,
-    /// No more keys are gathered.
+    /// No more keys are collected.
     is_indexed: bool,
     phase: Phase,
-    /// The offset at which it reads on.
+    /// The next offset to read.
     next: i64,
 }
 
@@ -68,7 +68,7 @@ fn entries(runs: &[Run]) -> u64 {
 }
 
 impl Pass {
-    /// Over the segments below `to`.
+    /// A pass over the segments below `to`. `secret` keys the hash of record keys.
     pub fn begin(log: &mut Log, to: i64, secret: [u8; 16]) -> Pass {
         let first = log.begin_cleaning(to);
         Pass {
@@ -86,22 +86,22 @@ impl Pass {
         }
     }
 
-    /// The end of the segments that it may touch.
+    /// The pass touches only segments below this offset.
     pub fn to(&self) -> i64 {
         self.to
     }
 
-    /// Entries that there is memory for yet.
-    fn room(&self, config: &Config) -> u64 {
+    /// How many more keys fit into memory.
+    fn capacity_left(&self, config: &Config) -> u64 {
         (config.limits.key_bytes / ENTRY_BYTES)
             .max(1)
             .saturating_sub(entries(&self.map.leaves) + entries(&self.runs))
     }
 
-    /// What it needs next; nothing of it is under way but writes.
+    /// Returns what the pass needs next. Only writes may be in flight.
     pub fn next(&mut self, log: &mut Log, config: &Config) -> Next {
-        let (room, leaf_max) = (
-            self.room(config),
+        let (capacity_left, leaf_max) = (
+            self.capacity_left(config),
             LEAF_MAX
                 .min(config.limits.key_bytes / ENTRY_BYTES / 4)
                 .max(1),
@@ -109,11 +109,12 @@ impl Pass {
         match &mut self.phase {
             Phase::Index => {
                 self.is_indexed |= self.next >= self.to;
-                // Merging goes through all leaves, so it waits for a share of them.
-                let is_worth = entries(&self.runs) > leaf_max.max(entries(&self.map.leaves) / 4);
-                let is_over = self.is_indexed || room <= entries(&self.map.leaves) / 16;
+                // A merge rewrites every leaf, so it waits until enough new keys have gathered.
+                let is_worth_merging =
+                    entries(&self.runs) > leaf_max.max(entries(&self.map.leaves) / 4);
+                let is_over = self.is_indexed || capacity_left <= entries(&self.map.leaves) / 16;
                 if !self.runs.is_empty()
-                    && (is_worth || is_over && !planted!(config, LastKeysNotLookedUp))
+                    && (is_worth_merging || is_over && !planted!(config, LastKeysNotLookedUp))
                 {
                     self.phase = Phase::Merge(0, Vec::new());
                 } else if is_over {
@@ -128,7 +129,7 @@ impl Pass {
             }
             Phase::Merge(leaf, _) => {
                 let span = self.map.span(*leaf);
-                // The job has the only other hold on the old leaf, which goes with it.
+                // The job gets the last reference to the old leaf, which is freed with it.
                 let old = self.map.leaves.get_mut(*leaf).map(std::mem::take);
                 let runs = old.into_iter().chain(self.runs.iter().cloned()).collect();
                 return Next::Work(WorkRequest::MergeKeys {
@@ -160,14 +161,15 @@ impl Pass {
         }
     }
 
-    /// The job for verified batches that were read. Records are no older than `earliest_ms` makes them, and get a
-    /// horizon that counts from `latest_ms`.
+    /// Builds the CPU job for verified batches. Tombstones age against `earliest_ms`, and new delete horizons count
+    /// from `latest_ms`.
     pub fn job(
         &mut self,
         log: &Log,
         config: &Config,
         batches: Vec<Bytes>,
-        (earliest_ms, latest_ms): (i64, i64),
+        earliest_ms: i64,
+        latest_ms: i64,
     ) -> WorkRequest {
         let Phase::Rewrite(Some(output)) = &self.phase else {
             let map = KeyMap {
@@ -177,16 +179,17 @@ impl Pass {
             return WorkRequest::IndexKeys {
                 batches,
                 map,
-                room: self.room(config) as usize,
+                room: self.capacity_left(config) as usize,
             };
         };
         let batches = batches.into_iter().filter_map(|batch| {
-            let head = header_alone(&batch).ok()?;
-            self.next = head.next_offset();
-            // Segments follow each other without a gap, and a reader is led on to the next.
+            let header = header_alone(&batch).ok()?;
+            self.next = header.next_offset();
+            // A segment keeps its last batch even if that is empty, so that segments stay contiguous and lead a reader
+            // on to the next.
             Some((
                 batch,
-                head.next_offset() == output.end || log.keeps_header(&head),
+                header.next_offset() == output.end || log.keeps_header(&header),
             ))
         });
         WorkRequest::Filter(Box::new(Filter {
@@ -200,7 +203,7 @@ impl Pass {
         }))
     }
 
-    /// A job is done. Returns what is to be written; `None` if its batches have no records that can be read.
+    /// Takes a job's result, and returns the writes that follow. `None` means that the records could not be processed.
     pub fn worked(
         &mut self,
         log: &Log,
@@ -216,7 +219,7 @@ impl Pass {
                 },
                 Phase::Index,
             ) => {
-                // Where there was room, the offsets are too far apart for one pass.
+                // A map that is full with memory to spare has reached the offset range of one pass.
                 self.is_indexed |= is_full && end - self.map.first > i64::from(u32::MAX);
                 self.runs.extend((!entries.is_empty()).then_some(entries));
                 (self.map.end, self.next) = (end, end);
@@ -241,7 +244,7 @@ impl Pass {
         Some(Vec::new())
     }
 
-    /// The new segment is durable. Returns the segments that it has replaced, unless the log has changed under it.
+    /// Swaps the durable new segment in. Returns the replaced segments, or `None` if the log has changed meanwhile.
     pub fn swap(&mut self, log: &mut Log) -> Option<Vec<SegmentName>> {
         let Phase::Rewrite(Some(Output { segment, old, .. })) = &self.phase else {
             return None;
@@ -253,12 +256,12 @@ impl Pass {
         Some(old)
     }
 
-    /// There was no memory for the keys of all that it might have compacted.
-    pub fn has_left_some(&self) -> bool {
+    /// Whether the key map covered only a part of the dirty range.
+    pub fn is_partial(&self) -> bool {
         self.map.end < self.to
     }
 
-    /// The segment that it has begun, and not swapped in.
+    /// The segment that was begun but not swapped in.
     pub fn unfinished(&self) -> Option<SegmentName> {
         match &self.phase {
             Phase::Rewrite(Some(output)) => Some(output.segment.name()),

@@ -1,20 +1,6 @@
-//! The shard's side of its journal: frames staged by a turn, one block in flight, and what its
-//! completion releases. What frees the ring is in `checkpoints.rs`.
-//!
-//! The shape of design.md section 3 in the real broker (14f50fe, 2026-11-27; two cores, two shards, ext4
-//! on a shared virtual disk; a Python client that sends one 1 KiB batch per partition and request, 8
-//! requests in flight; `.ci/power/flushes.py BROKER --table`). Last column: the same day with a sync per
-//! segment file at checkpoints, beside another job:
-//!
-//! | partitions | batches/s | MB/s | batches per device flush | batches/s, a sync per file |
-//! |---|---|---|---|---|
-//! | 1 | 11,491 | 11.8 | 3.6 | 6,825 |
-//! | 100 | 230,277 | 236 | 138 | 128,098 |
-//! | 5,000 | 142,015 | 145 | 2,381 | 39,360 (14 per flush) |
-//!
-//! 200 requests of one batch for each of 5,000 partitions, one in flight, on one shard: 300 to 303 flushes,
-//! checkpoints included (2026-12-20; 273 before part of a block could go out in a nearly full ring); of one
-//! partition: 200 (the same script without `--table`, in `.ci/run`).
+//! Writes a turn's staged frames as one journal block, and applies their changes when that block is durable. At most
+//! one block is in flight. Each block attests the durability of the one before it, and an idle shard writes an empty
+//! block to attest its last.
 
 use std::collections::BTreeMap;
 
@@ -23,16 +9,25 @@ use crate::contract::{DiskAction, Note};
 use crate::disk::{DiskError, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::Position;
-use crate::storage::{DiskTask, Released, Stage, Storage};
+use crate::storage::disk_ops::DiskTask;
+use crate::storage::replicas::Released;
+use crate::storage::Storage;
 use crate::turn::Turn;
 
 /// An idle shard attests its last block after this long.
 const ATTEST_AFTER_MS: u64 = 20;
 
 impl Storage {
-    /// Send the staged frames as one block with one sync, unless one is in flight.
+    /// Stages the first block of a new journal. From then on, a journal without a block counts as lost.
+    pub fn begin_journal(&mut self) {
+        self.journal
+            .stage(PartitionId::default(), [], Change::Founded);
+    }
+
+    /// Writes the staged frames as one block, unless a block is in flight. This is the group commit: frames gather
+    /// during the previous sync, so no linger timer is needed.
     pub(in crate::storage) fn write_block(&mut self, turn: &mut Turn) {
-        if self.journal.is_writing() || self.stage != Stage::Ready {
+        if self.journal.is_writing() || !self.is_ready() {
             return;
         }
         while let Some(id) = self.journal.take_back_carry() {
@@ -40,31 +35,32 @@ impl Storage {
                 log.set_carrying(false);
             }
         }
-        // With nothing to write, a block of its own tells that room is free: who waits needs it.
-        let wanted = self.waited_for || self.journal.is_pressed() || self.sheds_extents(turn);
+        // Freed space becomes usable only once a durable block names the new tail, so an empty block may be needed.
+        let wanted = self.journal.needs_space() || self.sheds_extents(turn);
         let needed = (wanted && self.journal.owes_tail())
             || self.wants_flush(turn)
             || (wanted && planted!(turn, JournalReserveSpent));
-        let tells = needed || self.checkpoints.owes_proof();
+        let must_announce = needed || self.checkpoints.log().owes_proof();
         if let Some(frames) = self.journal.take_frames(self.frames_ready()) {
-            let sync = self.must_sync(turn, frames.changes()) || tells;
+            let sync = self.must_sync(turn, frames.changes()) || must_announce;
             return self.put_block(turn, frames, sync);
         }
-        match self.journal.no_frames(needed).filter(|_| tells) {
-            Some(none) => {
-                if self.stopping {
-                    self.journal.set_unsynced_acks(false);
+        match self.journal.empty_block(needed).filter(|_| must_announce) {
+            Some(empty) => {
+                if self.lifecycle.is_stopping() {
+                    self.journal.unsynced_acks = false;
                 }
-                self.put_block(turn, none, true);
+                self.put_block(turn, empty, true);
             }
             None => self.attest(turn),
         }
     }
 
-    /// The oldest block that somebody needs is the tail from now on, which every block tells.
+    /// Advances the journal's tail to the oldest block that a log or an unsynced manifest needs.
     pub(in crate::storage) fn move_tail(&mut self, turn: &Turn) -> u64 {
         let unsynced = self
             .checkpoints
+            .log()
             .needed_seq()
             .filter(|_| !planted!(turn, JournalFreedBeforeManifestSync));
         self.journal.move_tail(
@@ -77,8 +73,7 @@ impl Storage {
     }
 
     fn put_block(&mut self, turn: &mut Turn, frames: Frames, sync: bool) {
-        self.clock
-            .read(turn.now, planted!(turn, IgnoreClockSetBack));
+        self.clock.read(turn.now, turn.knobs());
         let seq = self.journal.ring().next_seq();
         for (id, change) in frames.changes() {
             match (self.replicas.log_mut(id), *change) {
@@ -95,11 +90,10 @@ impl Storage {
         let request = self.journal.put_block(
             frames,
             sync,
-            self.checkpoints.proof(),
+            self.checkpoints.log().proof(),
             self.clock.latest_ms(),
         );
-        self.attest_at = None;
-        self.disk(turn, request, DiskTask::Block);
+        self.ops.submit(turn, request, DiskTask::Block);
     }
 
     fn attest(&mut self, turn: &mut Turn) {
@@ -107,63 +101,48 @@ impl Storage {
             return;
         }
         let at = *self
+            .journal
             .attest_at
             .get_or_insert(turn.now.mono.plus_millis(ATTEST_AFTER_MS));
-        if turn.now.mono < at && !self.stopping {
+        if turn.now.mono < at && !self.lifecycle.is_stopping() {
             return;
         }
-        match self.journal.no_frames(false) {
-            Some(none) => self.put_block(turn, none, false),
+        match self.journal.empty_block(false) {
+            Some(empty) => self.put_block(turn, empty, false),
             None => self.journal.skip_attestation(),
         }
     }
 
-    pub(in crate::storage) fn set_disk_full(&mut self, turn: &mut Turn, full: bool) {
-        let full = full || self.checkpoints.is_refused();
-        if std::mem::replace(&mut self.disk_full, full) != full {
-            turn.out.notes.push(if full {
-                Note::DiskFull
-            } else {
-                Note::DiskFullOver
-            });
-        }
-    }
-
-    /// The block's write (and sync) ended. A failure is never retried: the node stops, and the next
-    /// start reads what the disk really has (ATC'20, "fsyncgate").
+    /// The block's write, and its sync if it had one, has completed. A failure is never retried, because the kernel may
+    /// have dropped the dirty pages ("fsyncgate"). The broker halts, and the next start reads what the disk really has.
     pub(in crate::storage) fn block_done(&mut self, turn: &mut Turn, result: DiskResult) {
         let Some(mut block) = self.journal.block_done() else {
             return;
         };
-        let knobs = turn.config.knobs;
-        if planted!(knobs, DurableEndGoesBack) {
-            // M10: completions are applied out of order, and the mark is set instead of raised.
+        if planted!(turn, DurableEndGoesBack) {
             block.changes.reverse();
         }
-        if let Err(error) = result {
-            let retried = planted!(knobs, TrustRetriedSync) && error == DiskError::Io;
-            if !retried && !planted!(knobs, IgnoreJournalWriteError) {
-                return self.journal_failed(turn, DiskAction::Write, error);
-            }
+        let error = result
+            .err()
+            .filter(|_| !planted!(turn, IgnoreJournalWriteError));
+        let error = error.filter(|it| !(planted!(turn, TrustRetriedSync) && *it == DiskError::Io));
+        if let Some(error) = error {
+            return self.journal_failed(turn, DiskAction::Write, error);
         }
         if !block.synced && !planted!(turn, UnsyncedBlockIsDurable) {
             return self.written_unsynced(turn, block.changes);
         }
-        self.journal.block_durable(
-            block.seq,
-            if planted!(turn, JournalNeverReusesBlocks) {
-                0
-            } else {
-                block.tail
-            },
-        );
+        if planted!(turn, JournalNeverReusesBlocks) {
+            block.tail = 0;
+        }
+        self.journal.block_durable(block.seq, block.tail);
         self.checkpoints.proved(block.proof);
-        self.attest_at = Some(turn.now.mono.plus_millis(ATTEST_AFTER_MS));
-        self.flush_at = None;
-        for (id, end) in std::mem::take(&mut self.unsynced) {
+        self.journal.attest_at = Some(turn.now.mono.plus_millis(ATTEST_AFTER_MS));
+        self.journal.unsynced.flush_at = None;
+        for (id, end) in std::mem::take(&mut self.journal.unsynced.ends) {
             self.batches_durable(id, end);
         }
-        // Of a partition's batches in this block the last says it for all: many producers may wait for each.
+        // A partition's last batch in the block covers its earlier ones, which saves one event per batch.
         let mut last = BTreeMap::new();
         for (nth, (id, change)) in block.changes.iter().enumerate() {
             if let Change::Batches(_) = change {
@@ -179,11 +158,11 @@ impl Storage {
 
     fn release(&mut self, turn: &mut Turn, id: PartitionId, change: Change, seq: u64) {
         match (change, self.replicas.log_mut(&id)) {
-            (Change::Founded, _) => self.tell_opened(turn, false),
+            (Change::Founded, _) => self.report_opened(turn, false),
             (Change::Dropped, _) => self.drop_durable(id),
             (Change::Batches(end), _) => self.batches_durable(id, end),
             (Change::LogStart(offset, ask), log) => {
-                self.unreplicated.touch(id);
+                self.backlog.touch(id);
                 let mut start = None;
                 if let Some(log) = log {
                     log.needs_block(seq);
@@ -195,10 +174,11 @@ impl Storage {
                         .extend(retained.then_some(Note::Retained { segments }));
                 }
                 if !planted!(turn, LogStartReleasesNothing) {
-                    self.let_go(id);
+                    self.release_dropped(id);
                 }
-                self.released
-                    .extend(ask.map(|ask| Released::Start { id, ask, start }));
+                if let Some(ask) = ask {
+                    self.replicas.release(Released::Start { id, ask, start });
+                }
             }
             (Change::Restarted(to), _) => {
                 for part in [
@@ -215,7 +195,7 @@ impl Storage {
                 let was_pinned = log.is_pinned();
                 log.truncation_durable(generation);
                 if was_pinned {
-                    self.let_go(id);
+                    self.release_dropped(id);
                 }
             }
             (Change::Noted, Some(log)) => log.needs_block(seq),
@@ -224,7 +204,7 @@ impl Storage {
         }
     }
 
-    /// Batches up to there are durable: who waits for them may be answered, and readers woken.
+    /// Advances a replica's durable end, which may release acknowledgements and wake readers.
     fn batches_durable(&mut self, id: PartitionId, to: Position) {
         self.change_replica(id, |replica| replica.made_durable(to));
     }

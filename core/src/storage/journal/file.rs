@@ -1,65 +1,55 @@
-//! The journal's file: found, made, and grown.
+//! Creates and grows the journal file, and writes its header.
 
-use super::{Journal, RETRY_AFTER_MS};
+use super::RETRY_AFTER_MS;
+use crate::config::Config;
 use crate::contract::DiskAction;
 use crate::disk::{DiskError, DiskRequest, DiskResult, Path};
 use crate::log::format::ring::{file_header, Owner, Ring, FIRST_PAGE, PAGE};
-use crate::storage::{shards_to_run, DiskTask, Stage, Storage};
+use crate::storage::disk_ops::DiskTask;
+use crate::storage::lifecycle::Stage;
+use crate::storage::Storage;
 use crate::turn::Turn;
 
-/// What a journal's name ends with while it is being made.
+/// The suffix of a journal that is still being created.
 const DRAFT: &str = ".new";
 
+/// The owner that the header of this shard's journal must name.
+pub(super) fn owner(config: &Config) -> Owner {
+    Owner {
+        cluster: config.cluster_id,
+        directory: config.directory_id,
+        // The number of the quorum's shard changes with the shard count.
+        shard: if config.is_quorum() {
+            u16::MAX
+        } else {
+            config.shard.0
+        },
+    }
+}
+
 impl Storage {
-    /// Ask the disk for what is there.
+    /// Starts recovery by listing the journal directory.
     pub fn begin(&mut self, turn: &mut Turn) {
         let dir = "journal".into();
-        self.disk(turn, DiskRequest::List { dir }, DiskTask::ListJournal);
+        self.ops
+            .submit(turn, DiskRequest::List { dir }, DiskTask::ListJournal);
     }
 
-    /// Files of shards that do not run are the quorum's to remove: a journal that was never whole, and the checkpoints of
-    /// one that is gone. So is a draft beside its journal, which a power cut can leave: that shard makes none again.
-    pub(in crate::storage) fn note_leftovers(&mut self, turn: &Turn, files: &[(String, u64)]) {
-        for (name, _) in files.iter().filter(|_| turn.config.is_quorum()) {
-            let endings = [".ring.new", ".checkpoints0", ".checkpoints1"];
-            let journal = endings
-                .iter()
-                .find_map(|it| Some(format!("{}.ring", name.strip_suffix(it)?)));
-            let is_made = |journal| files.iter().any(|(other, _)| other == journal);
-            if (name.ends_with(".ring.new") && journal.as_ref().is_some_and(is_made))
-                || shards_to_run(0, journal.as_deref()) > turn.config.running
-            {
-                self.leftovers.push(format!("journal/{name}").into());
-            }
-        }
-    }
-
-    /// Remove them. Only once the broker has started is it known that no journal of theirs was lost.
-    pub fn unlink_leftovers(&mut self, turn: &mut Turn) {
-        for file in std::mem::take(&mut self.leftovers) {
-            let task = DiskTask::Leftover(file.clone());
-            self.disk(turn, DiskRequest::Unlink { file }, task);
-        }
-    }
-
-    /// Set up a journal that was just made.
+    /// Creates a new journal.
     pub(in crate::storage) fn format_journal(&mut self, turn: &mut Turn) {
         let ring = self.draws.number();
-        // A shard that is not wanted runs only because one after it has a journal: a start with more shards found no
-        // room for this one. The start that goes back to fewer must not need that room.
+        // An unwanted shard runs only because a later one has a journal, after a start with more shards ran out of disk
+        // space. The start that goes back to fewer shards must not need that space.
         let bytes = if turn.config.is_wanted() {
             turn.config.journal_initial_bytes
         } else {
             0
         };
         let pages = (bytes / PAGE).max(16);
-        self.journal = Journal::new(
-            self.journal.path().clone(),
-            Ring::fresh(ring, pages),
-            self.draws.number(),
-        );
-        let header = file_header(ring, pages, &self.owner(turn));
-        // Under its own name there is never half a journal: it is whole before it is called so.
+        self.journal
+            .attach(Ring::fresh(ring, pages), self.draws.number());
+        let header = file_header(ring, pages, &owner(turn.config));
+        // The file is renamed only when it is complete, so a journal is never half created.
         let file = self.draft();
         let len = pages * PAGE;
         let requests = [
@@ -75,81 +65,71 @@ impl Storage {
                 sync: true,
             },
         ];
-        self.stage = Stage::Formatting { left: 5 };
+        self.lifecycle.enter(Stage::Formatting { left: 5 });
         for request in requests {
-            self.disk(turn, request, DiskTask::Format);
+            self.ops.submit(turn, request, DiskTask::Format);
         }
     }
 
-    /// The name of a journal that is being made.
-    pub(in crate::storage) fn draft(&self) -> Path {
+    fn draft(&self) -> Path {
         format!("{}{DRAFT}", self.journal.path()).into()
     }
 
-    /// Who this shard's journal belongs to.
-    pub(in crate::storage) fn owner(&self, turn: &mut Turn) -> Owner {
-        Owner {
-            cluster: turn.config.cluster_id,
-            directory: turn.config.directory_id,
-            // The quorum's number changes with the number of shards.
-            shard: if turn.config.is_quorum() {
-                u16::MAX
-            } else {
-                turn.config.shard.0
-            },
-        }
-    }
-
-    pub(in crate::storage) fn formatted(&mut self, turn: &mut Turn, result: DiskResult) {
+    pub(in crate::storage) fn format_step(&mut self, turn: &mut Turn, result: DiskResult) {
         if let Err(error) = result {
             return self.journal_failed(turn, DiskAction::Create, error);
         }
-        let Stage::Formatting { left } = &mut self.stage else {
+        let Stage::Formatting { left } = self.lifecycle.stage() else {
             return;
         };
-        *left -= 1;
-        // Each step only once the one before it is done.
-        match *left {
-            // File and name are synced already.
+        let left = left - 1;
+        self.lifecycle.enter(Stage::Formatting { left });
+        // The rename and the directory sync each wait for the step before.
+        match left {
+            // The file and its name are already synced.
             0 => {
-                self.stage = Stage::Opening { fresh: true };
-                self.journal_open(turn, result);
+                self.lifecycle.enter(Stage::Opening { fresh: true });
+                self.journal_synced(turn, result);
             }
             1 => {
                 let dir = "journal".into();
-                self.disk(turn, DiskRequest::SyncDir { dir }, DiskTask::Format);
+                self.ops
+                    .submit(turn, DiskRequest::SyncDir { dir }, DiskTask::Format);
             }
             2 => {
                 let (from, to) = (self.draft(), self.journal.path().clone());
-                self.disk(turn, DiskRequest::Rename { from, to }, DiskTask::Format);
+                self.ops
+                    .submit(turn, DiskRequest::Rename { from, to }, DiskTask::Format);
             }
             _ => {}
         }
     }
 
+    /// Doubles the file, up to the configured maximum, if growing would free space now.
     pub(in crate::storage) fn grow(&mut self, turn: &mut Turn) {
         let journal = &mut self.journal;
         let max = turn.config.journal_max_bytes / PAGE;
-        let able =
-            !self.growing && journal.ring().can_grow() && turn.now.mono >= self.no_growth_until;
+        let able = !journal.is_growing()
+            && journal.ring().can_grow()
+            && turn.now.mono >= journal.growth.paused_until;
         if !able || journal.ring().capacity() >= max {
             return;
         }
         let wanted = (journal.ring().capacity() * 2)
             .max(journal.ring().next_page() + journal.wanted_pages() + 1)
             .min(max);
-        self.growing = true;
+        journal.growth.is_running = true;
         if planted!(turn, RingGrowsBeforeFile) {
-            journal.grown(wanted);
+            journal.ring.grown(wanted);
         }
         let request = DiskRequest::Allocate {
             file: journal.path().clone(),
             len: wanted * PAGE,
         };
-        self.disk(turn, request, DiskTask::Grow(wanted));
+        self.ops.submit(turn, request, DiskTask::Grow(wanted));
     }
 
-    /// The file has grown; a full disk only means that the ring stays as it is.
+    /// The allocation has completed. On a full disk the ring keeps its size.
     pub(in crate::storage) fn grown(&mut self, turn: &mut Turn, pages: u64, result: DiskResult) {
         match result {
             Ok(_) => {
@@ -157,35 +137,35 @@ impl Storage {
                 self.write_headers(turn, vec![0, 1], pages);
             }
             Err(DiskError::NoSpace) if !planted!(turn, HaltOnFullDiskWhileGrowing) => {
-                self.growing = false;
-                self.no_growth_until = turn.now.mono.plus_millis(RETRY_AFTER_MS);
+                self.journal.growth.is_running = false;
+                self.journal.growth.paused_until = turn.now.mono.plus_millis(RETRY_AFTER_MS);
                 self.set_disk_full(turn, true);
             }
             Err(error) => self.journal_failed(turn, DiskAction::Grow, error),
         }
     }
 
-    /// Write these copies of the file's header, which say that there are so many pages: one after the
-    /// other, so that a crash spares the next. Then the ring may use the pages, or what was recovered is
-    /// opened. A page of the ring among them has the header of a torn block, and is erased.
+    /// Writes the listed pages one at a time, so that a crash spares the other copy of the header. Pages 0 and 1 get a
+    /// file header that names `pages` pages. Any other page begins a torn block, and is erased. Afterwards the ring may
+    /// use the new pages, or recovery continues.
     pub(in crate::storage) fn write_headers(
         &mut self,
         turn: &mut Turn,
-        mut copies: Vec<u64>,
+        mut to_write: Vec<u64>,
         pages: u64,
     ) {
-        if copies.is_empty() {
-            return match self.stage {
+        if to_write.is_empty() {
+            return match self.lifecycle.stage() {
                 Stage::Opening { fresh } => self.open_journal(turn, fresh),
                 _ => {
-                    self.growing = false;
-                    self.journal.grown(pages);
+                    self.journal.growth.is_running = false;
+                    self.journal.ring.grown(pages);
                 }
             };
         }
-        let page = copies.remove(0);
+        let page = to_write.remove(0);
         let bytes = match page < FIRST_PAGE {
-            true => file_header(self.journal.ring().id(), pages, &self.owner(turn)),
+            true => file_header(self.journal.ring().id(), pages, &owner(turn.config)),
             false => vec![0; PAGE as usize].into(),
         };
         let request = DiskRequest::Write {
@@ -194,8 +174,9 @@ impl Storage {
             pieces: vec![bytes],
             sync: true,
         };
-        let left = copies;
-        self.disk(turn, request, DiskTask::Header { left, pages });
+        let left = to_write;
+        self.ops
+            .submit(turn, request, DiskTask::Header { left, pages });
     }
 
     pub(in crate::storage) fn header_written(

@@ -1,90 +1,129 @@
-//! The journal as a shard drives it: frames that are staged, the one block in flight, and who has room.
+//! A shard's journal: the staged frames, the one block in flight, and the rules for who may use the ring's space.
 //!
-//! What frees a block is written beside the ring, and one page tells that it is free; no
-//! frame gets the last few. A truncation keeps blocks until its own frame is durable, so it is staged only where
-//! that frame is sure to go out. A staged carry keeps them too, and is taken back when frames wait.
+//! Freeing blocks takes one page, for the block that announces the new tail, so frames never get the last few pages. A
+//! truncation holds its log's blocks until its own frame is durable, so it is staged only if that frame is sure to fit.
+//! A staged carry holds blocks too, and is taken back when frames have to wait.
 //!
-//! Known limit: a ring that is down to those last pages stays full if its oldest block holds a tail that must be cut off, as the
-//! truncation has no room. Batches, carries and log starts all leave a sixteenth of the ring for that (`carry_forward.rs`), but
-//! other truncations and drops may use it up.
+//! Known limit: a ring that is down to its last pages stays full if its oldest block holds a tail that must be
+//! truncated. Batches, carries and log starts leave a sixteenth of the ring for this, but other truncations and drops
+//! may use that up.
 
-pub(super) mod blocks;
-pub(super) mod carry_forward;
-pub(super) mod file;
-pub(super) mod flush;
-pub(super) mod recovery;
-pub(super) mod write_through;
+mod blocks;
+mod carry_forward;
+mod file;
+mod flush;
+mod recovery;
+mod write_through;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
+use crate::config::Config;
 use crate::disk::{DiskRequest, Path};
 use crate::ids::PartitionId;
 use crate::log::format::frame::may_be_extent;
 use crate::log::format::ring::{pages_for, BlockSpec, Proof, Ring, BLOCK_HEADER, PAGE};
 use crate::log::Position;
+use crate::storage::replicas::Requester;
+use crate::time::Instant;
 
-/// A block holds at most this many bytes of frames, and at most a part of the ring, so that a sync
-/// never grows without bound; but always one frame.
+/// A block holds at most this many bytes of frames, and at most a sixteenth of the ring, which bounds the time of a
+/// sync. It always takes at least one frame.
 const BLOCK_BYTES_MAX: usize = 8 << 20;
 const BLOCKS_PER_RING: u64 = 16;
-/// Large asks wait while so many frames are staged: each takes some microseconds once it is durable.
+/// Connections that send much wait while this many frames are staged. Releasing a frame takes some microseconds.
 const CHANGES_STAGED: usize = 10_000;
-/// Pages for blocks without frames: two that free others, as the ring's first page may free nothing, and a last sync
-/// for topics that opted out.
+/// Pages kept for blocks without frames: two that free other blocks, because the ring's first page may free nothing,
+/// and one for the last sync of topics that opted out.
 const LAST_PAGES: u64 = 3;
-/// After a failed write-behind or growth the next try waits this long.
+/// The pause after a failed write-behind, checkpoint write or growth.
 pub const RETRY_AFTER_MS: u64 = 500;
 
-/// What staged frames of a partition change once their block is durable.
+/// What takes effect when the block with a partition's staged frames is durable.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Change {
-    /// Its first frame.
+    /// The partition's first frame.
     Created,
-    /// Batches up to there.
+    /// Batches up to this position.
     Batches(Position),
-    /// A new log start, and the ask that waits for it.
-    LogStart(i64, Option<(u64, u32)>),
-    /// This generation begins.
+    /// A new log start, and the request that waits for it.
+    LogStart(i64, Option<Requester>),
+    /// A truncation that begins this generation.
     Truncated(u32),
-    /// It is cut, goes on up to there, and starts there.
+    /// A truncation, a filler batch up to this position, and a log start there.
     Restarted(Position),
-    /// Something that is in force already.
+    /// A change that is already in effect in memory.
     Noted,
-    /// Its tail up to there once more.
+    /// A copy of the tail up to this position.
     Carried(Position),
-    /// It is gone; its folder may go.
+    /// The partition is dropped, and its directory may be removed.
     Dropped,
-    /// No frame, of no partition: the journal's first block.
+    /// The journal's first block. It has no frame and belongs to no partition.
     Founded,
 }
 
-/// A block on its way to the disk.
-#[derive(Clone, Debug)]
-pub struct Block {
-    pub seq: u64,
-    pub tail: u64,
-    pub proof: Proof,
-    pub synced: bool,
-    pub changes: Vec<(PartitionId, Change)>,
+/// One staged change, and its share of the staged pieces.
+#[derive(Clone, Copy, Debug)]
+struct Staged {
+    id: PartitionId,
+    change: Change,
+    pieces: usize,
+    bytes: usize,
 }
 
-/// Frames for one block, and where it goes.
+/// Batches that were acknowledged without a sync, because their topics opted out (`flush.rs`).
+#[derive(Clone, Debug, Default)]
+struct Unsynced {
+    ends: BTreeMap<PartitionId, Position>,
+    /// When `flush.ms` requires their sync.
+    flush_at: Option<Instant>,
+}
+
+/// Extension of the journal file (`file.rs`).
+#[derive(Clone, Debug, Default)]
+struct Growth {
+    is_running: bool,
+    /// The end of the pause after a full disk, or `Instant(0)`.
+    paused_until: Instant,
+}
+
+/// The logs whose batches bypass the journal (`write_through.rs`).
+#[derive(Clone, Debug)]
+struct WriteThrough {
+    /// `Limits::through_bytes`, or `u64::MAX` if write-through is off.
+    min_bytes: u64,
+    /// Logs that may have `min_bytes` staged.
+    due: BTreeSet<PartitionId>,
+    /// Operations in flight, including those of dropped logs.
+    ops: usize,
+}
+
+/// The block in flight.
+#[derive(Clone, Debug)]
+struct Block {
+    seq: u64,
+    tail: u64,
+    proof: Proof,
+    synced: bool,
+    changes: Vec<(PartitionId, Change)>,
+}
+
+/// The frames for one block, and the page where it goes.
 #[derive(Debug)]
-pub struct Frames {
+struct Frames {
     page: u64,
     pieces: Vec<Bytes>,
     changes: Vec<(PartitionId, Change)>,
 }
 
 impl Frames {
-    pub fn changes(&self) -> &[(PartitionId, Change)] {
+    fn changes(&self) -> &[(PartitionId, Change)] {
         &self.changes
     }
 }
 
-/// The journal as the shard drives it.
+/// The write side of a shard's journal.
 #[derive(Clone, Debug)]
 pub struct Journal {
     path: Path,
@@ -92,35 +131,119 @@ pub struct Journal {
     incarnation: u64,
     staged: Vec<Bytes>,
     staged_bytes: usize,
-    /// What each staged frame changes, with its pieces and bytes.
-    changes: VecDeque<((PartitionId, Change), usize, usize)>,
+    changes: VecDeque<Staged>,
     in_flight: Option<Block>,
-    /// Blocks before this one are not needed.
+    /// Blocks before this one are no longer needed.
     tail: u64,
-    /// The newest block that another one says to be durable.
+    /// The newest block whose durability a later block attests.
     attested: u64,
-    /// The next block says that later ones may be acknowledged without a sync.
+    /// The next block warns recovery that later blocks may be acknowledged without a sync.
     unsynced_acks: bool,
-    /// No later block has an extent.
+    /// The newest block that may hold an extent.
     extents_to: u64,
+    /// When an idle shard writes the block that attests its last one.
+    attest_at: Option<Instant>,
+    /// A request or a staged frame waits for space.
+    is_waited_for: bool,
+    unsynced: Unsynced,
+    growth: Growth,
+    through: WriteThrough,
 }
 
 impl Journal {
-    /// `incarnation` is drawn anew at every start.
-    pub fn new(path: Path, ring: Ring, incarnation: u64) -> Journal {
+    /// A journal without space. Recovery attaches the ring.
+    pub fn new(config: &Config) -> Journal {
+        // The metadata log is never written through.
+        let min_bytes =
+            Some(config.limits.through_bytes).filter(|it| *it > 0 && !config.is_quorum());
         Journal {
-            path,
-            tail: ring.live().front().map_or(1, |block| block.seq),
-            ring,
-            incarnation,
+            path: format!("journal/{}.ring", config.shard_name()).into(),
+            ring: Ring::fresh(0, 0),
+            incarnation: 0,
             staged: Vec::new(),
             staged_bytes: 0,
             changes: VecDeque::new(),
             in_flight: None,
+            tail: 1,
             attested: 0,
             unsynced_acks: false,
             extents_to: 0,
+            attest_at: None,
+            is_waited_for: false,
+            unsynced: Unsynced::default(),
+            growth: Growth::default(),
+            through: WriteThrough {
+                min_bytes: min_bytes.unwrap_or(u64::MAX),
+                due: BTreeSet::new(),
+                ops: 0,
+            },
         }
+    }
+
+    /// Continues a new or recovered ring. `incarnation` is drawn at random at every start.
+    fn attach(&mut self, ring: Ring, incarnation: u64) {
+        self.tail = ring.live().front().map_or(1, |block| block.seq);
+        (self.ring, self.incarnation) = (ring, incarnation);
+    }
+
+    /// Maps a block to the wall time of its write. A block that is not written yet gets `now_ms`.
+    pub fn write_times(&self, now_ms: i64) -> impl Fn(u64) -> i64 + '_ {
+        move |seq| self.ring.written_ms(seq).unwrap_or(now_ms)
+    }
+
+    /// Records whether a request waits for space in this turn.
+    pub fn set_waited_for(&mut self, by_request: bool) {
+        self.is_waited_for = by_request || self.is_stuck();
+    }
+
+    pub fn is_waited_for(&self) -> bool {
+        self.is_waited_for
+    }
+
+    /// Whether the ring should be freed or grown now.
+    pub fn needs_space(&self) -> bool {
+        self.is_half_full() || self.is_waited_for
+    }
+
+    pub fn is_growing(&self) -> bool {
+        self.growth.is_running
+    }
+
+    /// Whether batches were acknowledged that are not synced yet.
+    pub fn has_unsynced(&self) -> bool {
+        !self.unsynced.ends.is_empty()
+    }
+
+    /// Makes the sync of those batches due now.
+    pub fn flush_now(&mut self, now: Instant) {
+        self.unsynced.flush_at = Some(now);
+    }
+
+    /// Forgets a pause that is over, so that it is no longer a deadline.
+    pub fn end_elapsed_pause(&mut self, now: Instant) {
+        if self.growth.paused_until <= now {
+            self.growth.paused_until = Instant(0);
+        }
+    }
+
+    /// The next attestation, flush or growth attempt that could run when it is due.
+    pub fn deadline(&self) -> Option<Instant> {
+        let is_free = !self.is_writing();
+        let attest = self
+            .attest_at
+            .filter(|_| is_free && self.owes_attestation());
+        let flush = self
+            .unsynced
+            .flush_at
+            .filter(|_| is_free && self.ring.find_space(1).is_some());
+        let growth = Some(self.growth.paused_until).filter(|until| until.0 > 0);
+        [attest, flush, growth].into_iter().flatten().min()
+    }
+
+    /// Whether every frame is synced and attested, and no write-through is in flight.
+    pub fn is_at_rest(&self) -> bool {
+        let is_written = self.unfinished() == 0 && self.through.ops == 0;
+        is_written && !self.owes_attestation() && !self.unsynced_acks && !self.has_unsynced()
     }
 
     pub fn path(&self) -> &Path {
@@ -131,18 +254,8 @@ impl Journal {
         &self.ring
     }
 
-    /// All that was read back is synced.
-    pub fn opened(&mut self) {
-        self.ring.synced(u64::MAX);
-    }
-
-    /// See [`Ring::grown`].
-    pub fn grown(&mut self, pages: u64) {
-        self.ring.grown(pages);
-    }
-
     /// See [`Ring::clamp_future_times`].
-    pub fn end_future(&mut self, now_ms: i64) {
+    pub fn clamp_future_times(&mut self, now_ms: i64) {
         self.ring.clamp_future_times(now_ms);
     }
 
@@ -158,99 +271,105 @@ impl Journal {
             self.staged.push(piece);
         }
         let (pieces, bytes) = (self.staged.len() - before, self.staged_bytes - size);
-        self.changes.push_back(((id, change), pieces, bytes));
+        self.changes.push_back(Staged {
+            id,
+            change,
+            pieces,
+            bytes,
+        });
     }
 
     pub fn has_staged(&self) -> bool {
         !self.changes.is_empty()
     }
 
-    /// What the staged frames change, in order.
-    pub fn staged(&self) -> impl Iterator<Item = (PartitionId, Change)> + '_ {
-        self.changes.iter().map(|it| it.0)
+    /// The staged changes, in order.
+    fn staged(&self) -> impl Iterator<Item = (PartitionId, Change)> + '_ {
+        self.changes.iter().map(|it| (it.id, it.change))
     }
 
-    /// Staged batches of this partition become the extents that are given for them. Returns the bytes that this saves.
-    pub fn shrink(
+    /// Replaces the staged batch frames of this partition by the extents that `extent_of` returns. Returns the bytes
+    /// saved.
+    fn shrink(
         &mut self,
         id: PartitionId,
         extent_of: impl Fn(Position) -> Option<[Bytes; 2]>,
     ) -> u64 {
         let (mut at, before) = (0, self.staged_bytes);
-        for (change, pieces, bytes) in &mut self.changes {
-            let extent = match *change {
-                (of, Change::Batches(to)) if of == id && *pieces == 2 => extent_of(to),
+        for staged in &mut self.changes {
+            let extent = match staged.change {
+                Change::Batches(to) if staged.id == id && staged.pieces == 2 => extent_of(to),
                 _ => None,
             };
             if let Some(extent) = extent {
-                self.staged_bytes -= std::mem::replace(bytes, extent[0].len()) - extent[0].len();
+                self.staged_bytes -= staged.bytes - extent[0].len();
+                staged.bytes = extent[0].len();
                 self.staged[at..at + 2].clone_from_slice(&extent);
             }
-            at += *pieces;
+            at += staged.pieces;
         }
         (before - self.staged_bytes) as u64
     }
 
-    /// This block has an extent.
-    pub fn note_extent(&mut self, seq: u64) {
+    fn record_extent(&mut self, seq: u64) {
         self.extents_to = seq;
     }
 
-    /// A start may find one.
-    pub fn has_extents(&self) -> bool {
+    /// Whether recovery could find an extent.
+    fn has_extents(&self) -> bool {
         let oldest = self.ring.live().front();
         oldest.is_some_and(|it| it.seq <= self.extents_to)
     }
 
-    /// The block that is on its way to the disk.
-    pub fn writing(&self) -> Option<u64> {
+    /// The sequence number of the block in flight.
+    fn writing(&self) -> Option<u64> {
         self.in_flight.as_ref().map(|it| it.seq)
     }
 
-    pub fn is_writing(&self) -> bool {
+    fn is_writing(&self) -> bool {
         self.in_flight.is_some()
     }
 
-    /// The oldest block that is not done.
+    /// The oldest block whose write has not completed.
     pub fn open_seq(&self) -> u64 {
         self.in_flight
             .as_ref()
             .map_or(self.ring.next_seq(), |block| block.seq)
     }
 
-    /// Pages for the next block of staged frames; 0 if the first of them has no room.
+    /// The size in pages of the next block, leaving `kept` pages free. 0 if the first staged frame does not fit.
     fn pages_to_take(&self, kept: u64) -> u64 {
-        let first = pages_for(self.changes.front().map_or(0, |(.., bytes)| *bytes) as u64);
+        let first = pages_for(self.changes.front().map_or(0, |it| it.bytes) as u64);
         let (at_head, at_start) = (
             self.ring.largest_block(kept),
             self.ring.free_runs().1.saturating_sub(kept),
         );
         let wanted = self.wanted_pages();
-        // To go on at the ring's start saves a sync and loses the pages before its end.
-        let roomy = self
+        // Wrapping to the ring's start saves a sync, and wastes the pages before its end.
+        let is_spacious = self
             .ring
             .leaves_free(wanted, kept.max(self.ring.capacity() / 8));
         let fits = [at_head, at_start].into_iter().find(|run| *run >= first);
-        if roomy {
+        if is_spacious {
             wanted
         } else {
             fits.unwrap_or(0).min(wanted)
         }
     }
 
-    /// Pages of the next block where there is room.
-    pub fn wanted_pages(&self) -> u64 {
-        let first = self.changes.front().map_or(0, |(.., bytes)| *bytes);
+    /// The size in pages of the next block if space were no limit.
+    fn wanted_pages(&self) -> u64 {
+        let first = self.changes.front().map_or(0, |it| it.bytes);
         pages_for(self.staged_bytes.min(self.block_bytes_max()).max(first) as u64)
     }
 
-    /// The first staged frame waits for the ring to be freed.
-    pub fn is_stuck(&self) -> bool {
+    /// Whether the first staged frame must wait for the ring to be freed.
+    fn is_stuck(&self) -> bool {
         self.has_staged() && self.pages_to_take(LAST_PAGES) == 0
     }
 
-    /// Those of the first so many staged changes that the next block has room for, if there are any.
-    pub fn take_frames(&mut self, most: usize) -> Option<Frames> {
+    /// Takes up to `most` staged changes for the next block, as far as they fit.
+    fn take_frames(&mut self, most: usize) -> Option<Frames> {
         let pages = self.pages_to_take(LAST_PAGES);
         let page = self
             .ring
@@ -259,8 +378,8 @@ impl Journal {
         Some(self.take_staged(page, (pages * PAGE) as usize - BLOCK_HEADER, most))
     }
 
-    /// A block without frames, if there is a page. Only one that is `needed` gets the last eighth of the ring.
-    pub fn no_frames(&self, needed: bool) -> Option<Frames> {
+    /// Finds a page for a block without frames. Only a `needed` block may use the last eighth of the ring.
+    fn empty_block(&self, needed: bool) -> Option<Frames> {
         let spare = self
             .ring
             .leaves_free(1, LAST_PAGES.max(self.ring.capacity() / 8));
@@ -274,13 +393,19 @@ impl Journal {
 
     fn take_staged(&mut self, page: u64, limit: usize, most: usize) -> Frames {
         let (mut count, mut size, mut changes) = (0, 0, Vec::new());
-        while let Some((change, pieces, bytes)) = self.changes.front() {
+        while let Some(&Staged {
+            id,
+            change,
+            pieces,
+            bytes,
+        }) = self.changes.front()
+        {
             if size + bytes > limit || changes.len() == most {
                 break;
             }
             count += pieces;
             size += bytes;
-            changes.push(*change);
+            changes.push((id, change));
             self.changes.pop_front();
         }
         self.staged_bytes -= size;
@@ -292,37 +417,38 @@ impl Journal {
         }
     }
 
-    /// Once frames wait for the ring to be freed, no carried tail stays among them. It would hold up those behind it, and
-    /// its log is not written behind meanwhile: that may keep the very block for which those before it wait.
-    pub fn take_back_carry(&mut self) -> Option<PartitionId> {
+    /// Unstages one carried tail if frames are waiting for space. The carry would delay the frames behind it, and its
+    /// log is not written behind meanwhile, which may hold the very block that the frames before it wait for.
+    fn take_back_carry(&mut self) -> Option<PartitionId> {
         if !self.is_stuck() {
             return None;
         }
         let mut changes = self.changes.iter();
-        let at = changes.position(|((_, change), ..)| matches!(change, Change::Carried(_)))?;
-        let first: usize = self.changes.range(..at).map(|(_, pieces, _)| pieces).sum();
-        let ((id, _), pieces, bytes) = self.changes.remove(at)?;
+        let at = changes.position(|it| matches!(it.change, Change::Carried(_)))?;
+        let first: usize = self.changes.range(..at).map(|it| it.pieces).sum();
+        let Staged {
+            id, pieces, bytes, ..
+        } = self.changes.remove(at)?;
         self.staged.drain(first..first + pieces);
         self.staged_bytes -= bytes;
         Some(id)
     }
 
-    /// These frames are the next block, written at this wall time; [`Journal::block_done`] follows.
-    pub fn put_block(
+    /// Builds the next block and returns its write. [`Journal::block_done`] follows.
+    fn put_block(
         &mut self,
         frames: Frames,
         sync: bool,
         proof: Proof,
         written_ms: i64,
     ) -> DiskRequest {
-        let (
-            tail,
-            Frames {
-                page,
-                pieces,
-                changes,
-            },
-        ) = (self.tail, frames);
+        let Frames {
+            page,
+            pieces,
+            changes,
+        } = frames;
+        let tail = self.tail;
+        self.attest_at = None;
         self.attested = self.ring.durable_seq();
         let spec = BlockSpec {
             tail,
@@ -332,7 +458,7 @@ impl Journal {
             written_ms,
         };
         if pieces.iter().any(|it| may_be_extent(it)) {
-            self.note_extent(self.ring.next_seq());
+            self.record_extent(self.ring.next_seq());
         }
         let (seq, pieces) = self.ring.next_block(page, pieces, spec);
         self.in_flight = Some(Block {
@@ -350,18 +476,18 @@ impl Journal {
         }
     }
 
-    /// The block in flight is written.
-    pub fn block_done(&mut self) -> Option<Block> {
+    /// Takes the block in flight, whose write has completed.
+    fn block_done(&mut self) -> Option<Block> {
         self.in_flight.take()
     }
 
-    /// Block `seq` is durable, and says that those before `tail` are free.
-    pub fn block_durable(&mut self, seq: u64, tail: u64) {
+    /// Records that block `seq` is durable, and frees the blocks before the `tail` that it names.
+    fn block_durable(&mut self, seq: u64, tail: u64) {
         self.ring.synced(seq);
         self.ring.release(tail);
     }
 
-    /// Nobody needs a block before this one, or any. Returns the tail that the next block tells.
+    /// Advances the tail to the oldest `needed` block. Returns the tail that the next block will name.
     pub fn move_tail(&mut self, needed: Option<u64>) -> u64 {
         self.tail = needed
             .unwrap_or(u64::MAX)
@@ -370,224 +496,103 @@ impl Journal {
         self.tail
     }
 
-    /// A block that tells the tail would leave more room than there is.
-    pub fn owes_tail(&self) -> bool {
+    /// Whether a block that names the new tail would free more pages than it takes.
+    fn owes_tail(&self) -> bool {
         let live = self.ring.live();
         live.front()
             .is_some_and(|oldest| oldest.seq < self.tail && (live.len() > 1 || oldest.pages > 1))
     }
 
-    /// No block says yet that the last synced one is durable.
-    pub fn owes_attestation(&self) -> bool {
+    /// Whether the last synced block is not attested yet.
+    fn owes_attestation(&self) -> bool {
         self.attested < self.ring.durable_seq()
     }
 
-    /// There is no room to say so.
-    pub fn skip_attestation(&mut self) {
+    /// Gives up an attestation for which there is no space.
+    fn skip_attestation(&mut self) {
         self.attested = self.ring.durable_seq();
-    }
-
-    pub fn unsynced_acks(&self) -> bool {
-        self.unsynced_acks
-    }
-
-    pub fn set_unsynced_acks(&mut self, unsynced_acks: bool) {
-        self.unsynced_acks = unsynced_acks;
     }
 
     fn block_bytes_max(&self) -> usize {
         BLOCK_BYTES_MAX.min((self.ring.capacity() * PAGE / BLOCKS_PER_RING) as usize)
     }
 
-    /// Room for client batches now. A reserve is kept back for what deletes and truncates, which a full disk must not
-    /// stop. Room that the ring may yet grow by does not count.
-    /// Connections that ask for much leave a sixteenth of the ring to others, which are served while it is being
-    /// freed: that takes 15 s where 49,000 partitions are to be written behind.
-    pub fn has_room_for(&self, bytes: usize, large: bool) -> bool {
+    /// Whether a client's batch fits now, without counting on growth. A reserve stays free for deletions and
+    /// truncations, which a full disk must not stop.
+    ///
+    /// A connection that sends much (`large`) leaves another sixteenth to the others. They are then served while the
+    /// ring is freed, which takes seconds with tens of thousands of partitions.
+    pub fn has_space_for(&self, bytes: usize, large: bool) -> bool {
         let pages = pages_for((self.staged_bytes + bytes) as u64);
         self.ring
             .leaves_free(pages, self.ring.capacity() * (3 + u64::from(large)) / 16)
     }
 
-    /// All that is staged, and so many bytes behind it, go out though no block is freed meanwhile. What takes more than
-    /// a page may become several blocks, each ending in a page that is nearly empty.
+    /// Whether all staged frames and `bytes` more can be written even if no block is freed. Frames of more than a page
+    /// may become several blocks, each ending in a nearly empty page.
     pub fn is_sure_to_write(&self, bytes: usize) -> bool {
         let pages = pages_for((self.staged_bytes + bytes) as u64);
         self.ring.leaves_free(3 * pages - 2, LAST_PAGES)
     }
 
-    /// Room to carry so many bytes forward, in one block. Only a carry that `frees` the oldest block gets more than a client's batch.
-    pub fn has_room_to_carry(&self, bytes: u64, frees: bool) -> bool {
+    /// Whether `bytes` can be carried forward in one block. Only a carry that `frees` the oldest block gets more space
+    /// than a client's batch.
+    fn has_space_to_carry(&self, bytes: u64, frees: bool) -> bool {
         let pages = pages_for(self.staged_bytes as u64 + bytes);
         let reserve = LAST_PAGES.max(self.ring.capacity() / 16);
-        // A block says in 32 bits how long it is.
+        // A block header stores the payload length in 32 bits.
         bytes < u64::from(u32::MAX)
             && self.ring.leaves_free(pages, reserve)
-            && (frees || self.has_room_for(bytes as usize, false))
+            && (frees || self.has_space_for(bytes as usize, false))
     }
 
-    /// Tails that cannot be written behind take no batch that would make them larger than this together.
+    /// The limit on the sum of all tails that cannot be written behind.
     pub fn carried_bytes_max(&self) -> u64 {
         self.ring.capacity() * PAGE / 8
     }
 
-    /// Half as much.
+    /// Whether `bytes` exceed half of that limit.
     pub fn is_much_to_carry(&self, bytes: u64) -> bool {
         bytes > self.carried_bytes_max() / 2
     }
 
-    /// The next two blocks are full, or hold as much as is soon released: the disk always has the next one, and
-    /// what comes now does not wait for many.
+    /// Whether two full blocks, or very many frames, are staged. The disk then always has a next block, and a new frame
+    /// does not wait behind many.
     pub fn has_enough_staged(&self) -> bool {
         self.staged_bytes > 2 * self.block_bytes_max() || self.changes.len() > CHANGES_STAGED
     }
 
-    /// Room for what an administrator asks for, if there is some, in bytes: of a reserve of six parts the first, and
-    /// four for what `frees_room` itself, as nothing else helps where the disk is full.
-    pub fn admin_room(&self, frees_room: bool) -> Option<u64> {
+    /// The bytes that admin requests may stage, or `None`. They get the first sixth of the reserve. A request that
+    /// `frees_space` gets four sixths, because nothing else helps on a full disk.
+    pub fn admin_space(&self, frees_space: bool) -> Option<u64> {
         let capacity = self.ring.capacity();
-        let kept = LAST_PAGES.max(capacity * if frees_room { 2 } else { 5 } / 32);
+        let kept = LAST_PAGES.max(capacity * if frees_space { 2 } else { 5 } / 32);
         let staged = pages_for(self.staged_bytes as u64);
         let left = capacity.saturating_sub(self.used() + kept + staged);
-        // A few pages need not be counted.
+        // The result may overshoot by a few pages.
         let few = capacity / 256 + 1;
         self.ring
             .leaves_free(staged, kept)
             .then_some((left + few) * PAGE)
     }
 
-    /// Pages that no block can take now. Those behind a ring's end that it grew by when it had wrapped
-    /// already are among them: none is reached before the oldest block is free.
+    /// The pages that no block can take now. This includes pages added while the ring was wrapped, which cannot be
+    /// reached before the oldest block is free.
     pub fn used(&self) -> u64 {
         let (at_head, at_start) = self.ring.free_runs();
         self.ring.capacity().saturating_sub(at_head + at_start)
     }
 
-    /// More than half of the ring is in use: it is time to free or grow it.
-    pub fn is_pressed(&self) -> bool {
+    /// Whether more than half of the ring is in use.
+    pub fn is_half_full(&self) -> bool {
         self.used() * 2 > self.ring.capacity()
     }
 
-    /// Frames that are staged or on their way to the disk.
+    /// The number of staged changes, plus one for a block in flight.
     pub fn unfinished(&self) -> usize {
         self.changes.len() + usize::from(self.is_writing())
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::log::format::ring::FIRST_PAGE;
-
-    /// A journal of 64 pages whose needed blocks begin at a page, the next one to be written at another.
-    fn journal(oldest: u64, next_page: u64) -> Journal {
-        let mut ring = Ring::fresh(9, 64);
-        let mut page = oldest;
-        loop {
-            ring.next_block(page, Vec::new(), BlockSpec::default());
-            if page + 1 == next_page {
-                return Journal::new("journal/shard-0.ring".into(), ring, 1);
-            }
-            page = if page == 63 { FIRST_PAGE } else { page + 1 };
-        }
-    }
-
-    fn write(journal: &mut Journal, frames: Frames) {
-        journal.put_block(frames, true, Proof::default(), 0);
-        let block = journal.block_done().expect("it was put");
-        journal.block_durable(block.seq, block.tail);
-    }
-
-    #[test]
-    fn pages_that_are_not_reached_before_the_oldest_block_is_free_count_as_used() {
-        let mut wrapped = journal(9, 4);
-        wrapped.grown(256);
-        assert!(wrapped.ring.free_pages() > 128 && wrapped.is_pressed());
-        assert_eq!(wrapped.used(), 252);
-        let straight = journal(4, 9);
-        assert_eq!(straight.used(), 64 - 55 - (4 - FIRST_PAGE - 1));
-        assert!(!straight.is_pressed());
-    }
-
-    #[test]
-    fn a_carry_behind_frames_that_wait_is_taken_back_and_they_stay_whole() {
-        let (mut journal, id) = (journal(9, 5), PartitionId::default());
-        let carried = Change::Carried(Position {
-            generation: 0,
-            end: 1,
-        });
-        journal.stage(id, ["a", "bb"].map(Bytes::from), Change::Noted);
-        journal.stage(id, ["x", "y", "z"].map(Bytes::from), carried);
-        journal.stage(id, [Bytes::from("c")], Change::Dropped);
-        assert_eq!(journal.take_back_carry(), Some(id));
-        assert_eq!(journal.take_back_carry(), None);
-        journal.block_durable(20, 20);
-        journal.stage(id, [Bytes::from("d")], carried);
-        assert_eq!(journal.take_back_carry(), None, "there is room");
-        let frames = journal.take_frames(usize::MAX).expect("there is room");
-        assert_eq!(frames.pieces.concat(), b"abbcd");
-        assert_eq!(
-            frames.changes,
-            [Change::Noted, Change::Dropped, carried].map(|it| (id, it))
-        );
-        assert_eq!(journal.staged_bytes, 0);
-    }
-
-    #[test]
-    fn what_is_sure_to_be_written_needs_no_block_to_be_freed() {
-        let (mut sure, id) = (0, PartitionId::default());
-        for (oldest, next) in [2, 9, 40]
-            .into_iter()
-            .flat_map(|at| (3..64).map(move |to| (at, to)))
-        {
-            for (bytes, count) in [100, 3_950, 4_000, 8_200, 16_200]
-                .into_iter()
-                .flat_map(|it| (0..5).map(move |n| (it, n)))
-            {
-                let mut journal = journal(oldest, next);
-                (0..count).for_each(|_| journal.stage(id, [vec![0; bytes].into()], Change::Noted));
-                if journal.is_sure_to_write(38) {
-                    journal.stage(id, [vec![0; 38].into()], Change::Noted);
-                    while let Some(frames) = journal.take_frames(usize::MAX) {
-                        write(&mut journal, frames);
-                    }
-                    assert!(
-                        !journal.has_staged(),
-                        "{oldest}, {next}, {count} of {bytes}"
-                    );
-                    sure += 1;
-                }
-            }
-        }
-        assert!(sure > 1_000, "{sure}");
-    }
-
-    #[test]
-    fn a_ring_that_frames_have_filled_is_freed_a_block_at_a_time_wherever_it_stands() {
-        for (oldest, bytes) in
-            (FIRST_PAGE..64).flat_map(|at| [100, 5_000, 30_000].map(|bytes| (at, bytes)))
-        {
-            let mut journal = journal(oldest, oldest + 1);
-            while !journal.is_stuck() {
-                journal.stage(
-                    PartitionId::default(),
-                    [vec![0; bytes].into()],
-                    Change::Noted,
-                );
-                if let Some(frames) = journal.take_frames(usize::MAX) {
-                    write(&mut journal, frames);
-                }
-            }
-            // The first one only syncs.
-            for needed in (1..journal.open_seq()).map(Some).chain([None]) {
-                journal.move_tail(needed);
-                let frames = journal.no_frames(true).expect("a page is left");
-                write(&mut journal, frames);
-            }
-            assert!(
-                journal.take_frames(usize::MAX).is_some(),
-                "{oldest}, {bytes}"
-            );
-        }
-    }
-}
+mod tests;

@@ -1,11 +1,14 @@
-//! Recovery: the journal says how much of the checkpoint log counts, that says what the logs were, and the journal's
-//! frames say what happened since. Nothing is written before all of it has been found to fit together.
+//! Recovers a shard's logs at a start. The journal's last block says how much of the checkpoint log counts, the
+//! manifests there give each log up to its tail, and the journal's frames give the rest. No segment is scanned, and
+//! nothing is written until all of this has proved consistent.
+//!
+//! All reads bypass the page cache, and an unreadable file is never treated as a missing one.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::Journal;
+use super::file::owner;
 use crate::codec::{Form, Malformed, Reader};
 use crate::contract::{DiskAction, HaltCause, NeighbourMessage, Note};
 use crate::disk::{DiskDone, DiskRequest, DiskResult};
@@ -17,11 +20,13 @@ use crate::log::format::ring::{Extent, Proof, PAGE};
 use crate::log::format::ring_scan::{is_foreign, scan_journal, Recovered};
 use crate::log::Log;
 use crate::metadata::TopicConfig;
-use crate::storage::checkpoint::log::{checkpoint_path, CheckpointLog};
-use crate::storage::{DiskTask, Stage, Storage};
+use crate::storage::checkpoint::checkpoint_path;
+use crate::storage::disk_ops::DiskTask;
+use crate::storage::lifecycle::Stage;
+use crate::storage::Storage;
 use crate::turn::Turn;
 
-/// Of the checkpoint files from this number on, the first that counts, and how much of it.
+/// The first checkpoint file from number `from` on that the proof covers, and how much of it.
 fn next_file(proof: Proof, from: u32) -> Option<(u32, Extent)> {
     let both = [
         (proof.file.saturating_sub(1), proof.older),
@@ -31,7 +36,7 @@ fn next_file(proof: Proof, from: u32) -> Option<(u32, Extent)> {
         .find(|(file, extent)| *file >= from && extent.len > 0)
 }
 
-/// Bytes that are read at once of a journal of this size.
+/// The size of one read of a journal of `size` bytes.
 fn piece_bytes(size: u64) -> u64 {
     (size / 2).clamp(PAGE, 4 << 20).next_multiple_of(PAGE)
 }
@@ -47,17 +52,17 @@ impl Storage {
         let path = self.journal.path().clone();
         match result {
             Ok(DiskDone::Listing(files)) => {
-                self.note_leftovers(turn, &files);
+                self.cleanup.find_leftovers(turn.config, &files);
                 let name = path.rsplit('/').next().unwrap_or_default();
                 match files.iter().find(|(file, _)| file == name) {
                     Some((_, size)) => {
-                        self.stage = Stage::Reading;
+                        self.lifecycle.enter(Stage::Reading);
                         self.read_journal(turn, Pieces::default(), *size);
                     }
                     None => self.format_journal(turn),
                 }
             }
-            Ok(done) => self.wrong_kind(turn, &done),
+            Ok(done) => self.unexpected_result(turn, done),
             Err(error) => self.fail(
                 turn,
                 HaltCause::Disk {
@@ -76,7 +81,8 @@ impl Storage {
             len: piece_bytes(size),
             past_cache: true,
         };
-        self.disk(turn, request, DiskTask::ReadJournal(read, size));
+        self.ops
+            .submit(turn, request, DiskTask::ReadJournal { read, size });
     }
 
     pub(in crate::storage) fn journal_read(
@@ -89,19 +95,19 @@ impl Storage {
         let path = self.journal.path().clone();
         let bytes = match result {
             Ok(DiskDone::Data(bytes)) => bytes,
-            Ok(done) => return self.wrong_kind(turn, &done),
+            Ok(done) => return self.unexpected_result(turn, done),
             Err(_) if planted!(turn, UnreadableJournalIsNew) => return self.format_journal(turn),
             Err(error) => return self.journal_failed(turn, DiskAction::Read, error),
         };
-        // After a short read the header tells that the end is missing.
+        // After a short read, the scan finds from the header that the end is missing.
         let whole = bytes.len() as u64 == piece_bytes(size);
         read.push(bytes);
         if whole && read.size() < size {
             return self.read_journal(turn, read, size);
         }
-        let found = scan_journal(&read, self.owner(turn), &turn.config.knobs);
-        let is_foreign = is_foreign(&read, self.owner(turn));
-        // Its memory is wanted for the logs.
+        let found = scan_journal(&read, owner(turn.config), &turn.config.knobs);
+        let is_foreign = is_foreign(&read, owner(turn.config));
+        // Frees the memory for the logs.
         drop(read);
         match found {
             Err(fault) if is_foreign => self.fail(turn, HaltCause::JournalForeign { path, fault }),
@@ -110,7 +116,7 @@ impl Storage {
         }
     }
 
-    /// Go on with the checkpoint files from this number on.
+    /// Reads the next checkpoint file from number `from` on, or replays the journal if none is left.
     fn read_checkpoints(&mut self, turn: &mut Turn, recovered: Box<Recovered>, from: u32) {
         if let Some((number, extent)) = next_file(recovered.proof, from) {
             let file = checkpoint_path(turn.config, number);
@@ -120,10 +126,14 @@ impl Storage {
                 len: extent.len,
                 past_cache: true,
             };
-            self.disk(
+            self.ops.submit(
                 turn,
                 request,
-                DiskTask::ReadCheckpoints(recovered, (number, extent)),
+                DiskTask::ReadCheckpoints {
+                    journal: recovered,
+                    file: number,
+                    extent,
+                },
             );
         } else if let Err(detail) = self.adopt(turn, *recovered) {
             let path = self.journal.path().clone();
@@ -135,7 +145,8 @@ impl Storage {
         &mut self,
         turn: &mut Turn,
         recovered: Box<Recovered>,
-        (file, extent): (u32, Extent),
+        file: u32,
+        extent: Extent,
         result: DiskResult,
     ) {
         let is_whole =
@@ -147,7 +158,7 @@ impl Storage {
             {
                 return match self.adopt_entries(turn, file, bytes) {
                     Ok(()) => self.read_checkpoints(turn, recovered, file + 1),
-                    // Its checksum holds, so a newer build may have written it.
+                    // The checksum holds, so a newer build may have written the file.
                     Err(Malformed(detail)) => {
                         self.fail(turn, HaltCause::CheckpointUnknown { path, detail })
                     }
@@ -172,7 +183,7 @@ impl Storage {
             return Err(Malformed("its format version is unknown"));
         }
         while let Some((id, entry)) = Entry::read(&mut reader)? {
-            self.dropping.cancel(id);
+            self.cleanup.removals_mut().cancel(id);
             match entry {
                 Entry::Manifest(manifest) => {
                     if manifest.whole {
@@ -186,7 +197,7 @@ impl Storage {
                 }
                 Entry::Tombstone(tombstone) => {
                     self.replicas.remove(&id);
-                    self.dropping.insert(id, tombstone, true);
+                    self.cleanup.removals_mut().insert(id, tombstone, true);
                 }
                 Entry::Removed => drop(self.replicas.remove(&id)),
             }
@@ -194,7 +205,7 @@ impl Storage {
         Ok(())
     }
 
-    /// Replay the journal's frames, and go on with it if all fits together.
+    /// Replays the journal's frames, and opens the journal if every log is consistent.
     fn adopt(&mut self, turn: &mut Turn, recovered: Recovered) -> Result<(), String> {
         let blocks = recovered.torn;
         turn.out
@@ -203,26 +214,22 @@ impl Storage {
         turn.out
             .notes
             .extend((blocks > 0).then_some(Note::TornTail { blocks }));
-        self.journal = Journal::new(
-            self.journal.path().clone(),
-            recovered.ring,
-            self.draws.number(),
-        );
-        self.checkpoints = CheckpointLog::new(recovered.proof);
-        // Partitions of which frames come and nothing else: a later frame must drop them.
-        let mut orphans = BTreeSet::new();
+        self.journal.attach(recovered.ring, self.draws.number());
+        self.checkpoints.resume(recovered.proof);
+        // Partitions that have frames but neither a manifest nor a `Create` frame. Each must have been dropped.
+        let mut unknown = BTreeSet::new();
         for block in recovered.blocks {
             for (seq, frame) in block.frames()? {
-                self.replay(turn, seq, frame, &mut orphans)
+                self.replay(turn, seq, frame, &mut unknown)
                     .map_err(|why| format!("block {seq}: {why}"))?;
             }
         }
-        for id in orphans {
-            let row = self.dropping.rows.get_mut(&id);
-            row.ok_or_else(|| {
-                format!("{id:?}: no manifest covers what comes before its records")
-            })?
-            .durable = false;
+        for id in unknown {
+            if !self.cleanup.removals_mut().needs_frame(id) {
+                return Err(format!(
+                    "{id:?}: no manifest covers what comes before its records"
+                ));
+            }
         }
         if let Some((id, fault)) = self
             .replicas
@@ -231,9 +238,9 @@ impl Storage {
         {
             return Err(format!("{id:?}: {fault}"));
         }
-        self.stage = Stage::Opening {
+        self.lifecycle.enter(Stage::Opening {
             fresh: self.journal.ring().live().is_empty(),
-        };
+        });
         self.write_headers(
             turn,
             [recovered.stale_headers, recovered.torn_pages].concat(),
@@ -247,93 +254,94 @@ impl Storage {
         turn: &Turn,
         seq: u64,
         frame: Frame,
-        orphans: &mut BTreeSet<PartitionId>,
+        unknown: &mut BTreeSet<PartitionId>,
     ) -> Result<(), String> {
         let id = frame.partition;
         if matches!(frame.fact, JournalRecord::Extent { .. }) {
-            self.journal.note_extent(seq);
+            self.journal.record_extent(seq);
         }
-        let dropped = self
-            .dropping
-            .rows
-            .get(&id)
-            .is_some_and(|row| seq < row.since);
+        let dropped = self.cleanup.removals().is_dropped_after(id, seq);
         match (frame.fact, self.replicas.log_mut(&id)) {
             (_, Some(log))
                 if seq < log.first_seq() && !planted!(turn, OldFramesApplyAfterReturn) => {}
             (JournalRecord::Drop(dir), log) => {
                 let needed_seq = log.as_ref().and_then(|log| log.oldest_seq()).unwrap_or(seq);
-                orphans.remove(&id);
-                // A folder may be removed twice: the frame may be all that tells of it.
+                unknown.remove(&id);
+                // The frame may be the only record of the directory, and removing it twice does no harm.
                 if self.replicas.remove(&id).is_some()
-                    || !(dir.is_empty() || self.dropping.rows.contains_key(&id))
+                    || !(dir.is_empty() || self.cleanup.removals().contains(id))
                 {
                     let tombstone = Tombstone { since: seq, dir };
-                    self.dropping.insert(id, tombstone.clone(), true);
+                    self.cleanup
+                        .removals_mut()
+                        .insert(id, tombstone.clone(), true);
                     self.checkpoints
                         .stage(id, &Entry::Tombstone(tombstone), Some(needed_seq));
                 }
             }
-            (fact, Some(log)) => log.replay(seq, frame.generation, fact)?,
+            (record, Some(log)) => log.replay(seq, frame.generation, record)?,
             (JournalRecord::Create { seen, dir }, None) if !dropped => {
                 let mut log = empty_log(turn, id, dir);
                 log.begins_in(seq);
                 log.set_topic_seen_at(Some(seen));
-                self.dropping.cancel(id);
+                self.cleanup.removals_mut().cancel(id);
                 self.replicas.insert(log);
-                orphans.remove(&id);
+                unknown.remove(&id);
             }
-            (_, None) => drop(orphans.insert(id)),
+            (_, None) => drop(unknown.insert(id)),
         }
         Ok(())
     }
 
-    /// Sync what recovery read, before anything is promised on it: the file's name too, as the start
-    /// that made it may have died before it did.
+    /// Syncs the recovered journal before any promise rests on it. Its name is synced too, because the start that
+    /// created it may have crashed first.
     pub(in crate::storage) fn open_journal(&mut self, turn: &mut Turn, fresh: bool) {
-        self.stage = Stage::Opening { fresh };
+        self.lifecycle.enter(Stage::Opening { fresh });
         let (mut files, dirs) = (vec![self.journal.path().clone()], vec!["journal".into()]);
         files.retain(|_| !planted!(turn, RecoveredJournalNotSynced));
-        self.disk(turn, DiskRequest::SyncMany { files, dirs }, DiskTask::Open);
+        self.ops
+            .submit(turn, DiskRequest::SyncMany { files, dirs }, DiskTask::Open);
     }
 
-    /// The journal is synced: recovery may promise.
-    pub(in crate::storage) fn journal_open(&mut self, turn: &mut Turn, result: DiskResult) {
-        let Stage::Opening { fresh } = self.stage else {
+    /// The journal is synced, so the recovered logs are durable and storage becomes ready.
+    pub(in crate::storage) fn journal_synced(&mut self, turn: &mut Turn, result: DiskResult) {
+        let Stage::Opening { fresh } = self.lifecycle.stage() else {
             return;
         };
         if let Err(error) = result {
             return self.journal_failed(turn, DiskAction::Sync, error);
         }
-        self.journal.opened();
+        self.journal.ring.synced(u64::MAX);
         self.checkpoints
             .opened(self.replicas.logs().map(Log::manifest_bytes).sum());
         for id in Vec::from_iter(self.replicas.keys()) {
             if let Some(replica) = self.replicas.get_mut(&id) {
                 replica.log_mut().open(turn.now.wall_ms);
                 replica.made_durable(replica.log().position());
-                self.owed
-                    .extend(replica.log().can_list_extents().then_some(id));
+                if replica.log().can_list_extents() {
+                    self.checkpoints.owe_manifest(id);
+                }
             }
             if !planted!(turn, StartForgetsPendingUnlinks) {
-                self.let_go(id);
+                self.release_dropped(id);
             }
         }
-        for id in Vec::from_iter(self.dropping.rows.keys().copied()) {
-            match self.dropping.is_durable(id) {
+        for id in self.cleanup.removals().partitions() {
+            match self.cleanup.removals().is_durable(id) {
                 true if planted!(turn, StartForgetsPendingRemovals) => self.forget_dropped(id),
                 true => self.drop_durable(id),
                 false => {
                     self.stage_drop_frame(id);
-                    self.dropping.begin(id);
+                    self.cleanup.removals_mut().begin(id);
                 }
             }
         }
-        self.stage = Stage::Ready;
-        self.tell_opened(turn, fresh);
+        self.lifecycle.enter(Stage::Ready);
+        self.report_opened(turn, fresh);
     }
 
-    pub(in crate::storage) fn tell_opened(&mut self, turn: &mut Turn, fresh: bool) {
+    /// Tells the quorum's shard that this journal is open, and what it holds.
+    pub(in crate::storage) fn report_opened(&mut self, turn: &mut Turn, fresh: bool) {
         let holds = !self.replicas.is_empty();
         let known = self.replicas.logs().map(Log::topic_seen_at);
         let seen = known.filter(|seen| *seen < i64::MAX).max().unwrap_or(-1);
@@ -341,12 +349,6 @@ impl Storage {
             turn.config.quorum(),
             NeighbourMessage::Opened { fresh, holds, seen },
         );
-    }
-
-    /// Whether a completed operation carries a listing or data is the driver's promise.
-    pub(in crate::storage) fn wrong_kind(&mut self, turn: &mut Turn, done: &DiskDone) {
-        let (journal, result) = (self.journal.path().clone(), done.clone());
-        self.fail(turn, HaltCause::UnexpectedDiskResult { journal, result });
     }
 }
 
@@ -357,7 +359,7 @@ mod tests {
     use crate::seed::{Key, Seed};
     use crate::time::{Instant, Now};
 
-    /// Were they freed first, a crash would leave batches of a partition that nothing creates or drops.
+    /// If they were freed first, a crash would leave batches of a partition that nothing creates or drops.
     #[test]
     fn blocks_of_a_partition_whose_drop_is_replayed_stay_until_its_tombstone_is_synced() {
         let (config, mono) = (Config::of_tests(), Instant(1));
@@ -386,6 +388,6 @@ mod tests {
             assert_eq!(replayed, Ok(()));
         }
         assert!(storage.replicas.is_empty());
-        assert_eq!(storage.checkpoints.needed_seq(), Some(3));
+        assert_eq!(storage.checkpoints.log().needed_seq(), Some(3));
     }
 }

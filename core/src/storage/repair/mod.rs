@@ -1,88 +1,95 @@
-//! What the scrubber of a cluster's shard reads next, and when.
+//! The scrubber, which finds damaged segments and repairs them from peers. It runs only in a cluster.
 //!
-//! First comes what a reader suspects. Then, in sweeps, what is marked faulty: it is repaired if it still is, and loses
-//! its mark only when it has been read back. In between it goes round all segments at a bounded rate.
+//! This file chooses what to read next. Ranges in which a client's read has failed come first. Sweeps then read the
+//! ranges that are marked faulty: one that still fails is repaired, and a mark is removed only after a successful read.
+//! In between, a round reads all segments at a bounded rate. `scrub.rs` runs the reads, and `rewrite.rs` the repairs.
 
-pub(super) mod rewrite;
-pub(super) mod scrub;
+mod planted;
+mod rewrite;
+mod scrub;
+
+pub use rewrite::piece_bytes;
 
 use std::collections::BTreeSet;
 use std::ops::Bound::Included;
 
-use super::repair::rewrite::{piece_bytes, Repair};
-use super::replicas::Hosted;
+use rewrite::Repair;
+
 use crate::config::Config;
 use crate::ids::PartitionId;
 use crate::log::{ColdRead, Log, OffsetRange, SegmentVerifier};
+use crate::storage::replicas::Replicas;
 use crate::time::Instant;
 
-/// Between two suspicions, and two sweeps, ms. The latter doubles up to 32 times that while none repairs anything.
-pub const PAUSE_MS: u64 = 50;
-/// A start has other things to read: the first round waits so long at most, ms.
+/// The pause between two suspicions, and between two sweeps. The latter doubles, up to 32 times this, while sweeps
+/// repair nothing.
+const PAUSE_MS: u64 = 50;
+/// The longest delay of the first round. A start has other things to read.
 const FIRST_ROUND_MS: u64 = 60_000;
-/// A read counts as so many bytes at least.
+/// The rate limit counts every read as at least this many bytes.
 const READ_BYTES_MIN: u64 = 32 << 10;
 
 /// Why a range is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cause {
+enum Cause {
     Suspicion,
     Mark,
     Round,
 }
 
-/// Offsets that are being verified.
+/// The verification of a range of offsets.
 #[derive(Clone, Debug)]
-pub struct Check {
-    pub(super) cause: Cause,
-    pub(super) walk: SegmentVerifier,
-    pub(super) to: i64,
-    pub(super) read: Option<ColdRead>,
+struct Check {
+    cause: Cause,
+    verifier: SegmentVerifier,
+    to: i64,
+    read: Option<ColdRead>,
 }
 
 #[derive(Clone, Debug)]
-pub enum Task {
+enum Task {
     Check(Check),
     Repair(Repair),
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Scrubber {
-    pub(super) task: Option<(PartitionId, Task)>,
-    /// An operation is at the disk, maybe of a task that is over.
-    pub(super) waits: bool,
-    /// When a turn is needed.
-    pub(super) due: Option<Instant>,
-    /// The disk counts as full until then: one that is nearly full says so only now and then.
-    pub(super) full_until: Option<Instant>,
-    /// Logs with a faulty range, as others were last told.
-    pub(super) faulty: Vec<PartitionId>,
+    task: Option<(PartitionId, Task)>,
+    /// A disk operation is in flight, possibly of a task that has ended.
+    waits: bool,
+    /// When the scrubber next needs a turn.
+    due: Option<Instant>,
+    /// The disk counts as full until then, because a nearly full disk fails only now and then.
+    full_until: Option<Instant>,
+    /// The logs that had a faulty range at the last report.
+    faulty: Vec<PartitionId>,
     /// Logs in which damage was found while the journal had no room to mark it.
-    pub(super) unmarked: BTreeSet<PartitionId>,
+    unmarked: BTreeSet<PartitionId>,
     suspicions_at: Instant,
-    /// Where the sweep and the round go on, and when.
+    /// The partition and offset at which the sweep continues.
     sweep: (PartitionId, i64),
     sweep_at: Instant,
-    vain_sweeps: u32,
+    fruitless_sweeps: u32,
     round: (PartitionId, SegmentVerifier),
     round_at: Instant,
-    /// Where the segments of the round's log ended when it came there: it may grow faster than it is read.
+    /// Where the segments of the round's current log ended when the round reached it. The log may grow faster than it
+    /// is read.
     round_to: i64,
-    /// Logs of which the operator knows that they cannot be repaired.
-    pub(super) told: BTreeSet<PartitionId>,
+    /// Logs whose failed repair has been reported.
+    reported: BTreeSet<PartitionId>,
 }
 
 fn check(config: &Config, cause: Cause, OffsetRange { from, to }: OffsetRange) -> Check {
     Check {
         cause,
-        walk: SegmentVerifier::new(from, piece_bytes(config)),
+        verifier: SegmentVerifier::new(from, piece_bytes(config)),
         to,
         read: None,
     }
 }
 
-/// When a shard has paid for so many bytes.
-fn paid(config: &Config, now: Instant, bytes: u64) -> Instant {
+/// When the shard's share of the scrub rate has covered `bytes`.
+fn throttled_until(config: &Config, now: Instant, bytes: u64) -> Instant {
     let rate = (config.settings.scrub_bytes / u64::from(config.shards + 1)).max(1);
     now.plus_millis(bytes.saturating_mul(1_000).div_ceil(rate))
 }
@@ -96,8 +103,17 @@ impl Scrubber {
         }
     }
 
-    /// Begin what is due, or else note when something is.
-    pub fn begin(&mut self, config: &Config, now: Instant, logs: &mut Hosted) {
+    /// Whether a disk operation of the scrubber is in flight.
+    pub fn is_at_disk(&self) -> bool {
+        self.waits
+    }
+
+    pub fn deadline(&self) -> Option<Instant> {
+        self.due.into_iter().chain(self.full_until).min()
+    }
+
+    /// Starts the next check that is due, or sets the deadline for it.
+    fn begin(&mut self, config: &Config, now: Instant, logs: &mut Replicas) {
         let suspected = logs.first_suspected();
         let found = suspected
             .filter(|_| self.suspicions_at <= now)
@@ -128,7 +144,7 @@ impl Scrubber {
         &mut self,
         config: &Config,
         now: Instant,
-        logs: &mut Hosted,
+        logs: &mut Replicas,
     ) -> Option<(PartitionId, Check)> {
         logs.faulty_from(PartitionId::default())
             .filter(|_| self.sweep_at <= now)?;
@@ -137,7 +153,7 @@ impl Scrubber {
             let offset = log
                 .start()
                 .max(if id == self.sweep.0 { self.sweep.1 } else { 0 });
-            // Else a crash could bring the faulty files back without their mark.
+            // A mark stays until its repair is proved. Otherwise a crash could bring back the faulty files without it.
             let Some(range) = log
                 .faulty()
                 .iter()
@@ -160,45 +176,44 @@ impl Scrubber {
             return Some((id, check(config, Cause::Mark, OffsetRange { from, to })));
         }
         self.sweep = Default::default();
-        self.sweep_at = now.plus_millis(PAUSE_MS << self.vain_sweeps);
-        self.vain_sweeps = (self.vain_sweeps + 1).min(5);
+        self.sweep_at = now.plus_millis(PAUSE_MS << self.fruitless_sweeps);
+        self.fruitless_sweeps = (self.fruitless_sweeps + 1).min(5);
         None
     }
 
-    /// One read, so that nothing else waits for a round.
+    /// A check of the round is a single read, so that suspicions and sweeps never wait for a whole round.
     fn next_of_round(
         &mut self,
         config: &Config,
         now: Instant,
-        logs: &Hosted,
+        logs: &Replicas,
     ) -> Option<(PartitionId, Check)> {
         if now < self.round_at {
             return None;
         }
-        let (at, mut walk) = std::mem::take(&mut self.round);
+        let (at, mut verifier) = std::mem::take(&mut self.round);
         for log in logs.logs_from(Included(at)) {
             if log.id() != at || self.round_to == 0 {
-                (walk, self.round_to) = (
+                (verifier, self.round_to) = (
                     SegmentVerifier::new(0, piece_bytes(config)),
                     log.tail_start(),
                 );
             }
-            if let Some(read) = walk
+            if let Some(read) = verifier
                 .next_read(log)
-                .filter(|_| walk.offset() < self.round_to)
+                .filter(|_| verifier.offset() < self.round_to)
             {
                 let bytes = read.index_bytes() + read.expected_bytes(0) as u64;
-                self.round_at = if planted!(config, ScrubberUnthrottled) {
-                    now
-                } else {
-                    paid(config, now, bytes.max(READ_BYTES_MIN))
-                };
+                self.round_at = throttled_until(config, now, bytes.max(READ_BYTES_MIN));
+                if planted!(config, ScrubberUnthrottled) {
+                    self.round_at = now;
+                }
                 self.round.0 = log.id();
                 return Some((
                     log.id(),
                     Check {
                         cause: Cause::Round,
-                        walk,
+                        verifier,
                         to: i64::MAX,
                         read: None,
                     },
@@ -209,38 +224,41 @@ impl Scrubber {
         None
     }
 
-    /// A check is over, and has ended at something faulty or not.
-    pub fn checked(&mut self, log: &mut Log, mut check: Check, is_faulty: bool) {
+    /// Ends a check. `is_faulty` says that it stopped at damage.
+    fn checked(&mut self, log: &mut Log, mut check: Check, is_faulty: bool) {
         match check.cause {
             Cause::Suspicion => log.end_suspicion(),
             Cause::Mark => {}
             Cause::Round => {
-                // Its repair reads the rest.
-                if let Some(segment) = log.segment_at(check.walk.offset()).filter(|_| is_faulty) {
-                    check.walk.skip_to(segment.end);
+                // The repair will read the rest of a faulty segment.
+                if let Some(segment) = log
+                    .segment_at(check.verifier.offset())
+                    .filter(|_| is_faulty)
+                {
+                    check.verifier.skip_to(segment.end);
                 }
-                self.round = (log.id(), check.walk);
+                self.round = (log.id(), check.verifier);
             }
         }
     }
 
-    /// This log is gone. Another of its name may come.
+    /// Forgets a dropped log. The same partition may be hosted again.
     pub fn forget(&mut self, id: PartitionId) {
         self.task.take_if(|(of, _)| *of == id);
-        self.told.remove(&id);
+        self.reported.remove(&id);
         self.unmarked.remove(&id);
         if self.round.0 == id {
             self.round_to = 0;
         }
     }
 
-    /// Something was newly marked, or repaired: the next sweep is worth its while.
-    pub fn hurry(&mut self, now: Instant) {
-        (self.vain_sweeps, self.sweep_at) = (0, now);
+    /// Makes the next sweep due now, after a new mark or a successful repair.
+    fn sweep_soon(&mut self, now: Instant) {
+        (self.fruitless_sweeps, self.sweep_at) = (0, now);
     }
 
-    /// A repair has failed after it had written so many bytes. Such work is bounded as a round is.
-    pub fn wasted(&mut self, config: &Config, now: Instant, bytes: u64) {
-        self.sweep_at = self.sweep_at.max(paid(config, now, bytes));
+    /// Charges the bytes that a failed repair wrote against the scrub rate.
+    fn charge_failed_repair(&mut self, config: &Config, now: Instant, bytes: u64) {
+        self.sweep_at = self.sweep_at.max(throttled_until(config, now, bytes));
     }
 }

@@ -1,9 +1,9 @@
-//! The repair of one segment: it is written anew under another name, of its own batches where they can be read and of
-//! peers' where not, and swapped in as a compacted one is (`log/compaction/rewrite.rs`).
+//! Repairs one segment. It is rewritten under a new name, from its own batches where they are readable and from a
+//! peer's where not, and swapped in like a compacted segment (`log/compaction/rewrite.rs`).
 //!
-//! The faulty files stay, and serve readers and peers, until a start would find the new ones. So replicas that are
-//! damaged at different places repair each other, and a repair that fails has given nothing up. It has one thing under
-//! way at a time; it says what it needs next, and is told the outcome.
+//! The faulty files keep serving readers and peers until the swap is proved. Replicas that are damaged in different
+//! places can therefore repair each other, and a failed repair loses nothing. A repair has one operation in flight at a
+//! time.
 
 use std::collections::VecDeque;
 
@@ -15,7 +15,7 @@ use crate::contract::peer::Copied;
 use crate::disk::{DiskRequest, DiskResult};
 use crate::log::{ColdRead, Log, Segment, SegmentName, SegmentVerifier, Verified};
 
-/// Bytes that are read, or sent by a peer, at once.
+/// The size of one read, and of one copy from a peer.
 pub fn piece_bytes(config: &Config) -> u64 {
     (config.journal_max_bytes / 64).min(1 << 20)
 }
@@ -23,18 +23,18 @@ pub fn piece_bytes(config: &Config) -> u64 {
 /// What a repair needs next.
 #[derive(Debug)]
 pub enum Need {
-    /// A peer's batches: [`Repair::wanted`].
+    /// A peer's batches, from [`Repair::wanted`] on.
     Copy,
-    /// The log's folder looked through, and no write-behind under way.
+    /// A completed orphan scan of the log's directory, and no write-behind in progress.
     Quiet,
     Disk(DiskRequest),
-    /// Nothing: this segment was replaced.
+    /// Nothing. The repair is complete, and has replaced this segment.
     Swapped(Vec<SegmentName>),
-    /// The log has changed under it.
+    /// Nothing. The log has changed in a way that ends the repair.
     Overtaken,
 }
 
-/// The segment that is being written, in place of one that ends at `end`.
+/// The segment being written. It replaces the `old` one, which ends at `end`.
 #[derive(Clone, Debug)]
 struct Output {
     segment: Segment,
@@ -44,21 +44,21 @@ struct Output {
 
 #[derive(Clone, Debug)]
 pub struct Repair {
-    walk: SegmentVerifier,
-    /// What stands at the walk's offset cannot be read here.
+    verifier: SegmentVerifier,
+    /// The batch at the verifier's offset is unreadable here.
     wants_copy: bool,
-    /// `None` until a peer has shown that it can help: else gigabytes would be written again and again for nothing.
+    /// `None` until a peer has shown that it can help. Otherwise every retry could write gigabytes for nothing.
     output: Option<Output>,
     read: Option<ColdRead>,
     writes: VecDeque<DiskRequest>,
 }
 
 impl Repair {
-    /// Of the segment in which this offset is faulty.
+    /// A repair of the segment in which this offset is faulty.
     pub fn new(config: &Config, offset: i64) -> Repair {
-        let walk = SegmentVerifier::new(offset, piece_bytes(config));
+        let verifier = SegmentVerifier::new(offset, piece_bytes(config));
         Repair {
-            walk,
+            verifier,
             wants_copy: true,
             output: None,
             read: None,
@@ -66,20 +66,20 @@ impl Repair {
         }
     }
 
-    /// The offset from which it waits for a peer's batches.
+    /// The offset from which the repair needs a peer's batches.
     pub fn wanted(&self) -> Option<i64> {
-        self.wants_copy.then_some(self.walk.offset())
+        self.wants_copy.then_some(self.verifier.offset())
     }
 
-    /// The segment that it has begun, and not swapped in.
+    /// The segment that was begun but not swapped in.
     pub fn unfinished(&self) -> Option<&Segment> {
         self.output.as_ref().map(|it| &it.segment)
     }
 
-    /// What it needs next; nothing of it is at the disk.
+    /// Returns what the repair needs next. No disk operation may be in flight.
     pub fn next(&mut self, log: &mut Log) -> Need {
         if self.wants_copy {
-            return if self.walk.offset() < log.start() {
+            return if self.verifier.offset() < log.start() {
                 Need::Overtaken
             } else {
                 Need::Copy
@@ -92,18 +92,18 @@ impl Repair {
             if log.job().is_some() || !log.orphans_scanned() {
                 return Need::Quiet;
             }
-            if !log.unpin(self.walk.offset()) {
+            if !log.unpin(self.verifier.offset()) {
                 return Need::Overtaken;
             }
-            let Some((segment, old, end)) = log.begin_repair(self.walk.offset()) else {
+            let Some((segment, old, end)) = log.begin_repair(self.verifier.offset()) else {
                 return Need::Overtaken;
             };
-            self.walk.skip_to(segment.base);
+            self.verifier.skip_to(segment.base);
             self.output = Some(Output { segment, old, end });
             return self.next(log);
         };
         if segment.end < *end {
-            self.read = self.walk.next_read(log).filter(|_| log.start() < *end);
+            self.read = self.verifier.next_read(log).filter(|_| log.start() < *end);
             return self
                 .read
                 .as_ref()
@@ -115,10 +115,10 @@ impl Repair {
             .map_or(Need::Overtaken, |it| Need::Swapped(it.old))
     }
 
-    /// What it had asked of the disk has ended.
+    /// The repair's disk operation has completed.
     ///
     /// # Errors
-    /// Why it cannot go on.
+    /// The reason, for the operator, if a write failed.
     pub fn disk_done(
         &mut self,
         log: &Log,
@@ -133,7 +133,7 @@ impl Repair {
                 Err(format!("its new files cannot be written: {it:?}"))
             });
         };
-        match self.walk.read_done(log, &read, result) {
+        match self.verifier.read_done(log, &read, result) {
             Verified::Nothing => {}
             Verified::Whole(_, batches) => self.add(log, config, batches),
             Verified::Faulty(_) => self.wants_copy = true,
@@ -141,15 +141,15 @@ impl Repair {
         Ok(())
     }
 
-    /// A peer has answered what it wants. False if that is of no use.
+    /// Takes a peer's batches. Returns false if none of them is usable.
     pub fn copied(&mut self, log: &Log, config: &Config, copy: &Copied) -> bool {
-        let batches = own_batches(log, copy, self.unfinished().map_or(0, |it| it.end));
+        let batches = usable_batches(log, copy, self.unfinished().map_or(0, |it| it.end));
         self.wants_copy = batches.is_empty();
         self.add(log, config, batches);
         !self.wants_copy
     }
 
-    /// These batches follow what the new segment has; they may go beyond its end.
+    /// Appends batches to the new segment, and leaves out those beyond its end.
     fn add(&mut self, log: &Log, config: &Config, mut batches: Vec<Bytes>) {
         let Some(Output { segment, end, .. }) =
             self.output.as_mut().filter(|_| !batches.is_empty())
@@ -166,8 +166,8 @@ impl Repair {
                 .into_iter()
                 .flatten(),
         );
-        if self.walk.offset() != segment.end {
-            self.walk.skip_to(segment.end);
+        if self.verifier.offset() != segment.end {
+            self.verifier.skip_to(segment.end);
         }
         if segment.end == *end && !planted!(config, RepairedSegmentNotSynced) {
             self.writes.push_back(log.sync_rewritten(segment.name()));
@@ -175,22 +175,22 @@ impl Repair {
     }
 }
 
-/// The first batches of a copy, as far as they are whole, in order from `floor` on, and of this log.
+/// The leading batches of a copy that are intact, in order from `floor` on, and part of this log.
 ///
-/// Two batches of one offset and epoch are the same, so a peer need not know that they are committed. Where compaction
-/// has left gaps the epochs here may be too few, and the peer's high watermark has to do.
-fn own_batches(log: &Log, copy: &Copied, mut floor: i64) -> Vec<Bytes> {
+/// Two batches with the same offset and epoch are identical, so the peer need not know that they are committed. Where
+/// compaction has left gaps the local epochs may be incomplete, and the peer's high watermark decides instead.
+fn usable_batches(log: &Log, copy: &Copied, mut floor: i64) -> Vec<Bytes> {
     let (mut bytes, mut end) = (Bytes::from(copy.batches.concat()), copy.asked.offset);
     let next = || {
-        let head = verify(&bytes).ok()?;
-        let follows = head.next_offset() > end && head.base_offset >= floor;
-        let has_gaps = log.config().compacts || head.base_offset > end;
-        (end, floor) = (head.next_offset(), head.next_offset());
+        let header = verify(&bytes).ok()?;
+        let follows = header.next_offset() > end && header.base_offset >= floor;
+        let has_gaps = log.config().compacts || header.base_offset > end;
+        (end, floor) = (header.next_offset(), header.next_offset());
         let is_of_epoch =
-            head.leader_epoch == log.epoch_before(end) || planted!(log, RepairIgnoresEpoch);
+            header.leader_epoch == log.epoch_before(end) || planted!(log, RepairIgnoresEpoch);
         let is_own = is_of_epoch && end <= log.committed();
         (follows && (is_own || (has_gaps && end <= copy.high_watermark)))
-            .then(|| bytes.split_to(head.size))
+            .then(|| bytes.split_to(header.size))
     };
     std::iter::from_fn(next).collect()
 }

@@ -1,4 +1,4 @@
-//! The scrubber (`scrubber.rs`) and its repairs (`repair.rs`) at work. A broker that is alone has neither.
+//! Runs the scrubber's reads and repairs, marks the damage that they find, and reports each replica's health.
 
 use super::rewrite::{Need, Repair};
 use super::{Cause, Check, Task, PAUSE_MS};
@@ -7,23 +7,25 @@ use crate::contract::Note;
 use crate::disk::{DiskRequest, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::{OffsetRange, Verified};
-use crate::storage::{DiskTask, Storage};
+use crate::storage::disk_ops::DiskTask;
+use crate::storage::Storage;
 use crate::turn::Turn;
 
-/// See `Scrubber::full_until`, ms.
+/// How long the disk counts as full after the last sign of it.
 const FULL_FOR_MS: u64 = 3_000;
 
 impl Storage {
-    /// Another replica had better lead: this one cannot read all that it holds, or will soon take no more.
+    /// Whether another replica should lead, because this one cannot read all its records or will soon refuse batches.
     pub fn is_unhealthy(&self, id: PartitionId) -> bool {
         let is_damaged = self.replicas.log(&id).is_some_and(|it| {
             (!it.faulty().is_empty() && !planted!(it, DamagedReplicaKeepsLeading))
-                || (self.failing.contains(&id) && !planted!(it, UnwritableReplicaKeepsLeading))
+                || (self.write_behind.is_failing(id)
+                    && !planted!(it, UnwritableReplicaKeepsLeading))
         });
         is_damaged || self.scrubber.full_until.is_some()
     }
 
-    /// It is known not to be able to read all that it holds.
+    /// Whether this replica is known to have unreadable records.
     pub fn is_faulty(&self, id: PartitionId) -> bool {
         self.scrubber.unmarked.contains(&id)
             || self
@@ -32,9 +34,9 @@ impl Storage {
                 .is_some_and(|it| !it.faulty().is_empty())
     }
 
-    /// What a reader of this log has failed at is in the scrubber's hands: it is to try again.
+    /// Whether the scrubber is handling a failed read of this log, so that the reader should retry.
     pub fn may_be_repaired(&self, id: PartitionId) -> bool {
-        self.unreplicated.has_peers()
+        self.backlog.has_peers()
             && self
                 .replicas
                 .log(&id)
@@ -43,26 +45,26 @@ impl Storage {
 
     fn watch_space(&mut self, turn: &Turn) {
         let (now, before) = (turn.now.mono, self.scrubber.full_until);
-        // A tail that can be neither written behind nor carried stops all of its shard.
-        let is_blocked = !self.failing.is_empty() && !self.has_space_for(0, false);
-        self.scrubber.full_until =
-            match (self.disk_full || is_blocked) && !planted!(turn, FullDiskKeepsLeading) {
-                true => Some(now.plus_millis(FULL_FOR_MS)),
-                false => before.filter(|until| now < *until),
-            };
+        // A tail that can be neither written behind nor carried blocks its whole shard.
+        let is_blocked = self.write_behind.any_failing() && !self.has_space_for(0, false);
+        self.scrubber.full_until = match (self.write_behind.is_disk_full() || is_blocked)
+            && !planted!(turn, FullDiskKeepsLeading)
+        {
+            true => Some(now.plus_millis(FULL_FOR_MS)),
+            false => before.filter(|until| now < *until),
+        };
         if before.is_some() != self.scrubber.full_until.is_some() {
-            self.replicas
-                .keys()
-                .for_each(|id| self.unreplicated.touch(id));
+            self.replicas.keys().for_each(|id| self.backlog.touch(id));
         }
     }
 
-    /// Ledgers and peers hear of a log that is whole again, be it that its start has passed the damage.
+    /// Tells ledgers and peers when a log has no faulty range any more, even if only because its start has passed the
+    /// damage.
     fn watch_marks(&mut self, turn: &mut Turn) {
-        // Whoever comes to such damage next has it marked.
+        // The journal has space again, so the next read of such damage will mark it.
         if !self.scrubber.unmarked.is_empty() && self.has_space_for(0, false) {
             for id in std::mem::take(&mut self.scrubber.unmarked) {
-                self.unreplicated.touch(id);
+                self.backlog.touch(id);
             }
         }
         let faulty = self.replicas.faulty();
@@ -74,13 +76,13 @@ impl Storage {
             .into_iter()
             .filter(|it| faulty.binary_search(it).is_err())
         {
-            self.scrubber.told.remove(&id);
+            self.scrubber.reported.remove(&id);
             self.change_replica(id, |_| false);
         }
         self.scrubber.faulty = faulty;
     }
 
-    /// Go on, until the disk, a peer or the time is waited for.
+    /// Advances the scrubber until it waits for the disk, a peer or a deadline.
     pub(in crate::storage) fn scrub(&mut self, turn: &mut Turn) {
         if turn.config.is_alone() || !(turn.has_metadata() || turn.config.is_quorum()) {
             return;
@@ -88,15 +90,15 @@ impl Storage {
         self.watch_space(turn);
         self.watch_marks(turn);
         self.scrubber.due = None;
-        while !self.scrubber.waits && !self.stopping {
+        while !self.scrubber.waits && !self.lifecycle.is_stopping() {
             if self.scrubber.task.is_none() {
                 self.scrubber
                     .begin(turn.config, turn.now.mono, &mut self.replicas);
             }
             match self.scrubber.task.take() {
                 None => return,
-                Some((id, Task::Check(check))) => self.go_on_checking(turn, id, check),
-                Some((id, Task::Repair(repair))) => self.go_on_repairing(turn, id, repair),
+                Some((id, Task::Check(check))) => self.continue_check(turn, id, check),
+                Some((id, Task::Repair(repair))) => self.continue_repair(turn, id, repair),
             }
             if self.scrubber.task.is_some() {
                 return;
@@ -106,17 +108,17 @@ impl Storage {
 
     fn scrub_disk(&mut self, turn: &mut Turn, id: PartitionId, request: DiskRequest) {
         self.scrubber.waits = true;
-        self.disk(turn, request, DiskTask::Scrub(id));
+        self.ops.submit(turn, request, DiskTask::Scrub(id));
     }
 
-    fn go_on_checking(&mut self, turn: &mut Turn, id: PartitionId, mut check: Check) {
+    fn continue_check(&mut self, turn: &mut Turn, id: PartitionId, mut check: Check) {
         let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };
         check.read = check
-            .walk
+            .verifier
             .next_read(log)
-            .filter(|_| check.walk.offset() < check.to);
+            .filter(|_| check.verifier.offset() < check.to);
         let Some(mut request) = check.read.as_ref().map(|it| it.request()) else {
             self.scrubber.checked(log, check, false);
             // A ledger may wait for the end of a suspicion.
@@ -129,7 +131,7 @@ impl Storage {
         self.scrubber.task = Some((id, Task::Check(check)));
     }
 
-    /// An operation of the scrubber has ended.
+    /// A disk operation of the scrubber has completed.
     pub(in crate::storage) fn scrub_step(&mut self, turn: &mut Turn, result: DiskResult) {
         self.scrubber.waits = false;
         match self.scrubber.task.take() {
@@ -158,7 +160,7 @@ impl Storage {
         let (Some(log), Some(read)) = (self.replicas.log_mut(&id), check.read.take()) else {
             return;
         };
-        let (found, cause) = (check.walk.read_done(log, &read, result), check.cause);
+        let (found, cause) = (check.verifier.read_done(log, &read, result), check.cause);
         let (is_faulty, start, marks) = (
             matches!(found, Verified::Faulty(_)),
             log.start(),
@@ -181,7 +183,7 @@ impl Storage {
                 self.mark_range(id, range, true);
                 if !self.is_faulty(id) {
                     self.scrubber.unmarked.insert(id);
-                    self.unreplicated.touch(id);
+                    self.backlog.touch(id);
                 }
                 if self
                     .replicas
@@ -191,10 +193,12 @@ impl Storage {
                     turn.out.notes.push(Note::FaultyRange {
                         file: read.file().to_string(),
                     });
-                    self.scrubber.hurry(turn.now.mono);
+                    self.scrubber.sweep_soon(turn.now.mono);
                 }
                 if cause == Cause::Mark {
-                    self.end_pass_of(turn, id);
+                    if self.cleaner.is_cleaning(id) {
+                        self.abort_pass(turn);
+                    }
                     self.scrubber.task =
                         Some((id, Task::Repair(Repair::new(turn.config, range.from))));
                 }
@@ -203,15 +207,15 @@ impl Storage {
         }
     }
 
-    fn go_on_repairing(&mut self, turn: &mut Turn, id: PartitionId, mut repair: Repair) {
-        self.list_through(turn, id, i64::MAX);
+    fn continue_repair(&mut self, turn: &mut Turn, id: PartitionId, mut repair: Repair) {
+        self.list_extents(turn, id, i64::MAX);
         let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };
         match repair.next(log) {
             Need::Copy => {}
             Need::Quiet if log.job().is_some() => {}
-            Need::Quiet if self.failing.contains(&id) => {
+            Need::Quiet if self.write_behind.is_failing(id) => {
                 return self.end_repair(
                     turn,
                     id,
@@ -220,7 +224,7 @@ impl Storage {
                 );
             }
             Need::Quiet => {
-                self.look_for_strays(turn, id, false);
+                self.scan_for_orphans(turn, id, false);
                 self.scrubber.due = Some(turn.now.mono.plus_millis(PAUSE_MS));
             }
             Need::Disk(request) => self.scrub_disk(turn, id, request),
@@ -229,15 +233,15 @@ impl Storage {
                 turn.out.notes.extend(old.iter().map(|it| Note::Repaired {
                     file: log.segment_path(*it).to_string(),
                 }));
-                self.scrubber.told.remove(&id);
-                self.scrubber.hurry(turn.now.mono);
-                return self.swapped(id, old);
+                self.scrubber.reported.remove(&id);
+                self.scrubber.sweep_soon(turn.now.mono);
+                return self.stage_swap(id, old);
             }
         }
         self.scrubber.task = Some((id, Task::Repair(repair)));
     }
 
-    /// It has changed nothing, for this reason if it has failed. A later sweep begins it again.
+    /// Abandons a repair, which has changed nothing, and reports its first `failure`. A later sweep retries it.
     fn end_repair(
         &mut self,
         turn: &mut Turn,
@@ -248,9 +252,9 @@ impl Storage {
         let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };
-        if let Some(why) = failure
-            .filter(|_| self.scrubber.told.insert(id) && !planted!(turn, UnrepairableNotReported))
-        {
+        if let Some(why) = failure.filter(|_| {
+            self.scrubber.reported.insert(id) && !planted!(turn, UnrepairableNotReported)
+        }) {
             turn.out.notes.push(Note::CannotRepair {
                 dir: log.dir().into(),
                 why,
@@ -259,12 +263,12 @@ impl Storage {
         if let Some(segment) = repair.unfinished() {
             log.release_replaced(&[segment.name()]);
             self.scrubber
-                .wasted(turn.config, turn.now.mono, segment.size);
-            self.let_go(id);
+                .charge_failed_repair(turn.config, turn.now.mono, segment.size);
+            self.release_dropped(id);
         }
     }
 
-    /// What a repair waits for. [`Storage::take_copy`] or [`Storage::copy_unavailable`] follows.
+    /// The batches that a repair needs from a peer. [`Storage::take_copy`] or [`Storage::copy_unavailable`] follows.
     pub fn wanted_copy(&self) -> Option<CopyWanted> {
         match &self.scrubber.task {
             Some((id, Task::Repair(repair))) => Some(CopyWanted {
@@ -275,7 +279,7 @@ impl Storage {
         }
     }
 
-    /// A peer has answered, maybe late, or with nothing.
+    /// Takes a peer's response, which may be late or empty.
     pub fn take_copy(&mut self, turn: &Turn, copy: &Copied) {
         let CopyWanted { id, offset } = copy.asked;
         let replica = self
@@ -286,7 +290,8 @@ impl Storage {
         else {
             return;
         };
-        // The peer has deleted it by retention or at a leader's word, and a leader would never hear of that otherwise.
+        // The peer has deleted these offsets, by retention or for a leader. A leader would not learn that in any other
+        // way.
         let is_deleted = offset.max(replica.log().pending_start()) < copy.start
             && (copy.start <= replica.high_watermark()
                 || planted!(turn, RepairTrustsPeersLogStart));
@@ -298,7 +303,7 @@ impl Storage {
         }
     }
 
-    /// No peer has sent what is wanted.
+    /// No peer has sent the batches that the repair needs.
     pub fn copy_unavailable(&mut self, turn: &mut Turn) {
         let Some(CopyWanted { id, offset }) = self.wanted_copy() else {
             return;
@@ -311,12 +316,8 @@ impl Storage {
             let why = format!("no other replica that answers can read offset {offset}");
             self.end_repair(turn, id, &repair, is_needed.then_some(why));
         }
-        let segment = self.replicas.log(&id).and_then(|it| it.segment_at(offset));
-        if let Some(end) = segment
-            .map(|it| it.end)
-            .filter(|_| planted!(turn, DeleteUnrepairable))
-        {
-            self.stage_log_start(id, end, None);
+        if planted!(turn, DeleteUnrepairable) {
+            self.delete_segment_at(id, offset);
         }
     }
 }

@@ -1,5 +1,7 @@
-//! Partitions are hosted here, and are not any more, as the committed metadata says.
+//! Creates, configures and drops the replicas of a shard as the committed metadata changes, and sets their roles.
 
+use super::planted::{dir_without_topic_id, last_epoch_or, with_whole_name};
+use super::Released;
 use crate::contract::Note;
 use crate::ids::{NodeId, PartitionId};
 use crate::log::format::frame::{JournalRecord, METADATA_DIR, TOPICS};
@@ -9,13 +11,15 @@ use crate::metadata::{
 };
 use crate::partition::{CommitRule, Leadership};
 use crate::storage::journal::Change;
-use crate::storage::{Released, Storage};
+use crate::storage::Storage;
 use crate::turn::Turn;
 
-/// A compacted log that was last seen by this metadata offset is fetched anew, as tombstones may have gone that it never had: this
-/// broker was no replica for a while, or its folder is an older copy. So is a log that has had an unclean election, whose winner may
-/// be back with the folder that it had before. Either is kept while nobody leads.
-fn stale_to(turn: &Turn, image: &Image, topic: &Topic, state: &PartitionState) -> Option<i64> {
+/// A local log that last saw its topic at or before the returned metadata offset must be fetched again.
+///
+/// This applies if the broker was no replica for a while, or its data directory is an older copy. A compacted log may
+/// then have missed tombstones that the leader has since removed. After an unclean election, the winner may come back
+/// with the directory that it had before.
+fn stale_up_to(turn: &Turn, image: &Image, topic: &Topic, state: &PartitionState) -> Option<i64> {
     let me = turn.config.node;
     let may_differ = topic.effective().compacts
         || (state.loss.is_some() && !planted!(turn, StaleLogKeptAfterDataLoss));
@@ -34,7 +38,8 @@ fn stale_to(turn: &Turn, image: &Image, topic: &Topic, state: &PartitionState) -
 }
 
 impl Storage {
-    /// Committed metadata up to `offset` makes this image: partitions come and go with it.
+    /// Applies the committed `records` that lead to `image` at `offset`. The `first` image after a start is compared
+    /// with all hosted replicas.
     pub fn apply_metadata(
         &mut self,
         turn: &mut Turn,
@@ -45,18 +50,18 @@ impl Storage {
     ) {
         let touched: Vec<PartitionId> = match first {
             true => self.replicas.keys().collect(),
-            false => self.touched(records),
+            false => self.of_removed_topics(records),
         };
         for id in touched {
             if image.topic_of(id).is_none() {
-                self.miss_topic(turn, id, first, offset);
+                self.topic_missing(turn, id, first, offset);
             }
         }
-        self.host_new(turn, image, first, records);
+        self.apply_partitions(turn, image, first, records);
     }
 
-    /// The metadata has gone back to this offset: partitions that were seen later get a manifest which says that no
-    /// metadata can tell of their deletion, until some has their topic again.
+    /// The metadata log ends at `offset`, earlier than some replicas have seen. Each of these gets a manifest which
+    /// says that no image can prove its deletion until an image contains its topic again.
     pub fn metadata_rolled_back(&mut self, offset: i64) {
         let ahead = self
             .replicas
@@ -71,10 +76,10 @@ impl Storage {
                 self.stage_manifest(id);
             }
         }
-        self.owes_opened = true;
+        self.lifecycle.owe_report();
     }
 
-    fn touched(&self, records: &[Record]) -> Vec<PartitionId> {
+    fn of_removed_topics(&self, records: &[Record]) -> Vec<PartitionId> {
         let removed = records.iter().filter_map(|record| match record {
             Record::RemoveTopic(RemoveTopicRecord { id }) => Some(*id),
             _ => None,
@@ -90,8 +95,14 @@ impl Storage {
         removed.flat_map(hosted).collect()
     }
 
-    /// Host what the image gives this shard: the partitions that the records name, or all.
-    fn host_new(&mut self, turn: &mut Turn, image: &Image, first: bool, records: &[Record]) {
+    /// Applies the state of the partitions that the records name, or of all partitions, if they belong to this shard.
+    fn apply_partitions(
+        &mut self,
+        turn: &mut Turn,
+        image: &Image,
+        first: bool,
+        records: &[Record],
+    ) {
         let named = records.iter().filter_map(|record| match record {
             Record::Partitions(it) => Some((it.topic, it.first..it.end())),
             Record::Topic(it) if !planted!(turn, ConfigChangeNotApplied) => {
@@ -111,51 +122,55 @@ impl Storage {
             .into_iter()
             .flat_map(|(topic, range)| range.map(move |index| PartitionId { topic, index }));
         for id in ids.filter(|id| shard_of(*id, turn.config.shards) == turn.config.shard.0) {
-            self.follow_partition(turn, image, id);
+            self.apply_partition(turn, image, id);
         }
     }
 
-    fn follow_partition(&mut self, turn: &mut Turn, image: &Image, id: PartitionId) {
+    fn apply_partition(&mut self, turn: &mut Turn, image: &Image, id: PartitionId) {
         let (Some(topic), Some(state)) = (image.topic_of(id), image.partition(id)) else {
             return;
         };
         let me = turn.config.node;
-        let stale_to = stale_to(turn, image, topic, state);
-        if !turn.config.is_alone() && !self.make_way(turn, id, state, stale_to) {
+        let stale_up_to = stale_up_to(turn, image, topic, state);
+        if !turn.config.is_alone() && !self.drop_if_obsolete(turn, id, state, stale_up_to) {
             return;
         }
-        let still_stale = stale_to.filter(|at| {
+        let still_stale = stale_up_to.filter(|at| {
             self.replicas
                 .log(&id)
                 .is_some_and(|it| it.topic_seen_at() <= *at)
         });
         let (mut config, only) = (*topic.effective(), state.replicas == [me]);
-        // A replica stays in the ISR after a loss of power, so it must have lost nothing.
+        // A replica stays in the ISR after a power loss, so a replicated partition always syncs.
         if !only {
             config.flush_messages = 1;
         }
-        let dir = match planted!(turn, DirectoryNameWithoutTopicId) {
-            true => format!("{TOPICS}/{}-{}", topic.name(), id.index),
-            false if planted!(turn, DirectoryNameNotShortened) => {
-                folder_of("", id).replace('/', &format!("/{}", topic.name()))
-            }
-            false => folder_of(topic.name(), id),
+        let name = topic.name();
+        let dir = log_dir_of(name, id);
+        let dir = if planted!(turn, DirectoryNameWithoutTopicId) {
+            dir_without_topic_id(name, id)
+        } else {
+            dir
+        };
+        let dir = if planted!(turn, DirectoryNameNotShortened) {
+            with_whole_name(&log_dir_of("", id), name)
+        } else {
+            dir
         };
         self.host(turn, id, dir, config);
-        let Some(replica) = self.replicas.get_mut(&id) else {
+        let Some(log) = self.replicas.log_mut(&id) else {
             return;
         };
-        self.owed.extend(
-            replica
-                .log_mut()
-                .set_topic_seen_at(still_stale.or(Some(image.offset())))
-                .then_some(id),
-        );
-        let mut epoch = state.leader_epoch;
-        if planted!(turn, LeaderKeepsEpochAfterRestart) {
-            epoch = replica.log().epochs().last().map_or(epoch, |last| last.0);
+        if log.set_topic_seen_at(still_stale.or(Some(image.offset()))) {
+            self.checkpoints.owe_manifest(id);
         }
-        if state.leader != me || (self.stopping && !only) {
+        let epoch = state.leader_epoch;
+        let epoch = if planted!(turn, LeaderKeepsEpochAfterRestart) {
+            last_epoch_or(log, epoch)
+        } else {
+            epoch
+        };
+        if state.leader != me || (self.lifecycle.is_stopping() && !only) {
             return self.resign(id, epoch);
         }
         let others = state
@@ -177,20 +192,23 @@ impl Storage {
         );
     }
 
-    /// A log goes that this broker is no replica of any more, or that an unclean election has made void: what is committed
-    /// cannot be cut off. True if the partition is to be hosted here, and nothing is left in its folder of an earlier log.
-    fn make_way(
+    /// Drops the local log if this broker is no longer a replica, or if the log is stale or void after an unclean
+    /// election. Truncation is no option, because it never removes committed records. A stale log is kept while the
+    /// partition has no leader.
+    ///
+    /// Returns true if the partition is to be hosted now, which needs the directory of any earlier log to be gone.
+    fn drop_if_obsolete(
         &mut self,
         turn: &mut Turn,
         id: PartitionId,
         state: &PartitionState,
-        stale_to: Option<i64>,
+        stale_up_to: Option<i64>,
     ) -> bool {
         let me = turn.config.node;
         let is_wanted = state.replicas.contains(&me);
         let is_stale = |log: &Log| {
             state.leader != NodeId::NONE
-                && stale_to.is_some_and(|offset| log.topic_seen_at() <= offset)
+                && stale_up_to.is_some_and(|offset| log.topic_seen_at() <= offset)
         };
         let loss_since = |log: &Log| state.loss.filter(|it| log.topic_seen_at() <= it.offset);
         let is_void = |log: &Log| loss_since(log).is_some_and(|it| it.leader != me);
@@ -205,26 +223,28 @@ impl Storage {
                 }));
             self.resign(id, state.leader_epoch);
             self.drop_replica(turn, id);
-            self.cleaner.replaced.retain(|it| it.1 != id);
-            self.failing.remove(&id);
-            // The next start may find that it is a replica again, and must find the log whole or not at all.
-            self.dropping.await_frame(id);
+            self.cleaner.forget_replaced(id);
+            self.write_behind.forget_failure(id);
+            // The next start may find that this broker is a replica again, and must find the log whole or not at all.
+            self.cleanup.removals_mut().await_frame(id);
         }
         let waits = is_wanted
-            && self.dropping.rows.contains_key(&id)
+            && self.cleanup.removals().contains(id)
             && !planted!(turn, ReplicaReturnsBeforeRemoval);
-        self.dropping.returning.extend(waits.then_some(id));
+        if waits {
+            self.cleanup.removals_mut().host_again_later(id);
+        }
         is_wanted && !waits
     }
 
-    /// Host those that have waited for that.
+    /// Hosts the replicas that were waiting for the removal of their earlier directory.
     pub(in crate::storage) fn host_returning(&mut self, turn: &mut Turn) {
-        for id in self.dropping.take_returning() {
-            self.follow_partition(turn, turn.image, id);
+        for id in self.cleanup.removals_mut().take_returning() {
+            self.apply_partition(turn, turn.image, id);
         }
     }
 
-    /// The metadata log is hosted here. Snapshots keep it small.
+    /// Hosts the metadata log. It has no retention, because snapshots keep it small.
     pub fn host_metadata(&mut self, turn: &Turn) {
         let mut config = TopicConfig {
             retention_ms: -1,
@@ -237,15 +257,15 @@ impl Storage {
         self.host(turn, METADATA, METADATA_DIR.into(), config);
     }
 
-    /// The partition is hosted here, with these configs. If it is new it is offline, and its segments will be in `dir`.
+    /// Hosts a partition with this config. A new replica starts offline and keeps its segments in `dir`.
     pub fn host(&mut self, turn: &Turn, id: PartitionId, dir: String, config: TopicConfig) {
         let known = self.replicas.get(&id).is_some();
         if !known {
-            // Older metadata was put back, which has a topic that was deleted since.
-            self.dropping.cancel(id);
+            // Older metadata may have been restored, which still has a topic that was deleted since.
+            self.cleanup.removals_mut().cancel(id);
             self.replicas
                 .insert(Log::empty(id, turn.config.cluster_id, dir));
-            self.to_create.insert(id);
+            self.replicas.to_create.insert(id);
         }
         if let Some(log) = self
             .replicas
@@ -253,16 +273,17 @@ impl Storage {
             .filter(|_| !known || !planted!(turn, RecoveredLogKeepsDefaultConfig))
         {
             log.configure(config, turn.config.knobs);
-            // What was acknowledged under laxer rules does not wait for a sync by those.
+            // Batches that were acknowledged unsynced under the old config are synced now.
             if log.counted_end() > log.durable_end() {
-                self.flush_at = Some(turn.now.mono);
+                self.journal.flush_now(turn.now.mono);
             }
         }
     }
 
-    /// First frames of new partitions. Nothing waits for them, so they leave the reserve to what deletes.
+    /// Stages the `Create` frames of new replicas. No request waits for them, so they stay out of the journal's
+    /// reserve.
     pub(in crate::storage) fn stage_creates(&mut self) {
-        while let Some(id) = self.to_create.first().copied() {
+        while let Some(id) = self.replicas.to_create.first().copied() {
             if !self.has_space_for(0, true) || self.has_enough_staged() {
                 return;
             }
@@ -270,9 +291,10 @@ impl Storage {
         }
     }
 
-    /// Stage this partition's first frame, if that is yet to be done.
+    /// Stages this partition's `Create` frame, unless that has been done.
     pub(in crate::storage) fn stage_create(&mut self, id: PartitionId) {
         if let Some(log) = self
+            .replicas
             .to_create
             .take(&id)
             .and_then(|id| self.replicas.log(&id))
@@ -286,10 +308,10 @@ impl Storage {
         }
     }
 
-    /// Committed metadata up to `offset` does not have the topic of a replica that is here. If it is
-    /// told that the topic was removed, or is further than that which had it, the topic was deleted
-    /// (design.md section 4). Metadata that is not further has gone back: it knows nothing of the topic.
-    fn miss_topic(&mut self, turn: &mut Turn, id: PartitionId, first: bool, offset: i64) {
+    /// The image at `offset` lacks the topic of a hosted replica. Deletion needs proof: a record that removes the
+    /// topic, or an image later than the one in which the replica saw its topic. Otherwise the metadata was rolled
+    /// back, and the replica is quarantined.
+    fn topic_missing(&mut self, turn: &mut Turn, id: PartitionId, first: bool, offset: i64) {
         let Some(replica) = self.replicas.get_mut(&id) else {
             return;
         };
@@ -309,17 +331,17 @@ impl Storage {
         let Some(replica) = self.replicas.remove(&id) else {
             return;
         };
-        self.jobs -= usize::from(
-            replica.log().job().is_some() && !planted!(turn, DeletedPartitionKeepsJobSlot),
-        );
-        self.to_create.remove(&id);
-        self.unreplicated.touch(id);
-        self.stage_drop(turn, replica.log(), false);
-        self.released.push_back(Released::Gone(id));
+        if !planted!(turn, DeletedPartitionKeepsJobSlot) {
+            self.write_behind.abandon_job(replica.log());
+        }
+        self.replicas.to_create.remove(&id);
+        self.backlog.touch(id);
+        self.stage_drop(turn, replica.log(), Some(replica.log().dir()));
+        self.replicas.release(Released::Gone(id));
     }
 }
 
-/// It changes the leader epochs, or the configs, of all partitions.
+/// Whether the record changes the leader epoch or the config of every partition.
 fn concerns_all(record: &Record) -> bool {
     match record {
         Record::Configs(it) => it.resource_type == crate::api::RESOURCE_BROKER,
@@ -327,13 +349,13 @@ fn concerns_all(record: &Record) -> bool {
     }
 }
 
-/// Most characters of a topic's name in a folder's, which every manifest bears.
+/// The most characters of a topic name in a directory name. Every manifest repeats that name.
 const NAME_MAX: usize = 80;
 
-/// The folder of a new replica: the topic's name as far as it fits, the index, and the topic's id. File
-/// systems take names of 255 bytes, and a topic's may have 249. The id alone tells folders apart: names
-/// may be alike as far as they fit, and one name may come again for another topic.
-fn folder_of(name: &str, id: PartitionId) -> String {
+/// The directory of a new replica: the shortened topic name, the partition index and the topic id. File systems allow
+/// 255 bytes, and a topic name may have 249. The id makes the name unique, because shortened names may collide and a
+/// deleted topic's name may be reused.
+fn log_dir_of(name: &str, id: PartitionId) -> String {
     let name: String = name.chars().take(NAME_MAX).collect();
     let topic: String = id
         .topic
@@ -358,27 +380,27 @@ mod tests {
         let long = "n".repeat(249);
         let (one, other) = (long.clone(), format!("{}x", &long[..248]));
         let folders = [
-            folder_of(&one, id(1, 9_999)),
-            folder_of(&other, id(2, 9_999)),
-            folder_of(&one, id(3, 9_999)),
-            folder_of(&one, id(1, 999)),
-            folder_of(&one, id(1, u32::MAX)),
+            log_dir_of(&one, id(1, 9_999)),
+            log_dir_of(&other, id(2, 9_999)),
+            log_dir_of(&one, id(3, 9_999)),
+            log_dir_of(&one, id(1, 999)),
+            log_dir_of(&one, id(1, u32::MAX)),
         ];
         for (at, folder) in folders.iter().enumerate() {
             let name = folder.strip_prefix("topics/").expect("below it");
             assert!(name.len() <= 255, "{name} has {} bytes", name.len());
             assert!(!folders[..at].contains(folder), "{folder} twice");
         }
-        let short = folder_of("a.b_c", id(0xab, 3));
+        let short = log_dir_of("a.b_c", id(0xab, 3));
         assert_eq!(short, "topics/a.b_c-3.abababababababababababababababab");
         // An id that begins alike is another id: the whole of it is in the name.
         let mut last = [7; 16];
         last[15] = 8;
         let (id, index) = (Uuid(last), 0);
-        let twin = folder_of("a", PartitionId { topic: id, index });
+        let twin = log_dir_of("a", PartitionId { topic: id, index });
         assert_ne!(
             twin,
-            folder_of(
+            log_dir_of(
                 "a",
                 PartitionId {
                     topic: Uuid([7; 16]),

@@ -1,56 +1,58 @@
-//! A follower takes its leader's answer into its log, as far as the journal has room.
+//! Applies a leader's fetch response to a follower's log, as far as the journal has space. The response may truncate
+//! the log or restart it before its batches are appended.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use super::planted::ends_after;
 use crate::batch::parse_header;
 use crate::contract::peer::{Continuation, LogPosition};
 use crate::error_code::ErrorCode;
 use crate::storage::Storage;
 use crate::turn::Turn;
 
-/// Why an answer is not taken to its end.
+/// Why a response was not applied completely.
 pub enum Stall {
-    /// It goes on when the journal has room.
+    /// The journal has no space. The rest is applied when it has.
     NoRoom,
-    /// It is asked for again in a while.
+    /// The follower fetches again after a pause.
     Later,
-    /// The same, and the operator is told this.
+    /// Like `Later`, and the operator is told this reason.
     Refused(String),
 }
 
-/// What is left of an answer.
+/// The part of a leader's response that has not been applied yet.
 #[derive(Clone, Debug)]
 pub struct FetchedBatches {
-    answer: Continuation,
+    response: Continuation,
     batches: VecDeque<(i64, Bytes)>,
 }
 
 impl FetchedBatches {
-    /// `is_alone`: no other partition's batches came with these. Else they are copied, as a tail that is written behind
-    /// late would keep all of the datagram in memory.
-    pub fn new(mut answer: Continuation, is_alone: bool) -> FetchedBatches {
-        let mut bytes = match &std::mem::take(&mut answer.batches)[..] {
-            [one] if is_alone && one.len() >= 16 << 10 => one.clone(),
+    /// `is_sole` says that the datagram held no other partition's batches. Otherwise the batches are copied, because a
+    /// tail that is written behind late would keep the whole datagram in memory.
+    pub fn new(mut response: Continuation, is_sole: bool) -> FetchedBatches {
+        let mut bytes = match &std::mem::take(&mut response.batches)[..] {
+            [one] if is_sole && one.len() >= 16 << 10 => one.clone(),
             pieces => pieces.concat().into(),
         };
         let batches = std::iter::from_fn(|| {
-            let head = parse_header(&bytes).ok()?;
-            Some((head.base_offset, bytes.split_to(head.size)))
+            let header = parse_header(&bytes).ok()?;
+            Some((header.base_offset, bytes.split_to(header.size)))
         });
         FetchedBatches {
-            answer,
+            response,
             batches: batches.collect(),
         }
     }
 
-    /// What it answers.
+    /// The fetch position that the response answers, advanced past the applied batches.
     pub fn position(&self) -> LogPosition {
-        self.answer.position
+        self.response.position
     }
 
-    /// Go on with it.
+    /// Applies as much of the response as possible.
     pub fn apply(&mut self, turn: &mut Turn, storage: &mut Storage) -> Result<(), Stall> {
         let Continuation {
             position,
@@ -58,19 +60,16 @@ impl FetchedBatches {
             diverging_end,
             restart_at,
             ..
-        } = self.answer;
+        } = self.response;
         let id = position.id;
         if planted!(turn, RepeatedResponseTruncates)
-            && storage
-                .replica(id)
-                .is_some_and(|it| it.log().end() > position.end)
+            && ends_after(storage.replica(id), position.end)
         {
             _ = self.truncate(turn, storage, position.end);
         }
         if planted!(turn, ApplyStaleSnapshot)
-            && storage
-                .replica(id)
-                .is_some_and(|it| restart_at >= 0 && it.log().end() > position.end.max(restart_at))
+            && restart_at >= 0
+            && ends_after(storage.replica(id), position.end.max(restart_at))
         {
             self.truncate(turn, storage, restart_at)?;
         }
@@ -79,26 +78,27 @@ impl FetchedBatches {
             .map(|it| it.log())
             .filter(|it| it.end() == position.end)
             .ok_or(Stall::Later)?;
-        let kept = log.committed_end();
+        let committed = log.committed_end();
         if diverging_end >= 0 {
-            if kept == log.end() {
+            if committed == log.end() {
                 return Err(Stall::Refused(format!(
-                    "it has committed up to {kept}, and its leader's log ends at {diverging_end}"
+                    "it has committed up to {committed}, and its leader's log ends at {diverging_end}"
                 )));
             }
-            let shared = log.shared_end(diverging_epoch, diverging_end);
+            let to = log.shared_end(diverging_epoch, diverging_end);
             let to = if planted!(turn, TruncateToHighWatermark) {
-                kept
+                committed
             } else {
-                shared
+                to
             };
-            return self.truncate(turn, storage, to.max(kept));
+            return self.truncate(turn, storage, to.max(committed));
         }
         if restart_at >= 0 {
-            // What is cut off may have been written behind before a crash: only the tail shows those files to be copies.
-            if kept < log.end() && storage.must_look_first(id) {
+            // The truncated batches may have been written behind before a crash, and only the tail can prove such
+            // orphan files to be copies.
+            if committed < log.end() && storage.write_behind.must_scan_first(log) {
                 if log.is_idle() {
-                    storage.look_for_strays(turn, id, false);
+                    storage.scan_for_orphans(turn, id, false);
                 }
                 return Err(Stall::Later);
             }
@@ -107,14 +107,14 @@ impl FetchedBatches {
                 .batches
                 .front()
                 .map_or(restart_at, |(base, _)| restart_at.min(*base));
-            match start > kept {
+            match start > committed {
                 true => storage
                     .restart_at(turn, id, start)
                     .map_err(|code| refusal(code, Stall::NoRoom))?,
-                false => self.truncate(turn, storage, kept)?,
+                false => self.truncate(turn, storage, committed)?,
             }
-            self.batches.retain(|(base, _)| *base >= kept);
-            (self.answer.restart_at, self.answer.position.end) = (-1, start.max(kept));
+            self.batches.retain(|(base, _)| *base >= committed);
+            (self.response.restart_at, self.response.position.end) = (-1, start.max(committed));
         } else if self.batches.is_empty() && !planted!(turn, RefetchUnreadableAtOnce) {
             return Err(Stall::Later);
         }
@@ -122,7 +122,7 @@ impl FetchedBatches {
     }
 
     fn append(&mut self, turn: &mut Turn, storage: &mut Storage) -> Result<(), Stall> {
-        let id = self.answer.position.id;
+        let id = self.response.position.id;
         while let Some((base, batch)) = self.batches.front() {
             if !storage.has_space_for(batch.len(), false) {
                 let fits = batch.len() as u64 <= 2 * turn.config.batch_bytes_max();
@@ -132,17 +132,17 @@ impl FetchedBatches {
                     Stall::Refused("a batch is larger than the journal can hold".into())
                 });
             }
-            let end = &mut self.answer.position.end;
+            let end = &mut self.response.position.end;
             storage
                 .append_replicated(turn, id, *end, batch)
                 .map_err(|code| refusal(code, Stall::Later))?;
             *end = storage.replica(id).map_or(0, |it| it.log().end());
-            let ages = &self.answer.ages;
+            let ages = &self.response.ages;
             if let Some(age) = ages.get(ages.partition_point(|it| it.end <= *base)) {
                 storage.backdate(turn, id, age.age_ms);
             }
             self.batches.pop_front();
-            storage.try_folder(turn, id);
+            storage.probe_directory(turn, id);
         }
         Ok(())
     }
@@ -151,7 +151,7 @@ impl FetchedBatches {
         if !storage.has_space_to_truncate() {
             return Err(Stall::NoRoom);
         }
-        let cut = storage.truncate(turn, self.answer.position.id, offset);
+        let cut = storage.truncate(turn, self.response.position.id, offset);
         cut.map_err(|it| {
             Stall::Refused(format!(
                 "it has committed up to {}, and is to be cut at {offset}",
@@ -161,7 +161,7 @@ impl FetchedBatches {
     }
 }
 
-/// Storage tells the operator of its own troubles.
+/// Storage reports its own failures to the operator, so KAFKA_STORAGE_ERROR becomes `of_storage` without a reason.
 fn refusal(code: ErrorCode, of_storage: Stall) -> Stall {
     match code {
         ErrorCode::KafkaStorageError => of_storage,

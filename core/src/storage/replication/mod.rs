@@ -1,34 +1,42 @@
-//! What other brokers have yet to hear of, and to take.
+//! The part of storage that serves replication: which replicas have changed, and how many bytes wait for followers.
+//! `progress.rs` exchanges updates with replication, and `follower.rs` applies a leader's response.
 
-pub(super) mod follower;
-pub(super) mod progress;
+mod follower;
+mod planted;
+mod progress;
+
+pub use follower::{FetchedBatches, Stall};
+pub(crate) use progress::ReplicaUpdate;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::Config;
 use crate::ids::PartitionId;
+use crate::limits::PRODUCERS_MAX;
 use crate::time::Instant;
 
-/// While nothing else enters the journal a tail is carried no more often, ms. Heartbeats bring the next turn.
+/// While nothing else enters the journal, a tail is carried forward at most this often. Heartbeats cause the next turn.
 const CARRIED_EVERY_MS: u64 = 100;
 
-/// Nothing is noted by a broker that is alone.
+/// What the other brokers have not heard or fetched yet. It stays empty on a standalone broker.
 #[derive(Clone, Debug, Default)]
-pub struct Unreplicated {
+pub struct Backlog {
     has_peers: bool,
     changed: BTreeSet<PartitionId>,
-    /// Bytes that are not committed, of the partitions that are led here and can commit; and their sum.
+    /// The uncommitted bytes of each partition that this broker leads and that can commit. `all_bytes` is their sum.
     bytes: BTreeMap<PartitionId, u64>,
     all_bytes: u64,
-    /// When tails were carried forward, since anything new was staged.
+    /// When each tail was carried forward, since the last new frame was staged.
     carried: BTreeMap<PartitionId, Instant>,
+    /// Producers that have sent a batch while this broker did not lead its partition.
+    misdirected: BTreeSet<i64>,
 }
 
-impl Unreplicated {
-    pub fn new(config: &Config) -> Unreplicated {
-        Unreplicated {
+impl Backlog {
+    pub fn new(config: &Config) -> Backlog {
+        Backlog {
             has_peers: !config.is_alone(),
-            ..Unreplicated::default()
+            ..Backlog::default()
         }
     }
 
@@ -36,14 +44,14 @@ impl Unreplicated {
         self.has_peers
     }
 
-    /// This replica has changed.
+    /// Marks a replica as changed.
     pub fn touch(&mut self, id: PartitionId) {
         if self.has_peers {
             self.changed.insert(id);
         }
     }
 
-    /// Its leader here has appended so many bytes.
+    /// Counts bytes that this broker has appended as the leader.
     pub fn appended(&mut self, id: PartitionId, bytes: usize) {
         if self.has_peers {
             *self.bytes.entry(id).or_default() += bytes as u64;
@@ -51,7 +59,7 @@ impl Unreplicated {
         }
     }
 
-    /// Something new of this replica enters the journal.
+    /// Records that a new frame of this replica was staged.
     pub fn staged(&mut self, id: PartitionId) {
         if self.has_peers {
             self.changed.insert(id);
@@ -59,7 +67,8 @@ impl Unreplicated {
         }
     }
 
-    /// Tails that nobody commits can keep a ring short of room, and would chase each other through it.
+    /// Uncommitted tails can keep the ring short of space, and without this pause they would be carried round it
+    /// without end.
     pub fn was_just_carried(&self, id: PartitionId, now: Instant) -> bool {
         self.carried
             .get(&id)
@@ -70,12 +79,23 @@ impl Unreplicated {
         self.carried.extend(self.has_peers.then_some((id, now)));
     }
 
+    pub fn record_misdirected(&mut self, producer_id: i64) {
+        self.misdirected.insert(producer_id);
+        if self.misdirected.len() > PRODUCERS_MAX {
+            self.misdirected.pop_first();
+        }
+    }
+
+    pub fn was_misdirected(&self, producer_id: i64) -> bool {
+        self.misdirected.contains(&producer_id)
+    }
+
     pub fn has_changed(&self) -> bool {
         !self.changed.is_empty()
     }
 
-    /// Take the replicas that have changed, and count their bytes anew.
-    pub fn take_changed(&mut self, uncommitted: impl Fn(PartitionId) -> u64) -> Vec<PartitionId> {
+    /// Takes the changed replicas, and recounts their uncommitted bytes.
+    fn take_changed(&mut self, uncommitted: impl Fn(PartitionId) -> u64) -> Vec<PartitionId> {
         let changed = Vec::from_iter(std::mem::take(&mut self.changed));
         for id in &changed {
             let bytes = uncommitted(*id);
@@ -89,10 +109,11 @@ impl Unreplicated {
         changed
     }
 
-    /// Producers are to wait. Only what is committed leaves a journal: were each full of its own leaders' batches, none
-    /// could take those of the others, and nothing would ever be committed.
+    /// Whether producers must wait for followers. Only committed batches leave a journal. If every broker filled its
+    /// journal with the batches that it leads, none could accept those of the others, and nothing would commit.
     ///
-    /// The ring can carry `carried_max` bytes forward now, and cannot grow while it has wrapped around such batches.
+    /// `carried_max` is what the ring can carry forward now. The ring cannot grow while it has wrapped around such
+    /// batches.
     pub fn is_too_much(&self, config: &Config, carried_max: u64) -> bool {
         self.all_bytes > config.journal_max_bytes / 16
             || (self.all_bytes > carried_max && !planted!(config, UncommittedBeyondCarryLimit))

@@ -1,5 +1,5 @@
-//! What replication needs of storage beside `changes.rs`: which logs have changed, a bound on what waits for other
-//! brokers, and a follower's way to a log that starts beyond its own end.
+//! Exchanges state with the replication component: changed replicas and batch ages go out, and peers' progress comes
+//! in. Also restarts a follower's log at its leader's log start.
 
 use crate::batch::{build_batch, place, BatchSpec};
 use crate::contract::peer::{AppendAge, Continuation};
@@ -12,7 +12,7 @@ use crate::storage::journal::Change;
 use crate::storage::Storage;
 use crate::turn::Turn;
 
-/// The feature level from which leaders tell the ages of batches.
+/// The feature level from which leaders send the ages of batches.
 const AGES_SINCE: i16 = 4;
 
 /// What replication has learned about a replica.
@@ -20,24 +20,24 @@ const AGES_SINCE: i16 = 4;
 pub(crate) enum ReplicaUpdate {
     /// See [`Storage::receive_watermark`].
     Heard(NodeId, Watermark),
-    /// Its leader's log starts there.
+    /// The leader's log starts at this offset.
     LogStart(i64),
-    /// This one is proposed for its ISR, or is about to be.
+    /// This broker is, or is about to be, proposed for the ISR.
     Proposed(NodeId),
-    /// All replicas have compacted up to there.
+    /// All replicas have compacted up to this offset.
     CleanedByAll(i64),
 }
 
 impl Storage {
-    /// A log, a role or a high watermark has changed since [`Storage::take_changed`].
+    /// Whether a log, a role or a high watermark has changed since [`Storage::take_changed`].
     pub fn has_changed(&self) -> bool {
-        self.unreplicated.has_changed()
+        self.backlog.has_changed()
     }
 
-    /// The partitions of which one has, in a cluster.
+    /// Takes the partitions that have changed. It is always empty on a standalone broker.
     pub fn take_changed(&mut self) -> Vec<PartitionId> {
         let replicas = &self.replicas;
-        self.unreplicated.take_changed(|id| {
+        self.backlog.take_changed(|id| {
             let committing = replicas
                 .get(&id)
                 .filter(|it| it.leader_epoch() >= 0 && !it.is_under_min_isr());
@@ -45,10 +45,10 @@ impl Storage {
         })
     }
 
-    /// Act on it.
-    pub(crate) fn apply_update(&mut self, id: PartitionId, learned: ReplicaUpdate) {
-        match learned {
-            ReplicaUpdate::Heard(from, told) => self.receive_watermark(id, from, told),
+    /// Applies what replication has learned.
+    pub(crate) fn apply_update(&mut self, id: PartitionId, update: ReplicaUpdate) {
+        match update {
+            ReplicaUpdate::Heard(from, watermark) => self.receive_watermark(id, from, watermark),
             ReplicaUpdate::LogStart(offset) => self.stage_log_start(id, offset, None),
             ReplicaUpdate::CleanedByAll(offset) => self
                 .replicas
@@ -62,17 +62,17 @@ impl Storage {
         }
     }
 
-    /// The ages of the batches that a leader sends in this answer.
-    pub(crate) fn append_ages(&self, turn: &Turn, answer: &Continuation) -> Vec<AppendAge> {
-        let id = answer.position.id;
-        let base = answer.batches.first().and_then(|it| it.first_chunk());
+    /// The ages of the batches in a leader's response.
+    pub(crate) fn append_ages(&self, turn: &Turn, response: &Continuation) -> Vec<AppendAge> {
+        let id = response.position.id;
+        let base = response.batches.first().and_then(|it| it.first_chunk());
         let is_wanted = id != METADATA && turn.image.level() >= AGES_SINCE;
         let (Some(base), Some(log), true) = (base, self.replicas.log(&id), is_wanted) else {
             return Vec::new();
         };
-        let (clock, ring) = (self.clock.at(turn.now), self.journal.ring());
-        let written = |seq| ring.written_ms(seq).unwrap_or(clock.latest_ms());
-        let bytes = answer.batches.iter().map(|it| it.len() as u64).sum();
+        let clock = self.clock.at(turn.now);
+        let written = self.journal.write_times(clock.latest_ms());
+        let bytes = response.batches.iter().map(|it| it.len() as u64).sum();
         log.append_ages(
             i64::from_be_bytes(*base),
             bytes,
@@ -81,7 +81,7 @@ impl Storage {
         )
     }
 
-    /// The leader appended the batch that this follower has just taken so long ago.
+    /// Records that the leader appended this follower's newest batch `age_ms` ago.
     pub(in crate::storage) fn backdate(&mut self, turn: &Turn, id: PartitionId, age_ms: i64) {
         let at_ms = self.clock.at(turn.now).latest_ms().saturating_sub(age_ms);
         if let Some(log) = self.replicas.log_mut(&id) {
@@ -89,22 +89,22 @@ impl Storage {
         }
     }
 
-    /// A follower's log is to start, and end, at an offset above all that it has committed.
+    /// Empties a follower's log and restarts it at `offset`, which must be above its committed end.
     ///
-    /// What is not committed is cut off, a batch that nobody will read leads over the gap, and the log start passes it.
-    /// The three frames are in one block: a start never finds the log shorter, nor the gap above its start.
+    /// The uncommitted tail is truncated, a filler batch bridges the gap, and the log start moves past that batch. The
+    /// three frames share one block, so recovery never finds a shortened log or a gap above the log start.
     ///
     /// # Errors
-    /// KAFKA_STORAGE_ERROR while the journal has no room; another if this is no follower, or no such offset.
+    /// KAFKA_STORAGE_ERROR while the journal has no space, NOT_LEADER_OR_FOLLOWER, or OFFSET_OUT_OF_RANGE.
     pub fn restart_at(
         &mut self,
         turn: &Turn,
         id: PartitionId,
         offset: i64,
     ) -> Result<(), ErrorCode> {
-        /// More than the frames have.
+        /// An upper bound of the size of the three frames.
         const BYTES: usize = 512;
-        // As any truncation it may take of the reserve: what it cuts off may be what fills the ring.
+        // Like any truncation this may use the reserve, because the truncated tail may be what fills the ring.
         let cuts = self
             .replicas
             .log(&id)
@@ -123,10 +123,10 @@ impl Storage {
             .or(Err(ErrorCode::OffsetOutOfRange))?;
         let mut frames = vec![log.frame(cut)];
         let batch = build_batch(BatchSpec::plain(now_ms), &[(Some(&[]), &[])]);
-        let (_, head, records) = place(&batch, offset - 1, log.last_epoch().max(0), None);
+        let (_, header, records) = place(&batch, offset - 1, log.last_epoch().max(0), None);
         log.advance_committed(offset);
         frames.extend(
-            log.append_replicated(kept, &[head, records].concat().into(), now_ms)
+            log.append_replicated(kept, &[header, records].concat().into(), now_ms)
                 .map_err(|it| it.code)?,
         );
         log.start_staged(offset);
@@ -136,7 +136,7 @@ impl Storage {
         Ok(())
     }
 
-    /// A broker that stops gives up what it leads with others: nothing here is to wait for them.
+    /// Resigns the leadership of every replicated partition, so that a stopping broker does not wait for followers.
     pub(in crate::storage) fn resign_shared(&mut self) {
         let shared = self.replicas.values().filter(|it| it.leads_others());
         for (id, epoch) in Vec::from_iter(shared.map(|it| (it.log().id(), it.leader_epoch()))) {

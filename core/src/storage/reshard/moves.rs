@@ -1,115 +1,117 @@
-//! A start with another number of shards: every partition moves to the journal of its new home
-//! before any client is served, and then the broker is booted again.
-//!
-//! The local store counts the journals that may hold something, and says for how many shards everything
-//! is at home. Before the first move it says "all that run, nothing is at home"; after the last,
-//! "as many as wanted". In between a partition stands in one journal or in two, never in none: it is
-//! written behind, its manifest becomes durable on the new shard, and only then does a frame drop
-//! it from the old one. Nothing is appended meanwhile, so of two copies either will do, whatever
-//! number of shards the next start wants.
+//! Sends partitions to their new shard, adopts those that arrive, and ends the shard for the reboot.
 
-use super::{Leaving, Rehoming};
+use super::{Incoming, Outgoing, Reboot};
 use crate::contract::{DiskAction, Halt, HaltCause, NeighbourMessage};
 use crate::disk::{DiskRequest, DiskResult, Path};
 use crate::ids::{PartitionId, ShardId};
 use crate::log::format::checkpoint::Manifest;
 use crate::log::Log;
 use crate::metadata::shard_of;
-use crate::storage::{DiskTask, Stage, Storage};
-
+use crate::storage::disk_ops::DiskTask;
+use crate::storage::lifecycle::Stage;
+use crate::storage::Storage;
 use crate::turn::Turn;
 
-/// How many shards must run where `wanted` are wanted and the folder `journal` holds these files:
-/// each journal needs one, if only to be emptied. The quorum's shard runs beside them.
-pub fn shards_to_run<'a>(wanted: u16, journals: impl IntoIterator<Item = &'a str>) -> u16 {
-    let number = |name: &str| {
-        let digits = name.strip_prefix("shard-")?.strip_suffix(".ring")?;
-        let number = digits.parse::<u16>().ok()?;
-        // Only as it is written: "+3" and "03" are nobody's.
-        (digits == number.to_string()).then_some(number.checked_add(1)?)
-    };
-    let held = journals.into_iter().filter_map(number).max();
-    held.unwrap_or(0).max(wanted)
-}
-
 impl Storage {
-    /// The quorum says: what is not at home moves.
+    /// Begins to move every partition that belongs to another shard now.
     pub fn begin_reshard(&mut self, turn: &mut Turn) {
         let (shards, me) = (turn.config.shards, turn.config.shard.0);
-        let strangers = self.replicas.keys();
-        self.rehoming = Some(Rehoming {
-            here: strangers.filter(|id| shard_of(*id, shards) != me).collect(),
-            ..Rehoming::default()
+        let remaining = self
+            .replicas
+            .keys()
+            .filter(|id| shard_of(*id, shards) != me)
+            .collect();
+        self.reshard.outgoing = Some(Outgoing {
+            remaining,
+            ..Outgoing::default()
         });
     }
 
-    /// Go on with what moves out.
-    pub(in crate::storage) fn move_on(&mut self, turn: &mut Turn) {
-        let Some(rehoming) = &self.rehoming else {
+    /// Writes the outgoing partitions behind, sends their manifests, and reports when all have left.
+    pub(in crate::storage) fn send_outgoing(&mut self, turn: &mut Turn) {
+        let Some(unsent) = self.reshard.unsent() else {
             return;
         };
-        let waiting: Vec<PartitionId> = rehoming.here.difference(&rehoming.told).copied().collect();
-        for id in waiting {
+        for id in unsent {
             let Some(log) = self.replicas.log(&id) else {
                 continue;
             };
-            if !log.is_idle() || self.owed.contains(&id) {
+            if !log.is_idle() || self.checkpoints.owes_manifest(id) {
                 continue;
             }
             if log.tail().is_empty() {
-                // A start must find here what is sent, or it would write the same files again.
-                if self.checkpoints.is_proved() || planted!(turn, ReshardBeforeManifestProved) {
-                    self.send_home(turn, id);
+                // Recovery must find here what was sent, or it would write the same files again.
+                if self.checkpoints.log().is_proved() || planted!(turn, ReshardBeforeManifestProved)
+                {
+                    self.send_manifest(turn, id);
                 }
-            } else if self.may_start_job(turn) {
+            } else if self.write_behind.may_start_job(turn) {
                 self.start_job(turn, id);
             }
         }
-        // A journal that goes takes its frames with it. A folder that cannot be removed must not hold
-        // up the start: a shard that stays goes on trying.
-        let unwanted = !turn.config.is_wanted();
-        if unwanted {
+        // A journal that is removed loses its tombstones, so its pending removals move too. A shard that stays keeps
+        // trying its own, because a directory that cannot be removed must not block the start.
+        let is_unwanted = !turn.config.is_wanted();
+        if is_unwanted {
             self.send_removals(turn);
         }
-        let owes =
-            (unwanted || planted!(turn, FailedRemovalBlocksReshard)) && !self.dropping.is_empty();
-        let rehomed =
-            |rehoming: &&mut Rehoming| rehoming.here.is_empty() && !rehoming.done && !owes;
-        if let Some(rehoming) = self.rehoming.as_mut().filter(rehomed) {
-            rehoming.done = true;
+        let awaits_removals = (is_unwanted || planted!(turn, FailedRemovalBlocksReshard))
+            && self.cleanup.removals().count() > 0;
+        if !awaits_removals && self.reshard.take_finished() {
             turn.tell(turn.config.quorum(), NeighbourMessage::Rehomed);
         }
     }
 
-    fn send_home(&mut self, turn: &mut Turn, id: PartitionId) {
-        let (Some(log), Some(rehoming)) = (self.replicas.log_mut(&id), &mut self.rehoming) else {
+    fn send_manifest(&mut self, turn: &mut Turn, partition: PartitionId) {
+        let (Some(log), Some(outgoing)) = (
+            self.replicas.log_mut(&partition),
+            &mut self.reshard.outgoing,
+        ) else {
             return;
         };
-        rehoming.told.insert(id);
+        outgoing.sent.insert(partition);
         let manifest = Box::new(log.manifest(true));
-        let home = ShardId(shard_of(id, turn.config.shards));
-        let message = NeighbourMessage::Move {
-            partition: id,
-            manifest,
-        };
-        turn.tell(home, message);
+        let to = ShardId(shard_of(partition, turn.config.shards));
+        turn.tell(
+            to,
+            NeighbourMessage::Move {
+                partition,
+                manifest,
+            },
+        );
     }
 
-    /// A partition comes home.
+    fn send_removals(&mut self, turn: &mut Turn) {
+        for (partition, dir) in self.cleanup.removals_mut().hand_over() {
+            let to = ShardId(shard_of(partition, turn.config.shards));
+            turn.tell(to, NeighbourMessage::MoveRemoval { partition, dir });
+        }
+    }
+
+    /// Receives a partition from another shard.
     pub fn partition_arrives(&mut self, from: ShardId, id: PartitionId, manifest: Manifest) {
-        self.moving_in.push((from, id, manifest));
+        self.reshard.incoming.push(Incoming { from, id, manifest });
     }
 
-    /// What has come home gets its manifest here, and whoever sent it is told once a start would find that.
-    pub(in crate::storage) fn take_arrivals(&mut self, turn: &mut Turn) {
-        for (from, id, manifest) in std::mem::take(&mut self.moving_in) {
-            // The frame by which it left once must come before its first block.
-            if self.dropping.rows.contains_key(&id) {
-                self.moving_in.push((from, id, manifest));
+    /// Takes over the removal of a directory from another shard.
+    pub fn removal_arrives(&mut self, turn: &mut Turn, from: ShardId, id: PartitionId, dir: Path) {
+        if !self.cleanup.removals().contains(id) {
+            self.stage_tombstone(turn, id, &dir, None);
+            self.stage_drop_frame(id);
+        }
+        self.reshard.unconfirmed.push((from, id));
+    }
+
+    /// Stages a manifest for each partition that has arrived, and confirms to the senders once these are proved.
+    pub(in crate::storage) fn adopt_incoming(&mut self, turn: &mut Turn) {
+        for Incoming { from, id, manifest } in std::mem::take(&mut self.reshard.incoming) {
+            // If the partition has left this journal before, that `Drop` frame must precede its new first block.
+            if self.cleanup.removals().contains(id) {
+                self.partition_arrives(from, id, manifest);
                 continue;
             }
             match self.replicas.log(&id) {
-                Some(here) if here.matches_manifest(&manifest) => {}
+                Some(log) if log.matches_manifest(&manifest) => {}
                 Some(_) => {
                     let path = self.journal.path().clone();
                     return self.fail(
@@ -121,18 +123,18 @@ impl Storage {
                         },
                     );
                 }
-                None => self.adopt_arrival(turn, id, manifest),
+                None => self.adopt_partition(turn, id, manifest),
             }
-            self.arrivals.push((from, id));
+            self.reshard.unconfirmed.push((from, id));
         }
-        if self.checkpoints.is_proved() || planted!(turn, ReshardDropsBeforeSync) {
-            for (sender, partition) in std::mem::take(&mut self.arrivals) {
+        if self.checkpoints.log().is_proved() || planted!(turn, ReshardDropsBeforeSync) {
+            for (sender, partition) in std::mem::take(&mut self.reshard.unconfirmed) {
                 turn.tell(sender, NeighbourMessage::Moved { partition });
             }
         }
     }
 
-    fn adopt_arrival(&mut self, turn: &Turn, id: PartitionId, manifest: Manifest) {
+    fn adopt_partition(&mut self, turn: &Turn, id: PartitionId, manifest: Manifest) {
         let mut log = Log::empty(id, turn.config.cluster_id, String::new());
         let since = self.journal.ring().next_seq();
         log.adopt_manifest(Manifest { since, ..manifest }, 0);
@@ -141,82 +143,65 @@ impl Storage {
         self.stage_manifest(id);
     }
 
-    fn send_removals(&mut self, turn: &mut Turn) {
-        for (id, dir) in self.dropping.send_off() {
-            let home = ShardId(shard_of(id, turn.config.shards));
-            let message = NeighbourMessage::MoveRemoval { partition: id, dir };
-            turn.tell(home, message);
-        }
-    }
-
-    /// A folder is this shard's to remove from now on.
-    pub fn removal_arrives(&mut self, turn: &mut Turn, from: ShardId, id: PartitionId, dir: Path) {
-        if !self.dropping.rows.contains_key(&id) {
-            self.stage_tombstone(turn, id, &dir, None);
-            self.stage_drop_frame(id);
-        }
-        self.arrivals.push((from, id));
-    }
-
-    /// A partition is durable in its new home: this journal forgets it. Its files stay. Or a removal.
+    /// The new shard durably has this partition, or its removal. This journal drops it and leaves its files alone.
     pub fn partition_moved(&mut self, turn: &mut Turn, id: PartitionId) {
         match self.replicas.remove(&id) {
             Some(replica) => {
-                self.jobs -= usize::from(replica.log().job().is_some());
-                self.stage_drop(turn, replica.log(), !planted!(turn, ReshardRemovesFiles))
+                self.write_behind.abandon_job(replica.log());
+                if planted!(turn, ReshardRemovesFiles) {
+                    return self.stage_drop(turn, replica.log(), Some(replica.log().dir()));
+                }
+                self.stage_drop(turn, replica.log(), None);
             }
-            None if self.dropping.is_sent_off(id) => self.forget_dropped(id),
+            None if self.cleanup.removals().is_handed_over(id) => self.forget_dropped(id),
             None => {}
         }
     }
 
-    /// All are rehomed: this shard ends, and takes its journal with it if that is not wanted any
-    /// more. What is under way ends first.
+    /// All partitions have moved, so this shard is to end for the reboot.
+    pub fn begin_reboot(&mut self) {
+        self.reshard.reboot = Some(Reboot::Requested);
+    }
+
+    /// Whether [`Storage::begin_reboot`] was called.
+    pub fn is_rebooting(&self) -> bool {
+        self.reshard.reboot.is_some()
+    }
+
+    /// Waits for the disk, removes the journal if this shard is no longer wanted, and then halts with [`Halt::Again`].
     pub fn advance_reboot(&mut self, turn: &mut Turn) {
         if self.journal.has_staged() {
-            // What the ring has no room for, as nothing frees it any more, was promised to nobody: the
-            // next boot finds the journal as after a crash. All that moved is durable where it went.
+            // Nothing frees the ring any more, so some frames may not fit. No promise rests on them: the next boot finds
+            // the journal as after a crash, and every moved partition is durable on its new shard.
             self.write_block(turn);
         }
         if !self.ops.is_empty() {
             return;
         }
-        let unwanted = !turn.config.is_wanted();
-        let file = self.journal.path().clone();
-        match self.leaving {
-            Some(Leaving::Asked) if unwanted => {
-                self.leaving = Some(Leaving::Unlinking);
-                self.disk(turn, DiskRequest::Unlink { file }, DiskTask::Leave);
+        match self.reshard.reboot {
+            Some(Reboot::Requested) if !turn.config.is_wanted() => {
+                self.reshard.reboot = Some(Reboot::Unlinking);
+                let file = self.journal.path().clone();
+                self.ops
+                    .submit(turn, DiskRequest::Unlink { file }, DiskTask::RemoveJournal);
             }
-            Some(Leaving::Unlinking) => {
-                self.leaving = Some(Leaving::Syncing);
+            Some(Reboot::Unlinking) => {
+                self.reshard.reboot = Some(Reboot::Syncing);
                 let dir = "journal".into();
-                self.disk(turn, DiskRequest::SyncDir { dir }, DiskTask::Leave);
+                self.ops
+                    .submit(turn, DiskRequest::SyncDir { dir }, DiskTask::RemoveJournal);
             }
-            Some(Leaving::Asked | Leaving::Syncing) => {
-                self.stage = Stage::Halted;
+            Some(Reboot::Requested | Reboot::Syncing) => {
+                self.lifecycle.enter(Stage::Halted);
                 turn.out.halt = Some(Halt::Again);
             }
             None => {}
         }
     }
 
-    pub(in crate::storage) fn left(&mut self, turn: &mut Turn, result: DiskResult) {
+    pub(in crate::storage) fn journal_removal_step(&mut self, turn: &mut Turn, result: DiskResult) {
         if let Err(error) = result {
             self.journal_failed(turn, DiskAction::Remove, error);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_journal_needs_a_shard() {
-        assert_eq!(shards_to_run(2, []), 2);
-        assert_eq!(shards_to_run(2, ["shard-0.ring", "shard-4.ring"]), 5);
-        assert_eq!(shards_to_run(4, ["shard-0.ring", "shard-x.ring"]), 4);
-        assert_eq!(shards_to_run(1, ["shard-65535.ring", "notes"]), 1);
     }
 }

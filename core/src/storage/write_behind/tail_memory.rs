@@ -1,62 +1,64 @@
-//! The memory of tails (`Limits::tail_bytes`): they are written behind before the ring needs it, and producers wait when that does
-//! not keep up.
+//! Bounds the memory of tails (`Limits::tail_bytes`). Tails are written behind before the ring needs it, and producers
+//! wait if that does not keep up. A tail is never evicted and read back from the journal, because it has to be written
+//! behind anyway.
 //!
-//! Tails that a round leaves out do not count until the next: those that are small, not committed, or cannot be written. So they hold
-//! up nobody and begin no rounds, and only the ring bounds them.
-//!
-//! Departure from the issue that asked for it: no tail is evicted and read back from the ring. It has to be written behind anyway.
+//! A round leaves out tails that are small, uncommitted or unwritable, and they do not count until the next round. They
+//! therefore delay no producer and start no round, and only the ring bounds them.
 
 use crate::config::Config;
 use crate::log::Log;
 use crate::storage::Storage;
 use crate::turn::Turn;
 
-/// A tail of less than this part of the memory is left out: thousands of partitions would be written a few pages at a time.
+/// A tail smaller than the limit divided by this is left out. Otherwise thousands of partitions would be written a few
+/// pages at a time.
 const SMALLEST_PART: u64 = 256;
 
 impl Storage {
-    fn counted_bytes(&self) -> u64 {
-        self.tail_bytes - self.left_out_bytes
-    }
-
-    /// Begin a round of write-behind once half of the memory is taken; the other half fills meanwhile. If this turn began
-    /// `between_rounds`, it joins what the ring has begun since.
+    /// Starts a round of write-behind once tails take half of their limit. The other half fills meanwhile. If the turn
+    /// began `between_rounds`, this joins the jobs that the checkpoint has just started.
     pub(in crate::storage) fn free_memory(&mut self, turn: &mut Turn, between_rounds: bool) {
-        let (all, most) = (self.replicas.tails().1, turn.config.limits.tail_bytes);
-        (self.tail_bytes, self.left_out_bytes) = (all, self.left_out_bytes.min(all));
-        let is_able =
-            between_rounds && self.may_start_job(turn) && turn.has_metadata() && !self.stopping;
-        if self.counted_bytes() < most / 2 || !is_able {
+        let (all, most) = (self.replicas.tail_bytes(), turn.config.limits.tail_bytes);
+        (
+            self.write_behind.tail_bytes,
+            self.write_behind.left_out_bytes,
+        ) = (all, self.write_behind.left_out_bytes.min(all));
+        let is_able = between_rounds
+            && self.write_behind.may_start_job(turn)
+            && turn.has_metadata()
+            && !self.lifecycle.is_stopping();
+        if self.write_behind.counted_bytes() < most / 2 || !is_able {
             return;
         }
-        if !self.unsynced.is_empty() {
+        if self.journal.has_unsynced() {
             // Only what is durable is written behind.
-            self.flush_at = Some(turn.now.mono);
+            self.journal.flush_now(turn.now.mono);
         }
-        let failing = self.failing.iter().filter_map(|id| self.replicas.log(id));
-        self.left_out_bytes = failing.map(Log::tail_bytes).sum();
+        self.write_behind.left_out_bytes = self.write_behind.failing_bytes(&self.replicas);
         for (_, id) in self.replicas.unwritten().clone() {
             let Some(log) = self
                 .replicas
                 .log(&id)
-                .filter(|_| !self.failing.contains(&id))
+                .filter(|_| !self.write_behind.is_failing(id))
             else {
                 continue;
             };
-            // That takes no time, so the younger half stays for consumers that are a little behind.
+            // Listing extents needs no disk operation, so the newer half can stay in memory for consumers that lag a
+            // little.
             if log.can_list_extents() {
-                self.list_through(turn, id, log.tail_middle());
-                self.left_out_bytes += self.replicas.log(&id).map_or(0, Log::tail_bytes);
-                self.tail_bytes = self.replicas.tails().1;
+                self.list_extents(turn, id, log.tail_middle());
+                self.write_behind.left_out_bytes +=
+                    self.replicas.log(&id).map_or(0, Log::tail_bytes);
+                self.write_behind.tail_bytes = self.replicas.tail_bytes();
                 continue;
             }
-            let (bytes, jobs) = (log.tail_bytes(), self.jobs);
+            let (bytes, jobs) = (log.tail_bytes(), self.write_behind.jobs);
             let [stable, durable] = [log.stable_end(), log.durable_end()]
                 .map(|end| bytes - log.below(end).hidden_bytes());
-            if stable >= most / SMALLEST_PART && self.may_start_job(turn) {
+            if stable >= most / SMALLEST_PART && self.write_behind.may_start_job(turn) {
                 self.start_job(turn, id);
             }
-            self.left_out_bytes += if self.jobs > jobs {
+            self.write_behind.left_out_bytes += if self.write_behind.jobs > jobs {
                 durable - stable
             } else {
                 bytes
@@ -64,11 +66,13 @@ impl Storage {
         }
     }
 
-    /// A client's batch is to wait: for the ring, or for the end of a round of write-behind. Connections that ask for much leave
-    /// memory to the others. A full disk is told at once.
+    /// Whether a client's batch should wait, for journal space or for a round of write-behind to free memory. A
+    /// connection that sends much (`large`) waits sooner. On a full disk the batch is refused at once instead.
     pub fn batch_must_wait(&self, config: &Config, bytes: usize, large: bool) -> bool {
         let most = config.limits.tail_bytes * if large { 1 } else { 2 };
-        (self.jobs > 0 && self.counted_bytes() >= most && !self.disk_full)
+        (self.write_behind.jobs > 0
+            && self.write_behind.counted_bytes() >= most
+            && !self.write_behind.is_disk_full())
             || self.must_wait(config, bytes, large)
     }
 }
