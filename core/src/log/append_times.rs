@@ -5,31 +5,16 @@
 //! them. The earlier times are in memory until the batches are written behind, which retention asks for at its next
 //! look. A crash before that keeps those batches longer, never shorter.
 
-use super::{Log, TailBatch};
+use super::Log;
 use crate::contract::peer::AppendAge;
 
 /// Bounds of [`Log::negligible_age_ms`].
 const NEGLIGIBLE_MS: (i64, i64) = (1_000, 3_600_000);
 
 impl Log {
-    /// When this batch of the tail was appended. Its block was written at `written_ms`.
-    pub(super) fn appended_ms(&self, batch: &TailBatch, written_ms: i64) -> i64 {
-        let at = self.backdated.partition_point(|it| it.0 <= batch.row.base);
-        self.backdated
-            .get(at)
-            .map_or(written_ms, |it| it.1.min(written_ms))
-    }
-
     /// The leader had appended all that this log holds now by this wall time.
     pub(crate) fn backdate(&mut self, at_ms: i64) {
-        self.backdated.pop_if(|it| it.1 == at_ms);
-        self.backdated.push((self.log_end, at_ms));
-    }
-
-    /// Forgets the times of batches that have left the tail, at either end.
-    pub(super) fn trim_backdated(&mut self) {
-        let (start, end) = (self.tail_start(), self.log_end);
-        self.backdated.retain(|it| start < it.0 && it.0 <= end);
+        self.tail.backdate(self.log_end, at_ms);
     }
 
     /// A hundredth of the shortest time that the topic's configs count. Younger batches are not backdated, so a follower
@@ -69,9 +54,12 @@ impl Log {
                 .collect();
         }
         let (mut ages, mut read, mut oldest_ms) = (Vec::new(), 0, i64::MAX);
-        let first = self.tail.partition_point(|it| it.row.next <= from);
+        let first = self.tail.count_up_to(from);
         for batch in self.tail.range(first..) {
-            let next = age(batch.row.next, self.appended_ms(batch, written(batch.seq)));
+            let next = age(
+                batch.row.next,
+                self.tail.appended_ms(batch, written(batch.seq)),
+            );
             if read >= bytes || next.age_ms < negligible {
                 break;
             }
@@ -99,11 +87,12 @@ mod tests {
     /// One more durable and committed batch of one record, in the block of this number.
     fn push(log: &mut Log, seq: u64) {
         let batch = build_batch(BatchSpec::plain(0), &[(None, b"a")]);
-        let mut head = parse_header(&batch).expect("a head");
-        head.base_offset = log.log_end;
+        let mut header = parse_header(&batch).expect("a head");
+        header.base_offset = log.log_end;
         log.push_tail(
-            &head,
-            (0, 0),
+            &header,
+            0,
+            0,
             [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)],
             seq,
         );
@@ -158,6 +147,6 @@ mod tests {
             .map(|it| (it.base, it.begun_ms / HOUR, it.last_ms / HOUR));
         assert_eq!(Vec::from_iter(times), [(0, 10, 20), (2, 40, 60)]);
         log.job_done(5);
-        assert_eq!(log.backdated, []);
+        assert!(!log.tail.is_backdated());
     }
 }

@@ -14,7 +14,7 @@ use crate::batch::{header_alone, HEAD_LEN};
 impl Log {
     /// Only a log that is or was compacted has empty batches.
     fn may_have_empty_batches(&self) -> bool {
-        self.config.compacts || self.cleanings > 0
+        self.config.compacts || self.cleaner.last_number() > 0
     }
 
     /// Takes each empty batch out of an answer that directly follows another one. A batch may come in several `pieces`.
@@ -25,7 +25,7 @@ impl Log {
         let (mut left, mut follows_empty) = (0, false);
         pieces.retain(|piece| {
             if left == 0 && !piece.is_empty() {
-                left = header_alone(piece).map_or(piece.len(), |head| head.size);
+                left = header_alone(piece).map_or(piece.len(), |header| header.size);
                 if std::mem::replace(&mut follows_empty, left == HEAD_LEN) && left == HEAD_LEN {
                     left = 0;
                     return false;
@@ -45,7 +45,8 @@ impl Prefix<'_> {
         if offset < log.log_start {
             return offset;
         }
-        let is_skipped = |row: &&BatchEntry| row.size as usize == HEAD_LEN && row.next < self.end;
+        let is_skipped =
+            |entry: &&BatchEntry| entry.size as usize == HEAD_LEN && entry.next < self.end;
         let is_empty =
             |page: &Page| page.to.position - page.from.position == page.count() * HEAD_LEN as u64;
         while let Some(page) = log.page_at(offset) {
@@ -53,16 +54,19 @@ impl Prefix<'_> {
                 offset = page.to.base;
                 continue;
             }
-            let rows = log.rows.of(OffsetRange::at(offset)).unwrap_or_default();
-            let later = rows[rows.partition_point(|row| row.next <= offset)..].iter();
+            let rows = log
+                .index_cache
+                .of(OffsetRange::at(offset))
+                .unwrap_or_default();
+            let later = rows[rows.partition_point(|entry| entry.next <= offset)..].iter();
             match later.take_while(is_skipped).last() {
-                Some(row) => offset = row.next,
+                Some(entry) => offset = entry.next,
                 None => return offset,
             }
         }
-        let from = log.tail.partition_point(|it| it.row.next <= offset);
+        let from = log.tail.count_up_to(offset);
         let later = log.tail.range(from..).map(|it| &it.row);
         let skipped = later.take_while(is_skipped).last();
-        skipped.map_or(offset, |row| row.next)
+        skipped.map_or(offset, |entry| entry.next)
     }
 }

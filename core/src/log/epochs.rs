@@ -17,14 +17,19 @@ impl Log {
     ///
     /// The leader's own epoch counts from its start on, as in Kafka, though it is only noted in
     /// `epochs` with its first record: until then it begins at the log's end.
-    pub fn epoch_end(&self, asked: i32, leader_epoch: i32) -> (i32, i64) {
-        if asked == -1 || asked > leader_epoch {
+    pub fn epoch_end(&self, requested: i32, leader_epoch: i32) -> (i32, i64) {
+        if requested == -1 || requested > leader_epoch {
             return (-1, -1);
         }
-        if asked == leader_epoch {
-            return (asked, self.log_end);
+        if requested == leader_epoch {
+            return (requested, self.log_end);
         }
-        let last = asked.saturating_sub(i32::from(planted!(self, OldEpochLooksEmpty)));
+        let last = requested;
+        let last = if planted!(self, OldEpochLooksEmpty) {
+            last.saturating_sub(1)
+        } else {
+            last
+        };
         let later = self.epochs.partition_point(|(epoch, _)| *epoch <= last);
         let end = self.epochs.get(later);
         let end = end.map_or(self.log_end, |(_, start)| *start);
@@ -32,7 +37,7 @@ impl Log {
         if floor.is_none() && planted!(self, EpochBelowAllIsUnknown) {
             return (-1, -1);
         }
-        (floor.map_or(asked, |(epoch, _)| *epoch), end)
+        (floor.map_or(requested, |(epoch, _)| *epoch), end)
     }
 
     /// Where the log of a reader has parted from this one, if it has: its last record is of epoch `last`,
@@ -55,10 +60,7 @@ impl Log {
         if epoch == -1 || offset < self.log_start {
             return Err(ErrorCode::OffsetOutOfRange);
         }
-        let beyond = match planted!(self, FalseDivergenceAtEpochEnd) {
-            true => end <= offset,
-            false => end < offset,
-        };
+        let beyond = end < offset || (planted!(self, FalseDivergenceAtEpochEnd) && end == offset);
         Ok((epoch < last || beyond).then_some((epoch, end)))
     }
 
@@ -73,7 +75,7 @@ impl Log {
 
     /// The log is in `epoch` from `offset` on. What says otherwise is forgotten: an epoch without a record, or one that
     /// a replay has yet to come to (`LeaderEpochFileCache.assign`).
-    pub(super) fn note_epoch(&mut self, epoch: i32, offset: i64) {
+    pub(super) fn assign_epoch(&mut self, epoch: i32, offset: i64) {
         let is_in = |epochs: &[(i32, i64)]| epochs.last().is_some_and(|(last, _)| *last == epoch);
         if !is_in(&self.epochs) {
             self.epochs
@@ -97,6 +99,14 @@ impl Log {
             *first = (*first).max(start);
         }
     }
+
+    /// The epoch of the batch that ends at this offset.
+    pub(crate) fn epoch_before(&self, end: i64) -> i32 {
+        self.epochs
+            .iter()
+            .rfind(|(_, start)| *start < end)
+            .map_or(-1, |it| it.0)
+    }
 }
 
 #[cfg(test)]
@@ -118,9 +128,9 @@ mod tests {
 
     /// (asked, epoch answered, offset answered), after `LeaderEpochFileCache.endOffsetFor`.
     fn answers(log: &Log, leader_epoch: i32, wanted: &[(i32, i32, i64)]) {
-        for (asked, epoch, end) in wanted {
-            let told = log.epoch_end(*asked, leader_epoch);
-            assert_eq!(told, (*epoch, *end), "{asked} of {:?}", log.epochs);
+        for (requested, epoch, end) in wanted {
+            let answer = log.epoch_end(*requested, leader_epoch);
+            assert_eq!(answer, (*epoch, *end), "{requested} of {:?}", log.epochs);
         }
     }
 
@@ -142,7 +152,7 @@ mod tests {
             log_start: 1,
             ..log(3, &[(0, 1), (2, 2)])
         };
-        for (last, offset, told) in [
+        for (last, offset, answer) in [
             (-1, 0, Ok(None)),
             (-7, 90, Ok(None)),
             (0, 1, Ok(None)),
@@ -156,7 +166,7 @@ mod tests {
             (0, 0, Err(ErrorCode::OffsetOutOfRange)),
             (1, 0, Err(ErrorCode::OffsetOutOfRange)),
         ] {
-            assert_eq!(log.diverging(last, offset, 2), told, "{last} at {offset}");
+            assert_eq!(log.diverging(last, offset, 2), answer, "{last} at {offset}");
         }
     }
 
@@ -190,7 +200,7 @@ mod tests {
             4,
             &[(1, 1, 12), (2, 2, 12), (3, 2, 12), (4, 4, 12)],
         );
-        emptied.note_epoch(4, 12);
+        emptied.assign_epoch(4, 12);
         emptied.log_end = 15;
         answers(&emptied, 4, &[(2, 2, 12), (3, 3, 12), (4, 4, 15)]);
     }

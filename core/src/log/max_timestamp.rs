@@ -9,7 +9,7 @@ use crate::log::format::batch_index::BatchEntry;
 
 /// What stands on both sides of an offset.
 #[derive(Clone, Copy, Debug)]
-enum Cut<'a> {
+enum Straddling<'a> {
     /// A page whose rows are not loaded.
     Page(Page),
     /// A batch of a segment.
@@ -18,13 +18,13 @@ enum Cut<'a> {
     Tail(&'a TailBatch),
 }
 
-impl Cut<'_> {
+impl Straddling<'_> {
     /// No record of it is younger.
-    fn bears(&self) -> i64 {
+    fn max_timestamp(&self) -> i64 {
         match self {
-            Cut::Page(page) => page.from.max_timestamp,
-            Cut::Entry(_, row) => row.max_timestamp,
-            Cut::Tail(batch) => batch.row.max_timestamp,
+            Straddling::Page(page) => page.from.max_timestamp,
+            Straddling::Entry(_, entry) => entry.max_timestamp,
+            Straddling::Tail(batch) => batch.row.max_timestamp,
         }
     }
 }
@@ -35,34 +35,38 @@ impl Prefix<'_> {
     /// hold it. Records of a time below 0 have none.
     pub fn locate_max_timestamp(&self, from: &mut i64) -> (TimeLookup, i64) {
         *from = self.log.log_start.max(*from);
-        let (youngest, cut) = self.youngest_from(*from);
-        let at_least = youngest.unwrap_or(0);
+        let (max_timestamp, straddling) = self.max_timestamp_from(*from);
+        let at_least = max_timestamp.unwrap_or(0);
         // It comes before all others, so it is also meant if they are as young.
-        let place = match cut.filter(|cut| cut.bears() >= at_least) {
-            Some(Cut::Page(page)) => TimeLookup::Cold(self.log.index_read(page, page.range())),
-            Some(Cut::Entry(page, row)) => TimeLookup::Cold(self.log.data_read(&page, vec![*row])),
-            Some(Cut::Tail(batch)) => self.log.inside_tail(batch),
-            None if youngest.is_none() => TimeLookup::Nowhere,
+        let place = match straddling.filter(|straddling| straddling.max_timestamp() >= at_least) {
+            Some(Straddling::Page(page)) => {
+                TimeLookup::Cold(self.log.index_read(page, page.range()))
+            }
+            Some(Straddling::Entry(page, entry)) => {
+                TimeLookup::Cold(self.log.data_read(&page, vec![*entry]))
+            }
+            Some(Straddling::Tail(batch)) => self.log.inside_tail(batch),
+            None if max_timestamp.is_none() => TimeLookup::Nowhere,
             None => self.locate_time(at_least, from),
         };
         (place, at_least)
     }
 
     /// The largest time that is borne by what stands whole from offset `from` on, and what `from` cuts.
-    fn youngest_from(&self, from: i64) -> (Option<i64>, Option<Cut<'_>>) {
-        let (mut times, mut cut) = (Vec::new(), None);
-        let mut segments = self.log.stored_from(from);
+    fn max_timestamp_from(&self, from: i64) -> (Option<i64>, Option<Straddling<'_>>) {
+        let (mut times, mut straddling) = (Vec::new(), None);
+        let mut segments = self.log.synced_segments_from(from);
         let first = segments.next();
         times.extend(segments.map(|segment| segment.max_timestamp));
         for page in first.iter().flat_map(|segment| segment.pages_from(from)) {
-            match self.log.rows.of(page.range()) {
+            match self.log.index_cache.of(page.range()) {
                 _ if page.from.base >= from => times.push(page.from.max_timestamp),
-                None => cut = Some(Cut::Page(page)),
+                None => straddling = Some(Straddling::Page(page)),
                 Some(rows) => {
-                    for row in rows.iter().filter(|row| row.next > from) {
-                        match row.base >= from {
-                            true => times.push(row.max_timestamp),
-                            false => cut = Some(Cut::Entry(page, row)),
+                    for entry in rows.iter().filter(|entry| entry.next > from) {
+                        match entry.base >= from {
+                            true => times.push(entry.max_timestamp),
+                            false => straddling = Some(Straddling::Entry(page, entry)),
                         }
                     }
                 }
@@ -73,9 +77,12 @@ impl Prefix<'_> {
         for batch in self.log.tail.iter().filter(seen) {
             match batch.row.base >= from {
                 true => times.push(batch.row.max_timestamp),
-                false => cut = Some(Cut::Tail(batch)),
+                false => straddling = Some(Straddling::Tail(batch)),
             }
         }
-        (times.into_iter().filter(|time| *time >= 0).max(), cut)
+        (
+            times.into_iter().filter(|time| *time >= 0).max(),
+            straddling,
+        )
     }
 }

@@ -22,7 +22,6 @@ mod compaction;
 mod empty_batches;
 mod epochs;
 pub mod format;
-mod look;
 mod max_timestamp;
 mod persist;
 pub(crate) mod planted;
@@ -31,171 +30,79 @@ mod read;
 mod retention;
 mod segment;
 mod state;
-mod through;
+mod tail;
 mod truncate;
+mod validate;
 
 #[doc(hidden)]
 pub use crate::legacy::log::*;
-pub use append::{precheck_batch, validate_checked, AppendError, Appended, ValidatedBatch};
-pub use compaction::rewrite::CompactionDue;
-pub use persist::journaled::Position;
-pub use producer::refused::Refused;
-pub use producer::table::{Producer, Producers, SequenceCheck, PRODUCER_WINDOW};
+pub use append::Appended;
+pub use compaction::CompactionDue;
+pub use persist::Position;
+pub use producer::{Producer, Producers, Refused, SequenceCheck, PRODUCER_WINDOW};
 pub use read::{ColdRead, Prefix, ReadPlan, TimeLookup};
 pub use retention::{Ages, Retention};
-pub use segment::orphans::{OrphanScanStep, SET_ASIDE};
-pub use segment::verify::{SegmentVerifier, Verified};
-pub use segment::writer::Job;
-pub use segment::{OffsetRange, Page, PageStart, Segment, SegmentName};
+pub use segment::{
+    Job, OffsetRange, OrphanScanStep, Page, PageStart, Segment, SegmentName, SegmentVerifier,
+    Verified, SET_ASIDE,
+};
+pub use tail::TailBatch;
 pub use truncate::Committed;
+pub use validate::{precheck_batch, validate_checked, AppendError, ValidatedBatch};
 
-use bytes::Bytes;
-use std::collections::{BTreeSet, VecDeque};
+use compaction::CleanerState;
+use persist::Persisted;
+use producer::ProducerState;
+use segment::{Damage, DroppedSegments, IndexCache, SegmentWriter};
+use tail::Tail;
 
-use crate::batch::{header_alone, BatchHeader};
-use crate::config::Knobs;
 use crate::disk::Path;
 use crate::ids::{PartitionId, Uuid};
-use crate::log::format::batch_index::BatchEntry;
 use crate::metadata::TopicConfig;
-use crate::time::Instant;
-use segment::LoadedRows;
-use through::Through;
-
-/// A batch that the journal has, whole or as an extent, and that no segment lists yet.
-#[derive(Clone, Debug, PartialEq)]
-pub struct TailBatch {
-    /// Where it will stand and its seal; `position` is set when it is written behind or through.
-    pub row: BatchEntry,
-
-    /// Journal block that holds it; 0 while it is only staged.
-    pub seq: u64,
-    /// Whole batch in two pieces: patched head, untouched records. The second is empty if it [`Log::is_cold`].
-    pub pieces: [Bytes; 2],
-}
-
-impl TailBatch {
-    /// Its head, if it is of an idempotent producer.
-    fn producer_head(&self) -> Option<BatchHeader> {
-        header_alone(&self.pieces[0])
-            .ok()
-            .filter(BatchHeader::has_producer)
-    }
-}
+use crate::planted::Knobs;
 
 /// No disk holds as many bytes.
 const BYTES_MAX: u64 = u64::MAX / 4;
 
-/// One log. Segments follow each other, the tail follows them, and durable end <= end ([`Log::check`]).
+/// The log of one partition. Its segments are contiguous, the tail follows them, and [`Log::check`] asserts this.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
-    /// Which partition.
     id: PartitionId,
-    /// Cluster, for seals.
     cluster: Uuid,
-    /// Its folder below the data folder.
     dir: String,
-    /// The topic's configs.
     config: TopicConfig,
-    /// First offset kept.
+    knobs: Knobs,
+    /// See [`Log::topic_seen_at`].
+    topic_seen_at: i64,
+
     log_start: i64,
-    /// Next offset to give out.
-    log_end: i64,
-    /// Everything below is durable here.
-    durable_end: i64,
-    /// Everything below is written, and need not be durable to count: its topic opted out of syncing.
-    written_end: i64,
-    /// Batches after the last checkpoint, oldest first.
-    tail: VecDeque<TailBatch>,
-    /// Bytes in `tail`.
-    tail_bytes: u64,
-    /// (end, wall time) by rising offsets: the leader had appended the tail below `end` by that time.
-    backdated: Vec<(i64, i64)>,
-    /// Segments, oldest first.
-    segments: Vec<Segment>,
-    /// (epoch, first offset), oldest first.
-    epochs: Vec<(i32, i64)>,
-    /// Idempotent producers.
-    producers: Producers,
-    /// What producers that are not among them are to send again first.
-    refused: Refused,
-    /// See [`Log::lead_shared`].
-    is_shared: bool,
-    /// What it holds below is committed, or will be as soon as it counts as held.
-    committed: i64,
-    /// How often it was truncated.
-    generation: u32,
-    /// Generation of the last batch that has left the tail.
-    end_generation: u32,
-    /// Its first block in this journal; 0 until that is durable.
-    since: u64,
-    /// The oldest block that says something of it which is neither in its tail nor in a manifest.
-    unlisted_seq: Option<u64>,
-    /// The oldest block that it needed before a truncation that is not durable yet.
-    cut_seq: Option<u64>,
-    /// Number of the checkpoint file with its last manifest; 0 if there is none.
-    checkpoint_file: u32,
-    /// Segments that begin below are as that manifest has them.
-    unchanged_below: i64,
-    /// A segment is to begin at this offset.
-    roll_at: i64,
-    /// What could not be read when it was last tried, in order.
-    faulty: Vec<OffsetRange>,
-    /// See [`Log::suspect`].
-    suspected: Option<OffsetRange>,
-    /// A write-behind in progress.
-    job: Option<Job>,
-    /// The last segment as it was when that began.
-    before_job: Option<Segment>,
-    /// What of the tail stands in that segment's files already.
-    through: Through,
-    /// Rows of segments that are in memory.
-    rows: LoadedRows,
-    /// When some were last read.
-    rows_read_at: Instant,
-    /// When a write-behind last began.
-    written_behind_at: Instant,
-    /// The next write-behind begins a new segment: after boot, and after a failed write, a file is
-    /// never appended to again.
-    roll_next: bool,
-    /// Segments roll by size and age; not while the shard has too many.
-    rolls: bool,
-    /// In this life its folder was looked through for files that no manifest lists ([`OrphanScanStep`]): before
-    /// anything is written there, and before a tail that was read back leaves otherwise, as files are
-    /// compared with it.
-    listed: bool,
-    /// Dropped segments, and files that no manifest knew, until they are given to be unlinked.
-    to_drop: BTreeSet<SegmentName>,
-    /// Segments that compaction has replaced, while a start might still list them.
-    replaced: BTreeSet<SegmentName>,
-    /// The last number that compaction has given to a segment, and how often it has swapped one in, in this life.
-    cleanings: u32,
-    swaps: u64,
-    /// See [`Log::horizon_delay_ms`].
-    horizon_delay_ms: i64,
-    /// See [`Log::cleaned_to`].
-    cleaned_to: i64,
-    /// See [`Log::cleaned_by_all`]; `None` if there is no other replica.
-    cleaned_by_all: Option<i64>,
-    /// Below this offset batches may count as held without being durable: their topic has opted out of syncing.
-    opted_out_below: i64,
-    /// Dropped segments whose files may still be there: manifests name them until the
-    /// files are durably gone.
-    gone: BTreeSet<SegmentName>,
-    /// Metadata offset at which its topic was last seen by this log: only metadata that is further
-    /// says, by not having the topic, that it was deleted (design.md section 4). `i64::MAX` once the
-    /// metadata has gone back behind that: none can say so any more until it has the topic again.
-    seen: i64,
-    /// Frames that repeat its tail are staged.
-    carrying: bool,
     /// The highest log start that was staged.
     pending_start: i64,
-    /// While the journal is read back: it goes on at this offset, beyond the log's end.
-    hole: Option<i64>,
-    /// Number of the newest write-behind; completions of an older one are ignored.
-    job_number: u64,
-    /// Planted bugs, as the shard's config has them.
-    knobs: Knobs,
+    log_end: i64,
+    /// The batches below this offset are durable on this broker.
+    durable_end: i64,
+    /// The batches below this offset are written, and count without a sync because their topic has opted out.
+    written_end: i64,
+    /// See [`Log::opted_out_below`].
+    opted_out_below: i64,
+    /// See [`Log::committed`].
+    committed: i64,
+    /// The number of truncations so far. Within one generation, an offset names one record.
+    generation: u32,
+    /// The generation of the last batch that has left the tail.
+    end_generation: u32,
+
+    segments: Vec<Segment>,
+    tail: Tail,
+    /// Each leader epoch with its first offset, oldest first.
+    epochs: Vec<(i32, i64)>,
+    producers: ProducerState,
+    persisted: Persisted,
+    writer: SegmentWriter,
+    index_cache: IndexCache,
+    dropped: DroppedSegments,
+    damage: Damage,
+    cleaner: CleanerState,
 }
 
 impl Log {
@@ -205,9 +112,8 @@ impl Log {
             id,
             cluster,
             dir,
-            roll_next: true,
-            rolls: true,
-            seen: -1,
+            writer: SegmentWriter::new(),
+            topic_seen_at: -1,
             ..Log::default()
         }
     }
@@ -218,8 +124,13 @@ impl Log {
         if self.is_pinned() {
             return 0;
         }
-        let start = self.log_start - i64::from(planted!(self, KeepBatchEndingAtLogStart));
-        self.tail.partition_point(|batch| batch.row.next <= start)
+        let start = self.log_start;
+        let start = if planted!(self, KeepBatchEndingAtLogStart) {
+            start - 1
+        } else {
+            start
+        };
+        self.tail.count_up_to(start)
     }
 
     /// Offset at which the tail begins: the end of its last checkpoint.
@@ -251,19 +162,19 @@ impl Log {
 
     /// The room of its rows is wanted; they can be read again.
     pub(crate) fn clear_index_cache(&mut self) {
-        self.rows = LoadedRows::default();
+        self.index_cache.clear();
     }
 
     /// The segments that end after this offset, as far as their files are synced: what is being written stands in the
     /// tail as well.
-    fn stored_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = &Segment> {
+    fn synced_segments_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = &Segment> {
         let stored = &self.segments[..self
             .segments
             .partition_point(|it| it.base < self.tail_start())];
         let later = stored[stored.partition_point(|it| it.end <= offset)..].iter();
         let before = self
-            .before_job
-            .as_ref()
+            .writer
+            .before_job()
             .filter(|_| !planted!(self, RelyOnUnsyncedWriteBehind));
         let synced = later.map(move |it| {
             before
@@ -275,26 +186,7 @@ impl Log {
 
     /// Its tail is neither being written behind nor carried forward.
     pub fn is_idle(&self) -> bool {
-        self.job.is_none() && !self.carrying
-    }
-
-    /// The block with the first batch of its tail, unless that is only staged.
-    pub fn tail_seq(&self) -> Option<u64> {
-        self.tail
-            .front()
-            .map(|batch| batch.seq)
-            .filter(|seq| *seq > 0)
-    }
-
-    /// Oldest journal block this log still needs.
-    pub fn oldest_seq(&self) -> Option<u64> {
-        let unlisted = self
-            .unlisted_seq
-            .filter(|_| !planted!(self, JournalFreesUncheckpointedFrames));
-        [self.tail_seq(), unlisted, self.cut_seq]
-            .into_iter()
-            .flatten()
-            .min()
+        self.job().is_none() && !self.is_carrying()
     }
 
     /// Panics if an invariant is broken (P1, P2 of `failures.md`).
@@ -310,13 +202,6 @@ impl Log {
         }
     }
 
-    /// A segment of this name is not listed any more, and its files may still be there.
-    fn is_dropped(&self, name: SegmentName) -> bool {
-        [&self.to_drop, &self.gone, &self.replaced]
-            .iter()
-            .any(|it| it.contains(&name))
-    }
-
     /// A segment of this name is listed.
     fn is_listed(&self, name: SegmentName) -> bool {
         self.segments
@@ -328,7 +213,8 @@ impl Log {
     /// the log. What a journal holds is held against it before it serves.
     pub fn find_inconsistency(&self) -> Option<String> {
         if let Some(to) = self
-            .hole
+            .persisted
+            .hole()
             .or((self.committed > self.log_end).then_some(self.committed))
         {
             return Some(format!("offsets {} to {to} are missing", self.log_end));
@@ -352,12 +238,12 @@ impl Log {
                 return Some("segments leave a gap".into());
             }
             next = Some(segment.end);
-            if self.is_dropped(segment.name()) {
+            if self.dropped.contains(segment.name()) {
                 return Some("a listed segment is to be unlinked".into());
             }
         }
         if let (Some(end), Some(front)) = (next, self.tail.front()) {
-            let follows = end == front.row.base || (self.job.is_some() && end > front.row.base);
+            let follows = end == front.row.base || (self.job().is_some() && end > front.row.base);
             if !follows {
                 return Some("tail does not follow the segments".into());
             }
@@ -379,6 +265,13 @@ impl Log {
         let mut pairs = self.epochs.windows(2);
         let ascend = pairs.all(|w| w[0].0 < w[1].0 && w[0].1 < w[1].1);
         (!ascend).then(|| format!("epochs {:?}", self.epochs))
+    }
+
+    /// The segment that holds this offset, as far as its files are synced.
+    pub fn segment_at(&self, offset: i64) -> Option<&Segment> {
+        self.synced_segments_from(offset)
+            .next()
+            .filter(|it| it.base <= offset)
     }
 }
 

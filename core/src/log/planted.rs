@@ -4,8 +4,26 @@ use bytes::Bytes;
 
 use super::format::batch_index::BatchEntry;
 use super::read::intact_batches;
+use super::{Log, SequenceCheck, ValidatedBatch};
+use crate::batch::place;
 
 /// For `IgnoreIdentityChecksum` and `ScrubberIgnoresIdentityChecksum`: checks only the CRC of each batch.
 pub(crate) fn batches_ignoring_identity(entries: &[BatchEntry], bytes: &Bytes) -> Vec<Bytes> {
     intact_batches(entries, bytes).map(|it| it.2).collect()
+}
+
+impl Log {
+    /// For `ProducerStateBeforeAppend`: enters a batch in the producer table without appending it.
+    #[doc(hidden)]
+    pub fn note_producer_early(
+        &mut self,
+        records: &Bytes,
+        validated: &ValidatedBatch,
+        now_ms: i64,
+    ) {
+        let (header, ..) = place(records, self.log_end, -1, None);
+        if header.has_producer() && self.check_sequence(validated) == SequenceCheck::Next {
+            self.producers.table_mut().record(&header, now_ms);
+        }
+    }
 }

@@ -44,8 +44,8 @@ impl ColdRead {
             },
             ColdRead::Data { file, rows } => DiskRequest::Read {
                 file: file.clone(),
-                offset: rows.first().map_or(0, |row| row.position),
-                len: rows.iter().map(|row| u64::from(row.size)).sum(),
+                offset: rows.first().map_or(0, |entry| entry.position),
+                len: rows.iter().map(|entry| u64::from(entry.size)).sum(),
                 past_cache: false,
             },
         }
@@ -75,13 +75,13 @@ impl ColdRead {
         let (from, to) = match self {
             ColdRead::Rows { wanted, .. } => return *wanted,
             ColdRead::Data { rows, .. } => {
-                let from = rows.first().map_or(0, |row| row.base);
+                let from = rows.first().map_or(0, |entry| entry.base);
                 (
                     from,
                     rows.iter()
                         .take(batches)
                         .next_back()
-                        .map_or(from, |row| row.next),
+                        .map_or(from, |entry| entry.next),
                 )
             }
         };
@@ -91,7 +91,7 @@ impl ColdRead {
     /// Bytes of batches that it leads to at most, if no more than `limit` are wanted.
     pub fn expected_bytes(&self, limit: usize) -> usize {
         match self {
-            ColdRead::Data { rows, .. } => rows.iter().map(|row| row.size as usize).sum(),
+            ColdRead::Data { rows, .. } => rows.iter().map(|entry| entry.size as usize).sum(),
             ColdRead::Rows { page, .. } => {
                 (page.to.position - page.from.position).min(limit as u64) as usize
             }
@@ -167,7 +167,11 @@ impl Log {
 
     /// The page of a segment that holds this offset.
     pub(super) fn page_at(&self, offset: i64) -> Option<Page> {
-        let page = self.stored_from(offset).next()?.pages_from(offset).next();
+        let page = self
+            .synced_segments_from(offset)
+            .next()?
+            .pages_from(offset)
+            .next();
         page.filter(|page| page.from.base <= offset)
     }
 
@@ -188,9 +192,10 @@ impl Log {
 
     /// One read goes no further than these rows: they are the last of their page, or of those that are loaded.
     pub fn ends_index_page(&self, rows: &[BatchEntry]) -> bool {
-        let end = rows.last().map_or(0, |row| row.next);
-        self.page_at(end - 1)
-            .is_none_or(|page| page.to.base == end || self.rows.of(OffsetRange::at(end)).is_none())
+        let end = rows.last().map_or(0, |entry| entry.next);
+        self.page_at(end - 1).is_none_or(|page| {
+            page.to.base == end || self.index_cache.of(OffsetRange::at(end)).is_none()
+        })
     }
 
     /// The rows of a page came from the disk now. False if those of the `wanted` offsets are damaged, or their
@@ -210,13 +215,12 @@ impl Log {
             read
         };
         let Some(rows) = page
-            .sound_rows(&read, wanted)
+            .valid_entries(&read, wanted)
             .filter(|_| self.is_listed(page.segment) || planted!(self, KeepIndexOfReplacedSegment))
         else {
             return false;
         };
-        self.rows.keep(rows);
-        self.rows_read_at = now;
+        self.index_cache.keep_read(rows, now);
         true
     }
 
@@ -234,7 +238,12 @@ impl Log {
 
     /// Batches that a lookup by time may have to go through here, nearly.
     pub fn cached_batch_count(&self) -> usize {
-        self.tail.len() + self.rows.pages().map(<[BatchEntry]>::len).sum::<usize>()
+        self.tail.len()
+            + self
+                .index_cache
+                .pages()
+                .map(<[BatchEntry]>::len)
+                .sum::<usize>()
     }
 
     /// A batch that was read whole.
@@ -245,7 +254,7 @@ impl Log {
     /// A batch of the tail.
     pub(super) fn inside_tail(&self, batch: &TailBatch) -> TimeLookup {
         let [front, records] = &batch.pieces;
-        match self.cold_tail(batch.row.base, |row| *row == batch.row) {
+        match self.cold_tail(batch.row.base, |entry| *entry == batch.row) {
             Some(read) => TimeLookup::Cold(read),
             None => Log::inside(front, records.clone()),
         }
@@ -253,8 +262,8 @@ impl Log {
 
     fn inside(front: &[u8], records: Bytes) -> TimeLookup {
         // It was verified when it came in, or when it was read.
-        header_alone(front).map_or(TimeLookup::Nowhere, |head| {
-            TimeLookup::Inside(head, records)
+        header_alone(front).map_or(TimeLookup::Nowhere, |header| {
+            TimeLookup::Inside(header, records)
         })
     }
 
@@ -302,14 +311,12 @@ impl Prefix<'_> {
     }
 
     fn read_tail(&self, offset: i64, max_bytes: usize, whole: bool) -> Vec<Bytes> {
-        let from = self
-            .log
-            .tail
-            .partition_point(|batch| batch.row.next <= offset);
+        let from = self.log.tail.count_up_to(offset);
+        let end = self.end;
         let end = if planted!(self.log, FetchAboveHighWatermark) {
             i64::MAX
         } else {
-            self.end
+            end
         };
         let mut takes = self.log.below(end).takes(max_bytes, whole);
         let batches = self.log.tail.range(from..).take_while(|it| takes(&it.row));
@@ -321,10 +328,10 @@ impl Prefix<'_> {
             return ReadPlan::Empty;
         }
         let wanted = OffsetRange::at(offset);
-        let Some(all) = self.log.rows.of(wanted) else {
+        let Some(all) = self.log.index_cache.of(wanted) else {
             return ReadPlan::Cold(self.log.index_read(page, wanted));
         };
-        let from = all.partition_point(|row| row.next <= offset);
+        let from = all.partition_point(|entry| entry.next <= offset);
         let rows = all[from..].iter().copied();
         let rows = rows.take_while(self.takes(max_bytes, whole));
         ReadPlan::of(self.log.data_read(&page, rows.collect()))
@@ -337,23 +344,20 @@ impl Prefix<'_> {
         mut whole: bool,
     ) -> impl FnMut(&BatchEntry) -> bool {
         let (end, mut size) = (self.end, 0);
-        move |row| {
-            size += row.size as usize;
-            (std::mem::take(&mut whole) || size <= max_bytes) && row.next <= end
+        move |entry| {
+            size += entry.size as usize;
+            (std::mem::take(&mut whole) || size <= max_bytes) && entry.next <= end
         }
     }
 
     /// What can be read goes on behind these rows of a segment.
     pub fn continues_after_entries(&self, rows: &[BatchEntry]) -> bool {
-        rows.last().map_or(0, |row| row.next) < self.end
+        rows.last().map_or(0, |entry| entry.next) < self.end
     }
 
     /// What can be read goes on in memory behind these batches, which were read there from `offset` on.
     pub fn continues_after_batches(&self, offset: i64, batches: &[Bytes]) -> bool {
-        let from = self
-            .log
-            .tail
-            .partition_point(|batch| batch.row.next <= offset);
+        let from = self.log.tail.count_up_to(offset);
         let mut read = batches.len();
         for batch in self.log.tail.range(from..) {
             if read == 0 {
@@ -368,12 +372,14 @@ impl Prefix<'_> {
     /// `timestamp`. `from` moves past the pages that do not hold it, so that each is loaded once.
     pub fn locate_time(&self, timestamp: i64, from: &mut i64) -> TimeLookup {
         *from = self.log.log_start.max(*from);
-        let youngest = timestamp.saturating_add(i64::from(planted!(
-            self.log,
-            TimestampLookupSkipsEqualSegment
-        )));
+        let at_least = timestamp;
+        let at_least = if planted!(self.log, TimestampLookupSkipsEqualSegment) {
+            at_least.saturating_add(1)
+        } else {
+            at_least
+        };
         if planted!(self.log, TimestampLookupBelowLogStart)
-            && self.log.job.is_some()
+            && self.log.job().is_some()
             && *from == self.log.log_start
         {
             *from = self.log.tail_start().min(*from);
@@ -381,22 +387,27 @@ impl Prefix<'_> {
         let start = *from;
         let segments = self
             .log
-            .stored_from(start)
-            .filter(|it| it.max_timestamp >= youngest);
+            .synced_segments_from(start)
+            .filter(|it| it.max_timestamp >= at_least);
         let pages = segments.flat_map(|segment| segment.pages_from(start));
-        for page in pages.filter(|page| page.from.max_timestamp >= youngest) {
-            let Some(all) = self.log.rows.of(page.range()) else {
+        for page in pages.filter(|page| page.from.max_timestamp >= at_least) {
+            let Some(all) = self.log.index_cache.of(page.range()) else {
                 return TimeLookup::Cold(self.log.index_read(page, page.range()));
             };
-            let young = |row: &&BatchEntry| row.max_timestamp >= timestamp && row.next > *from;
-            if let Some(row) = all.iter().find(young).filter(|row| row.next <= self.end) {
-                return TimeLookup::Cold(self.log.data_read(&page, vec![*row]));
+            let is_late_enough =
+                |entry: &&BatchEntry| entry.max_timestamp >= timestamp && entry.next > *from;
+            if let Some(entry) = all
+                .iter()
+                .find(is_late_enough)
+                .filter(|entry| entry.next <= self.end)
+            {
+                return TimeLookup::Cold(self.log.data_read(&page, vec![*entry]));
             }
             *from = page.to.base;
         }
         let batch = self.log.tail.iter().find(|batch| {
-            let row = &batch.row;
-            row.max_timestamp >= timestamp && row.next > *from && row.next <= self.end
+            let entry = &batch.row;
+            entry.max_timestamp >= timestamp && entry.next > *from && entry.next <= self.end
         });
         batch.map_or(TimeLookup::Nowhere, |batch| self.log.inside_tail(batch))
     }

@@ -32,16 +32,16 @@ pub struct Ages<'a> {
 
 /// A segment's share in retention, or that of the segment that is being filled: what its files hold
 /// and the tail that is to join them.
-struct Share {
+struct Footprint {
     size: u64,
     max_timestamp: i64,
     begun_ms: i64,
     last_ms: i64,
 }
 
-impl Share {
-    fn of(segment: &Segment) -> Share {
-        Share {
+impl Footprint {
+    fn of(segment: &Segment) -> Footprint {
+        Footprint {
             size: segment.size,
             max_timestamp: segment.max_timestamp,
             begun_ms: segment.begun_ms,
@@ -70,30 +70,30 @@ impl Log {
         let mut bytes: u64 = sizes.sum::<u64>() + self.unwritten_bytes();
         let mut all = true;
         for segment in &self.segments[..closed] {
-            let share = Share::of(segment);
-            if !self.is_due(&share, bytes, ages) {
+            let footprint = Footprint::of(segment);
+            if !self.is_due(&footprint, bytes, ages) {
                 all = false;
-                due.again_by(self.expires_ms(&share, ages));
+                due.again_by(self.expires_ms(&footprint, ages));
                 break;
             }
-            bytes -= share.size;
+            bytes -= footprint.size;
             due.start = Some(segment.end);
         }
-        if self.job.is_none() && !planted!(self, RetentionSkipsActiveSegment) {
+        if self.job().is_none() && !planted!(self, RetentionSkipsActiveSegment) {
             let may_go = all && self.log_end <= high_watermark;
-            self.judge_active(closed, (bytes, may_go), ages, &mut due);
+            self.check_active_segment(closed, bytes, may_go, ages, &mut due);
         }
         let moves = |start: &i64| *start > self.log_start && *start <= high_watermark;
         let newest = self.segments.iter().map(|it| it.last_ms.max(it.begun_ms));
         let mut newest = newest.chain(self.tail.back().map(|it| (ages.written)(it.seq)));
         // Times in the future are put right once the clock is believed.
-        if newest.any(|at| at > ages.now_ms) || !self.refused.is_empty() {
+        if newest.any(|at| at > ages.now_ms) || self.refusals() > 0 {
             due.again_by(Some(ages.now_ms));
         }
         // Compaction leaves a pinned segment alone.
         due.write_behind |= self.config.compacts && self.can_list_extents();
         // Only a manifest makes backdated times durable.
-        due.write_behind |= !self.backdated.is_empty() && self.job.is_none();
+        due.write_behind |= self.tail.is_backdated() && self.job().is_none();
         due.start = due.start.filter(moves);
         due
     }
@@ -102,8 +102,8 @@ impl Log {
     fn closed_segments(&self, written: &dyn Fn(u64) -> i64) -> usize {
         let count = self.segments.len();
         match self.tail.front() {
-            Some(front) if self.job.is_none() => {
-                let at_ms = self.appended_ms(front, written(front.seq));
+            Some(front) if self.job().is_none() => {
+                let at_ms = self.tail.appended_ms(front, written(front.seq));
                 let joins = self.is_pinned() || !self.must_roll(&front.row, at_ms, 0);
                 count - usize::from(joins)
             }
@@ -113,96 +113,101 @@ impl Log {
 
     /// The segment that is being filled. It `may_go` if all before it go and all of it is committed; `bytes` are
     /// its own then.
-    fn judge_active(
+    fn check_active_segment(
         &self,
         closed: usize,
-        (bytes, may_go): (u64, bool),
+        bytes: u64,
+        may_go: bool,
         ages: &Ages,
         due: &mut Retention,
     ) {
-        let mut share = self.segments.get(closed).map(Share::of);
+        let mut footprint = self.segments.get(closed).map(Footprint::of);
         if let (Some(front), Some(back)) = (self.tail.front(), self.tail.back()) {
             let [begun_ms, last_ms] =
-                [front, back].map(|it| self.appended_ms(it, (ages.written)(it.seq)));
-            let share = share.get_or_insert(Share {
+                [front, back].map(|it| self.tail.appended_ms(it, (ages.written)(it.seq)));
+            let footprint = footprint.get_or_insert(Footprint {
                 size: 0,
                 max_timestamp: -1,
                 begun_ms,
                 last_ms,
             });
-            share.size += self.tail_bytes;
+            footprint.size += self.tail.bytes();
             if !planted!(self, RetentionUsesStaleWriteTime) {
-                share.last_ms = share.last_ms.max(last_ms);
+                footprint.last_ms = footprint.last_ms.max(last_ms);
             }
         }
-        let Some(mut share) = share.filter(|share| share.size > 0) else {
+        let Some(mut footprint) = footprint.filter(|footprint| footprint.size > 0) else {
             return;
         };
         // Kafka would have rolled while it was filled: written behind it becomes several segments. What is
         // written already stays as it is, however long it was filled while segments did not roll.
-        let lasted = share.last_ms.saturating_sub(share.begun_ms);
+        let lasted = footprint.last_ms.saturating_sub(footprint.begun_ms);
         let spans = !self.tail.is_empty() && lasted >= self.config.segment_ms;
         // Nothing is younger than its first append says, so the tail is rarely gone through.
         let (limit, _) = self.config.retention();
-        let begun_ago = ages.now_ms.saturating_sub(share.begun_ms);
+        let begun_ago = ages.now_ms.saturating_sub(footprint.begun_ms);
         let may_be_old = limit >= 0 && (ages.trust || begun_ago > limit);
         if may_be_old {
             let times = self.tail.iter().map(|batch| batch.row.max_timestamp);
-            share.max_timestamp = times.fold(share.max_timestamp, i64::max);
+            footprint.max_timestamp = times.fold(footprint.max_timestamp, i64::max);
         }
-        if may_go && !spans && self.is_due(&share, bytes, ages) {
+        if may_go && !spans && self.is_due(&footprint, bytes, ages) {
             due.start = Some(self.log_end);
             return;
         }
-        due.again_by(self.expires_ms(&share, ages).filter(|_| may_go));
+        due.again_by(self.expires_ms(&footprint, ages).filter(|_| may_go));
         due.again_by(
             self.tail
                 .front()
-                .map(|_| share.begun_ms.saturating_add(self.config.segment_ms)),
+                .map(|_| footprint.begun_ms.saturating_add(self.config.segment_ms)),
         );
         let old = begun_ago >= self.config.segment_ms;
-        let full = self.tail_bytes as i64 >= self.config.segment_bytes;
+        let full = self.tail.bytes() as i64 >= self.config.segment_bytes;
         due.write_behind = (old || full) && !self.tail.is_empty();
     }
 
     /// A segment is too old, or the log of `bytes` in all, it and what comes after it, is large enough
     /// without it.
-    fn is_due(&self, share: &Share, bytes: u64, ages: &Ages) -> bool {
+    fn is_due(&self, footprint: &Footprint, bytes: u64, ages: &Ages) -> bool {
         let (_, mut limit) = self.config.retention();
         if planted!(self, RetentionBytesDoubled) {
             limit = limit.saturating_mul(2);
         }
-        let left = match planted!(self, RetentionBytesDeletesTooMuch) {
-            true => bytes,
-            false => bytes.saturating_sub(share.size),
+        let left = bytes.saturating_sub(footprint.size);
+        let left = if planted!(self, RetentionBytesDeletesTooMuch) {
+            bytes
+        } else {
+            left
         };
         let old = self
-            .expires_ms(share, ages)
+            .expires_ms(footprint, ages)
             .is_some_and(|at| ages.now_ms > at);
         old || (limit >= 0 && left >= limit as u64)
     }
 
     /// The last wall time at which retention by time keeps a segment, if it ever takes it.
-    fn expires_ms(&self, share: &Share, ages: &Ages) -> Option<i64> {
+    fn expires_ms(&self, footprint: &Footprint, ages: &Ages) -> Option<i64> {
         let now_ms = ages.now_ms;
         let (mut most_ms, _) = self.config.retention();
         if planted!(self, RetentionMsTenfold) {
             most_ms = most_ms.saturating_mul(10);
         }
         let time = match ages.trust {
-            true => share.max_timestamp.max(0),
+            true => footprint.max_timestamp.max(0),
             false => {
                 // A wall clock that was set back makes the last append seem older than the first.
-                let last = share.last_ms.max(share.begun_ms).min(now_ms);
+                let last = footprint.last_ms.max(footprint.begun_ms).min(now_ms);
                 // One that was filled for longer than a segment may be, as segments grow where no more
                 // are listed, has records much younger than its first.
                 let first = last.saturating_sub(self.config.segment_ms.max(0));
-                let begun = share.begun_ms.max(first);
+                let begun = footprint.begun_ms.max(first);
                 let begun = begun.min(last);
-                match planted!(self, RetentionFromSegmentStart) {
-                    true => begun,
-                    false => share.max_timestamp.clamp(begun, last),
-                }
+                let last = if planted!(self, RetentionFromSegmentStart) {
+                    begun
+                } else {
+                    last
+                };
+                footprint.max_timestamp.clamp(begun, last)
             }
         };
         (most_ms >= 0).then(|| time.saturating_add(most_ms))
@@ -219,21 +224,20 @@ impl Log {
         });
         let changed = changed.count() > 0;
         if changed {
-            self.unchanged_below = 0;
+            self.persisted.segments_changed_from(0);
         }
         changed
     }
 
     /// Let refusals grow old, and [`Producers::expire`](super::Producers::expire).
     pub(crate) fn expire_producers(&mut self, before_ms: i64) -> Option<i64> {
-        self.refused.tick();
         self.producers.expire(before_ms)
     }
 
     fn unwritten_bytes(&self) -> u64 {
-        match self.job {
+        match self.job() {
             Some(_) => 0,
-            None => self.tail_bytes,
+            None => self.tail.bytes(),
         }
     }
 
@@ -242,23 +246,23 @@ impl Log {
     /// how many segments were dropped.
     pub fn start_at(&mut self, offset: i64) -> u64 {
         self.log_start = self.log_start.max(offset);
-        let dropped = self.drop_passed();
+        let dropped = self.drop_segments_below_start();
         self.trim_epochs();
-        self.faulty.retain(|range| range.to > self.log_start);
+        self.damage.forget_below(self.log_start);
         dropped
     }
 
     /// Drop the segments that the log start has passed.
-    pub(super) fn drop_passed(&mut self) -> u64 {
+    pub(super) fn drop_segments_below_start(&mut self) -> u64 {
         // The newest segment stays while a write-behind may be using it.
-        let is_used = self.job.is_some()
+        let is_used = self.job().is_some()
             || (self.is_pinned() && !planted!(self, RetentionDeletesPinnedSegment));
         let most = self.segments.len().saturating_sub(usize::from(is_used));
         let passed = |segment: &Segment| segment.end <= self.log_start;
         let dropped = self.segments[..most].partition_point(passed);
         let gone = self.segments.drain(..dropped);
-        self.to_drop.extend(gone.map(|segment| segment.name()));
-        self.rows
+        self.dropped.add(gone.map(|segment| segment.name()));
+        self.index_cache
             .forget_below(self.segments.first().map_or(i64::MAX, |it| it.base));
         dropped as u64
     }
@@ -288,10 +292,10 @@ mod tests {
         let mut log = Log::empty(id, Uuid([1; 16]), "topics/a-0".into());
         for seq in 1..=batches {
             let batch = build_batch(BatchSpec::plain(written(seq)), &[(None, b"a")]);
-            let mut head = parse_header(&batch).expect("a head");
-            head.base_offset = seq as i64 - 1;
+            let mut header = parse_header(&batch).expect("a head");
+            header.base_offset = seq as i64 - 1;
             let pieces = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
-            log.push_tail(&head, (0, 0), pieces, seq);
+            log.push_tail(&header, 0, 0, pieces, seq);
         }
         (log.durable_end, log.committed) = (durable, log.log_end);
         log
@@ -373,7 +377,7 @@ mod tests {
         let mut log = with_tail(6, 3);
         let written_behind = |log: &mut Log| {
             let asked = log.begin_write_behind(&written, (u64::MAX, 4), false, &mut 0);
-            assert!(!asked.is_empty() && log.job.is_some());
+            assert!(!asked.is_empty() && log.job().is_some());
         };
         written_behind(&mut log);
         log.job_done(3);
@@ -388,7 +392,7 @@ mod tests {
         assert_eq!(ends(&log), [(0, 6)], "it is being written to");
         log.job_failed();
         assert_eq!(
-            (ends(&log), &log.to_drop),
+            (ends(&log), log.to_drop()),
             (vec![], &[crate::log::SegmentName::at(0)].into())
         );
         // What a start makes of it fits together as well.
@@ -433,7 +437,7 @@ mod tests {
         assert_eq!(start(&log, 60_000), Some(3));
         // Segments hold what is durable here, and yet one may end above what all replicas hold.
         log.segments = vec![segment(0, 2), segment(2, 3)];
-        log.tail.clear();
+        log.tail.remove_front(3);
         for (watermark, wanted) in [(1, None), (2, Some(2)), (3, Some(3))] {
             log.durable_end = watermark;
             assert_eq!(start(&log, 60_000), wanted, "{watermark}");

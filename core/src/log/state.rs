@@ -3,10 +3,10 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::format::batch_index::BatchEntry;
-use super::{Job, Log, OffsetRange, Producers, Segment, SegmentName, TailBatch};
-use crate::config::Knobs;
+use super::{Log, OffsetRange, Producers, Segment, SegmentName, TailBatch};
 use crate::ids::{PartitionId, Uuid};
 use crate::metadata::TopicConfig;
+use crate::planted::Knobs;
 use crate::time::Instant;
 
 impl Log {
@@ -57,7 +57,7 @@ impl Log {
 
     /// Bytes of those.
     pub fn tail_bytes(&self) -> u64 {
-        self.tail_bytes
+        self.tail.bytes()
     }
 
     /// Segments, oldest first.
@@ -72,57 +72,37 @@ impl Log {
 
     /// Idempotent producers.
     pub fn producers(&self) -> &Producers {
-        &self.producers
+        self.producers.table()
     }
 
     /// Producers that are to send a refused batch again.
     pub fn refusals(&self) -> usize {
-        self.refused.count()
-    }
-
-    /// The write-behind in progress.
-    pub fn job(&self) -> Option<&Job> {
-        self.job.as_ref()
-    }
-
-    /// Number of the newest write-behind; completions of an older one are ignored.
-    pub fn job_number(&self) -> u64 {
-        self.job_number
-    }
-
-    /// When that began.
-    pub fn written_behind_at(&self) -> Instant {
-        self.written_behind_at
+        self.producers.refusals()
     }
 
     /// Rows of segments that are in memory, by page.
     pub fn cached_index_pages(&self) -> impl Iterator<Item = &[BatchEntry]> {
-        self.rows.pages()
+        self.index_cache.pages()
     }
 
     /// When some were last read.
     pub fn index_read_at(&self) -> Instant {
-        self.rows_read_at
-    }
-
-    /// Its folder was searched for unlisted files since the broker started.
-    pub fn orphans_scanned(&self) -> bool {
-        self.listed
+        self.index_cache.read_at()
     }
 
     /// Segments that are dropped, and not given to be unlinked yet.
     pub fn to_drop(&self) -> &BTreeSet<SegmentName> {
-        &self.to_drop
+        self.dropped.to_drop()
     }
 
     /// Segments that are durably dropped, and whose files may still be there.
     pub fn to_unlink(&self) -> &BTreeSet<SegmentName> {
-        &self.gone
+        self.dropped.to_unlink()
     }
 
     /// Only metadata beyond this offset says, by not having the topic, that it was deleted.
     pub fn topic_seen_at(&self) -> i64 {
-        self.seen
+        self.topic_seen_at
     }
 
     /// What it holds below is committed as soon as it counts as held.
@@ -130,34 +110,19 @@ impl Log {
         self.committed
     }
 
-    /// Its first block in this journal; 0 until that is durable.
-    pub fn first_seq(&self) -> u64 {
-        self.since
-    }
-
-    /// The oldest block that a manifest would free it of.
-    pub fn uncheckpointed_seq(&self) -> Option<u64> {
-        self.unlisted_seq
-    }
-
-    /// Number of the checkpoint file with its last manifest; 0 if there is none.
-    pub fn checkpoint_file(&self) -> u32 {
-        self.checkpoint_file
-    }
-
     /// What could not be read when it was last tried, in order.
     pub fn faulty(&self) -> &[OffsetRange] {
-        &self.faulty
+        self.damage.faulty()
     }
 
     /// It has never had a record, and expects none that was refused.
     pub fn is_unused(&self) -> bool {
-        self.log_end == 0 && self.refused.is_empty()
+        self.log_end == 0 && self.refusals() == 0
     }
 
     /// Bytes of its batches, in segments or in the journal.
     pub fn size(&self) -> u64 {
-        self.stored_from(0).map(|it| it.size).sum::<u64>() + self.tail_bytes
+        self.synced_segments_from(0).map(|it| it.size).sum::<u64>() + self.tail.bytes()
     }
 
     /// Below this offset batches may count as held without being durable, as an earlier config of its topic allowed.
@@ -173,5 +138,15 @@ impl Log {
     /// Everything below counts as held by this replica: it is durable, or written where the topic asks for no more.
     pub fn counted_end(&self) -> i64 {
         self.durable_end.max(self.written_end)
+    }
+
+    /// The range that a reader has failed to read, and that the scrubber has yet to verify.
+    pub fn suspected(&self) -> Option<OffsetRange> {
+        self.damage.suspected()
+    }
+
+    /// Whether a faulty or suspected range ends after `offset`.
+    pub fn is_in_doubt_from(&self, offset: i64) -> bool {
+        self.damage.is_in_doubt_from(offset)
     }
 }

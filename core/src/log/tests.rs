@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use super::format::batch_index::BatchEntry;
 use super::format::checkpoint::{Entry, Manifest};
 use super::format::frame::{Frame, JournalRecord, OFFSET_MAX};
 use super::*;
-use crate::batch::{build_batch, place, BatchSpec};
+use crate::batch::{build_batch, header_alone, place, BatchHeader, BatchSpec};
 use crate::codec::{Form, Reader};
 use crate::disk::{DiskDone, DiskRequest};
 use crate::error_code::ErrorCode;
 use crate::limits::Limits;
+use crate::time::Instant;
+use bytes::Bytes;
 
 #[derive(Clone)]
 struct Stored {
@@ -32,8 +35,8 @@ fn reader(bytes: impl Into<Bytes>) -> Reader {
 /// A batch with the offsets from `base` up to `next`.
 fn batch(spec: BatchSpec, (base, next): (i64, i64), epoch: i32) -> Bytes {
     let built = build_batch(spec, &vec![(None, &b"v"[..]); (next - base) as usize]);
-    let (_, head, records) = place(&built, base, epoch, None);
-    [head, records].concat().into()
+    let (_, header, records) = place(&built, base, epoch, None);
+    [header, records].concat().into()
 }
 
 impl Stored {
@@ -130,7 +133,7 @@ impl Stored {
 fn wanted(place: TimeLookup) -> (&'static str, i64) {
     match place {
         TimeLookup::Nowhere => ("nowhere", -1),
-        TimeLookup::Inside(head, _) => ("inside", head.base_offset),
+        TimeLookup::Inside(header, _) => ("inside", header.base_offset),
         TimeLookup::Cold(ColdRead::Rows { page, .. }) => ("rows", page.from.base),
         TimeLookup::Cold(ColdRead::Data { rows, .. }) => ("data", rows[0].base),
     }
@@ -139,7 +142,7 @@ fn wanted(place: TimeLookup) -> (&'static str, i64) {
 /// End, epochs and producers.
 fn derived(log: &Log) -> impl PartialEq + std::fmt::Debug {
     let producers = log
-        .producers
+        .producers()
         .remembered()
         .map(|(id, epoch, batches)| (id, (epoch, Vec::from_iter(batches))));
     (
@@ -271,23 +274,28 @@ fn rows_of_another_page_are_damage() {
         "readers leave each other their rows"
     );
     let broken: [fn(&mut BatchEntry); 4] = [
-        |row| row.base += 1,
-        |row| row.next = row.base,
-        |row| row.position += 1,
-        |row| row.size += 1,
+        |entry| entry.base += 1,
+        |entry| entry.next = entry.base,
+        |entry| entry.position += 1,
+        |entry| entry.size += 1,
     ];
     let page = stored.log.page_at(3).expect("a page");
     for (change, at) in broken.into_iter().flat_map(|it| [(it, 0), (it, 2)]) {
-        let mut rows = stored.log.rows.of(page.range()).expect("loaded").to_vec();
+        let mut rows = stored
+            .log
+            .index_cache
+            .of(page.range())
+            .expect("loaded")
+            .to_vec();
         change(&mut rows[at]);
         let read = Vec::from_iter(rows.iter().copied().map(Some));
-        assert_eq!(page.sound_rows(&read, page.range()), None, "{rows:?}");
+        assert_eq!(page.valid_entries(&read, page.range()), None, "{rows:?}");
     }
 }
 
 impl Stored {
     /// A bit of this row of the first segment flips.
-    fn rot_row(&mut self, row: usize) {
+    fn corrupt_entry(&mut self, row: usize) {
         let file = self.files.get_mut(&self.log.index_path(SegmentName::at(0)));
         file.expect("written")[row * format::batch_index::ENTRY_LEN + 20] ^= 1;
     }
@@ -297,7 +305,7 @@ impl Stored {
 #[test]
 fn a_lookup_by_time_needs_its_whole_page() {
     let mut stored = Stored::of(&[&[(1, 10), (2, 20), (3, 30)]]);
-    stored.rot_row(1);
+    stored.corrupt_entry(1);
     assert!(stored.load(0, 0) && stored.load(2, 2));
     let place = stored.log.below(3).locate_time(20, &mut 0);
     let TimeLookup::Cold(read @ ColdRead::Rows { .. }) = place else {
@@ -309,23 +317,27 @@ fn a_lookup_by_time_needs_its_whole_page() {
 #[test]
 fn a_read_ends_before_a_damaged_row() {
     let mut stored = Stored::of(&[&[(1, 0), (2, 0), (3, 0)]]);
-    stored.rot_row(2);
+    stored.corrupt_entry(2);
     assert!(stored.load(0, 0));
-    let rows = stored.log.rows.of(OffsetRange::at(0)).expect("loaded");
+    let rows = stored
+        .log
+        .index_cache
+        .of(OffsetRange::at(0))
+        .expect("loaded");
     assert!(stored.log.ends_index_page(rows) && !stored.log.ends_index_page(&rows[..1]));
 }
 
 #[test]
 fn the_oldest_refusals_are_forgotten_first() {
-    let head = |producer_id, base_sequence| BatchHeader {
+    let header = |producer_id, base_sequence| BatchHeader {
         producer_id,
         base_sequence,
         ..header_alone(&batch(BatchSpec::plain(0), (0, 1), 1)).expect("a head")
     };
     let mut refused = Refused::default();
-    (0..20).for_each(|id| refused.record(&head(id, 0)));
+    (0..20).for_each(|id| refused.record(&header(id, 0)));
     refused.forget_oldest();
-    let owed = [2, 3, 19].map(|id| refused.has_before(&head(id, 1)));
+    let owed = [2, 3, 19].map(|id| refused.has_before(&header(id, 1)));
     assert_eq!(owed, [false, true, true]);
 }
 
@@ -333,7 +345,7 @@ fn the_oldest_refusals_are_forgotten_first() {
 fn a_damaged_row_takes_its_own_batch_and_no_other() {
     for damaged in 0..6 {
         let mut stored = Stored::of(&[&[1, 2, 3, 4, 5, 6].map(|next| (next, 0))]);
-        stored.rot_row(damaged as usize);
+        stored.corrupt_entry(damaged as usize);
         for offset in 0..6 {
             assert_eq!(stored.load(offset, offset), offset != damaged);
             let plan = stored.log.below(6).read(offset, usize::MAX, true);
@@ -352,7 +364,6 @@ fn a_damaged_row_takes_its_own_batch_and_no_other() {
     }
 }
 
-/// Seed 6100000000955 of 3a0babe7.
 #[test]
 fn a_folder_is_synced_before_batches_that_may_have_had_copies_there_leave_the_tail() {
     for (start, syncs) in [(0, false), (1, true)] {
@@ -373,7 +384,7 @@ fn the_index_of_a_hundred_gigabytes_of_the_smallest_batches_is_small() {
     // One segment of a hundred.
     let mut segment = Segment::empty(0, 0);
     while segment.size < 1_000_000_000 {
-        let row = BatchEntry {
+        let entry = BatchEntry {
             base: segment.end,
             next: segment.end + 1,
             position: segment.size,
@@ -382,12 +393,12 @@ fn the_index_of_a_hundred_gigabytes_of_the_smallest_batches_is_small() {
             seal: 0,
             generation: 0,
         };
-        segment.add(&row, 0, Limits::DEFAULT.rows_per_page);
+        segment.add(&entry, 0, Limits::DEFAULT.rows_per_page);
     }
     let mut log = empty();
     (log.log_end, log.segments) = (segment.end, vec![segment.clone()]);
     for page in segment.pages_from(0).step_by(20) {
-        let row = BatchEntry {
+        let entry = BatchEntry {
             base: page.from.base,
             next: 0,
             position: 0,
@@ -396,12 +407,12 @@ fn the_index_of_a_hundred_gigabytes_of_the_smallest_batches_is_small() {
             seal: 0,
             generation: 0,
         };
-        log.rows.keep(vec![row; page.count() as usize]);
+        log.index_cache.keep(vec![entry; page.count() as usize]);
     }
     let loaded: usize = log.cached_index_pages().map(size_of_val).sum();
     let bytes = 100 * log.manifest_bytes() as usize + loaded;
     assert!(
-        segment.is_sound() && (10_000_000..16_000_000).contains(&bytes),
+        segment.is_valid() && (10_000_000..16_000_000).contains(&bytes),
         "{bytes}"
     );
 }
@@ -494,7 +505,7 @@ fn a_manifest_has_only_the_segments_that_may_have_changed() {
     );
     let mut replayed = stored.replayed();
     assert_eq!(
-        (&replayed.segments, &replayed.gone),
+        (&replayed.segments, replayed.to_unlink()),
         (&stored.log.segments, &[SegmentName::at(0)].into())
     );
     assert!(replayed.matches_manifest(&stored.log.manifest(true)));
@@ -637,7 +648,7 @@ fn a_manifest_that_is_on_disks_keeps_its_meaning() {
 fn a_manifest_of_version_2_keeps_what_compaction_has_done() {
     let longs = |all: &[i64]| Vec::from_iter(all.iter().flat_map(|it| it.to_be_bytes()));
     let ints = |all: &[i32]| Vec::from_iter(all.iter().flat_map(|it| it.to_be_bytes()));
-    let head = [&[1, 2][..], &[7; 16], &ints(&[2]), &[1], &longs(&[8, 20])];
+    let header = [&[1, 2][..], &[7; 16], &ints(&[2]), &[1], &longs(&[8, 20])];
     let offsets = [ints(&[1, 2]), longs(&[11, 19, 21, 3])];
     let dir = [&b"\0\0\0\x0atopics/b-0"[..], &longs(&[5, 9])];
     let segment = [ints(&[1]), longs(&[10, 20, 500, 2, 77, 55, 66])];
@@ -645,7 +656,7 @@ fn a_manifest_of_version_2_keeps_what_compaction_has_done() {
     let dropped = [ints(&[1]), longs(&[4]), ints(&[5])];
     let rest = [ints(&[0, 0, 0, 0, 7]), longs(&[18])];
     let stored = [
-        head.concat(),
+        header.concat(),
         offsets.concat(),
         dir.concat(),
         segment.concat(),

@@ -31,24 +31,24 @@ impl Log {
         open_seq: u64,
         now_ms: i64,
     ) -> Result<JournalRecord, Committed> {
-        let kept = self.tail.partition_point(|it| it.row.next <= offset);
+        let kept = self.tail.count_up_to(offset);
         let end = self.tail.get(kept).map_or(self.log_end, |it| it.row.base);
         if end.min(offset) < self.committed {
             return Err(Committed(self.committed));
         }
         // Until the frame is durable a start finds the batches that are cut off, and needs all before them.
         let needed = self.oldest_seq().map_or(open_seq, |seq| seq.min(open_seq));
-        self.cut_seq = Some(needed);
+        self.persisted.begin_truncation(needed);
         self.generation += 1;
         self.cut_tail(end);
-        self.forget_marks_from(end);
+        self.clear_marks_from(end);
         if !planted!(self, TruncationKeepsEpochs) {
             self.epochs.retain(|(_, start)| *start < end);
         }
         self.durable_end = self.durable_end.min(end);
         self.written_end = self.written_end.min(end);
         if !planted!(self, TruncationKeepsProducers) {
-            self.fold_tail(now_ms);
+            self.rebuild_producers(now_ms);
         }
         Ok(JournalRecord::Truncate(end))
     }
@@ -56,33 +56,30 @@ impl Log {
     /// The frame that began this generation is durable.
     pub(crate) fn truncation_durable(&mut self, generation: u32) {
         let was_pinned = self.is_pinned();
-        self.cut_seq.take_if(|_| generation == self.generation);
+        if generation == self.generation {
+            self.persisted.truncation_durable();
+        }
         if was_pinned {
-            self.drop_passed();
+            self.drop_segments_below_start();
         }
     }
 
     /// A batch that was written through may have been found damaged before it was cut off.
-    pub(super) fn forget_marks_from(&mut self, from: i64) {
+    pub(super) fn clear_marks_from(&mut self, from: i64) {
         self.mark_range(OffsetRange { from, to: i64::MAX }, false);
     }
 
     /// Take the batches that end after `end` out of the tail.
     pub(super) fn cut_tail(&mut self, end: i64) {
-        let kept = self.tail.partition_point(|it| it.row.next <= end);
-        for batch in self.tail.drain(kept..).rev() {
-            self.tail_bytes -= u64::from(batch.row.size);
-            self.log_end = batch.row.base;
-        }
+        self.log_end = self.tail.truncate(end).unwrap_or(self.log_end);
         self.cut_through();
-        self.trim_backdated();
     }
 
     /// The producers are those of the last checkpoint and of the tail, where they count as seen now.
-    pub(super) fn fold_tail(&mut self, now_ms: i64) {
-        self.producers.rewind();
-        for head in self.tail.iter().filter_map(|it| it.producer_head()) {
-            self.producers.record(&head, now_ms);
+    pub(super) fn rebuild_producers(&mut self, now_ms: i64) {
+        self.producers.table_mut().rewind();
+        for header in self.tail.iter().filter_map(|it| it.producer_header()) {
+            self.producers.table_mut().record(&header, now_ms);
         }
     }
 }

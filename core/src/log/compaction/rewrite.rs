@@ -10,87 +10,27 @@
 
 use bytes::{Bytes, BytesMut};
 
-use crate::batch::{header_alone, BatchHeader};
+use crate::batch::{build_batch, header_alone, place, with_records, BatchHeader, BatchSpec};
 use crate::disk::{DiskRequest, Path};
 use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
 use crate::log::format::frame::identity_checksum;
 use crate::log::{Log, Segment, SegmentName};
 
-/// What compaction asks for.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct CompactionDue {
-    /// A pass is due over the segments below this offset.
-    pub to: Option<i64>,
-    /// If none is, none is before this wall time, ms, unless the log changes. `None`: never.
-    pub again_ms: Option<i64>,
-}
-
 impl Log {
-    /// What compaction asks for at this wall time: a pass, if enough is new, if something new has waited for
-    /// `max.compaction.lag.ms`, or if a tombstone may go.
-    pub fn compaction_due(&self, now_ms: i64) -> CompactionDue {
-        let config = &self.config;
-        if !config.compacts || self.job.is_some() {
-            return CompactionDue {
-                to: None,
-                again_ms: config.compacts.then_some(now_ms),
-            };
-        }
-        let is_dirty = |it: &&Segment| it.end > self.cleaned_to;
-        let overdue_ms = |it: &Segment| it.begun_ms.saturating_add(config.max_lag_ms);
-        let ripe_ms = |it: &Segment| it.last_ms.min(now_ms).saturating_add(config.min_lag_ms);
-        // The last one is closed for a pass that cannot wait, and was by one that has made it.
-        let is_closed =
-            |it: &Segment| it.cleaning > 0 || (overdue_ms(it) <= now_ms && !self.is_pinned());
-        let closed = self.segments.len()
-            - usize::from(self.segments.last().is_some_and(|it| !is_closed(it)));
-        let is_ripe =
-            |it: &&Segment| ripe_ms(it) <= now_ms || planted!(self, IgnoreMinCompactionLag);
-        let ripe = &self.segments[..self.segments[..closed].iter().take_while(is_ripe).count()];
-        let dirty: u64 = ripe.iter().filter(is_dirty).map(|it| it.size).sum();
-        let all: u64 = ripe.iter().map(|it| it.size).sum();
-        let is_dirty_enough = dirty > 0
-            && u128::from(dirty) * 1_000_000
-                >= u128::from(all) * u128::from(config.dirty_millionths);
-        let deadline_ms = |segments: &[Segment]| {
-            let horizons = segments
-                .iter()
-                .filter(|it| it.end <= self.cleaned_by_all())
-                .map(|it| it.horizon_ms)
-                .filter(|it| *it >= 0 && !planted!(self, DeleteHorizonStartsNoPass))
-                .map(|it| it.saturating_add(self.horizon_delay_ms));
-            horizons
-                .chain(segments.iter().find(is_dirty).map(overdue_ms))
-                .min()
-        };
-        if is_dirty_enough || deadline_ms(ripe).is_some_and(|at| at <= now_ms) {
-            return CompactionDue {
-                to: ripe.last().map(|it| it.end),
-                again_ms: Some(now_ms),
-            };
-        }
-        let ripens_ms = self.segments[ripe.len()..closed].first().map(ripe_ms);
-        let again_ms = deadline_ms(&self.segments)
-            .into_iter()
-            .chain(ripens_ms)
-            .min();
-        CompactionDue {
-            to: None,
-            again_ms: again_ms.filter(|at| *at < i64::MAX),
-        }
-    }
-
     /// A pass over the segments below `to` begins: none of them is added to any more. Returns the offset from which on
     /// keys count.
     pub(crate) fn begin_cleaning(&mut self, to: i64) -> i64 {
-        self.roll_next |= self.segments.last().is_some_and(|it| it.end <= to)
-            && !planted!(self, CompactActiveSegment);
-        self.cleaned_to.max(self.log_start)
+        if self.segments.last().is_some_and(|it| it.end <= to)
+            && !planted!(self, CompactActiveSegment)
+        {
+            self.writer.close_segment();
+        }
+        self.cleaner.cleaned_to.max(self.log_start)
     }
 
     /// No segment that begins below this offset is added to any more.
     pub(crate) fn is_closed_below(&self, offset: i64) -> bool {
-        self.roll_next || self.segments.last().is_none_or(|it| it.base >= offset)
+        self.writer.is_segment_closed() || self.segments.last().is_none_or(|it| it.base >= offset)
     }
 
     /// The next segments that become one: from the one that holds `from` on, none that begins at `to` or later, and as
@@ -113,9 +53,9 @@ impl Log {
                 || (it.base < to && size <= self.config.segment_bytes as u64 && is_near(it))
         };
         let old = Vec::from_iter(later.iter().take_while(fits));
-        self.cleanings = self.cleanings.checked_add(1)?;
+        self.cleaner.last_number = self.cleaner.last_number.checked_add(1)?;
         let new = Segment {
-            cleaning: self.cleanings,
+            cleaning: self.cleaner.last_number,
             last_ms: old.iter().map(|it| it.last_ms).max()?,
             ..Segment::empty(first.base, first.begun_ms)
         };
@@ -127,8 +67,8 @@ impl Log {
     }
 
     /// The head of this batch stays though no record does: by it a replica that has only the log knows its producer.
-    pub(crate) fn keeps_header(&self, head: &BatchHeader) -> bool {
-        self.producers.last_is(head) && !planted!(self, CompactionDropsProducersLastBatch)
+    pub(crate) fn keeps_header(&self, header: &BatchHeader) -> bool {
+        self.producers().last_is(header) && !planted!(self, CompactionDropsProducersLastBatch)
     }
 
     /// Add batches to a segment that is to replace others. Returns what is to be written; `None` if one is no batch.
@@ -138,13 +78,13 @@ impl Log {
         batches: Vec<Bytes>,
         rows_per_page: u64,
     ) -> Option<Vec<DiskRequest>> {
-        let (name, at, row) = (segment.name(), segment.size, segment.row_count);
-        let mut rows = BytesMut::new();
+        let (name, at, first_entry) = (segment.name(), segment.size, segment.row_count);
+        let mut index = BytesMut::new();
         for batch in &batches {
             self.add_compacted(
                 segment,
                 &header_alone(batch).ok()?,
-                &mut rows,
+                &mut index,
                 rows_per_page,
             );
         }
@@ -160,8 +100,8 @@ impl Log {
                 write(self.segment_path(name), at, batches),
                 write(
                     self.index_path(name),
-                    row * ENTRY_LEN as u64,
-                    vec![rows.freeze()],
+                    first_entry * ENTRY_LEN as u64,
+                    vec![index.freeze()],
                 ),
             ],
         })
@@ -169,13 +109,14 @@ impl Log {
 
     /// What makes such a segment durable, once its writes are done.
     pub(crate) fn sync_rewritten(&self, name: SegmentName) -> DiskRequest {
-        let files = [self.segment_path(name), self.index_path(name)].into_iter();
-        let files = files
-            .filter(|it| !(planted!(self, CompactedSegmentNotSynced) && it.ends_with(".log")))
-            .collect();
-        let dirs = Vec::from_iter(
-            (!planted!(self, CompactedSegmentNameNotSynced)).then(|| Path::from(self.dir())),
-        );
+        let mut files = vec![self.segment_path(name), self.index_path(name)];
+        let mut dirs = vec![Path::from(self.dir())];
+        if planted!(self, CompactedSegmentNotSynced) {
+            files.remove(0);
+        }
+        if planted!(self, CompactedSegmentNameNotSynced) {
+            dirs.clear();
+        }
         DiskRequest::SyncMany { files, dirs }
     }
 
@@ -183,25 +124,25 @@ impl Log {
     pub(crate) fn add_compacted(
         &self,
         segment: &mut Segment,
-        head: &BatchHeader,
-        rows: &mut BytesMut,
+        header: &BatchHeader,
+        index: &mut BytesMut,
         rows_per_page: u64,
     ) {
-        let row = BatchEntry {
+        let entry = BatchEntry {
             base: segment.end,
-            next: head.next_offset(),
+            next: header.next_offset(),
             position: segment.size,
-            size: head.size as u32,
-            max_timestamp: if head.record_count > 0 {
-                head.max_timestamp
+            size: header.size as u32,
+            max_timestamp: if header.record_count > 0 {
+                header.max_timestamp
             } else {
                 -1
             },
-            seal: identity_checksum(self.cluster, self.id, self.end_generation, head),
+            seal: identity_checksum(self.cluster, self.id, self.end_generation, header),
             generation: self.end_generation,
         };
-        row.encode(Owner::of(self.cluster, self.id), rows);
-        segment.add(&row, segment.last_ms, rows_per_page);
+        entry.encode(Owner::of(self.cluster, self.id), index);
+        segment.add(&entry, segment.last_ms, rows_per_page);
     }
 
     /// A compacted segment is durable, and takes the place of these; keys counted up to `keys_to`. False if one of them
@@ -213,18 +154,18 @@ impl Log {
             return false;
         }
         if !planted!(self, ManifestOmitsSwap) {
-            self.unchanged_below = self.unchanged_below.min(new.base);
+            self.persisted.segments_changed_from(new.base);
         }
-        self.cleaned_to = self
-            .cleaned_to
-            .max(if planted!(self, UnmappedRangeCountsAsClean) {
-                new.end
-            } else {
-                new.end.min(keys_to)
-            });
+        let cleaned_to = new.end.min(keys_to);
+        let cleaned_to = if planted!(self, UnmappedRangeCountsAsClean) {
+            new.end
+        } else {
+            cleaned_to
+        };
+        self.cleaner.cleaned_to = self.cleaner.cleaned_to.max(cleaned_to);
         self.segments.splice(from..from + old.len(), [new]);
-        self.replaced.extend(old);
-        self.swaps += 1;
+        self.dropped.add_replaced(old);
+        self.cleaner.swaps += 1;
         if !planted!(self, ReplacedIndexStaysLoaded) {
             self.clear_index_cache();
         }
@@ -235,50 +176,114 @@ impl Log {
     /// horizon is written while readers still get the values that its tombstone replaces, until the swap, and
     /// `delete.retention.ms` is owed to the last of those readers too.
     pub(crate) fn horizon_delay_ms(&self) -> i64 {
-        self.horizon_delay_ms
+        self.cleaner.horizon_delay_ms
     }
 
     /// A segment was swapped in so long after it was begun.
     pub(crate) fn record_segment_time(&mut self, millis: u64) {
-        self.horizon_delay_ms = self.horizon_delay_ms.max(millis as i64);
+        self.cleaner.horizon_delay_ms = self.cleaner.horizon_delay_ms.max(millis as i64);
     }
 
     /// No start would list these any more, or never has: their files may go.
     pub(crate) fn release_replaced(&mut self, names: &[SegmentName]) {
-        for name in names {
-            self.replaced.remove(name);
-            self.to_drop.insert(*name);
-        }
+        self.dropped.release_replaced(names);
     }
 
     /// How often compaction has replaced segments since the broker started.
     pub fn swaps(&self) -> u64 {
-        self.swaps
+        self.cleaner.swaps
     }
 
     /// Every replica has compacted up to here, and only tombstones below go. Else a replica that repairs its log from
     /// another, or catches up with it, could be left with a value and without the tombstone that has deleted it.
     pub fn cleaned_by_all(&self) -> i64 {
-        self.cleaned_by_all
+        self.cleaner
+            .cleaned_by_all
             .filter(|_| !planted!(self, TombstoneIgnoresOtherReplicas))
             .unwrap_or(i64::MAX)
     }
 
     /// They have up to this offset at least; `None` if there is no other.
     pub(crate) fn set_cleaned_by_all(&mut self, offset: Option<i64>) {
-        self.cleaned_by_all = offset.and(offset.max(self.cleaned_by_all));
+        self.cleaner.cleaned_by_all = offset.and(offset.max(self.cleaner.cleaned_by_all));
     }
 
     /// [`Log::cleaned_to`] as other replicas are told: nothing while a crash or a repair could take it back.
     pub(crate) fn durable_cleaned_to(&self) -> i64 {
-        match self.has_unproved_swap() || !self.faulty.is_empty() {
+        match self.has_unproved_swap() || !self.faulty().is_empty() {
             true => 0,
-            false => self.cleaned_to,
+            false => self.cleaner.cleaned_to,
         }
     }
 
     /// Below this offset no record has the key of a later one that is below it too.
     pub fn cleaned_to(&self) -> i64 {
-        self.cleaned_to
+        self.cleaner.cleaned_to
+    }
+
+    /// The segment that holds this offset is closed, to be written anew; no write-behind may be under way. Returns as
+    /// [`Log::begin_segment`] does.
+    pub(crate) fn begin_repair(&mut self, offset: i64) -> Option<(Segment, Vec<SegmentName>, i64)> {
+        let &Segment {
+            base,
+            end,
+            horizon_ms,
+            ..
+        } = self.segment_at(offset)?;
+        if !planted!(self, SegmentGrowsDuringRepair) {
+            self.begin_cleaning(end);
+        }
+        let (new, old, end) = self.begin_segment(base, base + 1)?;
+        Some((Segment { horizon_ms, ..new }, old, end))
+    }
+
+    /// A batch without records that ends at this offset. A segment ends with a batch, and a peer whose segments end
+    /// elsewhere may have compacted that one away.
+    pub(crate) fn closing_batch(&self, end: i64) -> Bytes {
+        let batch = build_batch(BatchSpec::plain(-1), &[(None, &[])]);
+        let (header, front, _) = place(&batch, end - 1, self.epoch_before(end), None);
+        with_records(
+            &front,
+            &BatchHeader {
+                record_count: 0,
+                ..header
+            },
+            &[],
+        )
+    }
+
+    /// As [`Log::swap`]. The peer may have compacted less, so all keys from the segment on count again.
+    pub(crate) fn swap_repaired(&mut self, new: Segment, old: &[SegmentName]) -> bool {
+        self.cleaner.cleaned_to = self.cleaner.cleaned_to.min(new.base);
+        self.swap(new, old, 0)
+    }
+
+    /// A start might still list a segment that was replaced.
+    pub fn has_unproved_swap(&self) -> bool {
+        self.dropped.has_replaced()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repaired_segment_does_not_count_as_compacted() {
+        let segments = [0, 10, 20].map(|base| Segment {
+            end: base + 10,
+            ..Segment::empty(base, 0)
+        });
+        let mut log = Log {
+            segments: segments.into(),
+            log_end: 30,
+            ..Log::default()
+        };
+        log.cleaner.cleaned_to = 30;
+        let (new, old, end) = log.begin_repair(15).expect("a segment");
+        assert!(log.swap_repaired(Segment { end, ..new }, &old));
+        assert_eq!((log.cleaned_to(), log.durable_cleaned_to()), (10, 0));
+        log.release_replaced(&old);
+        assert_eq!(log.durable_cleaned_to(), 10);
     }
 }

@@ -43,8 +43,8 @@ impl Owner {
     }
 
     /// The checksum of a row's other bytes.
-    pub(crate) fn crc(self, row: &[u8]) -> u32 {
-        crc32c::crc32c_append(self.0, row)
+    pub(crate) fn crc(self, entry: &[u8]) -> u32 {
+        crc32c::crc32c_append(self.0, entry)
     }
 }
 
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn rows_come_back_and_damage_is_seen() {
-        let row = BatchEntry {
+        let entry = BatchEntry {
             base: 5,
             next: 9,
             position: 100,
@@ -107,13 +107,13 @@ mod tests {
             let topic = Uuid([4; 16]);
             Owner::of(Uuid([3; 16]), PartitionId { topic, index })
         };
-        row.encode(owner(1), &mut out);
-        row.encode(owner(1), &mut out);
+        entry.encode(owner(1), &mut out);
+        entry.encode(owner(1), &mut out);
         assert_eq!(out.len(), 2 * ENTRY_LEN);
-        assert_eq!(decode_entries(owner(1), &out), [Some(row); 2]);
+        assert_eq!(decode_entries(owner(1), &out), [Some(entry); 2]);
         assert_eq!(decode_entries(owner(2), &out), [None; 2]);
-        assert_eq!(decode_entries(owner(1), &out[..97]), [Some(row)]);
+        assert_eq!(decode_entries(owner(1), &out[..97]), [Some(entry)]);
         out[50] ^= 1;
-        assert_eq!(decode_entries(owner(1), &out), [Some(row), None]);
+        assert_eq!(decode_entries(owner(1), &out), [Some(entry), None]);
     }
 }

@@ -17,7 +17,7 @@ use super::frame::{is_log_dir, OFFSET_MAX};
 use super::ring::PAGE;
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
 use crate::ids::{PartitionId, Uuid};
-use crate::log::producer::table::Producer;
+use crate::log::producer::Producer;
 use crate::log::segment::{OffsetRange, Segment, SegmentName};
 use crate::schema;
 
@@ -102,7 +102,7 @@ pub enum Entry {
 
 impl Manifest {
     /// A broker can have written it. Sums are made with its fields, files named by them, and memory taken for them.
-    fn is_sound(&self) -> bool {
+    fn is_valid(&self) -> bool {
         let mut offsets = [self.log_start, self.end, self.committed, self.cleaned_to]
             .into_iter()
             .chain(self.segments.iter().flat_map(|it| [it.base, it.end]))
@@ -113,7 +113,7 @@ impl Manifest {
                     .chain(self.dropped.iter().map(|it| it.base)),
             );
         offsets.all(|offset| (0..=OFFSET_MAX).contains(&offset))
-            && self.segments.iter().all(Segment::is_sound)
+            && self.segments.iter().all(Segment::is_valid)
             && self.cleaned_to <= self.end
             && self.since > 0
             && is_log_dir(&self.dir)
@@ -171,7 +171,7 @@ impl Entry {
             _ => return Err(Malformed("an entry of an unknown kind or version")),
         };
         let sound = match &entry {
-            Entry::Manifest(manifest) => manifest.is_sound(),
+            Entry::Manifest(manifest) => manifest.is_valid(),
             Entry::Tombstone(Tombstone { dir, .. }) => dir.is_empty() || is_log_dir(dir),
             Entry::Removed => true,
         };

@@ -4,22 +4,11 @@
 
 use bytes::Bytes;
 
-use crate::config::Knobs;
+use super::Position;
 use crate::log::format::frame::{batch_pieces, Frame, JournalRecord};
 use crate::log::{Log, OffsetRange, TailBatch};
 use crate::metadata::TopicConfig;
-
-/// Faulty ranges that are kept apart; what lies between further ones counts as faulty too.
-const FAULTY_MAX: usize = 64;
-
-/// Where a log ended when frames were staged. A truncation may come before their block is done.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Position {
-    /// The log's generation then.
-    pub generation: u32,
-    /// Its end.
-    pub end: i64,
-}
+use crate::planted::Knobs;
 
 impl Log {
     /// Where it ends now.
@@ -55,10 +44,11 @@ impl Log {
 
     /// The frame of a batch that is in the tail.
     pub(in crate::log) fn frame_of(&self, batch: &TailBatch) -> [Bytes; 2] {
+        let committed = self.committed.min(batch.row.next);
         let committed = if planted!(self, RecoveredTailIsCommitted) {
             batch.row.next
         } else {
-            self.committed.min(batch.row.next)
+            committed
         };
         if batch.row.next > self.through_end() {
             return batch_pieces(self.id, &batch.row, committed, &batch.pieces);
@@ -100,30 +90,34 @@ impl Log {
 
     /// Those frames are staged.
     pub(crate) fn is_carrying(&self) -> bool {
-        self.carrying
+        self.persisted.is_carrying
     }
 
     /// Those frames are staged, or are not any more.
     pub(crate) fn set_carrying(&mut self, carrying: bool) {
-        self.carrying = carrying;
+        self.persisted.is_carrying = carrying;
     }
 
     /// This journal has it from block `seq` on.
     pub fn begins_in(&mut self, seq: u64) {
-        self.since = seq;
+        self.persisted.first_seq = seq;
         self.needs_block(seq);
     }
 
     /// Block `seq` says something of it that no manifest does.
     pub(crate) fn needs_block(&mut self, seq: u64) {
-        self.unlisted_seq = Some(self.unlisted_seq.map_or(seq, |older| older.min(seq)));
+        self.persisted.uncheckpointed_seq = Some(
+            self.persisted
+                .uncheckpointed_seq
+                .map_or(seq, |older| older.min(seq)),
+        );
     }
 
     /// The batches that were staged up to there are in block `seq`.
     pub(crate) fn place_batches(&mut self, seq: u64, to: Position) {
         let end = self.end_of(to);
         // A block may have 25,000 batches of one partition: the tail is not walked for each.
-        let staged = self.tail.partition_point(|batch| batch.row.next <= end);
+        let staged = self.tail.count_up_to(end);
         let staged = self.tail.range_mut(..staged).rev();
         let fresh = staged.take_while(|batch| batch.seq == 0);
         fresh.for_each(|batch| batch.seq = seq);
@@ -131,24 +125,24 @@ impl Log {
 
     /// The tail up to there is in block `seq`, whatever of it was in others.
     pub(crate) fn place_carried(&mut self, seq: u64, to: Position) {
-        let (end, skipped) = (
-            self.end_of(to),
-            usize::from(planted!(self, CarriedBatchInOldBlock)),
-        );
-        let carried = self
-            .tail
-            .iter_mut()
-            .take_while(|batch| batch.row.next <= end);
-        carried.skip(skipped).for_each(|batch| batch.seq = seq);
-        self.carrying = false;
+        let carried = 0..self.tail.count_up_to(self.end_of(to));
+        let carried = if planted!(self, CarriedBatchInOldBlock) {
+            carried.end.min(1)..carried.end
+        } else {
+            carried
+        };
+        self.tail
+            .range_mut(carried)
+            .for_each(|batch| batch.seq = seq);
+        self.persisted.is_carrying = false;
     }
 
     /// Everything up to there is durable.
     pub fn made_durable(&mut self, to: Position) {
-        self.durable_end = match planted!(self, DurableEndGoesBack) {
-            true => to.end,
-            false => self.durable_end.max(self.end_of(to)),
-        };
+        self.durable_end = self.durable_end.max(self.end_of(to));
+        if planted!(self, DurableEndGoesBack) {
+            self.durable_end = to.end;
+        }
     }
 
     /// Everything up to there is written, and counts without a sync.
@@ -168,36 +162,26 @@ impl Log {
 
     /// A leader epoch begins at its end. Returns what the journal is to say.
     pub(crate) fn begin_epoch(&mut self, epoch: i32) -> JournalRecord {
-        self.note_epoch(epoch, self.log_end);
+        self.assign_epoch(epoch, self.log_end);
         JournalRecord::EpochStart(epoch, self.log_end)
     }
 
     /// The next batch begins a segment. Returns what the journal is to say.
     pub(crate) fn roll(&mut self) -> JournalRecord {
-        self.roll_at = self.log_end;
-        JournalRecord::Roll(self.roll_at)
+        self.writer.set_roll_at(self.log_end);
+        JournalRecord::Roll(self.log_end)
     }
 
     /// These offsets are `faulty`, or could be read. Returns what the journal is to say, if that is news.
     pub(crate) fn mark_range(&mut self, range: OffsetRange, faulty: bool) -> Option<JournalRecord> {
-        let OffsetRange { from, to } = range;
-        let before = std::mem::take(&mut self.faulty);
-        let below = before.iter().map(|it| (it.from, it.to.min(from)));
-        let above = before.iter().map(|it| (it.from.max(to), it.to));
-        for (from, to) in below.chain(faulty.then_some((from, to))).chain(above) {
-            let full = self.faulty.len() == FAULTY_MAX;
-            match self.faulty.last_mut() {
-                _ if from >= to => {}
-                Some(last) if last.to == from || full => last.to = to,
-                _ => self.faulty.push(OffsetRange { from, to }),
-            }
-        }
-        let fact = if faulty {
+        let record = if faulty {
             JournalRecord::Faulty
         } else {
             JournalRecord::Readable
         };
-        (self.faulty != before).then(|| fact(from, to))
+        self.damage
+            .mark(range, faulty)
+            .then(|| record(range.from, range.to))
     }
 
     /// Its topic has these configs.
@@ -212,8 +196,43 @@ impl Log {
     /// one day and say no more about it then. True if that makes it owe a manifest: a start must know whether
     /// metadata can tell of its deletion.
     pub(crate) fn set_topic_seen_at(&mut self, offset: Option<i64>) -> bool {
-        let changes = (self.seen == i64::MAX) != offset.is_none();
-        self.seen = offset.unwrap_or(i64::MAX);
+        let changes = (self.topic_seen_at == i64::MAX) != offset.is_none();
+        self.topic_seen_at = offset.unwrap_or(i64::MAX);
         changes
+    }
+
+    /// The block with the first batch of its tail, unless that is only staged.
+    pub fn tail_seq(&self) -> Option<u64> {
+        self.tail
+            .front()
+            .map(|batch| batch.seq)
+            .filter(|seq| *seq > 0)
+    }
+
+    /// Oldest journal block this log still needs.
+    pub fn oldest_seq(&self) -> Option<u64> {
+        let unlisted = self
+            .persisted
+            .uncheckpointed_seq
+            .filter(|_| !planted!(self, JournalFreesUncheckpointedFrames));
+        [self.tail_seq(), unlisted, self.persisted.cut_seq]
+            .into_iter()
+            .flatten()
+            .min()
+    }
+
+    /// Its first block in this journal; 0 until that is durable.
+    pub fn first_seq(&self) -> u64 {
+        self.persisted.first_seq
+    }
+
+    /// The oldest block that a manifest would free it of.
+    pub fn uncheckpointed_seq(&self) -> Option<u64> {
+        self.persisted.uncheckpointed_seq
+    }
+
+    /// Number of the checkpoint file with its last manifest; 0 if there is none.
+    pub fn checkpoint_file(&self) -> u32 {
+        self.persisted.checkpoint_file
     }
 }

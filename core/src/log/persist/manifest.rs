@@ -12,64 +12,75 @@ impl Log {
     pub fn manifest(&self, whole: bool) -> Manifest {
         let end = self.tail_start();
         let from = self.segments.first().map_or(end, |it| it.base);
-        let to = if whole { from } else { self.unchanged_below };
-        let begun = |(_, start): &(i32, i64)| {
-            *start <= end.max(self.log_start) - i64::from(planted!(self, ManifestOmitsEpochAtEnd))
+        let to = if whole {
+            from
+        } else {
+            self.persisted.unchanged_below
         };
+        let epochs_to = end.max(self.log_start);
+        let epochs_to = if planted!(self, ManifestOmitsEpochAtEnd) {
+            epochs_to - 1
+        } else {
+            epochs_to
+        };
+        let begun = |(_, start): &(i32, i64)| *start <= epochs_to;
         let (forgotten, producers) = self
             .producers
+            .table()
             .changes(whole && !planted!(self, CheckpointCompactionDropsProducers));
-        Manifest {
+        let mut manifest = Manifest {
             whole,
-            since: self.since,
+            since: self.persisted.first_seq,
             end,
-            end_generation: if planted!(self, ManifestWrongGeneration) {
-                self.generation
-            } else {
-                self.end_generation
-            },
+            end_generation: self.end_generation,
             generation: self.generation,
-            log_start: if planted!(self, ManifestOmitsLogStart) {
-                from.min(self.log_start)
-            } else {
-                self.log_start
-            },
+            log_start: self.log_start,
             committed: self.stable_end(),
-            roll_at: self.roll_at,
-            seen: self.seen,
+            roll_at: self.writer.roll_at(),
+            seen: self.topic_seen_at,
             dir: self.dir.clone(),
             unchanged: OffsetRange { from, to },
-            segments: self.stored_from(to).cloned().collect(),
+            segments: self.synced_segments_from(to).cloned().collect(),
             dropped_bases: Default::default(),
-            dropped: &(&self.gone | &self.to_drop) | &self.replaced,
-            cleanings: self.cleanings,
-            cleaned_to: self.cleaned_to,
+            dropped: self.dropped.all(),
+            cleanings: self.cleaner.last_number(),
+            cleaned_to: self.cleaned_to(),
             epochs: self.epochs.iter().copied().filter(begun).collect(),
-            faulty: self.faulty.clone(),
+            faulty: self.faulty().to_vec(),
             forgotten,
             producers,
+        };
+        if planted!(self, ManifestWrongGeneration) {
+            manifest.end_generation = self.generation;
         }
+        if planted!(self, ManifestOmitsLogStart) {
+            manifest.log_start = from.min(self.log_start);
+        }
+        manifest
     }
 
     /// Its next manifest, for the checkpoint file of this number, and the oldest block that is needed until that is
     /// durable. The first one in a file is whole.
     pub fn checkpoint(&mut self, file: u32) -> (Manifest, Option<u64>) {
-        let manifest = self.manifest(self.checkpoint_file != file);
-        self.listed_in(file);
-        (manifest, self.unlisted_seq.take())
+        let manifest = self.manifest(self.persisted.checkpoint_file != file);
+        self.checkpointed_in(file);
+        (manifest, self.persisted.uncheckpointed_seq.take())
     }
 
-    fn listed_in(&mut self, file: u32) {
+    fn checkpointed_in(&mut self, file: u32) {
         // The last segment may still grow.
-        let last = self.stored_from(0).next_back().map(|it| {
-            if planted!(self, ManifestOmitsSegmentGrowth) {
-                it.end
-            } else {
-                it.base
-            }
-        });
-        (self.checkpoint_file, self.unchanged_below) = (file, last.unwrap_or(0));
-        self.producers.listed();
+        let last = self.synced_segments_from(0).next_back();
+        let unchanged_below = last.map_or(0, |it| it.base);
+        let unchanged_below = if planted!(self, ManifestOmitsSegmentGrowth) {
+            last.map_or(0, |it| it.end)
+        } else {
+            unchanged_below
+        };
+        (
+            self.persisted.checkpoint_file,
+            self.persisted.unchanged_below,
+        ) = (file, unchanged_below);
+        self.producers.table_mut().checkpointed();
     }
 
     /// Take over a manifest from the checkpoint file of this number; a whole one into an empty log. Whether all fits
@@ -83,14 +94,18 @@ impl Log {
         self.segments.extend(manifest.segments);
         (self.log_start, self.log_end) = (manifest.log_start, manifest.end);
         (self.generation, self.end_generation) = (manifest.generation, manifest.end_generation);
-        (self.committed, self.roll_at) = (manifest.committed, manifest.roll_at);
-        (self.since, self.seen, self.dir) = (manifest.since, manifest.seen, manifest.dir);
-        (self.gone, self.faulty) = (manifest.dropped, manifest.faulty);
-        (self.cleanings, self.cleaned_to) = (manifest.cleanings, manifest.cleaned_to);
+        self.committed = manifest.committed;
+        self.writer.set_roll_at(manifest.roll_at);
+        (self.persisted.first_seq, self.topic_seen_at, self.dir) =
+            (manifest.since, manifest.seen, manifest.dir);
+        self.dropped.adopt(manifest.dropped);
+        self.damage.adopt(manifest.faulty);
+        self.cleaner.adopt(manifest.cleanings, manifest.cleaned_to);
         self.epochs = manifest.epochs.into_iter().collect();
         self.producers
+            .table_mut()
             .adopt(&manifest.forgotten, manifest.producers);
-        self.listed_in(file);
+        self.checkpointed_in(file);
     }
 
     /// Bytes of a whole manifest, near enough.
@@ -99,7 +114,7 @@ impl Log {
             .segments
             .iter()
             .map(|it| 72 + size_of_val(&it.index[..]));
-        (160 + self.dir.len() + segments.sum::<usize>() + self.producers.stored() * 100) as u64
+        (160 + self.dir.len() + segments.sum::<usize>() + self.producers().stored() * 100) as u64
     }
 
     /// This whole manifest lists the records that this log has, all of them.
@@ -113,16 +128,5 @@ impl Log {
                     &manifest.segments,
                     &manifest.dir,
                 )
-    }
-
-    /// Forget the oldest refusals, as all logs together have too many.
-    pub(crate) fn forget_refusals(&mut self) {
-        self.refused.forget_oldest();
-    }
-
-    /// Forget the oldest producers, as all logs together have too many.
-    pub(crate) fn forget_producers(&mut self) {
-        self.producers
-            .forget_beyond(self.producers.stored().saturating_sub(1));
     }
 }

@@ -15,12 +15,17 @@ impl Log {
     ///
     /// # Errors
     /// If a batch is damaged, of another place, or overlaps the one before it.
-    pub fn replay(&mut self, seq: u64, generation: u32, fact: JournalRecord) -> Result<(), String> {
+    pub fn replay(
+        &mut self,
+        seq: u64,
+        generation: u32,
+        record: JournalRecord,
+    ) -> Result<(), String> {
         if generation < self.end_generation {
             return Ok(());
         }
         self.generation = self.generation.max(generation);
-        match fact {
+        match record {
             JournalRecord::Create { .. } | JournalRecord::Drop(_) => return Ok(()),
             JournalRecord::Batch {
                 after,
@@ -29,43 +34,43 @@ impl Log {
                 batch,
             } => {
                 self.advance_committed(committed);
-                return self.replay_batch((seq, generation), after, seal, (&batch, true));
+                return self.replay_batch(seq, generation, after, seal, &batch, true);
             }
             JournalRecord::Extent {
                 after,
                 committed,
                 seal,
-                head,
+                head: header,
             } => {
                 self.advance_committed(committed);
-                return self.replay_batch((seq, generation), after, seal, (&head, false));
+                return self.replay_batch(seq, generation, after, seal, &header, false);
             }
             JournalRecord::LogStart(offset) => self.log_start = self.log_start.max(offset),
             JournalRecord::EpochStart(epoch, offset) => {
                 if offset == self.log_end
-                    && self.hole.is_none()
+                    && self.persisted.hole.is_none()
                     && !planted!(self, ReplaySkipsEpochStart)
                 {
-                    self.note_epoch(epoch, offset);
+                    self.assign_epoch(epoch, offset);
                 }
             }
             JournalRecord::Truncate(_) if planted!(self, ReplaySkipsTruncation) => {}
             JournalRecord::Truncate(end) if end > self.log_end => {
-                self.forget_marks_from(end);
-                self.hole = Some(end);
+                self.clear_marks_from(end);
+                self.persisted.hole = Some(end);
             }
-            JournalRecord::Carried(end) if end > self.log_end => self.hole = Some(end),
+            JournalRecord::Carried(end) if end > self.log_end => self.persisted.hole = Some(end),
             JournalRecord::Truncate(end) => {
                 self.cut_tail(end);
-                self.forget_marks_from(self.log_end);
+                self.clear_marks_from(self.log_end);
                 self.epochs.retain(|(_, start)| *start < self.log_end);
-                self.hole = None;
+                self.persisted.hole = None;
             }
             JournalRecord::Carried(base) => {
                 self.cut_tail(base);
-                self.hole = None;
+                self.persisted.hole = None;
             }
-            JournalRecord::Roll(offset) => self.roll_at = offset,
+            JournalRecord::Roll(offset) => self.writer.set_roll_at(offset),
             JournalRecord::Faulty(from, to) => {
                 drop(self.mark_range(OffsetRange { from, to }, true))
             }
@@ -79,39 +84,42 @@ impl Log {
 
     fn replay_batch(
         &mut self,
-        (seq, generation): (u64, u32),
+        seq: u64,
+        generation: u32,
         after: i64,
-        stored: u32,
-        (batch, is_whole): (&[u8], bool),
+        identity: u32,
+        batch: &[u8],
+        is_whole: bool,
     ) -> Result<(), String> {
         let parse = if is_whole { parse_header } else { header_alone };
-        let head = parse(batch).map_err(|error| format!("a batch is bad: {error:?}"))?;
-        if head.next_offset() > OFFSET_MAX || head.base_offset < after {
-            return Err(format!("a batch stands at offset {}", head.base_offset));
+        let header = parse(batch).map_err(|error| format!("a batch is bad: {error:?}"))?;
+        if header.next_offset() > OFFSET_MAX || header.base_offset < after {
+            return Err(format!("a batch stands at offset {}", header.base_offset));
         }
-        if identity_checksum(self.cluster, self.id, generation, &head) != stored {
+        if identity_checksum(self.cluster, self.id, generation, &header) != identity {
             return Err("a batch carries another place's seal".into());
         }
-        if self.hole.is_some() || head.next_offset() <= self.tail_start() {
+        if self.persisted.hole.is_some() || header.next_offset() <= self.tail_start() {
             return Ok(());
         }
         if after < self.log_end {
             return Err(format!("offset {after} follows {}", self.log_end));
         }
-        if after > self.log_end || (head.base_offset > after && planted!(self, OffsetGapIsLoss)) {
-            self.hole = Some(after);
+        if after > self.log_end || (header.base_offset > after && planted!(self, OffsetGapIsLoss)) {
+            self.persisted.hole = Some(after);
             return Ok(());
         }
         if !is_whole {
-            self.through.replayed(head.next_offset());
-        } else if head.size != batch.len() || !crc_holds(batch, head.size) {
+            self.writer.extent_replayed(header.next_offset());
+        } else if header.size != batch.len() || !crc_holds(batch, header.size) {
             return Err("a batch is bad: BadCrc".into());
         }
         // A slice would keep the frames of other partitions in memory.
         let mut batch = Bytes::copy_from_slice(batch);
         self.push_tail(
-            &head,
-            (generation, stored),
+            &header,
+            generation,
+            identity,
             [batch.split_to(HEAD_LEN), batch],
             seq,
         );
@@ -121,14 +129,14 @@ impl Log {
     /// All frames are replayed, and [`Log::find_inconsistency`] has found nothing.
     pub fn open(&mut self, now_ms: i64) {
         if !planted!(self, ReplaySkipsProducerTable) {
-            self.fold_tail(now_ms);
+            self.rebuild_producers(now_ms);
         }
         if planted!(self, StartForgetsProducers) {
-            self.producers = Default::default();
+            *self.producers.table_mut() = Default::default();
         }
         self.open_through();
         self.advance_committed(self.log_start.max(self.tail_start()));
-        self.read_back();
+        self.forget_reusable_names();
         self.start_at(self.log_start);
         if planted!(self, NextOffsetFromSegments) && self.tail.is_empty() {
             self.log_end = self.segments.last().map_or(0, |segment| segment.end);

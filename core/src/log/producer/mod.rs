@@ -1,4 +1,120 @@
-//! Idempotent producers of one partition.
+//! The idempotent producers of one partition: what each has appended (`table.rs`), and which refused batch each must
+//! send again first (`refused.rs`). Together they decide whether a batch's sequence fits.
 
-pub(super) mod refused;
-pub(super) mod table;
+mod planted;
+mod refused;
+mod table;
+
+pub use refused::Refused;
+pub use table::{Producer, Producers, SequenceCheck, PRODUCER_WINDOW};
+
+use planted::planted_check;
+
+use super::segment::OffsetRange;
+use crate::batch::BatchHeader;
+use crate::error_code::ErrorCode;
+use crate::planted::Knobs;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct ProducerState {
+    table: Producers,
+    refused: Refused,
+    /// The partition may have had another leader.
+    is_shared: bool,
+}
+
+impl ProducerState {
+    pub fn table(&self) -> &Producers {
+        &self.table
+    }
+
+    pub fn table_mut(&mut self) -> &mut Producers {
+        &mut self.table
+    }
+
+    /// The number of producers that must resend a refused batch.
+    pub fn refusals(&self) -> usize {
+        self.refused.count()
+    }
+
+    /// Begins an epoch after another broker may have led. The refusals are void, because that leader may have accepted
+    /// the retries.
+    pub fn lead_shared(&mut self) {
+        (self.is_shared, self.refused) = (true, Refused::default());
+    }
+
+    /// Checks the sequence of a batch for a log that holds the offsets `kept`.
+    pub fn check_sequence(
+        &self,
+        header: &BatchHeader,
+        kept: OffsetRange,
+        knobs: &Knobs,
+    ) -> SequenceCheck {
+        if !header.has_producer() {
+            return SequenceCheck::Next;
+        }
+        let out_of_order = SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber);
+        let overtakes = self.refused.has_before(header);
+        // For a known producer the table detects the gap.
+        if overtakes
+            && !self.table.knows(header.producer_id)
+            && !planted!(knobs, AcceptBatchAfterRefusedOne)
+        {
+            return out_of_order;
+        }
+        let check = self.table.check_sequence(header);
+        // A follower that restarted at its leader's log start has not seen the batches in the gap.
+        if check == out_of_order
+            && self.is_shared
+            && !overtakes
+            && self.table.is_beyond_deleted(header, kept.from)
+        {
+            return SequenceCheck::Next;
+        }
+        if let Some(wrong) = planted_check(knobs, &self.table, header, kept.to, check) {
+            return wrong;
+        }
+        check
+    }
+
+    /// Whether nothing here shows that the producer's earlier batches have arrived.
+    pub fn is_unverifiable(&self, header: &BatchHeader) -> bool {
+        let follows = || {
+            self.table.knows(header.producer_id)
+                && self.table.check_sequence(header) == SequenceCheck::Next
+        };
+        header.has_producer()
+            && header.base_sequence > 0
+            && !follows()
+            && !self.refused.is_first(header)
+    }
+
+    /// Records an appended batch.
+    pub fn appended(&mut self, header: &BatchHeader, now_ms: i64) {
+        if header.has_producer() {
+            self.table.record(header, now_ms);
+            self.refused.forget(header.producer_id);
+        }
+    }
+
+    /// Records a refused batch, unless it is a duplicate, which nothing has to wait for.
+    pub fn refuse(&mut self, header: &BatchHeader) {
+        let is_duplicate = matches!(
+            self.table.check_sequence(header),
+            SequenceCheck::Duplicate(..)
+        );
+        if header.has_producer() && !is_duplicate {
+            self.refused.record(header);
+        }
+    }
+
+    pub fn forget_refusals(&mut self) {
+        self.refused.forget_oldest();
+    }
+
+    /// Ages the refusals, and expires producers as [`Producers::expire`] does.
+    pub fn expire(&mut self, before_ms: i64) -> Option<i64> {
+        self.refused.tick();
+        self.table.expire(before_ms)
+    }
+}

@@ -13,7 +13,7 @@ use crate::limits::PRODUCERS_MAX;
 
 /// Clients send again within seconds, and give up after two minutes (`delivery.timeout.ms`): this many looks of
 /// retention later nobody does.
-const LOOKS_MAX: u32 = 36;
+const TICKS_MAX: u32 = 36;
 
 /// What is owed by one producer.
 #[derive(Clone, Copy, Debug)]
@@ -22,84 +22,86 @@ struct Owed {
     /// The lowest sequence.
     sequence: i32,
     /// Which refusal in all was its last, and how often retention had looked by then.
-    noted: u64,
-    look: u32,
+    serial: u64,
+    tick: u32,
 }
 
 /// By producer id, the latest if they are too many.
 #[derive(Clone, Debug, Default)]
 pub struct Refused {
-    rows: BTreeMap<i64, Owed>,
-    noted: u64,
-    looks: u32,
+    owed: BTreeMap<i64, Owed>,
+    serial: u64,
+    ticks: u32,
 }
 
 impl Refused {
     /// This batch was refused, and its producer is to send it again.
-    pub fn record(&mut self, head: &BatchHeader) {
-        self.noted += 1;
+    pub fn record(&mut self, header: &BatchHeader) {
+        self.serial += 1;
         let refused = Owed {
-            epoch: head.producer_epoch,
-            sequence: head.base_sequence,
-            noted: self.noted,
-            look: self.looks,
+            epoch: header.producer_epoch,
+            sequence: header.base_sequence,
+            serial: self.serial,
+            tick: self.ticks,
         };
-        let row = self.rows.entry(head.producer_id).or_insert(refused);
-        match row.epoch.cmp(&refused.epoch) {
-            Ordering::Less => *row = refused,
-            Ordering::Equal if comes_before(refused.sequence, row.sequence) => *row = refused,
-            Ordering::Equal => (row.noted, row.look) = (refused.noted, refused.look),
+        let owed = self.owed.entry(header.producer_id).or_insert(refused);
+        match owed.epoch.cmp(&refused.epoch) {
+            Ordering::Less => *owed = refused,
+            Ordering::Equal if comes_before(refused.sequence, owed.sequence) => *owed = refused,
+            Ordering::Equal => (owed.serial, owed.tick) = (refused.serial, refused.tick),
             Ordering::Greater => {}
         }
-        if self.rows.len() > PRODUCERS_MAX {
+        if self.owed.len() > PRODUCERS_MAX {
             self.forget_oldest();
         }
     }
 
     /// Forget the tenth that was refused longest ago, and one at least: finding it takes a look at all.
     pub fn forget_oldest(&mut self) {
-        let mut noted: Vec<u64> = self.rows.values().map(|row| row.noted).collect();
-        noted.sort();
-        if let Some(last) = noted.get(noted.len() / 10) {
-            self.rows.retain(|_, row| row.noted > *last);
+        let mut serial: Vec<u64> = self.owed.values().map(|owed| owed.serial).collect();
+        serial.sort();
+        if let Some(last) = serial.get(serial.len() / 10) {
+            self.owed.retain(|_, owed| owed.serial > *last);
         }
     }
 
     /// How many producers owe a batch.
     pub fn count(&self) -> usize {
-        self.rows.len()
+        self.owed.len()
     }
 
     /// An earlier batch of this one's producer was refused and has not come again.
-    pub fn has_before(&self, head: &BatchHeader) -> bool {
-        let row = self.rows.get(&head.producer_id);
-        row.is_some_and(|row| {
-            row.epoch == head.producer_epoch && comes_before(row.sequence, head.base_sequence)
+    pub fn has_before(&self, header: &BatchHeader) -> bool {
+        let owed = self.owed.get(&header.producer_id);
+        owed.is_some_and(|owed| {
+            owed.epoch == header.producer_epoch && comes_before(owed.sequence, header.base_sequence)
         })
     }
 
     /// This very batch is the first that its producer owes.
-    pub fn is_first(&self, head: &BatchHeader) -> bool {
-        let row = self.rows.get(&head.producer_id);
-        row.is_some_and(|it| (it.epoch, it.sequence) == (head.producer_epoch, head.base_sequence))
+    pub fn is_first(&self, header: &BatchHeader) -> bool {
+        let owed = self.owed.get(&header.producer_id);
+        owed.is_some_and(|it| {
+            (it.epoch, it.sequence) == (header.producer_epoch, header.base_sequence)
+        })
     }
 
     /// Retention looks at the partition, as it does every few seconds: what nobody sends again is forgotten.
     pub fn tick(&mut self) {
-        self.looks = self.looks.wrapping_add(1);
-        let looks = self.looks;
-        self.rows
-            .retain(|_, row| looks.wrapping_sub(row.look) <= LOOKS_MAX);
+        self.ticks = self.ticks.wrapping_add(1);
+        let ticks = self.ticks;
+        self.owed
+            .retain(|_, owed| ticks.wrapping_sub(owed.tick) <= TICKS_MAX);
     }
 
     /// Nothing is owed.
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty()
+        self.owed.is_empty()
     }
 
     /// A batch of this producer is in the log: from here on its sequences tell what comes next.
     pub fn forget(&mut self, producer_id: i64) {
-        self.rows.remove(&producer_id);
+        self.owed.remove(&producer_id);
     }
 }
 

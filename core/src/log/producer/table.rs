@@ -38,7 +38,7 @@ impl Appended {
 /// What is remembered of one producer: between one and [`PRODUCER_WINDOW`] batches of its newest epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Producer {
-    epoch: i16,
+    pub(super) epoch: i16,
     last_seen_ms: i64,
     window: Vec<Appended>,
 }
@@ -73,21 +73,33 @@ impl Wire for Producer {
 
 impl Producer {
     /// It has appended this batch at this wall time.
-    pub fn record(&mut self, head: &BatchHeader, now_ms: i64) {
-        if self.epoch != head.producer_epoch {
+    pub fn record(&mut self, header: &BatchHeader, now_ms: i64) {
+        if self.epoch != header.producer_epoch {
             self.window.clear();
         }
-        (self.epoch, self.last_seen_ms) = (head.producer_epoch, now_ms);
+        (self.epoch, self.last_seen_ms) = (header.producer_epoch, now_ms);
         if self.window.len() == PRODUCER_WINDOW {
             self.window.remove(0);
         }
         // There may be a million of them: room for eight would be 48 MB more.
         self.window.reserve_exact(1);
         self.window.push(Appended {
-            first_sequence: head.base_sequence,
-            last_offset_delta: head.last_offset_delta,
-            base_offset: head.base_offset,
+            first_sequence: header.base_sequence,
+            last_offset_delta: header.last_offset_delta,
+            base_offset: header.base_offset,
         });
+    }
+
+    /// The first sequence, last sequence, base offset and next offset of each remembered batch, oldest first.
+    pub(super) fn sequences(&self) -> impl Iterator<Item = (i32, i32, i64, i64)> + '_ {
+        self.window.iter().map(|it| {
+            (
+                it.first_sequence,
+                it.last_sequence(),
+                it.base_offset,
+                it.next_offset(),
+            )
+        })
     }
 
     /// Offset after its last batch.
@@ -124,19 +136,19 @@ pub struct Producers {
 impl Producers {
     /// May this batch be appended? (`ProducerAppendInfo.checkSequence`; Kafka 4.3 never answers
     /// DUPLICATE_SEQUENCE_NUMBER.)
-    pub fn check_sequence(&self, head: &BatchHeader) -> SequenceCheck {
+    pub fn check_sequence(&self, header: &BatchHeader) -> SequenceCheck {
         // Of a producer that idled past its expiry, or whose topic is a new one of its old name, any
         // sequence is the next: it has no way to know, and refused it would never come back.
-        let Some(producer) = self.get(head.producer_id) else {
+        let Some(producer) = self.get(header.producer_id) else {
             return SequenceCheck::Next;
         };
-        let first = head.base_sequence;
-        let fits = match head.producer_epoch.cmp(&producer.epoch) {
+        let first = header.base_sequence;
+        let fits = match header.producer_epoch.cmp(&producer.epoch) {
             Ordering::Less => return SequenceCheck::Refused(ErrorCode::InvalidProducerEpoch),
             Ordering::Greater => first == 0,
             Ordering::Equal => {
                 let same = |batch: &&Appended| {
-                    batch.first_sequence == first && batch.last_sequence() == head.last_sequence()
+                    batch.first_sequence == first && batch.last_sequence() == header.last_sequence()
                 };
                 if let Some(batch) = producer.window.iter().find(same) {
                     return SequenceCheck::Duplicate(batch.base_offset, batch.next_offset());
@@ -153,32 +165,12 @@ impl Producers {
         }
     }
 
-    /// The sequences of its producer went on from 0 with this batch, or with the one before it: for M231.
-    pub fn has_wrapped(&self, head: &BatchHeader) -> bool {
-        let producer = self.get(head.producer_id);
-        let producer = producer.filter(|producer| producer.epoch == head.producer_epoch);
-        let last = producer.and_then(|producer| producer.window.last());
-        last.is_some_and(|batch| {
-            let (first, last) = (batch.first_sequence, batch.last_sequence());
-            first > last || last > head.base_sequence
-        })
-    }
-
-    /// This batch begins with the last sequence that its producer has used: for M235.
-    pub fn overlaps(&self, head: &BatchHeader) -> bool {
-        let producer = self
-            .get(head.producer_id)
-            .filter(|it| it.epoch == head.producer_epoch);
-        let last = producer.and_then(|producer| producer.window.last());
-        last.is_some_and(|batch| batch.last_sequence() == head.base_sequence)
-    }
-
     /// All that is known of its producer lies below `start`, and this batch is a later one.
-    pub fn is_beyond_deleted(&self, head: &BatchHeader, start: i64) -> bool {
-        self.get(head.producer_id).is_some_and(|it| {
+    pub fn is_beyond_deleted(&self, header: &BatchHeader, start: i64) -> bool {
+        self.get(header.producer_id).is_some_and(|it| {
             let last = it.window.last().map_or(0, Appended::last_sequence);
-            let is_later = head.base_sequence.wrapping_sub(last).wrapping_shl(1) > 0;
-            it.end() <= start && (is_later || head.producer_epoch > it.epoch)
+            let is_later = header.base_sequence.wrapping_sub(last).wrapping_shl(1) > 0;
+            it.end() <= start && (is_later || header.producer_epoch > it.epoch)
         })
     }
 
@@ -188,10 +180,10 @@ impl Producers {
     }
 
     /// This is the last batch of a producer that is remembered, in the log or as of the beginning of its tail.
-    pub(in crate::log) fn last_is(&self, head: &BatchHeader) -> bool {
+    pub(in crate::log) fn last_is(&self, header: &BatchHeader) -> bool {
         self.table
-            .get(&head.producer_id)
-            .is_some_and(|it| it.end() == head.next_offset())
+            .get(&header.producer_id)
+            .is_some_and(|it| it.end() == header.next_offset())
     }
 
     /// As DescribeProducers tells them.
@@ -211,23 +203,23 @@ impl Producers {
         all
     }
 
-    fn get(&self, id: i64) -> Option<&Producer> {
+    pub(super) fn get(&self, id: i64) -> Option<&Producer> {
         self.recent.get(&id).or_else(|| self.table.get(&id))
     }
 
     /// A batch was appended.
-    pub fn record(&mut self, head: &BatchHeader, now_ms: i64) {
+    pub fn record(&mut self, header: &BatchHeader, now_ms: i64) {
         self.oldest_ms = self.oldest_ms.map(|oldest| oldest.min(now_ms));
         let before = || {
             self.table
-                .get(&head.producer_id)
+                .get(&header.producer_id)
                 .cloned()
                 .unwrap_or_default()
         };
         self.recent
-            .entry(head.producer_id)
+            .entry(header.producer_id)
             .or_insert_with(before)
-            .record(head, now_ms);
+            .record(header, now_ms);
     }
 
     /// Forget what the tail has added.
@@ -236,7 +228,7 @@ impl Producers {
     }
 
     /// These batches leave the tail, which begins at `end` from now on.
-    pub(in crate::log) fn advance(&mut self, heads: impl Iterator<Item = BatchHeader>, end: i64) {
+    pub(in crate::log) fn advance(&mut self, headers: impl Iterator<Item = BatchHeader>, end: i64) {
         let stored = self.table.len();
         // Who has no batch left in the tail is taken over as a whole.
         for (id, producer) in std::mem::take(&mut self.recent) {
@@ -247,13 +239,13 @@ impl Producers {
                 self.table.insert(id, producer);
             }
         }
-        for head in heads.take_while(|_| !self.recent.is_empty()) {
-            if let Some(recent) = self.recent.get(&head.producer_id) {
-                self.changed.insert(head.producer_id);
+        for header in headers.take_while(|_| !self.recent.is_empty()) {
+            if let Some(recent) = self.recent.get(&header.producer_id) {
+                self.changed.insert(header.producer_id);
                 self.table
-                    .entry(head.producer_id)
+                    .entry(header.producer_id)
                     .or_default()
-                    .record(&head, recent.last_seen_ms);
+                    .record(&header, recent.last_seen_ms);
             }
         }
         // Ids come in order, which leaves the nodes of a tree half empty. One that is built at once has them full.
@@ -318,7 +310,7 @@ impl Producers {
     }
 
     /// A manifest has those changes.
-    pub(in crate::log) fn listed(&mut self) {
+    pub(in crate::log) fn checkpointed(&mut self) {
         self.changed.clear();
     }
 
@@ -347,13 +339,9 @@ impl Producers {
             .table
             .iter()
             .filter(|(id, _)| !self.recent.contains_key(id));
-        older.chain(&self.recent).map(|(id, producer)| {
-            let batches = producer.window.iter().map(|batch| {
-                let (first, last) = (batch.first_sequence, batch.last_sequence());
-                (first, last, batch.base_offset, batch.next_offset())
-            });
-            (*id, producer.epoch, batches)
-        })
+        older
+            .chain(&self.recent)
+            .map(|(id, producer)| (*id, producer.epoch, producer.sequences()))
     }
 }
 
@@ -368,7 +356,7 @@ mod tests {
         Wire::read(&mut Reader::new(bytes, 0, Form::Stored)).ok()
     }
 
-    fn head(epoch: i16, sequence: i32, offset: i64) -> BatchHeader {
+    fn header(epoch: i16, sequence: i32, offset: i64) -> BatchHeader {
         let spec = BatchSpec {
             timestamp: 0,
             producer_id: 4,
@@ -385,11 +373,11 @@ mod tests {
     const GAP: SequenceCheck = SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber);
 
     /// The head with so many records instead of two.
-    fn of(records: i32, head: BatchHeader) -> BatchHeader {
+    fn of(records: i32, header: BatchHeader) -> BatchHeader {
         BatchHeader {
             record_count: records,
             last_offset_delta: records - 1,
-            ..head
+            ..header
         }
     }
 
@@ -397,37 +385,37 @@ mod tests {
     fn a_window_of_five_batches() {
         let mut producers = Producers::default();
         for index in 0..6 {
-            let batch = head(0, index * 2, i64::from(index) * 2);
+            let batch = header(0, index * 2, i64::from(index) * 2);
             assert_eq!(producers.check_sequence(&batch), SequenceCheck::Next);
             producers.record(&batch, 1);
         }
         assert_eq!(
-            producers.check_sequence(&head(0, 10, 0)),
+            producers.check_sequence(&header(0, 10, 0)),
             SequenceCheck::Duplicate(10, 12)
         );
         assert_eq!(
-            producers.check_sequence(&head(0, 2, 0)),
+            producers.check_sequence(&header(0, 2, 0)),
             SequenceCheck::Duplicate(2, 4)
         );
         assert_eq!(
-            producers.check_sequence(&head(0, 0, 0)),
+            producers.check_sequence(&header(0, 0, 0)),
             GAP,
             "no longer remembered"
         );
-        assert_eq!(producers.check_sequence(&head(0, 14, 0)), GAP);
+        assert_eq!(producers.check_sequence(&header(0, 14, 0)), GAP);
         assert_eq!(
-            producers.check_sequence(&head(1, 2, 0)),
+            producers.check_sequence(&header(1, 2, 0)),
             GAP,
             "a new epoch begins at 0"
         );
-        assert_eq!(producers.check_sequence(&head(1, 12, 0)), GAP);
+        assert_eq!(producers.check_sequence(&header(1, 12, 0)), GAP);
         assert_eq!(
-            producers.check_sequence(&head(1, 0, 0)),
+            producers.check_sequence(&header(1, 0, 0)),
             SequenceCheck::Next
         );
-        producers.record(&head(1, 0, 12), 2);
+        producers.record(&header(1, 0, 12), 2);
         let fenced = SequenceCheck::Refused(ErrorCode::InvalidProducerEpoch);
-        assert_eq!(producers.check_sequence(&head(0, 12, 0)), fenced);
+        assert_eq!(producers.check_sequence(&header(0, 12, 0)), fenced);
     }
 
     #[test]
@@ -439,7 +427,7 @@ mod tests {
             (56, SequenceCheck::Next),
             (60, GAP),
         ] {
-            let batch = of(1, head(0, sequence, 0));
+            let batch = of(1, header(0, sequence, 0));
             assert_eq!(producers.check_sequence(&batch), verdict, "{sequence}");
             if verdict == SequenceCheck::Next {
                 producers.record(&batch, 1);
@@ -448,7 +436,7 @@ mod tests {
         // Expired, it is unknown once more.
         producers.expire(2);
         assert_eq!(
-            producers.check_sequence(&of(1, head(0, 99, 0))),
+            producers.check_sequence(&of(1, header(0, 99, 0))),
             SequenceCheck::Next
         );
     }
@@ -458,24 +446,24 @@ mod tests {
         // Field case 3: 0 to 6 one by one; 6 and 7; 1; 7 to 9; 8 alone.
         let mut producers = Producers::default();
         for sequence in 0..7 {
-            producers.record(&of(1, head(0, sequence, i64::from(sequence))), 1);
+            producers.record(&of(1, header(0, sequence, i64::from(sequence))), 1);
         }
-        assert_eq!(producers.check_sequence(&head(0, 6, 0)), GAP);
-        assert_eq!(producers.check_sequence(&of(1, head(0, 1, 0))), GAP);
-        let three = of(3, head(0, 7, 7));
+        assert_eq!(producers.check_sequence(&header(0, 6, 0)), GAP);
+        assert_eq!(producers.check_sequence(&of(1, header(0, 1, 0))), GAP);
+        let three = of(3, header(0, 7, 7));
         assert_eq!(producers.check_sequence(&three), SequenceCheck::Next);
         producers.record(&three, 1);
-        assert_eq!(producers.check_sequence(&of(1, head(0, 8, 0))), GAP);
+        assert_eq!(producers.check_sequence(&of(1, header(0, 8, 0))), GAP);
         assert_eq!(
             producers.check_sequence(&three),
             SequenceCheck::Duplicate(7, 10)
         );
         // 3 and 4 are the oldest of the five that are still known.
         assert_eq!(
-            producers.check_sequence(&of(1, head(0, 3, 0))),
+            producers.check_sequence(&of(1, header(0, 3, 0))),
             SequenceCheck::Duplicate(3, 4)
         );
-        assert_eq!(producers.check_sequence(&of(1, head(0, 2, 0))), GAP);
+        assert_eq!(producers.check_sequence(&of(1, header(0, 2, 0))), GAP);
     }
 
     #[test]
@@ -483,19 +471,19 @@ mod tests {
         let (mut live, mut replayed, mut offset) = (Producers::default(), Producers::default(), 0);
         for round in 0..300 {
             // Producer 1 goes on all the time; each other appends twice, and a while later once more.
-            let heads = [1, 1_000 + round, 1_000 + round, 997 + round].map(|producer_id| {
+            let headers = [1, 1_000 + round, 1_000 + round, 997 + round].map(|producer_id| {
                 offset += 2;
                 BatchHeader {
                     producer_id,
-                    ..head(0, offset as i32, offset - 2)
+                    ..header(0, offset as i32, offset - 2)
                 }
             });
-            heads.iter().for_each(|head| live.record(head, 7));
-            live.advance(heads.into_iter(), offset);
+            headers.iter().for_each(|header| live.record(header, 7));
+            live.advance(headers.into_iter(), offset);
             live.forget_beyond(20);
             let (forgotten, changed) = live.changes(false);
             assert!(changed.len() == 3 && live.stored() <= 20);
-            live.listed();
+            live.checkpointed();
             replayed.adopt(&forgotten, changed);
             assert_eq!(live, replayed);
         }
@@ -505,7 +493,7 @@ mod tests {
     #[test]
     fn sequences_wrap_to_zero() {
         let mut producers = Producers::default();
-        let across = of(3, head(0, i32::MAX - 1, 0));
+        let across = of(3, header(0, i32::MAX - 1, 0));
         producers.record(&across, 1);
         assert_eq!(across.last_sequence(), 0);
         assert_eq!(
@@ -513,22 +501,22 @@ mod tests {
             SequenceCheck::Duplicate(0, 3)
         );
         assert_eq!(
-            producers.check_sequence(&head(0, 1, 0)),
+            producers.check_sequence(&header(0, 1, 0)),
             SequenceCheck::Next
         );
-        assert_eq!(producers.check_sequence(&head(0, 0, 0)), GAP);
+        assert_eq!(producers.check_sequence(&header(0, 0, 0)), GAP);
         let mut up_to = Producers::default();
-        up_to.record(&head(0, i32::MAX - 1, 0), 1);
-        assert_eq!(up_to.check_sequence(&head(0, 0, 2)), SequenceCheck::Next);
-        assert_eq!(up_to.check_sequence(&head(0, i32::MAX, 2)), GAP);
+        up_to.record(&header(0, i32::MAX - 1, 0), 1);
+        assert_eq!(up_to.check_sequence(&header(0, 0, 2)), SequenceCheck::Next);
+        assert_eq!(up_to.check_sequence(&header(0, i32::MAX, 2)), GAP);
     }
 
     #[test]
     fn a_producer_expires_as_a_whole() {
         let mut producers = Producers::default();
-        producers.record(&head(3, 0, 0), 1_000);
-        producers.advance([head(3, 0, 0)].into_iter(), 2);
-        producers.record(&head(3, 2, 2), 2_000);
+        producers.record(&header(3, 0, 0), 1_000);
+        producers.advance([header(3, 0, 0)].into_iter(), 2);
+        producers.record(&header(3, 2, 2), 2_000);
         assert_eq!(
             (producers.expire(2_000), producers.stored()),
             (Some(2_000), 1)
@@ -568,7 +556,7 @@ mod tests {
         stored.put_i32(1);
         stored.put_i64(9);
         let mut producers = Producers::default();
-        producers.record(&head(3, 6, 9), 1_000);
+        producers.record(&header(3, 6, 9), 1_000);
         assert_eq!(decode(stored.freeze()), Some(producers.recent));
     }
 }

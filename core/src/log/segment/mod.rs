@@ -3,22 +3,27 @@
 //! The side file has a row for every batch. Memory has one [`PageStart`] of 32 bytes for each page of rows
 //! ([`crate::limits::Limits::rows_per_page`]), and the rows of a few pages that were used last.
 
-pub(super) mod damage;
-pub(super) mod orphans;
-pub(super) mod verify;
-pub(super) mod write_behind;
-pub(super) mod write_through;
-pub(super) mod writer;
+mod damage;
+mod dropped;
+mod index_cache;
+mod orphans;
+mod verify;
+mod write_behind;
+mod write_through;
+mod writer;
 
-use std::collections::VecDeque;
+pub(super) use damage::Damage;
+pub(super) use dropped::DroppedSegments;
+pub(super) use index_cache::IndexCache;
+pub use orphans::{OrphanScanStep, SET_ASIDE};
+pub use verify::{SegmentVerifier, Verified};
+pub use writer::Job;
+pub(super) use writer::SegmentWriter;
 
 use super::format::batch_index::BatchEntry;
 use super::format::frame::OFFSET_MAX;
 use crate::batch::HEAD_LEN;
 use crate::schema;
-
-/// Pages that one log keeps: so many readers can stand at different places without taking each other's.
-const PAGES_KEPT: usize = 16;
 
 schema! {
     /// A segment file and what is known of it, in memory as in a checkpoint.
@@ -143,21 +148,23 @@ impl Page {
     /// Of what was read for it, the rows that hold the `wanted` offsets: all, or those before the first damaged one, or
     /// those behind the last. They must lead on from the page's beginning or up to its end. Those of another place do
     /// not: a reader would find nothing where something stands.
-    pub(super) fn sound_rows(
+    pub(super) fn valid_entries(
         &self,
         read: &[Option<BatchEntry>],
         wanted: OffsetRange,
     ) -> Option<Vec<BatchEntry>> {
         let read = &read[..read.len().min(self.count() as usize)];
-        let start = |row: &BatchEntry| (row.base, row.position);
-        let end = |row: &BatchEntry| (row.next, row.position.saturating_add(row.size.into()));
+        let start = |entry: &BatchEntry| (entry.base, entry.position);
+        let end =
+            |entry: &BatchEntry| (entry.next, entry.position.saturating_add(entry.size.into()));
         let (from, to) = (self.from, self.to);
-        let within =
-            |row: &BatchEntry| from.base <= row.base && row.base < row.next && row.next <= to.base;
-        let ends_well = |row: &BatchEntry| row.next < to.base || end(row).1 == to.position;
+        let within = |entry: &BatchEntry| {
+            from.base <= entry.base && entry.base < entry.next && entry.next <= to.base
+        };
+        let ends_well = |entry: &BatchEntry| entry.next < to.base || end(entry).1 == to.position;
         let sound = read.iter().map(|it| it.filter(within).filter(ends_well));
         let mut at = (from.base, from.position);
-        let follows = |row: &BatchEntry| std::mem::replace(&mut at, end(row)) == start(row);
+        let follows = |entry: &BatchEntry| std::mem::replace(&mut at, end(entry)) == start(entry);
         let front: Vec<BatchEntry> = sound
             .clone()
             .map_while(|it| it)
@@ -167,7 +174,7 @@ impl Page {
             return Some(front);
         }
         let mut at = (to.base, to.position);
-        let precedes = |row: &BatchEntry| std::mem::replace(&mut at, start(row)) == end(row);
+        let precedes = |entry: &BatchEntry| std::mem::replace(&mut at, start(entry)) == end(entry);
         let mut back: Vec<BatchEntry> = sound
             .rev()
             .map_while(|it| it)
@@ -179,8 +186,8 @@ impl Page {
 }
 
 /// These adjacent rows hold all of these offsets.
-fn holds(rows: &[BatchEntry], wanted: OffsetRange) -> bool {
-    let ends = rows.first().zip(rows.last());
+fn holds(entries: &[BatchEntry], wanted: OffsetRange) -> bool {
+    let ends = entries.first().zip(entries.last());
     ends.is_some_and(|(first, last)| first.base <= wanted.from && wanted.to <= last.next)
 }
 
@@ -214,7 +221,7 @@ impl Segment {
     }
 
     /// One more batch, appended at this wall time, is written to its end.
-    pub fn add(&mut self, row: &BatchEntry, at_ms: i64, rows_per_page: u64) {
+    pub fn add(&mut self, entry: &BatchEntry, at_ms: i64, rows_per_page: u64) {
         if self
             .index
             .last()
@@ -223,12 +230,12 @@ impl Segment {
             self.index.push(self.end_entry());
         }
         if let Some(page) = self.index.last_mut() {
-            page.max_timestamp = page.max_timestamp.max(row.max_timestamp);
+            page.max_timestamp = page.max_timestamp.max(entry.max_timestamp);
         }
-        self.size += u64::from(row.size);
+        self.size += u64::from(entry.size);
         self.row_count += 1;
-        (self.end, self.last_ms) = (row.next, at_ms);
-        self.max_timestamp = self.max_timestamp.max(row.max_timestamp);
+        (self.end, self.last_ms) = (entry.next, at_ms);
+        self.max_timestamp = self.max_timestamp.max(entry.max_timestamp);
     }
 
     fn page(&self, at: usize) -> Page {
@@ -251,7 +258,7 @@ impl Segment {
     }
 
     /// A broker can have written it: its pages lead through it, and every row stands for a batch's head at least.
-    pub(super) fn is_sound(&self) -> bool {
+    pub(super) fn is_valid(&self) -> bool {
         let rises = |Page { from, to, .. }| {
             from.base < to.base && from.position < to.position && from.row < to.row
         };
@@ -260,47 +267,5 @@ impl Segment {
             .is_some_and(|it| (it.base, it.position, it.row) == (self.base, 0, 0))
             && (0..self.index.len()).map(|at| self.page(at)).all(rises)
             && self.row_count <= self.size / HEAD_LEN as u64
-    }
-}
-
-/// The rows of one log that are in memory: of each page all, its first ones, or those behind a damaged one. Those
-/// that came last are at the back.
-#[derive(Clone, Debug, Default)]
-pub(super) struct LoadedRows(VecDeque<Vec<BatchEntry>>);
-
-impl LoadedRows {
-    /// Adjacent rows of one page that hold these offsets, if they are here.
-    pub fn of(&self, wanted: OffsetRange) -> Option<&[BatchEntry]> {
-        let holding = self.pages().filter(|rows| holds(rows, wanted));
-        holding.max_by_key(|rows| rows.last().map(|row| row.next))
-    }
-
-    /// Take those of the page that begins at this offset out.
-    pub fn take(&mut self, base: i64) -> Vec<BatchEntry> {
-        let at = self.0.iter().position(|rows| rows[0].base == base);
-        at.and_then(|at| self.0.remove(at)).unwrap_or_default()
-    }
-
-    /// Keep the rows of a page, unless more of them are here.
-    pub fn keep(&mut self, mut rows: Vec<BatchEntry>) {
-        // They are counted by their number.
-        rows.shrink_to_fit();
-        let Some(before) = rows.first().map(|row| self.take(row.base)) else {
-            return;
-        };
-        if self.0.len() == PAGES_KEPT {
-            self.0.pop_front();
-        }
-        self.0
-            .push_back(std::cmp::max_by_key(before, rows, Vec::len));
-    }
-
-    /// Forget the pages that begin below this offset.
-    pub fn forget_below(&mut self, offset: i64) {
-        self.0.retain(|rows| rows[0].base >= offset);
-    }
-
-    pub fn pages(&self) -> impl Iterator<Item = &[BatchEntry]> {
-        self.0.iter().map(Vec::as_slice)
     }
 }

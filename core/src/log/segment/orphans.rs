@@ -19,12 +19,12 @@ use std::collections::BTreeSet;
 
 use bytes::BytesMut;
 
-use super::writer::Job;
+use super::{DroppedSegments, Segment, SegmentName};
 use crate::contract::Aside;
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult, Path};
 use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
-use crate::log::look::{Look, Place, Step, Stray, Verdict};
-use crate::log::{Log, SegmentName};
+use crate::log::tail::Tail;
+use crate::planted::Knobs;
 
 /// What a file's name that was set aside ends with; a number follows where one of that name is there.
 pub const SET_ASIDE: &str = ".unlisted";
@@ -62,162 +62,128 @@ fn is_copy(found: &[u8], known: &[u8]) -> bool {
     found.len() <= known.len() && pairs.all(|(found, known)| found == known || *found == 0)
 }
 
-impl Log {
-    /// It is read back. Below its tail all segments are listed, and no write-behind begins one there again,
-    /// so that what a manifest names as to be unlinked holds; from there on it is left to the look.
-    pub(in crate::log) fn read_back(&mut self) {
-        let first = self.tail.front().map(|batch| batch.row.base);
-        let listed_to = first.unwrap_or(self.log_end);
-        self.listed = planted!(self, SkipOrphanScanWithoutTail) && self.tail.is_empty();
-        let trusts = planted!(self, UnlinkReusedSegmentName);
-        self.gone.retain(|it| it.base < listed_to || trusts);
-    }
+/// How far a look through a folder is.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct OrphanScan {
+    /// The tail is to be written behind once it is over.
+    to_write: bool,
+    step: Step,
+    /// The names in the folder.
+    names: BTreeSet<String>,
+    /// Segments whose files were being unlinked when it began: the listing may have them still.
+    leaving: BTreeSet<SegmentName>,
+    /// Segments that nobody lists, the next one last.
+    left: Vec<Orphan>,
+    /// Names that were set aside now.
+    set_aside: Vec<String>,
+    /// Files that stand aside, and their bytes.
+    aside_files: u64,
+    aside_bytes: u64,
+    /// Segments that are of no use.
+    useless: BTreeSet<SegmentName>,
+}
 
-    /// Begin to look through the folder, before the tail is written behind if it is `to_write`.
-    pub fn begin_orphan_scan(&mut self, to_write: bool) -> DiskRequest {
-        self.job_number += 1;
-        let leaving = self.gone.clone();
-        self.job = Some(Job::Looking(Look {
-            to_write,
-            leaving,
-            ..Look::default()
-        }));
-        let dir = self.dir.as_str().into();
-        DiskRequest::List { dir }
-    }
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+enum Step {
+    #[default]
+    Listing,
+    Comparing,
+    Renaming,
+    Syncing,
+}
 
-    /// What the look had asked for is done. Once it is over, what is of no use is doomed.
-    pub fn orphan_scan_step(&mut self, result: DiskResult) -> OrphanScanStep {
-        let Some(Job::Looking(mut look)) = self.job.take() else {
-            return OrphanScanStep::Over {
-                aside: Aside::default(),
-                to_write: false,
-            };
-        };
-        let aside = match (look.step, result) {
-            (Step::Listing, Ok(DiskDone::Listing(files))) => {
-                self.begin_comparing(&mut look, files);
-                self.next_of_look(&mut look)
-            }
-            (Step::Comparing, Ok(DiskDone::Data(found))) => {
-                self.compare(&mut look, &found);
-                self.next_of_look(&mut look)
-            }
-            // It cannot be told what is in it.
-            (Step::Comparing, Err(_)) => {
-                look.left.last_mut().into_iter().for_each(Stray::give_up);
-                self.next_of_look(&mut look)
-            }
-            (Step::Renaming, Ok(DiskDone::Done)) => {
-                look.renamed();
-                self.next_of_look(&mut look)
-            }
-            (Step::Syncing, Ok(DiskDone::Done)) => None,
-            (_, Err(error)) => return OrphanScanStep::Failed(error),
-            (_, Ok(done)) => return OrphanScanStep::Wrong(done),
-        };
-        match aside {
-            Some(request) => {
-                self.job = Some(Job::Looking(look));
-                OrphanScanStep::Ask(request)
-            }
-            None => OrphanScanStep::Over {
-                to_write: look.to_write,
-                aside: self.end_look(look),
-            },
-        }
-    }
+/// The files of a segment that nobody lists.
+#[derive(Clone, Debug, PartialEq)]
+struct Orphan {
+    name: SegmentName,
+    /// Names and sizes.
+    files: Vec<(String, u64)>,
+    /// The file under comparison, how far that is, and where in the tail.
+    file: usize,
+    at: u64,
+    cursor: Cursor,
+    /// The tail's batch that it begins with.
+    first: usize,
+    verdict: Verdict,
+}
 
-    fn begin_comparing(&mut self, look: &mut Look, files: Vec<(String, u64)>) {
-        let is_whole = self.segments.iter().all(|it| {
-            let found = files.binary_search_by(|(name, _)| name.cmp(&format!("{}.log", it.name())));
-            found.is_ok_and(|at| files[at].1 >= it.size)
-        });
-        for (name, size) in files {
-            let aside = is_aside(&name);
-            look.aside.0 += u64::from(aside);
-            look.aside.1 += size * u64::from(aside);
-            if let Some(segment) = SegmentName::of_file(&name) {
-                self.cleanings = self.cleanings.max(segment.cleaning);
-                if !self.is_listed(segment)
-                    && !self.is_dropped(segment)
-                    && !look.leaving.contains(&segment)
-                {
-                    look.add_file(segment, name.clone(), size);
-                }
-            }
-            look.names.insert(name);
-        }
-        // An append that is under way is no proof yet.
-        let durable = self
-            .tail
-            .iter()
-            .take_while(|it| it.row.next <= self.durable_end);
-        let bases: Vec<i64> = durable.map(|batch| batch.row.base).collect();
-        for stray in &mut look.left {
-            let empty = stray.files.iter().all(|(_, size)| *size == 0);
-            let is_compacted = stray.name.cleaning > 0;
-            let is_needless = is_compacted && is_whole && stray.name.base < self.tail_start();
-            if empty || is_needless || planted!(self, RemoveOrphansUnread) {
-                stray.verdict = Verdict::Useless;
-                continue;
-            }
-            match bases.binary_search(&stray.name.base) {
-                // No segment is ever begun with a batch that was written through.
-                Ok(index) if !is_compacted && index >= self.through_count() => {
-                    (stray.first, stray.place.index) = (index, index)
-                }
-                _ => stray.verdict = Verdict::Unknown,
-            }
-        }
-        look.left.reverse();
-    }
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+enum Verdict {
+    /// Its files are being compared.
+    #[default]
+    Open,
+    /// It is of no use.
+    Useless,
+    /// It may hold what stands nowhere else: its files get other names, the next one by `file`.
+    Unknown,
+}
 
-    fn compare(&self, look: &mut Look, found: &[u8]) {
-        let Some(stray) = look.left.last_mut() else {
-            return;
-        };
-        let wanted = stray.piece_len();
-        let rows = stray.files[stray.file].0.ends_with(".seal");
-        let known = self.copy_of(rows, &mut stray.place, wanted);
-        stray.at += wanted as u64;
-        if found.len() != wanted || !is_copy(found, &known) {
-            stray.give_up();
-        }
+/// A place in the tail.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct Cursor {
+    /// The batch.
+    index: usize,
+    /// Where it would stand in the segment.
+    position: u64,
+    /// Bytes of it that were taken already.
+    taken: usize,
+}
+
+/// What a scan needs to know of its log.
+pub(super) struct Known<'a> {
+    pub(super) dir: &'a str,
+    pub(super) owner: Owner,
+    pub(super) segments: &'a [Segment],
+    pub(super) dropped: &'a DroppedSegments,
+    pub(super) tail: &'a Tail,
+    pub(super) tail_start: i64,
+    pub(super) durable_end: i64,
+    /// The number of tail batches that were written through.
+    pub(super) through_count: usize,
+    /// The log start has passed batches of the tail, which are about to be discarded.
+    pub(super) discards_batches: bool,
+    pub(super) knobs: &'a Knobs,
+}
+
+impl Known<'_> {
+    fn has_segment(&self, name: SegmentName) -> bool {
+        self.segments
+            .binary_search_by_key(&name, Segment::name)
+            .is_ok()
+            || self.dropped.contains(name)
     }
 
     /// The next bytes of a segment that begins in the tail, or of its rows.
-    fn copy_of(&self, rows: bool, place: &mut Place, len: usize) -> BytesMut {
+    fn copy_of(&self, is_index: bool, cursor: &mut Cursor, len: usize) -> BytesMut {
         let mut out = BytesMut::with_capacity(len);
-        let owner = Owner::of(self.cluster, self.id);
         while out.len() < len {
-            let batch = self.tail.get(place.index);
+            let batch = self.tail.get(cursor.index);
             let Some(batch) = batch.filter(|it| it.row.next <= self.durable_end) else {
                 break;
             };
             let size = batch.row.size as usize;
-            if rows {
-                let position = place.position;
-                let row = BatchEntry {
+            if is_index {
+                let position = cursor.position;
+                let entry = BatchEntry {
                     position,
                     ..batch.row
                 };
-                row.encode(owner, &mut out);
-                place.taken = size;
+                entry.encode(self.owner, &mut out);
+                cursor.taken = size;
             } else {
-                let mut skipped = place.taken;
+                let mut skipped = cursor.taken;
                 for piece in &batch.pieces {
                     let from = skipped.min(piece.len());
                     skipped -= from;
                     let more = (len - out.len()).min(piece.len() - from);
                     out.extend_from_slice(&piece[from..from + more]);
-                    place.taken += more;
+                    cursor.taken += more;
                 }
             }
-            if place.taken == size {
-                let position = place.position + size as u64;
-                *place = Place {
-                    index: place.index + 1,
+            if cursor.taken == size {
+                let position = cursor.position + size as u64;
+                *cursor = Cursor {
+                    index: cursor.index + 1,
                     position,
                     taken: 0,
                 };
@@ -226,95 +192,178 @@ impl Log {
         out.truncate(len);
         out
     }
+}
 
-    fn next_of_look(&self, look: &mut Look) -> Option<DiskRequest> {
-        let path = |name: &str| -> Path { format!("{}/{name}", self.dir).into() };
-        while let Some(stray) = look.left.last_mut() {
-            if stray.verdict == Verdict::Useless {
-                look.useless.insert(stray.name);
-                look.left.pop();
+impl OrphanScan {
+    pub(super) fn new(to_write: bool, leaving: BTreeSet<SegmentName>) -> OrphanScan {
+        OrphanScan {
+            to_write,
+            leaving,
+            ..OrphanScan::default()
+        }
+    }
+
+    /// The orphan segments that the completed scan has proved useless.
+    pub(super) fn into_useless(self) -> BTreeSet<SegmentName> {
+        self.useless
+    }
+
+    /// Takes the result of the last operation, and returns what follows.
+    pub(super) fn step(&mut self, log: &Known, result: DiskResult) -> OrphanScanStep {
+        match (self.step, result) {
+            (Step::Listing, Ok(DiskDone::Listing(files))) => self.begin_comparing(log, files),
+            (Step::Comparing, Ok(DiskDone::Data(found))) => self.compare(log, &found),
+            // An unreadable file may hold anything.
+            (Step::Comparing, Err(_)) => self.left.last_mut().into_iter().for_each(Orphan::give_up),
+            (Step::Renaming, Ok(DiskDone::Done)) => self.renamed(),
+            (Step::Syncing, Ok(DiskDone::Done)) => return self.finish(),
+            (_, Err(error)) => return OrphanScanStep::Failed(error),
+            (_, Ok(done)) => return OrphanScanStep::Wrong(done),
+        }
+        match self.next_request(log) {
+            Some(request) => OrphanScanStep::Ask(request),
+            None => self.finish(),
+        }
+    }
+
+    fn finish(&mut self) -> OrphanScanStep {
+        let aside = Aside {
+            now: std::mem::take(&mut self.set_aside),
+            files: self.aside_files,
+            bytes: self.aside_bytes,
+        };
+        OrphanScanStep::Over {
+            aside,
+            to_write: self.to_write,
+        }
+    }
+
+    fn begin_comparing(&mut self, log: &Known, files: Vec<(String, u64)>) {
+        let are_segments_intact = log.segments.iter().all(|it| {
+            let found = files.binary_search_by(|(name, _)| name.cmp(&format!("{}.log", it.name())));
+            found.is_ok_and(|at| files[at].1 >= it.size)
+        });
+        for (name, size) in files {
+            let aside = is_aside(&name);
+            self.aside_files += u64::from(aside);
+            self.aside_bytes += size * u64::from(aside);
+            if let Some(segment) = SegmentName::of_file(&name) {
+                if !log.has_segment(segment) && !self.leaving.contains(&segment) {
+                    self.add_file(segment, name.clone(), size);
+                }
+            }
+            self.names.insert(name);
+        }
+        // An append that is under way is no proof yet.
+        let durable = log
+            .tail
+            .iter()
+            .take_while(|it| it.row.next <= log.durable_end);
+        let bases: Vec<i64> = durable.map(|batch| batch.row.base).collect();
+        for orphan in &mut self.left {
+            let empty = orphan.files.iter().all(|(_, size)| *size == 0);
+            let is_compacted = orphan.name.cleaning > 0;
+            let is_needless =
+                is_compacted && are_segments_intact && orphan.name.base < log.tail_start;
+            if empty || is_needless || planted!(log.knobs, RemoveOrphansUnread) {
+                orphan.verdict = Verdict::Useless;
                 continue;
             }
-            if stray.verdict == Verdict::Unknown {
+            match bases.binary_search(&orphan.name.base) {
+                // No segment is ever begun with a batch that was written through.
+                Ok(index) if !is_compacted && index >= log.through_count => {
+                    (orphan.first, orphan.cursor.index) = (index, index)
+                }
+                _ => orphan.verdict = Verdict::Unknown,
+            }
+        }
+        self.left.reverse();
+    }
+
+    fn compare(&mut self, log: &Known, found: &[u8]) {
+        let Some(orphan) = self.left.last_mut() else {
+            return;
+        };
+        let wanted = orphan.piece_len();
+        let is_index = orphan.files[orphan.file].0.ends_with(".seal");
+        let known = log.copy_of(is_index, &mut orphan.cursor, wanted);
+        orphan.at += wanted as u64;
+        if found.len() != wanted || !is_copy(found, &known) {
+            orphan.give_up();
+        }
+    }
+
+    fn next_request(&mut self, log: &Known) -> Option<DiskRequest> {
+        let path = |name: &str| -> Path { format!("{}/{name}", log.dir).into() };
+        while let Some(orphan) = self.left.last_mut() {
+            if orphan.verdict == Verdict::Useless {
+                self.useless.insert(orphan.name);
+                self.left.pop();
+                continue;
+            }
+            if orphan.verdict == Verdict::Unknown {
                 // Both files of a segment stay together.
-                if let Some((name, _)) = stray.files.get(stray.file) {
-                    let (from, to) = (path(name), path(&free_name(&look.names, name)));
-                    look.step = Step::Renaming;
+                if let Some((name, _)) = orphan.files.get(orphan.file) {
+                    let (from, to) = (path(name), path(&free_name(&self.names, name)));
+                    self.step = Step::Renaming;
                     return Some(DiskRequest::Rename { from, to });
                 }
-                look.left.pop();
+                self.left.pop();
                 continue;
             }
-            let Some((name, size)) = stray.files.get(stray.file) else {
-                stray.verdict = Verdict::Useless;
+            let Some((name, size)) = orphan.files.get(orphan.file) else {
+                orphan.verdict = Verdict::Useless;
                 continue;
             };
-            if stray.at < *size {
-                look.step = Step::Comparing;
+            if orphan.at < *size {
+                self.step = Step::Comparing;
                 return Some(DiskRequest::Read {
                     file: path(name),
-                    offset: stray.at,
-                    len: stray.piece_len() as u64,
+                    offset: orphan.at,
+                    len: orphan.piece_len() as u64,
                     past_cache: false,
                 });
             }
-            stray.next_file();
+            orphan.next_file();
         }
         // Also for those of a life that ended before this was done: then a segment may take the name. And copies of
         // batches that are about to leave the tail may have been unlinked by such a life: were they to come back with a
         // power cut, nothing would tell what they are.
-        look.step = Step::Syncing;
-        let dir = self.dir.as_str().into();
-        (look.aside.0 > 0 || self.batches_below_start() > 0).then_some(DiskRequest::SyncDir { dir })
+        self.step = Step::Syncing;
+        let dir = log.dir.into();
+        (self.aside_files > 0 || log.discards_batches).then_some(DiskRequest::SyncDir { dir })
     }
 
-    fn end_look(&mut self, look: Look) -> Aside {
-        self.job = None;
-        self.listed = true;
-        // Held back while this was under way.
-        self.drop_passed();
-
-        self.to_drop.extend(&look.useless);
-        let (files, bytes) = look.aside;
-        Aside {
-            now: look.set_aside,
-            files,
-            bytes,
-        }
-    }
-}
-
-impl Look {
     fn add_file(&mut self, segment: SegmentName, name: String, size: u64) {
         // A listing is sorted by name: the files of a segment follow each other.
-        if let Some(stray) = self.left.last_mut().filter(|stray| stray.name == segment) {
-            return stray.files.push((name, size));
+        if let Some(orphan) = self.left.last_mut().filter(|orphan| orphan.name == segment) {
+            return orphan.files.push((name, size));
         }
-        self.left.push(Stray {
+        self.left.push(Orphan {
             name: segment,
             files: vec![(name, size)],
             file: 0,
             at: 0,
-            place: Place::default(),
+            cursor: Cursor::default(),
             first: 0,
             verdict: Verdict::Open,
         });
     }
 
     fn renamed(&mut self) {
-        let Some(stray) = self.left.last_mut() else {
+        let Some(orphan) = self.left.last_mut() else {
             return;
         };
-        let (name, size) = &stray.files[stray.file];
+        let (name, size) = &orphan.files[orphan.file];
         self.names.insert(free_name(&self.names, name));
         self.set_aside.push(name.clone());
-        self.aside.0 += 1;
-        self.aside.1 += size;
-        stray.file += 1;
+        self.aside_files += 1;
+        self.aside_bytes += size;
+        orphan.file += 1;
     }
 }
 
-impl Stray {
+impl Orphan {
     fn piece_len(&self) -> usize {
         let size = self.files.get(self.file).map_or(0, |(_, size)| *size);
         size.saturating_sub(self.at).min(PIECE as u64) as usize
@@ -323,9 +372,9 @@ impl Stray {
     fn next_file(&mut self) {
         self.file += 1;
         self.at = 0;
-        self.place = Place {
+        self.cursor = Cursor {
             index: self.first,
-            ..Place::default()
+            ..Cursor::default()
         };
     }
 

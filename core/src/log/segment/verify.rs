@@ -86,7 +86,7 @@ impl SegmentVerifier {
         let to = match read {
             ColdRead::Rows { page, wanted, .. } => {
                 let rows = decode_entries(Owner::of(log.cluster, log.id), &bytes);
-                if let Some(rows) = page.sound_rows(&rows, *wanted) {
+                if let Some(rows) = page.valid_entries(&rows, *wanted) {
                     (self.rows, self.segment) = (rows, page.segment);
                     self.skip_to(from);
                     return Verified::Nothing;
@@ -118,5 +118,17 @@ impl SegmentVerifier {
             true => Verified::Nothing,
             false => Verified::Faulty(OffsetRange { from, to }),
         }
+    }
+}
+
+impl Log {
+    /// Records that a read of these offsets has failed. In a cluster, the scrubber verifies them next.
+    pub(crate) fn suspect(&mut self, range: OffsetRange) {
+        self.damage.suspect(range);
+    }
+
+    /// Records that the scrubber has verified the suspected range.
+    pub(crate) fn end_suspicion(&mut self) {
+        self.damage.end_suspicion();
     }
 }

@@ -1,16 +1,28 @@
 //! Writing behind: committed batches go from memory into segment files, the files are synced, and a
 //! manifest then frees their journal blocks.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use bytes::{Bytes, BytesMut};
 
+use super::orphans::{Known, OrphanScan, OrphanScanStep};
 use super::writer::Job;
-use crate::config::Knobs;
-use crate::disk::{DiskRequest, Path};
+use crate::contract::Aside;
+use crate::disk::{DiskDone, DiskRequest, DiskResult, Path};
 use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
 use crate::log::{Log, Segment, SegmentName, TailBatch};
+use crate::planted::Knobs;
 use crate::time::Instant;
+
+/// Batches that are gathered for one write to the last segment, with their index entries.
+#[derive(Default)]
+struct Gathered {
+    data: Vec<Bytes>,
+    index: BytesMut,
+    /// The byte of the segment file, and the entry of the index file, at which they begin.
+    position: u64,
+    first_entry: u64,
+}
 
 impl Log {
     /// Begin writing every durable and committed tail batch behind. Returns the operations; none if there is
@@ -27,63 +39,53 @@ impl Log {
         one_segment: bool,
         rolled: &mut u64,
     ) -> Vec<DiskRequest> {
-        if self.job.is_some()
-            || self.is_pinned()
-            || self.batches_below_start() > 0
-            || self
-                .tail
-                .front()
-                .is_none_or(|b| b.row.next > self.stable_end())
-        {
+        let is_blocked =
+            self.writer.job.is_some() || self.is_pinned() || self.batches_below_start() > 0;
+        let count = self.tail.count_up_to(self.stable_end());
+        if is_blocked || count == 0 {
             return Vec::new();
         }
-        let durable = self.stable_end();
-        self.job_number += 1;
-        self.before_job = self.segments.last().cloned();
-        let mut requests = Vec::new();
-        let mut files = Vec::new();
-        let mut created = false;
-        let mut pieces: (Vec<Bytes>, BytesMut, u64, u64) = Default::default();
-        let (mut end, mut known) = (0, (u64::MAX, 0));
+        self.writer.job_number += 1;
+        self.writer.before_job = self.segments.last().cloned();
+        let (mut requests, mut files, mut created) = (Vec::new(), Vec::new(), false);
+        let (mut gathered, mut end) = (Gathered::default(), 0);
+        let (mut block, mut block_ms) = (u64::MAX, 0);
         let owner = Owner::of(self.cluster, self.id);
-        let mut batches = std::mem::take(&mut self.tail);
-        for batch in batches
-            .iter_mut()
-            .take_while(|batch| batch.row.next <= durable)
-        {
-            // Batches of one block follow each other.
-            if known.0 != batch.seq {
-                known = (batch.seq, written(batch.seq));
+        for at in 0..count {
+            let batch = &self.tail[at];
+            // Consecutive batches mostly share a block, so its time is looked up once.
+            if block != batch.seq {
+                (block, block_ms) = (batch.seq, written(batch.seq));
             }
-            let at_ms = self.appended_ms(batch, known.1);
-            self.rolls = *rolled < most;
-            if self.must_roll(&batch.row, at_ms, 0) {
-                if one_segment && !pieces.0.is_empty() {
+            let (mut entry, at_ms) = (batch.row, self.tail.appended_ms(batch, block_ms));
+            self.writer.rolls = *rolled < most;
+            if self.must_roll(&entry, at_ms, 0) {
+                if one_segment && !gathered.data.is_empty() {
                     break;
                 }
-                self.finish_pieces(&mut requests, &mut files, &mut pieces);
+                self.write_gathered(std::mem::take(&mut gathered), &mut requests, &mut files);
                 *rolled += u64::from(!self.segments.is_empty());
-                self.start_segment(batch.row.base, at_ms, &mut requests);
+                self.start_segment(entry.base, at_ms, &mut requests);
                 created = true;
             }
             let Some(segment) = self.segments.last_mut() else {
                 break;
             };
-            if pieces.0.is_empty() {
-                (pieces.2, pieces.3) = (segment.size, segment.row_count);
+            if gathered.data.is_empty() {
+                (gathered.position, gathered.first_entry) = (segment.size, segment.row_count);
             }
-            batch.row.position = segment.size;
-            batch.row.encode(owner, &mut pieces.1);
-            pieces.0.extend(batch.pieces.iter().cloned());
-            segment.add(&batch.row, at_ms, rows_per_page);
+            entry.position = segment.size;
+            self.tail.range_mut(at..=at).for_each(|it| it.row = entry);
+            entry.encode(owner, &mut gathered.index);
+            gathered.data.extend(self.tail[at].pieces.iter().cloned());
+            segment.add(&entry, at_ms, rows_per_page);
             if planted!(self.knobs, SegmentMaxTimestampFromLastBatch) {
-                segment.max_timestamp = batch.row.max_timestamp;
+                segment.max_timestamp = entry.max_timestamp;
             }
-            end = batch.row.next;
+            end = entry.next;
         }
-        self.tail = batches;
-        self.finish_pieces(&mut requests, &mut files, &mut pieces);
-        self.job = Some(Job::Writing {
+        self.write_gathered(gathered, &mut requests, &mut files);
+        self.writer.job = Some(Job::Writing {
             pending: requests.len(),
             end,
             files,
@@ -93,18 +95,19 @@ impl Log {
     }
 
     /// This batch, appended at this wall time, begins a new segment. So many bytes stand `between` the last one and it.
-    pub(in crate::log) fn must_roll(&self, row: &BatchEntry, at_ms: i64, between: u64) -> bool {
+    pub(in crate::log) fn must_roll(&self, entry: &BatchEntry, at_ms: i64, between: u64) -> bool {
         let Some(segment) = self.segments.last() else {
             return true;
         };
-        let full = segment.size + between + u64::from(row.size) > self.config.segment_bytes as u64;
+        let full =
+            segment.size + between + u64::from(entry.size) > self.config.segment_bytes as u64;
         // One that was begun while the wall clock was far ahead is as good as old.
         let age = at_ms.saturating_sub(segment.begun_ms).saturating_abs();
         let old = age >= self.config.segment_ms;
-        let asked = row.base == self.roll_at;
+        let asked = entry.base == self.writer.roll_at;
         // Retention drops whole segments, so a log's only one rolls however many others have.
-        let rolls = self.rolls || self.segments.len() == 1;
-        self.roll_next || (rolls && segment.size > 0 && (full || old || asked))
+        let rolls = self.writer.rolls || self.segments.len() == 1;
+        self.writer.roll_next || (rolls && segment.size > 0 && (full || old || asked))
     }
 
     fn start_segment(&mut self, base: i64, at_ms: i64, requests: &mut Vec<DiskRequest>) {
@@ -118,46 +121,49 @@ impl Log {
             file: self.index_path(name),
         });
         // The name is in use again: an older file of it is unlinked now, not later.
-        self.to_drop.remove(&name);
-        self.gone.remove(&name);
-        self.roll_next = false;
+        self.dropped.reuse(name);
+        self.writer.roll_next = false;
         self.segments.push(Segment::empty(base, at_ms));
     }
 
-    fn finish_pieces(
+    fn write_gathered(
         &self,
+        gathered: Gathered,
         requests: &mut Vec<DiskRequest>,
         files: &mut Vec<Path>,
-        pieces: &mut (Vec<Bytes>, BytesMut, u64, u64),
     ) {
-        let Some(segment) = self.segments.last().filter(|_| !pieces.0.is_empty()) else {
+        let Some(segment) = self.segments.last().filter(|_| !gathered.data.is_empty()) else {
             return;
         };
-        let (data, rows, at, row) = std::mem::take(pieces);
-        let (file, side) = (
-            self.segment_path(segment.name()),
-            self.index_path(segment.name()),
-        );
-        files.extend([file.clone(), side.clone()]);
-        requests.push(DiskRequest::Write {
-            file,
-            offset: at,
-            pieces: data,
-            sync: false,
-        });
-        let offset = row * ENTRY_LEN as u64;
-        requests.push(DiskRequest::Write {
-            file: side,
-            offset,
-            pieces: vec![rows.freeze()],
-            sync: false,
-        });
+        let Gathered {
+            data,
+            index,
+            position,
+            first_entry,
+        } = gathered;
+        let writes = [
+            (self.segment_path(segment.name()), position, data),
+            (
+                self.index_path(segment.name()),
+                first_entry * ENTRY_LEN as u64,
+                vec![index.freeze()],
+            ),
+        ];
+        for (file, offset, pieces) in writes {
+            files.push(file.clone());
+            requests.push(DiskRequest::Write {
+                file,
+                offset,
+                pieces,
+                sync: false,
+            });
+        }
     }
 
     /// An operation of the job ended well. The caller has files synced when the job stands at
     /// [`Job::Written`], and ends it at [`Job::Synced`].
     pub fn advance_job(&mut self, knobs: &Knobs) {
-        self.job = match self.job.take() {
+        self.writer.job = match self.writer.job.take() {
             Some(Job::Writing {
                 pending: 1, end, ..
             }) if planted!(knobs, ManifestBeforeSegmentSync) => Some(Job::Synced { end }),
@@ -189,17 +195,17 @@ impl Log {
 
     /// What a written job needs synced: its files, and its folder if that has a new entry.
     pub fn begin_sync(&mut self) -> Option<(Vec<Path>, Option<Path>)> {
-        match self.job.take() {
+        match self.writer.job.take() {
             Some(Job::Written {
                 end,
                 files,
                 created,
             }) => {
-                self.job = Some(Job::Syncing { end });
+                self.writer.job = Some(Job::Syncing { end });
                 Some((files, created.then(|| self.dir.as_str().into())))
             }
             other => {
-                self.job = other;
+                self.writer.job = other;
                 None
             }
         }
@@ -207,9 +213,13 @@ impl Log {
 
     /// The write-behind has synced the batches below `end`: they leave the tail. A manifest is to follow.
     pub fn job_done(&mut self, end: i64) {
-        (self.job, self.before_job) = (None, None);
-        let end = end + i64::from(planted!(self, ManifestTakesOneOffsetMore));
-        let count = self.tail.partition_point(|batch| batch.row.next <= end);
+        (self.writer.job, self.writer.before_job) = (None, None);
+        let end = if planted!(self, ManifestTakesOneOffsetMore) {
+            end + 1
+        } else {
+            end
+        };
+        let count = self.tail.count_up_to(end);
         // Readers are mostly near the end, so the rows of the last page stay.
         if let Some(base) = self
             .segments
@@ -219,23 +229,23 @@ impl Log {
         {
             let before = self
                 .page_at(self.tail_start() - 1)
-                .map(|page| self.rows.take(page.from.base));
+                .map(|page| self.index_cache.take(page.from.base));
             let mut rows = before
                 .filter(|_| base < self.tail_start())
                 .unwrap_or_default();
-            if rows.last().map_or(base, |row| row.next) >= self.tail_start() {
+            if rows.last().map_or(base, |entry| entry.next) >= self.tail_start() {
                 rows.extend(
                     self.tail
                         .range(..count)
                         .map(|it| it.row)
-                        .filter(|row| row.base >= base),
+                        .filter(|entry| entry.base >= base),
                 );
             }
-            self.rows.keep(rows);
+            self.index_cache.keep(rows);
         }
         self.leave_tail(count);
         // The log start may have passed the segment that was being written.
-        self.drop_passed();
+        self.drop_segments_below_start();
     }
 
     /// So many batches leave the tail. Their blocks are needed until a manifest says so.
@@ -246,77 +256,67 @@ impl Log {
         if let Some(seq) = self.tail_seq() {
             self.needs_block(seq);
         }
-        let heads = self
+        let headers = self
             .tail
             .range(..count)
-            .filter_map(TailBatch::producer_head);
-        self.producers.advance(
-            heads,
-            if planted!(self, ManifestProducersAtLogEnd) {
-                self.log_end
-            } else {
-                last.next
-            },
-        );
+            .filter_map(TailBatch::producer_header);
+        let end = last.next;
+        let end = if planted!(self, ManifestProducersAtLogEnd) {
+            self.log_end
+        } else {
+            end
+        };
+        self.producers.table_mut().advance(headers, end);
         self.end_generation = last.generation;
-        self.tail_bytes -= self
-            .tail
-            .drain(..count)
-            .map(|it| u64::from(it.row.size))
-            .sum::<u64>();
-        self.trim_backdated();
-        if self.tail.is_empty() {
-            self.tail = VecDeque::new();
-        }
+        self.tail.remove_front(count);
     }
 
     /// The segments that were dropped since the last call: their files may go. No start lists them again, as a durable
     /// log start has passed them or no manifest ever had them.
     pub(crate) fn release_dropped(&mut self) -> BTreeSet<SegmentName> {
-        self.gone.extend(&self.to_drop);
-        std::mem::take(&mut self.to_drop)
+        self.dropped.release()
     }
 
     /// The files of these dropped segments are durably gone: no manifest names them any more.
     pub(crate) fn unlinked(&mut self, names: &[SegmentName]) {
-        for name in names {
-            self.gone.remove(name);
-        }
+        self.dropped.unlinked(names);
     }
 
     /// Whether segments roll by size and age.
     pub(crate) fn allow_rolls(&mut self, rolls: bool) {
-        self.rolls = rolls;
+        self.writer.rolls = rolls;
     }
 
     /// A write or sync of the job failed. The files it touched are not trusted beyond what the last
     /// manifest says; the batches are still in the journal and go to a new segment next time.
     pub fn job_failed(&mut self) {
-        self.job = None;
+        self.writer.job = None;
         if planted!(self, FailedWriteBehindKeepsSegments) {
             return;
         }
-        self.forget_begun();
+        self.roll_back_job();
         // The log start may have passed the segment that the job kept: a manifest that lists it would
         // leave a gap before the tail.
-        self.drop_passed();
+        self.drop_segments_below_start();
     }
 
     /// The requests of a write-behind or a write-through go out now.
     pub(crate) fn job_began(&mut self, now: Instant) {
-        self.written_behind_at = now;
+        self.writer.began_at = now;
     }
 
-    fn forget_begun(&mut self) {
+    fn roll_back_job(&mut self) {
         let Some(first) = self.tail.front().map(|batch| batch.row.base) else {
             return;
         };
-        self.roll_next = true;
+        self.writer.roll_next = true;
         // Files that were begun go, unless the next try begins them anew.
         let begun = self.segments.iter().map(Segment::name);
-        self.to_drop.extend(begun.filter(|it| it.base >= first));
+        self.dropped.add(begun.filter(|it| it.base >= first));
         self.segments.retain(|segment| segment.base < first);
-        if let (Some(last), Some(before)) = (self.segments.last_mut(), self.before_job.take()) {
+        if let (Some(last), Some(before)) =
+            (self.segments.last_mut(), self.writer.before_job.take())
+        {
             if last.end > first
                 && last.base == before.base
                 && !planted!(self.knobs, FailedWriteBehindKeepsGrowth)
@@ -324,5 +324,86 @@ impl Log {
                 *last = before;
             }
         }
+    }
+
+    /// The write-behind in progress.
+    pub fn job(&self) -> Option<&Job> {
+        self.writer.job.as_ref()
+    }
+
+    /// Number of the newest write-behind; completions of an older one are ignored.
+    pub fn job_number(&self) -> u64 {
+        self.writer.job_number
+    }
+
+    /// When that began.
+    pub fn written_behind_at(&self) -> Instant {
+        self.writer.began_at
+    }
+
+    /// Its folder was searched for unlisted files since the broker started.
+    pub fn orphans_scanned(&self) -> bool {
+        self.writer.orphans_scanned
+    }
+
+    /// After recovery, leaves the dropped names from the tail's start on to the orphan scan. A later write-behind may
+    /// have used such a name again, which cannot happen below the tail.
+    pub(in crate::log) fn forget_reusable_names(&mut self) {
+        if planted!(self, SkipOrphanScanWithoutTail) {
+            self.writer.orphans_scanned = self.tail.is_empty();
+        }
+        if !planted!(self, UnlinkReusedSegmentName) {
+            self.dropped.spare_from(self.tail_start());
+        }
+    }
+
+    /// Begins an orphan scan, and returns its first operation. `to_write` says that a write-behind is to follow.
+    pub fn begin_orphan_scan(&mut self, to_write: bool) -> DiskRequest {
+        self.writer.job_number += 1;
+        let scan = OrphanScan::new(to_write, self.to_unlink().clone());
+        self.writer.job = Some(Job::Looking(scan));
+        DiskRequest::List {
+            dir: self.dir().into(),
+        }
+    }
+
+    /// Advances the orphan scan with the result of its last operation. At its end, the useless files are dropped.
+    pub fn orphan_scan_step(&mut self, result: DiskResult) -> OrphanScanStep {
+        let Some(Job::Looking(mut scan)) = self.writer.job.take() else {
+            return OrphanScanStep::Over {
+                aside: Aside::default(),
+                to_write: false,
+            };
+        };
+        if let Ok(DiskDone::Listing(files)) = &result {
+            let names = files
+                .iter()
+                .filter_map(|(name, _)| SegmentName::of_file(name));
+            names.for_each(|name| self.cleaner.reserve_number(name.cleaning));
+        }
+        let known = Known {
+            dir: &self.dir,
+            owner: Owner::of(self.cluster, self.id),
+            segments: &self.segments,
+            dropped: &self.dropped,
+            tail: &self.tail,
+            tail_start: self.tail_start(),
+            durable_end: self.durable_end,
+            through_count: self.through_count(),
+            discards_batches: self.batches_below_start() > 0,
+            knobs: &self.knobs,
+        };
+        let step = scan.step(&known, result);
+        match step {
+            OrphanScanStep::Ask(_) => self.writer.job = Some(Job::Looking(scan)),
+            OrphanScanStep::Over { .. } => {
+                self.writer.orphans_scanned = true;
+                // The last segment could not be dropped during the scan.
+                self.drop_segments_below_start();
+                self.dropped.add(scan.into_useless());
+            }
+            OrphanScanStep::Failed(_) | OrphanScanStep::Wrong(_) => {}
+        }
+        step
     }
 }

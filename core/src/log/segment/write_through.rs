@@ -16,10 +16,10 @@
 
 use bytes::{Bytes, BytesMut};
 
+use super::writer::Writing;
 use crate::disk::DiskRequest;
 use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
 use crate::log::format::checkpoint::CheckpointPosition;
-use crate::log::through::Writing;
 use crate::log::{ColdRead, Log, SegmentName, TailBatch};
 
 /// Batches that the journal has already go along only up to so many times the bytes of those that wait: one large batch among
@@ -29,13 +29,12 @@ const CATCH_UP_FACTOR: u64 = 8;
 impl Log {
     /// The batches of the tail below this offset stand in the files of the last segment.
     pub fn through_end(&self) -> i64 {
-        self.through.end.max(self.tail_start())
+        self.writer.through.end.max(self.tail_start())
     }
 
     /// How many they are.
     pub(in crate::log) fn through_count(&self) -> usize {
-        self.tail
-            .partition_point(|it| it.row.next <= self.through.end)
+        self.tail.count_up_to(self.writer.through.end)
     }
 
     /// Their bytes.
@@ -49,27 +48,28 @@ impl Log {
 
     /// More is on its way there.
     pub fn is_writing_through(&self) -> bool {
-        self.through.writing.is_some()
+        self.writer.through.writing.is_some()
     }
 
     /// The last segment's files hold more than it lists, and a start may need that: it is neither dropped nor replaced, and
     /// nothing is written behind. A start finds what was cut off until the truncation is durable.
     pub fn is_pinned(&self) -> bool {
-        let may_come_back =
-            self.cut_seq.is_some() && self.through.end > 0 && !self.segments.is_empty();
-        self.through.end > self.tail_start() || self.is_writing_through() || may_come_back
+        let may_come_back = self.persisted.is_truncating()
+            && self.writer.through.end > 0
+            && !self.segments.is_empty();
+        self.writer.through.end > self.tail_start() || self.is_writing_through() || may_come_back
     }
 
     /// The segment in whose files the batch at this offset is durable.
     pub fn file_of(&self, offset: i64) -> Option<SegmentName> {
-        let is_through = (self.tail_start()..self.through.end).contains(&offset);
+        let is_through = (self.tail_start()..self.writer.through.end).contains(&offset);
         let last = self.segments.last().filter(|_| is_through);
         Some(last.or_else(|| self.segment_at(offset))?.name())
     }
 
     /// The records of this batch of the tail are not in memory.
     pub fn is_cold(&self, batch: &TailBatch) -> bool {
-        batch.row.next <= self.through.cold_end
+        batch.row.next <= self.writer.through.cold_end
     }
 
     /// The read of such batches from the one that holds `offset` on, if that is one; `takes` says how far it goes.
@@ -78,10 +78,10 @@ impl Log {
         offset: i64,
         takes: impl FnMut(&BatchEntry) -> bool,
     ) -> Option<ColdRead> {
-        if !(self.tail_start()..self.through.cold_end).contains(&offset) {
+        if !(self.tail_start()..self.writer.through.cold_end).contains(&offset) {
             return None;
         }
-        let from = self.tail.partition_point(|it| it.row.next <= offset);
+        let from = self.tail.count_up_to(offset);
         let cold = self.tail.range(from..).take_while(|it| self.is_cold(it));
         Some(ColdRead::Data {
             file: self.segment_path(self.segments.last()?.name()),
@@ -90,24 +90,28 @@ impl Log {
     }
 
     /// A write-behind has ended, and the manifest at this place of the checkpoint log will say so.
-    pub(crate) fn listed_at(&mut self, place: CheckpointPosition) {
+    pub(crate) fn listed_at(&mut self, position: CheckpointPosition) {
         let base = self.segments.last().map(|it| it.base);
-        if base != self.through.listed_at.map(|it| it.0) {
-            self.through.listed_at = base.map(|base| (base, place));
+        if base != self.writer.through.listed_at.map(|it| it.0) {
+            self.writer.through.listed_at = base.map(|base| (base, position));
         }
     }
 
     /// So many bytes may be staged of it that are not written through.
     pub(crate) fn may_have_staged(&self, bytes: u64) -> bool {
-        self.through.fresh_bytes >= bytes
+        self.writer.through.fresh_bytes >= bytes
     }
 
     /// Its last segment can take more now. Compaction wants closed segments, and a topic that opts out of syncing no syncs.
     fn may_write_through(&self, is_proved: impl Fn(CheckpointPosition) -> bool) -> bool {
-        let is_found = self.through.listed_at.is_some_and(|(base, place)| {
-            self.segments.last().is_some_and(|it| it.base == base)
-                && (is_proved(place) || planted!(self, WriteThroughToUnlistedSegment))
-        });
+        let is_found = self
+            .writer
+            .through
+            .listed_at
+            .is_some_and(|(base, position)| {
+                self.segments.last().is_some_and(|it| it.base == base)
+                    && (is_proved(position) || planted!(self, WriteThroughToUnlistedSegment))
+            });
         let is_plain = !self.config.compacts && !self.config.opts_out_of_syncing();
         is_found
             && is_plain
@@ -131,8 +135,8 @@ impl Log {
         let size = |it: &TailBatch| u64::from(it.row.size);
         let staged = self.tail.range(first..).rev().take_while(|it| it.seq == 0);
         let staged: u64 = staged.map(size).sum();
-        self.through.fresh_bytes = if staged < least { staged } else { 0 };
-        let journaled = self.tail_bytes - ahead - staged;
+        self.writer.through.fresh_bytes = if staged < least { staged } else { 0 };
+        let journaled = self.tail.bytes() - ahead - staged;
         if staged < least || journaled > CATCH_UP_FACTOR * staged {
             return None;
         }
@@ -154,7 +158,7 @@ impl Log {
     ) -> Option<[DiskRequest; 2]> {
         let segment = self.segments.last()?;
         let (name, offset) = (segment.name(), segment.size + ahead);
-        let row = segment.row_count + batches.start as u64;
+        let entry = segment.row_count + batches.start as u64;
         let (owner, mut position) = (Owner::of(self.cluster, self.id), offset);
         let (mut pieces, mut rows, mut end) = (Vec::new(), BytesMut::new(), None);
         for batch in self.tail.range_mut(batches) {
@@ -164,7 +168,7 @@ impl Log {
             position += u64::from(batch.row.size);
             end = Some(batch.row.next);
         }
-        self.through.writing = Some(Writing { end, pending: 2 });
+        self.writer.through.writing = Some(Writing { end, pending: 2 });
         Some([
             DiskRequest::Write {
                 file: self.segment_path(name),
@@ -174,7 +178,7 @@ impl Log {
             },
             DiskRequest::Write {
                 file: self.index_path(name),
-                offset: row * ENTRY_LEN as u64,
+                offset: entry * ENTRY_LEN as u64,
                 pieces: vec![rows.freeze()],
                 sync: !planted!(self, WriteThroughIndexNotSynced),
             },
@@ -183,25 +187,25 @@ impl Log {
 
     /// One of those operations has ended. True if it was the last.
     pub(crate) fn through_step(&mut self, has_failed: bool) -> bool {
-        let Some(writing) = &mut self.through.writing else {
+        let Some(writing) = &mut self.writer.through.writing else {
             return false;
         };
         writing.pending -= 1;
         writing
             .end
             .take_if(|_| has_failed && !planted!(self.knobs, IgnoreWriteThroughError));
-        match self.through.writing.take_if(|it| it.pending == 0) {
+        match self.writer.through.writing.take_if(|it| it.pending == 0) {
             None => return false,
-            Some(Writing { end: Some(end), .. }) => self.through.end = end,
-            Some(_) => self.roll_next = true,
+            Some(Writing { end: Some(end), .. }) => self.writer.through.end = end,
+            Some(_) => self.writer.roll_next = true,
         }
-        self.drop_passed();
+        self.drop_segments_below_start();
         true
     }
 
     /// The tail has been cut at its end.
     pub(in crate::log) fn cut_through(&mut self) {
-        let (through, end) = (&mut self.through, self.log_end);
+        let (through, end) = (&mut self.writer.through, self.log_end);
         if let Some(writing) = through
             .writing
             .as_mut()
@@ -210,7 +214,7 @@ impl Log {
             writing.end.take_if(|it| *it > end);
         }
         if through.end > end && !planted!(self.knobs, TruncatedAfterWriteThrough) {
-            (through.end, self.roll_next) = (end, true);
+            (through.end, self.writer.roll_next) = (end, true);
         }
         through.cold_end = through.cold_end.min(end);
     }
@@ -225,16 +229,15 @@ impl Log {
             batch.row.position = position;
             position += u64::from(batch.row.size);
         }
-        self.through.cold_end = if planted!(self, ExtentHeaderTakenForBatch) {
-            0
-        } else {
-            self.through.end
-        };
+        self.writer.through.cold_end = self.writer.through.end;
+        if planted!(self, ExtentHeaderTakenForBatch) {
+            self.writer.through.cold_end = 0;
+        }
     }
 
     /// The first batch of the tail is written through, and stands below this offset.
     fn has_extent_below(&self, end: i64) -> bool {
-        let end = end.min(self.through.end);
+        let end = end.min(self.writer.through.end);
         self.tail.front().is_some_and(|it| it.row.next <= end)
     }
 
@@ -256,14 +259,14 @@ impl Log {
         written: &dyn Fn(u64) -> i64,
         rows_per_page: u64,
     ) -> bool {
-        let end = end.min(self.through.end).min(self.stable_end());
-        let count = self.tail.partition_point(|it| it.row.next <= end);
+        let end = end.min(self.writer.through.end).min(self.stable_end());
+        let count = self.tail.count_up_to(end);
         let may_list = count > 0 && self.is_idle();
         let Some(mut segment) = self.segments.pop_if(|_| may_list) else {
             return false;
         };
         for batch in self.tail.range(..count) {
-            let at_ms = self.appended_ms(batch, written(batch.seq));
+            let at_ms = self.tail.appended_ms(batch, written(batch.seq));
             segment.add(&batch.row, at_ms, rows_per_page);
         }
         let end = segment.end;
@@ -282,7 +285,7 @@ impl Log {
     pub(crate) fn unpin(&mut self, offset: i64) -> bool {
         let is_last = self.segments.last().is_some_and(|it| it.base <= offset);
         let waits = is_last && self.is_pinned() && !planted!(self, RepairPinnedSegment);
-        self.roll_next |= waits;
+        self.writer.roll_next |= waits;
         !waits
     }
 }

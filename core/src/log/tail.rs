@@ -1,0 +1,124 @@
+//! The tail of a log: the batches that are in the journal and in memory, and that no segment lists yet.
+
+use std::collections::VecDeque;
+use std::ops::{Deref, RangeBounds};
+
+use bytes::Bytes;
+
+use super::format::batch_index::BatchEntry;
+use crate::batch::{header_alone, BatchHeader};
+
+/// A batch that the journal has, whole or as an extent, and that no segment lists yet.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TailBatch {
+    /// Where it will stand and its seal; `position` is set when it is written behind or through.
+    pub row: BatchEntry,
+
+    /// Journal block that holds it; 0 while it is only staged.
+    pub seq: u64,
+    /// Whole batch in two pieces: patched head, untouched records. The second is empty if it [`Log::is_cold`].
+    pub pieces: [Bytes; 2],
+}
+
+impl TailBatch {
+    /// Its head, if it is of an idempotent producer.
+    pub(super) fn producer_header(&self) -> Option<BatchHeader> {
+        header_alone(&self.pieces[0])
+            .ok()
+            .filter(BatchHeader::has_producer)
+    }
+}
+
+/// The leader had appended the batches below `end` by the wall time `at_ms`.
+#[derive(Clone, Copy, Debug)]
+struct Backdated {
+    end: i64,
+    at_ms: i64,
+}
+
+/// The batches, oldest first. It dereferences to them for reading.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Tail {
+    batches: VecDeque<TailBatch>,
+    bytes: u64,
+    /// In ascending order of offsets. See `append_times.rs`.
+    backdated: Vec<Backdated>,
+}
+
+impl Deref for Tail {
+    type Target = VecDeque<TailBatch>;
+
+    fn deref(&self) -> &VecDeque<TailBatch> {
+        &self.batches
+    }
+}
+
+impl Tail {
+    /// The total size of the batches.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// The number of batches that end at or before `offset`.
+    pub fn count_up_to(&self, offset: i64) -> usize {
+        self.batches.partition_point(|it| it.row.next <= offset)
+    }
+
+    pub fn push(&mut self, batch: TailBatch) {
+        self.bytes += u64::from(batch.row.size);
+        self.batches.push_back(batch);
+    }
+
+    /// For recording where batches are stored. The caller must not change their offsets or sizes.
+    pub fn range_mut(
+        &mut self,
+        range: impl RangeBounds<usize>,
+    ) -> impl DoubleEndedIterator<Item = &mut TailBatch> {
+        self.batches.range_mut(range)
+    }
+
+    /// Removes the batches that end after `offset`. Returns the base offset of the first one removed.
+    pub fn truncate(&mut self, offset: i64) -> Option<i64> {
+        let kept = self.count_up_to(offset);
+        let end = self.batches.get(kept).map(|it| it.row.base);
+        self.remove(kept..);
+        end
+    }
+
+    /// Removes the `count` oldest batches.
+    pub fn remove_front(&mut self, count: usize) {
+        self.remove(..count);
+        if self.batches.is_empty() {
+            // An idle log keeps no buffer.
+            self.batches = VecDeque::new();
+        }
+    }
+
+    fn remove(&mut self, range: impl RangeBounds<usize>) {
+        let removed = self.batches.drain(range);
+        self.bytes -= removed.map(|it| u64::from(it.row.size)).sum::<u64>();
+        let start = self.batches.front().map_or(0, |it| it.row.base);
+        let end = self.batches.back().map_or(0, |it| it.row.next);
+        self.backdated.retain(|it| start < it.end && it.end <= end);
+    }
+
+    /// Records that the leader had appended the batches below `end` by this wall time.
+    pub fn backdate(&mut self, end: i64, at_ms: i64) {
+        self.backdated.pop_if(|it| it.at_ms == at_ms);
+        self.backdated.push(Backdated { end, at_ms });
+    }
+
+    pub fn is_backdated(&self) -> bool {
+        !self.backdated.is_empty()
+    }
+
+    /// When this batch was appended, given that its journal block was written at `written_ms`.
+    pub fn appended_ms(&self, batch: &TailBatch, written_ms: i64) -> i64 {
+        let at = self
+            .backdated
+            .partition_point(|it| it.end <= batch.row.base);
+        self.backdated
+            .get(at)
+            .map_or(written_ms, |it| it.at_ms.min(written_ms))
+    }
+}

@@ -1,0 +1,261 @@
+//! x
+
+use std::borrow::Cow;
+
+use super::Log;
+use crate::batch::{
+    attributes_of, check_records, crc_holds, parse_header, BatchError, BatchHeader, Checked,
+    Compression, RecordRules, Stamp, ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL,
+    ATTRIBUTE_LOG_APPEND_TIME, ATTRIBUTE_TRANSACTIONAL, CODEC_ZSTD, HEAD_LEN,
+};
+use crate::error_code::ErrorCode;
+
+/// Why a batch was refused; nothing has changed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AppendError {
+    /// Kafka's code.
+    pub code: ErrorCode,
+    /// For people.
+    pub text: Cow<'static, str>,
+    /// The records that are at fault, where they can be named (KIP-467): index and why.
+    pub records: Vec<(i32, String)>,
+    /// The log was asked, so that the answer names its start (`ReplicaManager.scala`); else the
+    /// request was bad in itself.
+    pub by_log: bool,
+}
+
+/// A batch that may enter the log as far as its bytes go: its producer's sequence is yet to be judged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ValidatedBatch {
+    header: BatchHeader,
+    /// Timestamp of its youngest record, ms.
+    max_timestamp: i64,
+}
+
+impl ValidatedBatch {
+    /// Its head as it was sent.
+    pub fn header(&self) -> &BatchHeader {
+        &self.header
+    }
+
+    /// A batch that this broker has built.
+    pub fn own(batch: &[u8]) -> Result<ValidatedBatch, AppendError> {
+        let header = parse_header(batch).map_err(|error| invalid(error, batch))?;
+        Ok(ValidatedBatch {
+            header,
+            max_timestamp: header.max_timestamp,
+        })
+    }
+}
+
+impl AppendError {
+    /// The request is bad in itself.
+    pub fn of_request(code: ErrorCode, text: &'static str) -> AppendError {
+        AppendError {
+            code,
+            text: Cow::Borrowed(text),
+            records: Vec::new(),
+            by_log: false,
+        }
+    }
+
+    /// The log does not take it.
+    pub fn of_log(code: ErrorCode, text: &'static str) -> AppendError {
+        AppendError {
+            by_log: true,
+            ..AppendError::of_request(code, text)
+        }
+    }
+}
+
+pub(super) fn bad_request<T>(code: ErrorCode, text: &'static str) -> Result<T, AppendError> {
+    Err(AppendError::of_request(code, text))
+}
+
+pub(super) fn refused_by_log<T>(code: ErrorCode, text: &'static str) -> Result<T, AppendError> {
+    Err(AppendError::of_log(code, text))
+}
+
+impl Log {
+    /// Check one produced batch that is not compressed.
+    pub fn validate(&self, records: &[u8], now_ms: i64) -> Result<ValidatedBatch, AppendError> {
+        let header = self.validate_header(records)?;
+        let bounds = self.record_rules(&header, now_ms);
+        match check_records(&header, &records[HEAD_LEN..], bounds) {
+            Ok(checked) => validate_checked(header, &checked, bounds),
+            Err(malformed) => refused_by_log(ErrorCode::InvalidRecord, malformed.0),
+        }
+    }
+
+    /// What the records of a batch must be at this time of the broker.
+    ///
+    /// Where times are the broker's, its producer must not say that they are
+    /// (`LogValidator.validateTimestamp`). Where times are the producers', Kafka reads such a batch's
+    /// largest timestamp as that of every record; here each is judged by its own, which is the one that
+    /// readers see, as the mark is cleared.
+    pub fn record_rules(&self, header: &BatchHeader, now_ms: i64) -> RecordRules {
+        let config = &self.config;
+        let claims = header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;
+        match config.log_append_time {
+            true if claims => RecordRules::NEVER,
+            true => RecordRules {
+                keyed: config.compacts,
+                ..RecordRules::NONE
+            },
+            false => RecordRules {
+                oldest: now_ms.saturating_sub(config.before_max_ms),
+                youngest: now_ms.saturating_add(config.after_max_ms),
+                keyed: config.compacts && !planted!(self, AcceptNullKeyWhenCompacted),
+            },
+        }
+    }
+
+    /// Everything in a batch's head that can refuse it, and its CRC. Returns its head as it was sent.
+    pub fn validate_header(&self, records: &[u8]) -> Result<BatchHeader, AppendError> {
+        let header = parse_header(records).map_err(|error| invalid(error, records))?;
+        if header.size != records.len() {
+            return bad_request(
+                ErrorCode::InvalidRecord,
+                "one partition takes one batch per request",
+            );
+        }
+        if header.base_offset != 0 {
+            return refused_by_log(
+                ErrorCode::InvalidRecord,
+                "a produced batch begins at offset 0",
+            );
+        }
+        if header.size as i64 > self.config.max_message_bytes {
+            return bad_request(
+                ErrorCode::MessageTooLarge,
+                "the batch is larger than max.message.bytes",
+            );
+        }
+        if !crc_holds(records, header.size) {
+            return Err(invalid(BatchError::BadCrc, records));
+        }
+        if header.record_count < 1 || header.last_offset_delta != header.record_count - 1 {
+            return refused_by_log(
+                ErrorCode::InvalidRecord,
+                "the record count does not fit the offsets",
+            );
+        }
+        let codec = header.attributes & ATTRIBUTE_COMPRESSION;
+        if codec > CODEC_ZSTD || (codec == 1 && planted!(self, RefuseGzip)) {
+            return refused_by_log(ErrorCode::InvalidRecord, "no such compression");
+        }
+        if header.attributes & (ATTRIBUTE_CONTROL | ATTRIBUTE_TRANSACTIONAL) != 0 {
+            return refused_by_log(ErrorCode::InvalidRecord, "transactions are not served yet");
+        }
+        if header.has_producer() && (header.base_sequence < 0 || header.producer_epoch < 0) {
+            return refused_by_log(
+                ErrorCode::InvalidRecord,
+                "a producer needs an epoch and a sequence",
+            );
+        }
+        Ok(header)
+    }
+
+    /// A batch of this size is larger than a segment may be (`UnifiedLog.append`). What tests set to have
+    /// small segments, `internal.segment.bytes`, counts for nothing here, though Kafka asks it too.
+    pub fn overflows_segment(&self, size: usize) -> bool {
+        let config = &self.config;
+        size as u64 > config.segment_bytes.unsigned_abs() && !config.internal_segment
+    }
+
+    /// How this batch is to be written anew, if the topic wants another compression than it has.
+    pub fn recompression(&self, records: &[u8]) -> Option<Compression> {
+        let wanted = self.config.compression;
+        wanted
+            .codec
+            .is_some_and(|it| it != attributes_of(records) & ATTRIBUTE_COMPRESSION)
+            .then_some(wanted)
+    }
+
+    /// What the log says of an admitted batch's time, where that is not what its producer said.
+    pub(super) fn stamp(&self, validated: &ValidatedBatch, now_ms: i64) -> Option<Stamp> {
+        let log_append_time = self.config.log_append_time;
+        let max_timestamp = match log_append_time {
+            true => now_ms,
+            false => validated.max_timestamp,
+        };
+        let header = &validated.header;
+        let claims = header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;
+        let same = claims == log_append_time && header.max_timestamp == max_timestamp;
+        (!same).then_some(Stamp {
+            log_append_time,
+            max_timestamp,
+        })
+    }
+}
+
+/// A batch whose records are well formed is admitted, unless some are too old or too young, or lack a key.
+pub fn validate_checked(
+    header: BatchHeader,
+    checked: &Checked,
+    bounds: RecordRules,
+) -> Result<ValidatedBatch, AppendError> {
+    if checked.outside.is_empty() && !checked.keyless.is_empty() {
+        let text = "a record of a compacted topic needs a key";
+        let records = checked
+            .keyless
+            .iter()
+            .map(|index| (*index, text.to_string()))
+            .collect();
+        return Err(AppendError {
+            records,
+            ..AppendError::of_log(ErrorCode::InvalidRecord, text)
+        });
+    }
+    if checked.outside.is_empty() {
+        let max_timestamp = checked.youngest;
+        return Ok(ValidatedBatch {
+            header,
+            max_timestamp,
+        });
+    }
+    let (oldest, youngest) = (bounds.oldest, bounds.youngest);
+    let never = bounds == RecordRules::NEVER;
+    let named = checked.outside.iter().map(|(index, time)| {
+        let text = match never {
+            true => "a producer does not mark records as of LogAppendTime".to_string(),
+            false => format!("timestamp {time} is not within {oldest} to {youngest}"),
+        };
+        (*index, text)
+    });
+    Err(AppendError {
+        code: ErrorCode::InvalidTimestamp,
+        text: match never {
+            true => "a producer does not mark a batch as of LogAppendTime".into(),
+            false => "timestamps of records are outside the topic's bounds".into(),
+        },
+        records: named.collect(),
+        by_log: true,
+    })
+}
+
+/// Why these bytes are refused before anything is asked about their partition, as far as they are
+/// looked at then (`ProduceRequest.validateRecords`): not the CRC, nor what a head says beyond them.
+pub fn precheck_batch(records: &[u8]) -> Option<ErrorCode> {
+    match parse_header(records) {
+        Ok(header) if header.size != records.len() => Some(ErrorCode::InvalidRecord),
+        Ok(_) | Err(BatchError::BadCounts | BatchError::BadCrc) => None,
+        Err(error) => Some(invalid(error, records).code),
+    }
+}
+
+/// The answer to bytes that are no batch (`ProduceRequest.java`, `ByteBufferLogInputStream.java`).
+pub(super) fn invalid(error: BatchError, records: &[u8]) -> AppendError {
+    use ErrorCode::{CorruptMessage, InvalidRecord};
+    let (code, text) = match error {
+        BatchError::Truncated => (InvalidRecord, "there is no whole batch"),
+        BatchError::OldMagic => (InvalidRecord, "only record batches of magic 2"),
+        BatchError::UnknownMagic => (CorruptMessage, "only record batches of magic 2"),
+        BatchError::Malformed => (CorruptMessage, "the batch's length cannot be"),
+        BatchError::BadCounts if crc_holds(records, records.len()) => {
+            return AppendError::of_log(InvalidRecord, "the batch's counts or offsets cannot be")
+        }
+        BatchError::BadCounts | BatchError::BadCrc => (CorruptMessage, "the CRC does not match"),
+    };
+    AppendError::of_request(code, text)
+}
