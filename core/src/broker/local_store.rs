@@ -1,8 +1,8 @@
-//! The local store: what this node must remember of itself, and no other node can tell it.
+//! The local store: the state that a node must remember about itself, and that no other node can give it.
 //!
-//! One file has two copies, a page each. They are overwritten one after the other, so a crash spares one, and nothing
-//! rests on new facts before both have them, so damage to one loses nothing. If neither can be read the broker does
-//! not start: it might vote twice, or resume an epoch.
+//! One file holds two copies of a page each. They are overwritten in turn, so a crash spares one. Nothing relies on new
+//! state before both copies have it, so damage to one loses nothing. If neither can be read the broker does not start,
+//! because it might vote twice or resume an epoch.
 
 use std::collections::VecDeque;
 
@@ -19,38 +19,39 @@ use crate::turn::Turn;
 
 const DRAFT: &str = "local-store.new";
 const MAGIC: &[u8] = b"SEEDLOGL";
-/// The version that is written. All from 1 on are read.
+/// The version that this build writes. It reads all from 1 on.
 const VERSION: u8 = 1;
 
 schema! {
-    /// What the store holds.
+    /// The contents of the local store.
     pub struct NodeState {
-        /// Starts of this broker so far.
+        /// The number of starts of this broker.
         incarnation: i32;
-        /// Shards whose journals may hold something.
+        /// The number of shards whose journals may hold partitions.
         journals: u16;
-        /// Every partition is in the journal that it has where so many shards run; 0 while some move.
+        /// The shard count for which every partition is in the right journal, or 0 during resharding.
         home: u16;
-        /// The last epoch of the metadata quorum in which it has voted.
+        /// The last epoch of the metadata quorum in which this node has voted.
         vote_epoch: i32;
-        /// For whom.
+        /// The candidate of that vote.
         voted_for: NodeId = NodeId(-1);
-        /// The checksum of [`crate::config::Config::voters`]; 0 if it is alone. Older builds have left zeros from here on.
+        /// The checksum of [`crate::config::Config::voters`], or 0 on a standalone broker. Older builds left zeros from
+        /// this field on.
         voters: u32;
-        /// In a cluster: it votes.
+        /// In a cluster: this node votes.
         is_voter: bool;
-        /// The newest voters that it knows.
+        /// The newest voter set that this node knows.
         voter_set: VoterSet;
-        /// The metadata had its last registration that it knows of at this offset.
+        /// The metadata offset of this node's last known registration.
         registered_at: i64;
     }
 
-    /// One copy, between magic and version and the checksum at the end of its page.
+    /// One copy. Its page has the magic number and the version before it, and a checksum at the end.
     struct Stored {
         directory: Uuid;
-        /// One up with every change.
+        /// Rises with every change.
         sequence: u64;
-        facts: NodeState;
+        state: NodeState;
     }
 }
 
@@ -63,7 +64,7 @@ impl Stored {
         page.into()
     }
 
-    /// `None` if it is damaged; an error if it is whole and not for this broker to use.
+    /// Returns `None` for a damaged copy, and an error for an intact one that this broker must not use.
     fn decode(page: &Bytes, directory: Uuid) -> Result<Option<Stored>, HaltCause> {
         let (bytes, crc) = page.split_at_checked(PAGE as usize - 4).unwrap_or_default();
         if crc != crc32c::crc32c(bytes).to_be_bytes() || !bytes.starts_with(MAGIC) {
@@ -81,10 +82,9 @@ impl Stored {
     }
 }
 
-/// The file of a lone broker that has started so often, and has every partition at home in one of so many journals.
-/// A migration writes it.
+/// For migrations: the file of a standalone broker that has started `starts` times and has `shards` journals.
 pub fn standalone_local_store(node: NodeId, directory: Uuid, shards: u16, starts: i32) -> Bytes {
-    let facts = NodeState {
+    let state = NodeState {
         incarnation: starts,
         journals: shards,
         home: shards,
@@ -95,26 +95,26 @@ pub fn standalone_local_store(node: NodeId, directory: Uuid, shards: u16, starts
     let stored = Stored {
         directory,
         sequence: 0,
-        facts,
+        state,
     };
     stored.encode().repeat(2).into()
 }
 
-/// The store, and what is being done to its file.
+/// The store, and the operations on its file.
 #[derive(Clone, Debug, Default)]
 pub struct LocalStore {
-    /// What the reads of the copies have brought so far.
+    /// The results of the reads of the two copies so far.
     reads: Vec<DiskResult>,
     /// The newer copy, and its page.
     newest: Option<(Stored, u64)>,
-    /// Each is asked for once the one before it is done.
+    /// The operations to submit, each after the one before it has completed.
     requests: VecDeque<DiskRequest>,
     running: Option<OpId>,
 }
 
 impl LocalStore {
-    /// Read it. Each copy is read alone, as a bad sector fails a whole read. Then it is synced: the last start may have
-    /// died before it had.
+    /// Reads the store. Each copy is read separately, because a bad sector fails a whole read. The file is then synced,
+    /// because the last start may have crashed before its sync.
     pub fn open(&mut self, turn: &mut Turn) {
         let read = |page| DiskRequest::Read {
             file: LOCAL_STORE.into(),
@@ -123,25 +123,25 @@ impl LocalStore {
             past_cache: true,
         };
         self.requests = [0, 1].map(read).into();
-        self.go_on(turn);
+        self.submit_next(turn);
     }
 
-    fn go_on(&mut self, turn: &mut Turn) {
+    fn submit_next(&mut self, turn: &mut Turn) {
         self.running = self.requests.pop_front().map(|request| turn.disk(request));
     }
 
-    /// The operation that it waits for. Without one, its facts are durable.
+    /// The operation in flight. Without one, the state is durable.
     pub fn running(&self) -> Option<OpId> {
         self.running
     }
 
-    /// What it holds; `None` if there is no such file.
-    pub fn facts(&self) -> Option<NodeState> {
-        self.newest.as_ref().map(|(stored, _)| stored.facts.clone())
+    /// The stored state, or `None` if the file does not exist.
+    pub fn state(&self) -> Option<NodeState> {
+        self.newest.as_ref().map(|(stored, _)| stored.state.clone())
     }
 
-    /// It holds these from now on.
-    pub fn write(&mut self, turn: &mut Turn, facts: NodeState) {
+    /// Begins to store a new state.
+    pub fn write(&mut self, turn: &mut Turn, state: NodeState) {
         let sequence = self
             .newest
             .as_ref()
@@ -149,7 +149,7 @@ impl LocalStore {
         let stored = Stored {
             directory: turn.config.directory_id,
             sequence,
-            facts,
+            state,
         };
         let write = |file: &str, page: u64, copies| DiskRequest::Write {
             file: file.into(),
@@ -158,11 +158,11 @@ impl LocalStore {
             sync: file == DRAFT || !planted!(turn, LocalStoreNotSynced),
         };
         self.requests = match self.newest.replace((stored.clone(), 0)) {
-            // The copy that is believed goes last: the other may be damaged.
+            // The trusted copy is overwritten last, because the other one may be damaged.
             Some((_, page)) => [1 - page, page]
                 .map(|page| write(LOCAL_STORE, page, 1))
                 .into(),
-            // Under its own name there is never half a store.
+            // The file is renamed only when it is complete, so a store is never half created.
             None => VecDeque::from([
                 write(DRAFT, 0, 2),
                 DiskRequest::Rename {
@@ -175,13 +175,13 @@ impl LocalStore {
         if planted!(turn, LocalStoreSingleCopy) && sequence > 0 {
             self.requests.truncate(1);
         }
-        self.go_on(turn);
+        self.submit_next(turn);
     }
 
-    /// That operation has ended.
+    /// The operation in flight has completed.
     ///
     /// # Errors
-    /// Why the broker cannot go on.
+    /// The cause if the broker must halt.
     pub fn done(&mut self, turn: &mut Turn, result: DiskResult) -> Result<(), HaltCause> {
         match self.reads.len() {
             0 => self.reads.push(result),
@@ -195,7 +195,7 @@ impl LocalStore {
                 error,
             })?),
         }
-        self.go_on(turn);
+        self.submit_next(turn);
         Ok(())
     }
 

@@ -1,8 +1,7 @@
-//! The life of a broker as a whole: how its shards agree that it has started, and that it may stop.
+//! The start and the clean stop of a broker as a whole, on which all its shards must agree.
 //!
-//! It touches no file but the local store and appends no record: it says what is to be done next, and is told when that is
-//! durable. The rules are those of design.md section 3: unreadable is never absent, and a start with another number
-//! of shards drains the journals first.
+//! This component touches no file but the local store and appends no record. It returns the next step, and the shard
+//! tells it when that step is durable.
 
 mod local_store;
 mod startup;

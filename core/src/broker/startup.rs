@@ -1,5 +1,6 @@
-//! A start, as the quorum's shard leads it: all journals are open, the metadata is loaded, partitions move if the
-//! number of shards has changed, the local store counts a new incarnation, and the broker registers.
+//! The start of a broker, which the quorum's shard leads. It waits for all journals, checks that nothing is lost, loads
+//! the metadata, and reshards if the shard count has changed. The local store then counts a new incarnation, and the
+//! broker registers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,16 +13,16 @@ use crate::log::Log;
 use crate::metadata::{partitions_max, store_settings, Image, Record, RegisterBrokerRecord};
 use crate::turn::Turn;
 
-/// What a start needs next.
+/// What the shard must do next for the start.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
-    /// The metadata log is led in this epoch, and loaded. Nothing is appended before the vote is durable.
+    /// Standalone: lead the metadata log in this epoch, and load it. Nothing is appended before the vote is durable.
     Load(i32),
-    /// It is: the epoch begins with this record.
+    /// Standalone: the vote is durable, so begin the epoch with these records.
     Register(Vec<Record>),
-    /// In a cluster, in place of both: it takes part in the quorum, with these facts.
+    /// In a cluster: join the quorum with this state.
     Join(NodeState),
-    /// The broker cannot go on.
+    /// The broker must halt.
     Halt(HaltCause),
 }
 
@@ -30,32 +31,32 @@ enum Phase {
     /// Waiting for every shard's journal.
     #[default]
     Opening,
-    /// Waiting for the metadata, if there is any: a start that is refused has written nothing.
+    /// Waiting for the metadata, if there is any, so that a refused start has written nothing.
     Checking,
-    /// Noting that partitions move.
-    BeforeRehoming,
-    /// They move; these shards are done.
-    Rehoming(BTreeSet<ShardId>),
-    /// Noting that they have moved. The broker is booted again then.
-    AfterRehoming,
-    /// Noting the incarnation and the vote.
+    /// Storing that partitions are about to move.
+    BeforeReshard,
+    /// Partitions are moving, and these shards are done.
+    Resharding(BTreeSet<ShardId>),
+    /// Storing that they have moved. The broker then reboots.
+    AfterReshard,
+    /// Storing the incarnation and the vote.
     Voting,
-    /// Nothing is left to do.
+    /// The start is complete.
     Over,
 }
 
-/// A shard's journal as it was found.
+/// What a shard has found in its journal.
 #[derive(Clone, Copy, Debug)]
 struct Opened {
-    /// It has no block.
+    /// The journal has no block.
     fresh: bool,
-    /// It holds partitions.
+    /// The journal holds partitions.
     holds: bool,
-    /// The furthest metadata offset at which one of them was seen.
+    /// The highest metadata offset at which one of them saw its topic.
     seen: i64,
 }
 
-/// How far a start is.
+/// The progress of a start.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Startup {
     phase: Phase,
@@ -64,44 +65,44 @@ pub(crate) struct Startup {
 }
 
 impl Startup {
-    /// Ask the disk for the local store.
+    /// Begins to read the local store.
     pub fn begin(&mut self, turn: &mut Turn) {
         self.store.open(turn);
     }
 
-    /// The disk operation that it waits for.
+    /// The disk operation in flight.
     pub fn running(&self) -> Option<OpId> {
         self.store.running()
     }
 
-    /// That has ended. Returns why the broker cannot go on, if so.
+    /// That operation has completed. Returns the cause if the broker must halt.
     pub fn disk_done(&mut self, turn: &mut Turn, result: DiskResult) -> Option<HaltCause> {
         self.store.done(turn, result).err()
     }
 
-    /// What the local store holds, unless it is being written.
+    /// The state in the local store, unless a write is in flight.
     pub fn durable(&self) -> Option<NodeState> {
-        self.store.facts().filter(|_| self.running().is_none())
+        self.store.state().filter(|_| self.running().is_none())
     }
 
-    /// It is to hold these.
-    pub fn store(&mut self, turn: &mut Turn, facts: NodeState) {
-        self.store.write(turn, facts);
+    /// Begins to store a new state.
+    pub fn store(&mut self, turn: &mut Turn, state: NodeState) {
+        self.store.write(turn, state);
     }
 
-    /// A shard's journal is open.
+    /// Records that a shard's journal is open.
     pub fn shard_opened(&mut self, from: ShardId, fresh: bool, holds: bool, seen: i64) {
         self.opened.insert(from, Opened { fresh, holds, seen });
     }
 
-    /// A shard holds nothing any more that is not at home there.
+    /// Records that a shard has moved all its outgoing partitions.
     pub fn shard_resharded(&mut self, from: ShardId) {
-        if let Phase::Rehoming(done) = &mut self.phase {
+        if let Phase::Resharding(done) = &mut self.phase {
             done.insert(from);
         }
     }
 
-    /// Go on as far as it can. `log` is the metadata's, if there is one, and `image` what is loaded of it.
+    /// Advances the start as far as possible. `log` is the metadata log if it exists, and `image` its loaded state.
     pub fn advance(
         &mut self,
         turn: &mut Turn,
@@ -111,62 +112,61 @@ impl Startup {
         if self.store.running().is_some() {
             return None;
         }
-        let (facts, config) = (self.store.facts().unwrap_or_default(), turn.config);
+        let (state, config) = (self.store.state().unwrap_or_default(), turn.config);
         match &self.phase {
             _ if self.opened.len() <= usize::from(config.running) => {}
             Phase::Opening => return self.all_opened(turn, log),
-            Phase::Checking => return self.choose_way(turn, image?),
-            Phase::BeforeRehoming => {
-                self.phase = Phase::Rehoming(BTreeSet::new());
+            Phase::Checking => return self.begin_incarnation(turn, image?),
+            Phase::BeforeReshard => {
+                self.phase = Phase::Resharding(BTreeSet::new());
                 (0..config.running)
                     .for_each(|shard| turn.tell(ShardId(shard), NeighbourMessage::Rehome));
             }
-            Phase::Rehoming(done) if done.len() == usize::from(config.running) => {
-                self.phase = Phase::AfterRehoming;
+            Phase::Resharding(done) if done.len() == usize::from(config.running) => {
+                self.phase = Phase::AfterReshard;
                 let (journals, home) = (config.shards, config.shards);
                 self.store.write(
                     turn,
                     NodeState {
                         journals,
                         home,
-                        ..facts
+                        ..state
                     },
                 );
             }
-            Phase::AfterRehoming => {
+            Phase::AfterReshard => {
                 self.phase = Phase::Over;
                 turn.tell_all(&NeighbourMessage::Reboot);
             }
             Phase::Voting if !config.is_alone() => {
                 self.phase = Phase::Over;
-                return Some(Step::Join(facts));
+                return Some(Step::Join(state));
             }
-            Phase::Voting if log.is_none() => return Some(Step::Load(facts.vote_epoch)),
+            Phase::Voting if log.is_none() => return Some(Step::Load(state.vote_epoch)),
             Phase::Voting if image.is_some() => {
                 self.phase = Phase::Over;
                 let start = Record::RegisterBroker(RegisterBrokerRecord {
                     node: config.node,
                     directory: config.directory_id,
-                    incarnation: facts.incarnation,
+                    incarnation: state.incarnation,
                 });
                 return Some(Step::Register(
                     [vec![start], store_settings(config, image?)].concat(),
                 ));
             }
-            Phase::Rehoming(_) | Phase::Voting | Phase::Over => {}
+            Phase::Resharding(_) | Phase::Voting | Phase::Over => {}
         }
         None
     }
 
     fn all_opened(&mut self, turn: &mut Turn, log: Option<&Log>) -> Option<Step> {
-        let lost = self.what_is_lost(turn, log);
+        let lost = self.find_loss(turn, log);
         let lost = lost.filter(|_| !planted!(turn, LostJournalIsNew));
-        if let Some(reason) = lost.or_else(|| what_cannot_change(turn.config, self.store.facts()?))
-        {
+        if let Some(reason) = lost.or_else(|| check_config(turn.config, self.store.state()?)) {
             return Some(Step::Halt(reason));
         }
-        // A journal begins with a block of its own, before the local store counts it: from then on one without a block
-        // is a lost one.
+        // A new journal gets an empty first block before the local store counts it. From then on, a journal without a
+        // block is a lost one.
         if self.opened.values().any(|journal| journal.fresh) {
             for (shard, _) in self.opened.iter().filter(|(_, journal)| journal.fresh) {
                 turn.tell(*shard, NeighbourMessage::BeginJournal);
@@ -177,23 +177,23 @@ impl Startup {
         self.phase = Phase::Checking;
         match log.filter(|_| turn.config.is_alone()) {
             Some(_) => Some(Step::Load(
-                self.store.facts().unwrap_or_default().vote_epoch + 1,
+                self.store.state().unwrap_or_default().vote_epoch + 1,
             )),
-            None => self.choose_way(turn, &Image::NONE),
+            None => self.begin_incarnation(turn, &Image::NONE),
         }
     }
 
-    /// Unreadable is never absent (NATS #7556): a journal that is blank although it may hold something is lost data,
-    /// and so is data that no metadata knows. The file's name and the reason.
-    fn what_is_lost(&self, turn: &Turn, log: Option<&Log>) -> Option<HaltCause> {
-        let Some(facts) = self.store.facts() else {
+    /// Looks for lost files. A journal that is blank although it may hold partitions is lost data, and so is a missing
+    /// metadata log or local store. Treating such a file as new would lose records silently, as in NATS #7556.
+    fn find_loss(&self, turn: &Turn, log: Option<&Log>) -> Option<HaltCause> {
+        let Some(state) = self.store.state() else {
             let used = self.opened.values().any(|it| it.holds);
             return used.then_some(HaltCause::LocalStoreLost);
         };
         let quorum = turn.config.quorum();
         let is_blank = |shard| self.opened.get(&shard).is_none_or(|it| it.fresh);
         if let Some(shard) =
-            (0..facts.journals).find(|it| *it >= quorum.0 || is_blank(ShardId(*it)))
+            (0..state.journals).find(|it| *it >= quorum.0 || is_blank(ShardId(*it)))
         {
             return Some(HaltCause::JournalLost {
                 path: format!("journal/shard-{shard}.ring").into(),
@@ -208,15 +208,15 @@ impl Startup {
         let (led, _) = log?
             .epochs()
             .last()
-            .filter(|(led, _)| *led > facts.vote_epoch)?;
+            .filter(|(led, _)| *led > state.vote_epoch)?;
         Some(HaltCause::LocalStoreOutdated {
-            vote_epoch: facts.vote_epoch,
+            vote_epoch: state.vote_epoch,
             log_epoch: *led,
         })
     }
 
-    /// A new incarnation begins, unless partitions must move first.
-    fn choose_way(&mut self, turn: &mut Turn, image: &Image) -> Option<Step> {
+    /// Stores a new incarnation, or begins resharding if that must come first.
+    fn begin_incarnation(&mut self, turn: &mut Turn, image: &Image) -> Option<Step> {
         if let Some(fault) = image.fault() {
             return Some(Step::Halt(HaltCause::Metadata(format!(
                 "journal/metadata: {fault}"
@@ -229,44 +229,44 @@ impl Startup {
             voters: voters_checksum(turn.config),
             ..NodeState::default()
         };
-        let mut facts = self.store.facts().unwrap_or(new);
+        let mut state = self.store.state().unwrap_or(new);
         let (all, most) = (image.partitions(), partitions_max(turn.config));
-        let at_home = [running, facts.journals, facts.home] == [shards; 3];
-        if !at_home && all > most {
+        let is_sharded = [running, state.journals, state.home] == [shards; 3];
+        if !is_sharded && all > most {
             return Some(Step::Halt(HaltCause::TooManyPartitions {
                 partitions: all,
                 shards,
                 capacity: most,
             }));
         }
-        // In a cluster shards are told of no metadata before this start's registration.
-        if turn.config.is_alone() && self.tell_shards_ahead(turn, image.offset()) {
+        // In a cluster, shards get no metadata before this start's registration.
+        if turn.config.is_alone() && self.notify_shards_ahead(turn, image.offset()) {
             return None;
         }
-        if at_home {
+        if is_sharded {
             self.phase = Phase::Voting;
-            facts.incarnation += 1;
-            // A broker that was alone has been its own quorum.
-            facts.is_voter |= facts.voters == 0 && !turn.config.is_alone();
-            facts.voters = voters_checksum(turn.config);
+            state.incarnation += 1;
+            // A standalone broker has been its own quorum.
+            state.is_voter |= state.voters == 0 && !turn.config.is_alone();
+            state.voters = voters_checksum(turn.config);
             if turn.config.is_alone() {
-                (facts.vote_epoch, facts.voted_for) = (facts.vote_epoch + 1, turn.config.node);
+                (state.vote_epoch, state.voted_for) = (state.vote_epoch + 1, turn.config.node);
             }
         } else {
-            self.phase = Phase::BeforeRehoming;
+            self.phase = Phase::BeforeReshard;
             turn.out.notes.push(Note::Resharding);
             if !planted!(turn, LocalStoreOmitsReshard) && turn.config.is_alone() {
-                (facts.journals, facts.home) = (running, 0);
+                (state.journals, state.home) = (running, 0);
             }
         }
-        self.store.write(turn, facts);
+        self.store.write(turn, state);
         None
     }
 
-    /// Shards that have seen metadata beyond this offset are told that it has gone back, and are waited for. Every
-    /// start appends to it, so it will pass their offsets again, and their topics would then seem deleted. True if there
-    /// are any.
-    fn tell_shards_ahead(&mut self, turn: &mut Turn, offset: i64) -> bool {
+    /// Tells the shards that have seen metadata beyond `offset` that it was rolled back, and waits for them again.
+    /// Every start appends to the metadata log, so it will pass their offsets, and their topics would then seem
+    /// deleted. Returns true if there is such a shard.
+    fn notify_shards_ahead(&mut self, turn: &mut Turn, offset: i64) -> bool {
         let before = self.opened.len();
         self.opened.retain(|shard, journal| {
             if journal.seen > offset {
@@ -284,19 +284,19 @@ fn voters_checksum(config: &Config) -> u32 {
     ))
 }
 
-/// Why a folder with these facts cannot start with this config.
-fn what_cannot_change(config: &Config, facts: NodeState) -> Option<HaltCause> {
-    match facts.voters {
+/// Why a data directory with this state cannot start with this config.
+fn check_config(config: &Config, state: NodeState) -> Option<HaltCause> {
+    match state.voters {
         0 if config.is_alone() => None,
         // A majority of other voters need not know what this broker has committed.
         0 if config.voters != [config.node] => Some(HaltCause::StandaloneDirectory),
         1.. if config.is_alone() => Some(HaltCause::ClusterDirectory),
         // Once a leader has published the voter set, the config only says whom to contact.
-        voters @ 1.. if voters != voters_checksum(config) && facts.voter_set.epoch == 0 => {
+        voters @ 1.. if voters != voters_checksum(config) && state.voter_set.epoch == 0 => {
             Some(HaltCause::OtherVoters)
         }
         // Resharding needs empty tails, and only committed batches can leave a tail.
-        _ if facts.home != config.shards => Some(HaltCause::ShardCountFixed(facts.home)),
+        _ if state.home != config.shards => Some(HaltCause::ShardCountFixed(state.home)),
         _ => None,
     }
 }

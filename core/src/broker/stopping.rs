@@ -1,8 +1,8 @@
-//! A clean stop. What clients were heard to ask is answered, all of it is durable, and the journal's last block
-//! attests it.
+//! Coordinates a clean stop, which answers every accepted request and leaves the journal durable and attested.
 //!
-//! A shard that owes no client an answer any more says so to all; one that has heard it of all can be asked nothing
-//! more, and ends once it is idle. Were each to end for itself, an answer to a client of another would be lost.
+//! A shard that owes its clients no response tells all shards. Once a shard has heard this from all, nobody can send it
+//! another request, and it ends when it is idle. If each shard ended on its own, a response to another shard's client
+//! could be lost.
 
 use std::collections::BTreeSet;
 
@@ -11,46 +11,46 @@ use crate::contract::NeighbourMessage;
 use crate::ids::ShardId;
 use crate::turn::Turn;
 
-/// How far a shard is with it.
+/// One shard's progress in a clean stop.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stopping {
-    asked: bool,
+    requested: bool,
     drained: bool,
-    /// Shards that have told that they owe no answer, this one among them.
-    heard: BTreeSet<ShardId>,
+    /// The shards that owe no response, including this one.
+    drained_shards: BTreeSet<ShardId>,
 }
 
 impl Stopping {
-    /// The operator asks for it.
+    /// Begins the stop.
     pub fn request(&mut self) {
-        self.asked = true;
+        self.requested = true;
     }
 
-    /// No request is heard any more.
+    /// Whether the stop has begun, so that no new request is accepted.
     pub fn is_requested(&self) -> bool {
-        self.asked
+        self.requested
     }
 
-    /// This shard owes no answer: all are told, once.
+    /// Tells all shards, once, that this shard owes no response.
     pub fn drained(&mut self, turn: &mut Turn) {
         if !std::mem::replace(&mut self.drained, true) {
             turn.tell_all(&NeighbourMessage::Drained);
         }
     }
 
-    /// It has told so, and begins no call any more.
+    /// Whether this shard has told them, and so begins no further request.
     pub fn is_drained(&self) -> bool {
         self.drained
     }
 
-    /// A shard has told so.
+    /// Records that a shard owes no response.
     pub fn shard_drained(&mut self, from: ShardId) {
-        self.heard.insert(from);
+        self.drained_shards.insert(from);
     }
 
-    /// No shard can ask this one for anything any more.
+    /// Whether no shard can send this one a request any more.
     pub fn may_end(&self, config: &Config) -> bool {
-        self.heard.len() > usize::from(config.running)
+        self.drained_shards.len() > usize::from(config.running)
             || planted!(config, ShardStopsBeforeOthersDrain)
     }
 }

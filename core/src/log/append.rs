@@ -1,4 +1,4 @@
-//! Appending: what may enter the log, and where it goes.
+//! Appends batches to the tail: a leader's after the check of the producer's sequence, and a follower's as they are.
 
 use bytes::Bytes;
 
@@ -11,22 +11,22 @@ use crate::batch::{
 };
 use crate::error_code::ErrorCode;
 
-/// A batch that is in: staged for the journal, or here already.
+/// A batch that is in the log, newly or as a duplicate.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Appended {
-    /// Offset of its first record.
+    /// The offset of its first record.
     pub base_offset: i64,
-    /// It is durable once the durable end has reached this.
+    /// The offset after its last record.
     pub next_offset: i64,
     /// LogAppendTime, or -1.
     pub log_append_time_ms: i64,
-    /// Frames for the journal; none for a duplicate.
+    /// Its journal frame, in two pieces. `None` for a duplicate.
     pub frames: Option<[Bytes; 2]>,
 }
 
 impl Log {
-    /// Append an admitted batch if its producer's sequence fits. The caller stages the frames in the
-    /// journal. A leader that is the `only` replica commits whatever it holds, and the frame says so.
+    /// Appends a validated batch if its producer's sequence fits. The caller stages the frame. A leader that is the
+    /// `only` replica commits everything that it holds, and the frame records this.
     pub fn append(
         &mut self,
         records: &Bytes,
@@ -65,10 +65,10 @@ impl Log {
         })
     }
 
-    /// Append a batch as the leader has it, whose log ended at `after` before it. Returns its frame.
+    /// Appends a batch from the leader, whose log ended at `after` before that batch. Returns its frame.
     ///
     /// # Errors
-    /// If it is damaged, does not follow this log's end, or is of an older epoch than the last batch here.
+    /// If the batch is damaged, does not follow this log's end, or has an older epoch than the last batch here.
     pub fn append_replicated(
         &mut self,
         after: i64,
@@ -98,7 +98,7 @@ impl Log {
         ))
     }
 
-    /// It is led here in a new epoch, and may have had other replicas: what was refused before may have gone to one of them.
+    /// Records that this broker leads in a new epoch, and that another broker may have led before.
     pub(crate) fn lead_shared(&mut self) {
         self.producers.lead_shared();
     }
@@ -117,7 +117,9 @@ impl Log {
         self.producers.refuse(header);
     }
 
-    /// x
+    /// Whether the batch would be accepted although its sequence cannot be checked, so that an earlier batch may have
+    /// gone to the old leader. A refused producer retries from its oldest batch, so a batch that comes first twice has
+    /// overtaken none.
     pub fn may_have_overtaken(&self, validated: &ValidatedBatch) -> bool {
         self.producers.is_unverifiable(validated.header())
             && self.check_sequence(validated) == SequenceCheck::Next
@@ -134,13 +136,13 @@ impl Log {
         table.forget_beyond(table.stored().saturating_sub(1));
     }
 
-    /// This batch is in the log already: its producer sent it again.
+    /// Whether this batch is a retry of one that is already in the log.
     pub fn is_duplicate(&self, validated: &ValidatedBatch) -> bool {
         matches!(self.check_sequence(validated), SequenceCheck::Duplicate(..))
     }
 
-    /// The broker's time of the batch at this offset, if it bears that and is still at hand, itself or the
-    /// row of its segment; or -1. Kafka keeps it with the producer.
+    /// The LogAppendTime of the batch at this offset, if the batch or its index entry is in memory, or -1. Kafka keeps
+    /// this time in the producer state instead.
     fn append_time_of(&self, base_offset: i64) -> i64 {
         let found = self
             .tail
@@ -157,8 +159,8 @@ impl Log {
         time.unwrap_or(-1)
     }
 
-    /// The row of the batch at this offset, of a topic that has the broker's time: a row does not say whose
-    /// time it is.
+    /// The cached index entry of the batch at this offset, in a LogAppendTime topic. An entry does not record its
+    /// timestamp type.
     fn entry_of(&self, base_offset: i64) -> Option<&BatchEntry> {
         let rows = self.index_cache.of(OffsetRange::at(base_offset))?;
         let at = rows.binary_search_by_key(&base_offset, |entry| entry.base);
@@ -166,7 +168,7 @@ impl Log {
         entry.filter(|_| self.config.log_append_time)
     }
 
-    /// The placed batch becomes the log's end.
+    /// Appends a batch whose offset and epoch are set, and returns its frame.
     fn append_placed(
         &mut self,
         header: &BatchHeader,
@@ -180,7 +182,7 @@ impl Log {
         self.frame_of(&self.tail[self.tail.len() - 1])
     }
 
-    /// Put a batch at the end of the tail: a new one, or one read back from the journal.
+    /// Adds a new or a replayed batch to the tail.
     pub(super) fn push_tail(
         &mut self,
         header: &BatchHeader,
@@ -254,7 +256,7 @@ mod tests {
             batch(|batch| batch[at..at + bytes.len()].copy_from_slice(bytes))
         };
         vec![
-            // Field case 8, the uncompressed list: magic 0, 1 and 3, none, a part, two, a wrong CRC.
+            // Magic 0, 1 and 3; no batch; a part of one; a wrong CRC; and so on.
             (InvalidRecord, set(16, &[0])),
             (InvalidRecord, set(16, &[1])),
             (CorruptMessage, set(16, &[3])),

@@ -1,24 +1,24 @@
-//! When a log's batches were appended, for retention, segment rolls and compaction lags.
+//! Keeps track of when batches were appended, for retention, segment rolls and compaction lags.
 //!
-//! A batch has the time of its journal block. For a follower that catches up, that is the time of the copy, and the
-//! records would live a whole `retention.ms` longer. So a leader tells the age of old batches, and the follower backdates
-//! them. The earlier times are in memory until the batches are written behind, which retention asks for at its next
-//! look. A crash before that keeps those batches longer, never shorter.
+//! A batch has the time of its journal block. On a follower that catches up, that is the time of the copy, and the
+//! records would live a whole `retention.ms` longer. The leader therefore sends the ages of old batches, and the
+//! follower backdates them. These times are only in memory until the batches are written behind, which retention
+//! requests at its next scan. A crash before that keeps the batches longer, never shorter.
 
 use super::Log;
 use crate::contract::peer::AppendAge;
 
-/// Bounds of [`Log::negligible_age_ms`].
+/// The bounds of [`Log::negligible_age_ms`].
 const NEGLIGIBLE_MS: (i64, i64) = (1_000, 3_600_000);
 
 impl Log {
-    /// The leader had appended all that this log holds now by this wall time.
+    /// Records that the leader had appended everything in this log by this wall time.
     pub(crate) fn backdate(&mut self, at_ms: i64) {
         self.tail.backdate(self.log_end, at_ms);
     }
 
-    /// A hundredth of the shortest time that the topic's configs count. Younger batches are not backdated, so a follower
-    /// that was away for a moment need not write all its partitions behind.
+    /// A hundredth of the shortest duration in the topic's config. Newer batches are not backdated, so a follower that
+    /// was away for a moment need not write all its partitions behind.
     fn negligible_age_ms(&self) -> i64 {
         let config = &self.config;
         let times = [config.retention().0, config.segment_ms, config.min_lag_ms];
@@ -26,7 +26,7 @@ impl Log {
         (shortest.unwrap_or(i64::MAX) / 100).clamp(NEGLIGIBLE_MS.0, NEGLIGIBLE_MS.1)
     }
 
-    /// The ages of the batches of one read, which begin at offset `from` and have so many `bytes`. No age is overstated.
+    /// The ages of the batches in one read of `bytes` from offset `from`. No age is overstated.
     pub(crate) fn append_ages(
         &self,
         from: i64,
@@ -40,7 +40,7 @@ impl Log {
             age_ms: now_ms.saturating_sub(at_ms),
         };
         if from < self.tail_start() {
-            // A read stays within one segment, which knows the times of its first and last batch alone.
+            // A read stays within one segment, which knows only the times of its first and last batch.
             let ages = self.segment_at(from).map(|it| {
                 [
                     age(it.base + 1, it.begun_ms),
@@ -64,7 +64,7 @@ impl Log {
                 break;
             }
             read += u64::from(batch.row.size);
-            // Batches of nearly one age share that of the youngest.
+            // Batches of nearly the same age share the age of the newest.
             if oldest_ms - next.age_ms < negligible {
                 ages.pop();
             } else {

@@ -1,9 +1,9 @@
-//! Spares consumers the batches that compaction has emptied.
+//! Hides from consumers the batches that compaction has emptied.
 //!
-//! A segment always ends with a batch, so a log has more empty batches than Kafka's would, and clients fail on them.
-//! After an answer without a record kafka-go goes back to offset 1, and librdkafka gives up at the eleventh in a row.
-//! An answer therefore begins with an empty batch only if that is the last of the log, where it leads the consumer to
-//! the end. kafka-go also misreads two empty batches in a row, so an answer has only the first of them.
+//! A segment always ends with a batch, so a log has more empty batches than in Kafka, and clients fail on them. After a
+//! response without a record kafka-go goes back to offset 1, and librdkafka gives up at the eleventh in a row. A
+//! response therefore begins with an empty batch only if that is the log's last, where it leads the consumer to the
+//! end. kafka-go also misreads two consecutive empty batches, so a response has only the first of them.
 
 use bytes::Bytes;
 
@@ -17,7 +17,7 @@ impl Log {
         self.config.compacts || self.cleaner.last_number() > 0
     }
 
-    /// Takes each empty batch out of an answer that directly follows another one. A batch may come in several `pieces`.
+    /// Removes each empty batch that directly follows another one. A batch may span several `pieces`.
     pub(crate) fn drop_adjacent_empty_batches(&self, pieces: &mut Vec<Bytes>) {
         if !self.may_have_empty_batches() {
             return;
@@ -38,8 +38,8 @@ impl Log {
 }
 
 impl Prefix<'_> {
-    /// The offset behind the empty batches at `offset`, short of the last batch. It stops early at a page whose rows are
-    /// needed and not loaded; the caller loads them, and asks again from there.
+    /// The offset after the empty batches at `offset`, but not after the last batch. It stops early at an index page
+    /// that is needed and not cached. The caller then loads that page and calls again.
     pub fn skip_empty(&self, mut offset: i64) -> i64 {
         let log = self.log;
         if offset < log.log_start {

@@ -1,22 +1,21 @@
-//! Leader epochs of a log: where each begins and ends (`LeaderEpochFileCache.java`).
+//! Answers where each leader epoch of a log ends, like Kafka's `LeaderEpochFileCache`.
 
 use super::Log;
 use crate::error_code::ErrorCode;
 
 impl Log {
-    /// How much of this log may be that of a leader whose `epoch` ends there (KIP-279).
+    /// The end of the prefix that this log may share with a leader whose `epoch` ends at `end` (KIP-279).
     pub(crate) fn shared_end(&self, epoch: i32, end: i64) -> i64 {
         let later = self.epochs().iter().find(|it| it.0 > epoch);
         later.map_or(end, |(_, start)| end.min(*start))
     }
 
-    /// Where the asked epoch ends, as `LeaderEpochFileCache.endOffsetFor` answers a client: the largest
-    /// epoch not above it that is kept, and the offset where the next one begins. One below all that
-    /// are kept ended where the first of these begins: a consumer that stands there has lost nothing,
-    /// and is not to be told that its epoch is unknown. (-1, -1) for one that has not begun, and for -1.
+    /// Answers OffsetForLeaderEpoch: the largest known epoch that is not above the requested one, and the offset at
+    /// which the next epoch begins. Returns (-1, -1) for -1 and for a future epoch.
     ///
-    /// The leader's own epoch counts from its start on, as in Kafka, though it is only noted in
-    /// `epochs` with its first record: until then it begins at the log's end.
+    /// An epoch below all known ones ends where the first of them begins, because a consumer at that offset has lost
+    /// nothing. As in Kafka, the leader's own epoch counts from its start. Until its first record it begins at the log
+    /// end.
     pub fn epoch_end(&self, requested: i32, leader_epoch: i32) -> (i32, i64) {
         if requested == -1 || requested > leader_epoch {
             return (-1, -1);
@@ -40,13 +39,12 @@ impl Log {
         (floor.map_or(requested, |(epoch, _)| *epoch), end)
     }
 
-    /// Where the log of a reader has parted from this one, if it has: its last record is of epoch `last`,
-    /// and it goes on at `offset` (KIP-595, `Partition.readRecords`). Answered is the largest epoch of this
-    /// log not above `last`, and its end. A reader without a last epoch, which is negative then, is not
-    /// judged.
+    /// Checks whether a reader's log has diverged from this one (KIP-595). The reader's last record has the epoch
+    /// `last`, and it continues at `offset`. On divergence, returns the largest epoch of this log that is not above
+    /// `last`, and its end. A negative `last` skips the check.
     ///
     /// # Errors
-    /// OFFSET_OUT_OF_RANGE where the epoch has not begun, or the log begins after `offset`.
+    /// OFFSET_OUT_OF_RANGE for a future epoch, or if the log starts after `offset`.
     pub fn diverging(
         &self,
         last: i32,
@@ -64,7 +62,7 @@ impl Log {
         Ok((epoch < last || beyond).then_some((epoch, end)))
     }
 
-    /// The epoch of its last batch, also if that was deleted; -1 if there was none.
+    /// The epoch of the last batch, even if that was deleted, or -1.
     pub fn last_epoch(&self) -> i32 {
         let last = self
             .epochs
@@ -73,8 +71,8 @@ impl Log {
         last.map_or(-1, |(epoch, _)| *epoch)
     }
 
-    /// The log is in `epoch` from `offset` on. What says otherwise is forgotten: an epoch without a record, or one that
-    /// a replay has yet to come to (`LeaderEpochFileCache.assign`).
+    /// Records that `epoch` begins at `offset`, and forgets the entries that contradict this: an epoch without a
+    /// record, or one that a replay has not reached yet.
     pub(super) fn assign_epoch(&mut self, epoch: i32, offset: i64) {
         let is_in = |epochs: &[(i32, i64)]| epochs.last().is_some_and(|(last, _)| *last == epoch);
         if !is_in(&self.epochs) {
@@ -86,7 +84,7 @@ impl Log {
         }
     }
 
-    /// Epochs that ended before the log starts are forgotten; the first one begins with the log.
+    /// Forgets the epochs that ended before the log start. The first remaining one then begins there.
     pub(super) fn trim_epochs(&mut self) {
         let start = self.log_start;
         let later = self
@@ -100,7 +98,7 @@ impl Log {
         }
     }
 
-    /// The epoch of the batch that ends at this offset.
+    /// The epoch of the batch that ends at this offset, or -1.
     pub(crate) fn epoch_before(&self, end: i64) -> i32 {
         self.epochs
             .iter()
@@ -147,7 +145,7 @@ mod tests {
 
     #[test]
     fn a_reader_that_went_another_way_is_told_where() {
-        // After what Kafka 4.3 answered with epochs 0 and 2 at 0 and 2, led in epoch 2.
+        // The expected values are Kafka's answers for epoch 0 at offset 0 and epoch 2 at offset 2.
         let log = Log {
             log_start: 1,
             ..log(3, &[(0, 1), (2, 2)])
@@ -194,7 +192,7 @@ mod tests {
             2,
             &[(0, 0, 12), (1, 1, 12), (2, 2, 12), (3, -1, -1)],
         );
-        // A later life appends: the epoch that holds nothing any more is forgotten, and still answered.
+        // After a restart the leader appends. The epoch without records is forgotten, and is still answered.
         answers(
             &emptied,
             4,

@@ -1,16 +1,15 @@
-//! Where the first of the youngest records stands (KIP-734).
+//! Finds the first record with the largest timestamp, for ListOffsets (KIP-734).
 //!
-//! A batch bears the time of its youngest record, a segment that of its youngest batch. Where the log
-//! start stands inside a batch or a segment, that record may be before it: what such a one bears says
-//! nothing of the records that are left, so it is looked into.
+//! Batches, index pages and segments each store their max timestamp. If the log start lies inside one of them, the
+//! record with that timestamp may be deleted, so the lookup has to read its contents.
 
 use super::{Page, Prefix, TailBatch, TimeLookup};
 use crate::log::format::batch_index::BatchEntry;
 
-/// What stands on both sides of an offset.
+/// An index page or a batch that begins before an offset and ends after it.
 #[derive(Clone, Copy, Debug)]
 enum Straddling<'a> {
-    /// A page whose rows are not loaded.
+    /// An index page that is not cached.
     Page(Page),
     /// A batch of a segment.
     Entry(Page, &'a BatchEntry),
@@ -19,7 +18,7 @@ enum Straddling<'a> {
 }
 
 impl Straddling<'_> {
-    /// No record of it is younger.
+    /// An upper bound of its records' timestamps.
     fn max_timestamp(&self) -> i64 {
         match self {
             Straddling::Page(page) => page.from.max_timestamp,
@@ -30,14 +29,14 @@ impl Straddling<'_> {
 }
 
 impl Prefix<'_> {
-    /// Where the first of the youngest records may stand, from offset `from` on, and how young it must
-    /// be, ms; who finds no such record there goes on after that batch. `from` moves past what does not
-    /// hold it. Records of a time below 0 have none.
+    /// Returns where the first record with the largest timestamp may be, from offset `from` on, and the timestamp that
+    /// it must at least have. If that batch has no such record, the caller continues after it. `from` advances past
+    /// what cannot hold the record. A negative timestamp counts as none.
     pub fn locate_max_timestamp(&self, from: &mut i64) -> (TimeLookup, i64) {
         *from = self.log.log_start.max(*from);
         let (max_timestamp, straddling) = self.max_timestamp_from(*from);
         let at_least = max_timestamp.unwrap_or(0);
-        // It comes before all others, so it is also meant if they are as young.
+        // The straddling part comes first, so it also wins a tie.
         let place = match straddling.filter(|straddling| straddling.max_timestamp() >= at_least) {
             Some(Straddling::Page(page)) => {
                 TimeLookup::Cold(self.log.index_read(page, page.range()))
@@ -52,7 +51,7 @@ impl Prefix<'_> {
         (place, at_least)
     }
 
-    /// The largest time that is borne by what stands whole from offset `from` on, and what `from` cuts.
+    /// The largest timestamp of all that lies wholly at or after `from`, and the part that straddles `from`.
     fn max_timestamp_from(&self, from: i64) -> (Option<i64>, Option<Straddling<'_>>) {
         let (mut times, mut straddling) = (Vec::new(), None);
         let mut segments = self.log.synced_segments_from(from);
@@ -72,7 +71,7 @@ impl Prefix<'_> {
                 }
             }
         }
-        // A batch on its way into a segment is read here.
+        // A batch that is being written behind is read from the tail.
         let seen = |batch: &&TailBatch| batch.row.next > from && batch.row.next <= self.end;
         for batch in self.log.tail.iter().filter(seen) {
             match batch.row.base >= from {

@@ -1,20 +1,18 @@
-//! The log of one partition, and the formats on disk that hold it.
+//! The log of one partition, and the formats in which it is stored.
 //!
-//! A [`Log`] is Kafka segments and, behind them, a tail that is in memory and in the shard's journal. The journal is
-//! the authority. Segments are written behind from memory and synced at checkpoints; a manifest in the checkpoint log
-//! then says what they hold, and journal space before the oldest frame still needed is recycled (design.md section
-//! 3). What may be appended, and what retention removes, follows Kafka's `UnifiedLog` and `LogValidator`.
+//! A [`Log`] consists of Kafka segment files followed by a tail, which is in memory and in the shard's journal. The
+//! journal is the only authority on what exists after the last checkpoint. Committed batches are written behind into
+//! segments and synced, a manifest then lists them, and their journal blocks become free. A log knows no role and does
+//! no I/O: it takes the leader epoch and the high watermark as arguments, returns disk requests, and is given their
+//! results.
 //!
-//! A log knows no role: leader epoch and high watermark are arguments. It never asks the disk itself; it says what
-//! is to be read or written, and is told the outcome.
-//!
-//! - `append.rs`, `producers.rs`, `refused.rs`, `epochs.rs` what enters it, and what follows from its batches
-//! - `read.rs`, `youngest.rs` reads by offset and by time; `empty_batches.rs` what consumers are spared; `state.rs` what others may look at
-//! - `journaled.rs`, `manifest.rs` what it tells the journal and the checkpoint log; `replay.rs` the way back
-//! - `truncate.rs` what is cut off its end; `retain.rs` what goes at its start; `compaction.rs` what goes by key
-//! - `segment.rs`, `write_behind.rs`, `job.rs`, `write_through.rs`, `through.rs` segments; `strays.rs`, `look.rs` files that nobody lists
-//! - `walk.rs` segments are verified; `damage.rs` what is suspected, and repaired
-//! - `journal.rs`, `frame.rs`, `checkpoint.rs`, `rows.rs` the formats; `recovery.rs`, `pieces.rs` a journal's whole blocks
+//! - `validate.rs`, `append.rs`, `producer/`, `epochs.rs`: what enters the log, after Kafka's `LogValidator`
+//! - `read.rs`, `max_timestamp.rs`, `empty_batches.rs`: reads by offset and by time
+//! - `truncate.rs`, `retention.rs`, `compaction/`: what leaves it at the end, at the start, and by key
+//! - `tail.rs`, `append_times.rs`, `state.rs`: the tail, when its batches were appended, and read-only accessors
+//! - `segment/`: segment files, their index, and damage
+//! - `persist/`: journal frames, manifests and replay
+//! - `format/`: the formats on disk
 
 mod append;
 mod append_times;
@@ -61,7 +59,7 @@ use crate::ids::{PartitionId, Uuid};
 use crate::metadata::TopicConfig;
 use crate::planted::Knobs;
 
-/// No disk holds as many bytes.
+/// More bytes than any disk holds.
 const BYTES_MAX: u64 = u64::MAX / 4;
 
 /// The log of one partition. Its segments are contiguous, the tail follows them, and [`Log::check`] asserts this.
@@ -106,7 +104,7 @@ pub struct Log {
 }
 
 impl Log {
-    /// A log without a record.
+    /// A log without records.
     pub fn empty(id: PartitionId, cluster: Uuid, dir: String) -> Log {
         Log {
             id,
@@ -118,8 +116,8 @@ impl Log {
         }
     }
 
-    /// Batches at the front of the tail that the log start has passed: they go with the next manifest. None does while the
-    /// last segment is pinned, which would leave a gap behind that.
+    /// The number of tail batches that the log start has passed. They are discarded with the next manifest. It is 0
+    /// while the last segment is pinned, because discarding them would leave a gap after that segment.
     pub fn batches_below_start(&self) -> usize {
         if self.is_pinned() {
             return 0;
@@ -133,40 +131,40 @@ impl Log {
         self.tail.count_up_to(start)
     }
 
-    /// Offset at which the tail begins: the end of its last checkpoint.
+    /// The offset at which the tail begins.
     pub fn tail_start(&self) -> i64 {
         self.tail
             .front()
             .map_or(self.log_end, |batch| batch.row.base)
     }
 
-    /// Everything below is durable here and committed: it may be written behind.
+    /// The batches below this offset are durable and committed, so they may be written behind.
     pub fn stable_end(&self) -> i64 {
         self.durable_end.min(self.committed)
     }
 
-    /// The segment file of this name. Kafka's tools take what stands before the first dot for its base offset.
+    /// The path of a segment's data file. Kafka's tools read the base offset from the part before the first dot.
     pub fn segment_path(&self, name: SegmentName) -> Path {
         format!("{}/{name}.log", self.dir).into()
     }
 
-    /// The side file of that segment.
+    /// The path of a segment's batch index.
     pub fn index_path(&self, name: SegmentName) -> Path {
         format!("{}/{name}.seal", self.dir).into()
     }
 
-    /// A block with batches up to `end` must be synced before they are acknowledged.
+    /// Whether batches up to `end` must be synced before they are acknowledged.
     pub fn must_sync(&self, end: i64) -> bool {
         !self.config.opts_out_of_syncing() || end - self.durable_end >= self.config.flush_messages
     }
 
-    /// The room of its rows is wanted; they can be read again.
+    /// Frees the cached index pages.
     pub(crate) fn clear_index_cache(&mut self) {
         self.index_cache.clear();
     }
 
-    /// The segments that end after this offset, as far as their files are synced: what is being written stands in the
-    /// tail as well.
+    /// The segments that end after `offset`, as far as their files are synced. Batches that are being written behind
+    /// are still in the tail.
     fn synced_segments_from(&self, offset: i64) -> impl DoubleEndedIterator<Item = &Segment> {
         let stored = &self.segments[..self
             .segments
@@ -184,12 +182,12 @@ impl Log {
         synced.filter(move |it| it.end > offset)
     }
 
-    /// Its tail is neither being written behind nor carried forward.
+    /// Whether the log has no job, and its tail is not being carried forward.
     pub fn is_idle(&self) -> bool {
         self.job().is_none() && !self.is_carrying()
     }
 
-    /// Panics if an invariant is broken (P1, P2 of `failures.md`).
+    /// Panics if the durable end exceeds the log end, or if [`Log::find_inconsistency`] finds something.
     pub fn check(&self) {
         assert!(
             self.durable_end <= self.log_end,
@@ -202,15 +200,15 @@ impl Log {
         }
     }
 
-    /// A segment of this name is listed.
+    /// Whether the log has a segment of this name.
     fn is_listed(&self, name: SegmentName) -> bool {
         self.segments
             .binary_search_by_key(&name, Segment::name)
             .is_ok()
     }
 
-    /// What in this log does not fit together, if anything: segments, tail, epochs and the ends of
-    /// the log. What a journal holds is held against it before it serves.
+    /// Describes the first contradiction between the segments, the tail, the epochs and the log's offsets. A recovered
+    /// log must pass this check before it serves.
     pub fn find_inconsistency(&self) -> Option<String> {
         if let Some(to) = self
             .persisted
@@ -251,13 +249,13 @@ impl Log {
         if self.through_count() > 0 && self.segments.last().is_none_or(|it| it.cleaning > 0) {
             return Some("extents are in no segment".into());
         }
-        // A block is freed with the oldest batch in it: later ones must not stand before it.
+        // The log holds only the block of its oldest batch and later ones, so no newer batch may be in an older block.
         let placed = self.tail.iter().map(|batch| batch.seq);
         let placed = placed.map(|seq| if seq == 0 { u64::MAX } else { seq });
         if !placed.is_sorted() {
             return Some("tail out of order".into());
         }
-        // P1: the log ends where its last batch does.
+        // The log ends where its last batch ends.
         let end = self.tail.back().map(|batch| batch.row.next).or(next);
         if end.is_some_and(|end| end != self.log_end) {
             return Some(format!("end {end:?} and {}", self.log_end));

@@ -1,4 +1,7 @@
-//! Reading: where an offset's batches are, and whether bytes from a disk are the right ones.
+//! Plans reads by offset and by timestamp, and verifies what comes back from the disk.
+//!
+//! Tail batches are served from memory. A read from a segment takes up to two disk reads: a page of the batch index,
+//! and then the batches. No batch is served before its CRC and its identity checksum have passed.
 
 use bytes::Bytes;
 
@@ -14,20 +17,20 @@ use crate::time::Instant;
 /// A read that needs the disk.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ColdRead {
-    /// A page of rows first; then ask again.
+    /// Reads a page of the batch index. The caller then plans the read again.
     Rows {
         /// The page.
         page: Page,
-        /// The offsets of it that are needed.
+        /// The offsets whose entries are needed.
         wanted: OffsetRange,
-        /// The side file.
+        /// The index file.
         file: Path,
     },
-    /// These batches.
+    /// Reads batches.
     Data {
         /// The segment file.
         file: Path,
-        /// The batches wanted, adjacent.
+        /// The index entries of the batches, which are adjacent.
         rows: Vec<BatchEntry>,
     },
 }
@@ -51,8 +54,8 @@ impl ColdRead {
         }
     }
 
-    /// After a failure: the same read of its first batch alone, so that a bad place further on does
-    /// not take what stands before it. `None` if it is one batch already, or rows.
+    /// The same read for its first batch alone, so that a bad sector further on does not fail that batch too. `None`
+    /// for a read of one batch or of an index page.
     pub fn first_batch_only(&self) -> Option<ColdRead> {
         match self {
             ColdRead::Data { file, rows } if rows.len() > 1 => Some(ColdRead::Data {
@@ -70,7 +73,7 @@ impl ColdRead {
         }
     }
 
-    /// The offsets of so many of its first batches, or those that are wanted of its page.
+    /// The offsets of the first `batches` batches, or the wanted offsets of an index page.
     pub fn range(&self, batches: usize) -> OffsetRange {
         let (from, to) = match self {
             ColdRead::Rows { wanted, .. } => return *wanted,
@@ -88,7 +91,7 @@ impl ColdRead {
         OffsetRange { from, to }
     }
 
-    /// Bytes of batches that it leads to at most, if no more than `limit` are wanted.
+    /// The bytes of batches that this read leads to. For an index page the result is capped at `limit`.
     pub fn expected_bytes(&self, limit: usize) -> usize {
         match self {
             ColdRead::Data { rows, .. } => rows.iter().map(|entry| entry.size as usize).sum(),
@@ -98,7 +101,7 @@ impl ColdRead {
         }
     }
 
-    /// Bytes of rows that are read.
+    /// The bytes of index entries that this read fetches.
     pub fn index_bytes(&self) -> u64 {
         match self {
             ColdRead::Rows { page, .. } => page.count() * ENTRY_LEN as u64,
@@ -107,19 +110,19 @@ impl ColdRead {
     }
 }
 
-/// Where a reader's offset leads.
+/// How to serve a read at an offset.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ReadPlan {
-    /// Nothing (yet).
+    /// There is nothing to read yet.
     Empty,
-    /// Whole batches.
+    /// Whole batches from memory.
     Records(Vec<Bytes>),
     /// The disk must be read.
     Cold(ColdRead),
 }
 
 impl ReadPlan {
-    /// This read, if it is of any batch.
+    /// `Empty` for a read of no batches, and otherwise `Cold`.
     fn of(read: ColdRead) -> ReadPlan {
         match read {
             ColdRead::Data { rows, .. } if rows.is_empty() => ReadPlan::Empty,
@@ -128,18 +131,18 @@ impl ReadPlan {
     }
 }
 
-/// Where a timestamp leads.
+/// The next step of a lookup by timestamp.
 #[derive(Clone, Debug, PartialEq)]
 pub enum TimeLookup {
-    /// No record is that young.
+    /// No record has such a timestamp.
     Nowhere,
-    /// A batch that may hold it: its head and its records.
+    /// The header and the records of a batch that may hold the record.
     Inside(BatchHeader, Bytes),
     /// The disk must be read.
     Cold(ColdRead),
 }
 
-/// A log as far as a reader may see it.
+/// The part of a log that a reader may see, such as that below the high watermark.
 #[derive(Clone, Copy, Debug)]
 pub struct Prefix<'a> {
     pub(super) log: &'a Log,
@@ -160,12 +163,12 @@ pub(super) fn intact_batches<'a>(
 }
 
 impl Log {
-    /// The batches that end at `end` or before it.
+    /// The prefix of the batches that end at or before `end`.
     pub fn below(&self, end: i64) -> Prefix<'_> {
         Prefix { log: self, end }
     }
 
-    /// The page of a segment that holds this offset.
+    /// The index page that covers this offset.
     pub(super) fn page_at(&self, offset: i64) -> Option<Page> {
         let page = self
             .synced_segments_from(offset)
@@ -190,7 +193,7 @@ impl Log {
         }
     }
 
-    /// One read goes no further than these rows: they are the last of their page, or of those that are loaded.
+    /// Whether one read can go no further than these entries, because their page or its cached part ends with them.
     pub fn ends_index_page(&self, rows: &[BatchEntry]) -> bool {
         let end = rows.last().map_or(0, |entry| entry.next);
         self.page_at(end - 1).is_none_or(|page| {
@@ -198,8 +201,8 @@ impl Log {
         })
     }
 
-    /// The rows of a page came from the disk now. False if those of the `wanted` offsets are damaged, or their
-    /// segment is not listed any more.
+    /// Caches an index page that was just read. Returns false if the entries of the `wanted` offsets are damaged, or if
+    /// the segment is no longer listed.
     pub fn cache_index_page(
         &mut self,
         page: &Page,
@@ -236,7 +239,7 @@ impl Log {
         good.map(|(.., batch)| batch).collect()
     }
 
-    /// Batches that a lookup by time may have to go through here, nearly.
+    /// The approximate number of batches in memory that a lookup by timestamp may have to examine.
     pub fn cached_batch_count(&self) -> usize {
         self.tail.len()
             + self
@@ -246,12 +249,12 @@ impl Log {
                 .sum::<usize>()
     }
 
-    /// A batch that was read whole.
+    /// Continues a lookup in a batch that was read from the disk.
     pub fn lookup_in_batch(batch: &Bytes) -> TimeLookup {
         Self::inside(batch, batch.slice(HEAD_LEN.min(batch.len())..))
     }
 
-    /// A batch of the tail.
+    /// Continues a lookup in a batch of the tail.
     pub(super) fn inside_tail(&self, batch: &TailBatch) -> TimeLookup {
         let [front, records] = &batch.pieces;
         match self.cold_tail(batch.row.base, |entry| *entry == batch.row) {
@@ -261,13 +264,13 @@ impl Log {
     }
 
     fn inside(front: &[u8], records: Bytes) -> TimeLookup {
-        // It was verified when it came in, or when it was read.
+        // The batch was verified when it was appended or read.
         header_alone(front).map_or(TimeLookup::Nowhere, |header| {
             TimeLookup::Inside(header, records)
         })
     }
 
-    /// True if this is the name of a file of a segment that is listed.
+    /// Whether this file belongs to a segment that the log lists.
     pub fn is_live_file(&self, file: &Path) -> bool {
         let name = file
             .strip_prefix(&self.dir)
@@ -277,8 +280,8 @@ impl Log {
 }
 
 impl Prefix<'_> {
-    /// Batches from the one that holds `offset` on, up to its end and about `max_bytes`:
-    /// with `whole`, at least one whole batch if there is one (KIP-74).
+    /// Plans a read of up to `max_bytes`, from the batch that holds `offset`. With `whole`, the first batch is returned
+    /// even if it is larger (KIP-74).
     pub fn read(&self, offset: i64, max_bytes: usize, whole: bool) -> Result<ReadPlan, ErrorCode> {
         if offset < self.log.log_start || offset > self.log.log_end {
             return Err(ErrorCode::OffsetOutOfRange);
@@ -305,7 +308,7 @@ impl Prefix<'_> {
         Ok(self.plan(page, offset, max_bytes, whole))
     }
 
-    /// The same for a consumer, from [`Prefix::skip_empty`] on.
+    /// Like [`Prefix::read`] for a consumer, which skips empty batches.
     pub fn fetch(&self, offset: i64, max_bytes: usize, whole: bool) -> Result<ReadPlan, ErrorCode> {
         self.read(self.skip_empty(offset), max_bytes, whole)
     }
@@ -337,7 +340,7 @@ impl Prefix<'_> {
         ReadPlan::of(self.log.data_read(&page, rows.collect()))
     }
 
-    /// Says of one row after the other whether a read goes that far.
+    /// A predicate for consecutive entries that says whether a read still includes each.
     pub(super) fn takes(
         &self,
         max_bytes: usize,
@@ -350,12 +353,12 @@ impl Prefix<'_> {
         }
     }
 
-    /// What can be read goes on behind these rows of a segment.
+    /// Whether the prefix has more batches after these index entries.
     pub fn continues_after_entries(&self, rows: &[BatchEntry]) -> bool {
         rows.last().map_or(0, |entry| entry.next) < self.end
     }
 
-    /// What can be read goes on in memory behind these batches, which were read there from `offset` on.
+    /// Whether the prefix has more batches after these, which were read from the tail at `offset`.
     pub fn continues_after_batches(&self, offset: i64, batches: &[Bytes]) -> bool {
         let from = self.log.tail.count_up_to(offset);
         let mut read = batches.len();
@@ -368,8 +371,8 @@ impl Prefix<'_> {
         false
     }
 
-    /// Where the first record may stand, from offset `from` on, whose timestamp is at least
-    /// `timestamp`. `from` moves past the pages that do not hold it, so that each is loaded once.
+    /// Finds where the first record with at least this `timestamp` may be, from offset `from` on. `from` advances past
+    /// the pages that cannot hold it, so that each page is loaded only once.
     pub fn locate_time(&self, timestamp: i64, from: &mut i64) -> TimeLookup {
         *from = self.log.log_start.max(*from);
         let at_least = timestamp;
@@ -412,7 +415,7 @@ impl Prefix<'_> {
         batch.map_or(TimeLookup::Nowhere, |batch| self.log.inside_tail(batch))
     }
 
-    /// Bytes of batches that were appended and cannot be seen yet.
+    /// The bytes of the batches after the prefix.
     pub fn hidden_bytes(&self) -> u64 {
         let hidden = self.log.tail.iter().rev();
         let hidden = hidden.take_while(|batch| batch.row.next > self.end);

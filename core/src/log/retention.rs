@@ -1,37 +1,36 @@
-//! Where the log starts: retention by time and bytes, and DeleteRecords.
+//! Decides where a log should start under retention by time and by size, and drops the segments below a new log start.
 
 use super::{Log, Segment};
 
-/// What retention asks for.
+/// What retention wants done for one log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
-    /// The log is to start here.
+    /// The new log start.
     pub start: Option<i64>,
-    /// The tail is to be written behind: what retention drops in pieces must be in segments.
+    /// The tail should be written behind, because retention can drop a part of it only as a segment.
     pub write_behind: bool,
-    /// If it asks for neither, it does not before this wall time, ms, unless the log changes. `None`: never.
+    /// The wall time of the next check if the log does not change, in ms. `None` means never.
     pub again_ms: Option<i64>,
 }
 
 impl Retention {
-    /// It is to be asked again by then.
+    /// Moves the next check forward to `at_ms`.
     pub fn again_by(&mut self, at_ms: Option<i64>) {
         self.again_ms = self.again_ms.into_iter().chain(at_ms).min();
     }
 }
 
-/// What tells how old records are.
+/// The times by which records age.
 pub struct Ages<'a> {
-    /// The time, ms since 1970. What was written later was so while the wall clock was ahead, and counts as written now.
+    /// The current time in ms since 1970. A later write time comes from a clock that was ahead, and counts as now.
     pub now_ms: i64,
-    /// When a journal block was written; the time for one that is not yet.
+    /// The write time of a journal block, or the current time for a block that is not written yet.
     pub written: &'a dyn Fn(u64) -> i64,
-    /// Producers' timestamps count alone. On only for M78.
+    /// Records age by their producers' timestamps alone. Only a planted bug sets this.
     pub trust: bool,
 }
 
-/// A segment's share in retention, or that of the segment that is being filled: what its files hold
-/// and the tail that is to join them.
+/// The size and the times of a segment. For the active segment they include the tail.
 struct Footprint {
     size: u64,
     max_timestamp: i64,
@@ -51,18 +50,14 @@ impl Footprint {
 }
 
 impl Log {
-    /// What retention asks for now. Whole segments go, oldest first; the one being filled too, with the
-    /// batches that are only in the journal, so that a quiet topic expires (Kafka rolls it and deletes
-    /// it): the log then starts at its end, and offsets go on. Nothing above the high watermark goes.
+    /// Applies the topic's retention. Whole segments go, oldest first, and nothing above the high watermark. The active
+    /// segment can go too, together with the tail, so that a quiet topic expires. The log then starts at its end.
     ///
-    /// A segment's age counts from its largest timestamp, held between the times when its first and
-    /// its last batch were appended (and at most `segment.ms` before the last): a producer whose clock is wrong, or that brings in old records,
-    /// neither has them deleted at once nor keeps them for ever. Kafka has the first half of this only
-    /// as a bound on what it accepts (KIP-937), and where a topic lifts that bound
-    /// (`message.timestamp.after.max.ms`) a stamp ten days ahead keeps its segment ten days longer, and
-    /// one of the year 9999 for ever, with all that follows it. Here records go at the latest when
-    /// `retention.ms` have passed since the segment's last append, which is what an operator who sets
-    /// it for space or by law relies on; nobody needs records to stay for a stamp's sake.
+    /// A segment's age counts from its max timestamp, clamped between the append times of its first and last batch, and
+    /// to at most `segment.ms` before the last. A producer with a wrong clock, or one that imports old records,
+    /// therefore neither has them deleted at once nor keeps them for ever. Kafka only bounds the timestamps that it
+    /// accepts (KIP-937). If a topic lifts that bound, one timestamp far in the future keeps its segment and all later
+    /// ones. Here records go at the latest `retention.ms` after the segment's last append.
     pub fn retention(&self, ages: &Ages, high_watermark: i64) -> Retention {
         let mut due = Retention::default();
         let closed = self.closed_segments(ages.written);
@@ -86,7 +81,7 @@ impl Log {
         let moves = |start: &i64| *start > self.log_start && *start <= high_watermark;
         let newest = self.segments.iter().map(|it| it.last_ms.max(it.begun_ms));
         let mut newest = newest.chain(self.tail.back().map(|it| (ages.written)(it.seq)));
-        // Times in the future are put right once the clock is believed.
+        // Times in the future are corrected once the clock is trusted.
         if newest.any(|at| at > ages.now_ms) || self.refusals() > 0 {
             due.again_by(Some(ages.now_ms));
         }
@@ -98,7 +93,7 @@ impl Log {
         due
     }
 
-    /// Segments that nothing is added to any more.
+    /// The number of segments that will not grow any more.
     fn closed_segments(&self, written: &dyn Fn(u64) -> i64) -> usize {
         let count = self.segments.len();
         match self.tail.front() {
@@ -111,8 +106,8 @@ impl Log {
         }
     }
 
-    /// The segment that is being filled. It `may_go` if all before it go and all of it is committed; `bytes` are
-    /// its own then.
+    /// Applies retention to the active segment and the tail. They `may_go` if all earlier segments go and everything is
+    /// committed, and `bytes` is their size then.
     fn check_active_segment(
         &self,
         closed: usize,
@@ -139,11 +134,11 @@ impl Log {
         let Some(mut footprint) = footprint.filter(|footprint| footprint.size > 0) else {
             return;
         };
-        // Kafka would have rolled while it was filled: written behind it becomes several segments. What is
-        // written already stays as it is, however long it was filled while segments did not roll.
+        // A tail that spans `segment.ms` becomes several segments when it is written behind, as if it had rolled. A
+        // written segment stays as it is, however long it grew.
         let lasted = footprint.last_ms.saturating_sub(footprint.begun_ms);
         let spans = !self.tail.is_empty() && lasted >= self.config.segment_ms;
-        // Nothing is younger than its first append says, so the tail is rarely gone through.
+        // No record expires before the first append does, so the tail is rarely scanned.
         let (limit, _) = self.config.retention();
         let begun_ago = ages.now_ms.saturating_sub(footprint.begun_ms);
         let may_be_old = limit >= 0 && (ages.trust || begun_ago > limit);
@@ -166,8 +161,8 @@ impl Log {
         due.write_behind = (old || full) && !self.tail.is_empty();
     }
 
-    /// A segment is too old, or the log of `bytes` in all, it and what comes after it, is large enough
-    /// without it.
+    /// Whether a segment has expired, or the log is at least `retention.bytes` without it. `bytes` counts this segment
+    /// and all later ones.
     fn is_due(&self, footprint: &Footprint, bytes: u64, ages: &Ages) -> bool {
         let (_, mut limit) = self.config.retention();
         if planted!(self, RetentionBytesDoubled) {
@@ -185,7 +180,7 @@ impl Log {
         old || (limit >= 0 && left >= limit as u64)
     }
 
-    /// The last wall time at which retention by time keeps a segment, if it ever takes it.
+    /// The last wall time at which `retention.ms` keeps a segment. `None` if it is unlimited.
     fn expires_ms(&self, footprint: &Footprint, ages: &Ages) -> Option<i64> {
         let now_ms = ages.now_ms;
         let (mut most_ms, _) = self.config.retention();
@@ -197,8 +192,8 @@ impl Log {
             false => {
                 // A wall clock that was set back makes the last append seem older than the first.
                 let last = footprint.last_ms.max(footprint.begun_ms).min(now_ms);
-                // One that was filled for longer than a segment may be, as segments grow where no more
-                // are listed, has records much younger than its first.
+                // A segment that grew beyond `segment.ms`, at the shard's segment limit, has records much newer than
+                // its first.
                 let first = last.saturating_sub(self.config.segment_ms.max(0));
                 let begun = footprint.begun_ms.max(first);
                 let begun = begun.min(last);
@@ -213,8 +208,8 @@ impl Log {
         (most_ms >= 0).then(|| time.saturating_add(most_ms))
     }
 
-    /// What was written later than now was so while the wall clock was ahead: from now on it grows old, and not when
-    /// the clock is there again. True if there was some.
+    /// Sets segment times that lie in the future, because the clock was ahead, to now. They then age from now, not from
+    /// when the clock gets there again. Returns whether any has changed.
     pub fn clamp_future_times(&mut self, now_ms: i64) -> bool {
         let later = |segment: &&mut Segment| segment.last_ms.max(segment.begun_ms) > now_ms;
         let later = self.segments.iter_mut().filter(later);
@@ -229,7 +224,7 @@ impl Log {
         changed
     }
 
-    /// Let refusals grow old, and [`Producers::expire`](super::Producers::expire).
+    /// Ages the refusals, and calls [`Producers::expire`](super::Producers::expire).
     pub(crate) fn expire_producers(&mut self, before_ms: i64) -> Option<i64> {
         self.producers.expire(before_ms)
     }
@@ -241,9 +236,7 @@ impl Log {
         }
     }
 
-    /// The log start is durably at `offset`: segments below it are no longer listed, and their files
-    /// may go. Returns
-    /// how many segments were dropped.
+    /// Applies a log start that has become durable. Returns the number of segments that this has dropped.
     pub fn start_at(&mut self, offset: i64) -> u64 {
         self.log_start = self.log_start.max(offset);
         let dropped = self.drop_segments_below_start();
@@ -252,7 +245,7 @@ impl Log {
         dropped
     }
 
-    /// Drop the segments that the log start has passed.
+    /// Drops the segments that the log start has passed, and returns their number.
     pub(super) fn drop_segments_below_start(&mut self) -> u64 {
         // The newest segment stays while a write-behind may be using it.
         let is_used = self.job().is_some()

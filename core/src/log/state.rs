@@ -1,4 +1,4 @@
-//! What others may look at in a log. Only this module's files change one.
+//! Read-only accessors of a [`Log`].
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -10,132 +10,134 @@ use crate::planted::Knobs;
 use crate::time::Instant;
 
 impl Log {
-    /// Which partition.
+    /// The partition.
     pub fn id(&self) -> PartitionId {
         self.id
     }
 
-    /// The cluster, which is part of every seal.
+    /// The cluster id, which is part of every identity checksum.
     pub fn cluster(&self) -> Uuid {
         self.cluster
     }
 
-    /// Its folder below the data folder.
+    /// The directory of the segments, relative to the data directory.
     pub fn dir(&self) -> &str {
         &self.dir
     }
 
-    /// Its topic's configs.
+    /// The topic's config.
     pub fn config(&self) -> &TopicConfig {
         &self.config
     }
 
-    /// First offset kept.
+    /// The log start offset.
     pub fn start(&self) -> i64 {
         self.log_start
     }
 
-    /// The highest log start that was staged; it may not be durable yet.
+    /// The highest log start that was staged. It may not be durable yet.
     pub fn pending_start(&self) -> i64 {
         self.pending_start
     }
 
-    /// Next offset to give out.
+    /// The log end offset.
     pub fn end(&self) -> i64 {
         self.log_end
     }
 
-    /// Everything below is durable here.
+    /// The batches below this offset are durable on this broker.
     pub fn durable_end(&self) -> i64 {
         self.durable_end
     }
 
-    /// Batches after the last checkpoint, oldest first.
+    /// The batches that no segment lists yet, oldest first.
     pub fn tail(&self) -> &VecDeque<TailBatch> {
         &self.tail
     }
 
-    /// Bytes of those.
+    /// The size of the tail.
     pub fn tail_bytes(&self) -> u64 {
         self.tail.bytes()
     }
 
-    /// Segments, oldest first.
+    /// The segments, oldest first.
     pub fn segments(&self) -> &[Segment] {
         &self.segments
     }
 
-    /// (epoch, first offset), oldest first.
+    /// Each leader epoch with its first offset, oldest first.
     pub fn epochs(&self) -> &[(i32, i64)] {
         &self.epochs
     }
 
-    /// Idempotent producers.
+    /// The table of idempotent producers.
     pub fn producers(&self) -> &Producers {
         self.producers.table()
     }
 
-    /// Producers that are to send a refused batch again.
+    /// The number of producers that must resend a refused batch.
     pub fn refusals(&self) -> usize {
         self.producers.refusals()
     }
 
-    /// Rows of segments that are in memory, by page.
+    /// The batch index entries in memory, by page.
     pub fn cached_index_pages(&self) -> impl Iterator<Item = &[BatchEntry]> {
         self.index_cache.pages()
     }
 
-    /// When some were last read.
+    /// When an index page was last read from the disk.
     pub fn index_read_at(&self) -> Instant {
         self.index_cache.read_at()
     }
 
-    /// Segments that are dropped, and not given to be unlinked yet.
+    /// Dropped segments that storage has not taken over for unlinking yet.
     pub fn to_drop(&self) -> &BTreeSet<SegmentName> {
         self.dropped.to_drop()
     }
 
-    /// Segments that are durably dropped, and whose files may still be there.
+    /// Dropped segments whose files storage is unlinking.
     pub fn to_unlink(&self) -> &BTreeSet<SegmentName> {
         self.dropped.to_unlink()
     }
 
-    /// Only metadata beyond this offset says, by not having the topic, that it was deleted.
+    /// The metadata offset at which the topic was last seen. Only a later image can prove, by lacking the topic, that
+    /// it was deleted. It is `i64::MAX` after the metadata was rolled back, until an image has the topic again.
     pub fn topic_seen_at(&self) -> i64 {
         self.topic_seen_at
     }
 
-    /// What it holds below is committed as soon as it counts as held.
+    /// The batches below this offset are committed, or will be as soon as they are below [`Log::counted_end`].
     pub fn committed(&self) -> i64 {
         self.committed
     }
 
-    /// What could not be read when it was last tried, in order.
+    /// The ranges whose last read failed, in order.
     pub fn faulty(&self) -> &[OffsetRange] {
         self.damage.faulty()
     }
 
-    /// It has never had a record, and expects none that was refused.
+    /// Whether the log has never had a record and waits for no retry.
     pub fn is_unused(&self) -> bool {
         self.log_end == 0 && self.refusals() == 0
     }
 
-    /// Bytes of its batches, in segments or in the journal.
+    /// The bytes of all batches, in the segments and in the tail.
     pub fn size(&self) -> u64 {
         self.synced_segments_from(0).map(|it| it.size).sum::<u64>() + self.tail.bytes()
     }
 
-    /// Below this offset batches may count as held without being durable, as an earlier config of its topic allowed.
+    /// Batches below this offset may count without being durable, because an earlier config of the topic allowed it.
     pub fn opted_out_below(&self) -> i64 {
         self.opted_out_below
     }
 
-    /// Planted bugs.
+    /// The planted bugs of the shard.
     pub fn knobs(&self) -> &Knobs {
         &self.knobs
     }
 
-    /// Everything below counts as held by this replica: it is durable, or written where the topic asks for no more.
+    /// The end of the batches that count towards the high watermark: the durable ones, or the written ones if the topic
+    /// has opted out of syncing.
     pub fn counted_end(&self) -> i64 {
         self.durable_end.max(self.written_end)
     }

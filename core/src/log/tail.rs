@@ -8,20 +8,20 @@ use bytes::Bytes;
 use super::format::batch_index::BatchEntry;
 use crate::batch::{header_alone, BatchHeader};
 
-/// A batch that the journal has, whole or as an extent, and that no segment lists yet.
+/// A batch that the journal holds, whole or as an extent, and that no segment lists yet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TailBatch {
-    /// Where it will stand and its seal; `position` is set when it is written behind or through.
+    /// Its batch index entry. `position` is set when the batch is written to a segment.
     pub row: BatchEntry,
 
-    /// Journal block that holds it; 0 while it is only staged.
+    /// The journal block that holds it, or 0 while it is only staged.
     pub seq: u64,
-    /// Whole batch in two pieces: patched head, untouched records. The second is empty if it [`Log::is_cold`].
+    /// The patched header and the untouched records. The records are absent if [`Log::is_cold`](super::Log::is_cold).
     pub pieces: [Bytes; 2],
 }
 
 impl TailBatch {
-    /// Its head, if it is of an idempotent producer.
+    /// Its header, if an idempotent producer sent it.
     pub(super) fn producer_header(&self) -> Option<BatchHeader> {
         header_alone(&self.pieces[0])
             .ok()

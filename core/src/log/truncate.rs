@@ -1,30 +1,29 @@
-//! Truncation: a follower cuts off what its leader does not have (KIP-101).
+//! Truncates a follower's log to the prefix that it shares with its leader (KIP-101).
 //!
-//! Only committed batches are written behind, so all that may be cut off is in the tail: no file changes (what was written through
-//! stays where no manifest will list it), and epochs
-//! and producers are rebuilt from the last checkpoint and what is left of the tail. design.md would write everything
-//! behind and keep older producer tables; then a truncation would have to read segments, and to cut and rename files
-//! in steps that survive a crash. The price here is that an uncommitted tail stays in the journal.
+//! Only committed batches are written behind, so a truncation removes only tail batches and changes no file. Bytes that
+//! were written through stay where no manifest will list them. Epochs and producers are rebuilt from the last
+//! checkpoint and the rest of the tail. The price is that an uncommitted tail stays in the journal. Otherwise a
+//! truncation would have to read segments, and to cut and rename files in crash-safe steps.
 
 use super::format::frame::JournalRecord;
 use super::{Log, OffsetRange};
 
-/// The offset is among the committed records, which end at this one. Nothing has changed.
+/// A truncation was refused because the records up to this offset are committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Committed(pub i64);
 
 impl Log {
-    /// The end of the last batch of which something is known to be committed: it can be cut no lower.
+    /// The end of the last batch that is at least partly committed. No truncation goes below it.
     pub fn committed_end(&self) -> i64 {
         let kept = self.tail.partition_point(|it| it.row.base < self.committed);
         self.tail.get(kept).map_or(self.log_end, |it| it.row.base)
     }
 
-    /// Cut off the batches that end after `offset`, and begin a new generation. `open_seq` is the oldest block that is
-    /// not written yet. Returns what the journal is to say; [`Log::truncation_durable`] follows.
+    /// Removes the batches that end after `offset`, and begins a new generation. `open_seq` is the oldest block that is
+    /// not written yet. Returns the record for the journal, and [`Log::truncation_durable`] follows.
     ///
     /// # Errors
-    /// If a committed record would go.
+    /// If a committed record would be removed.
     pub(crate) fn truncate(
         &mut self,
         offset: i64,
@@ -36,7 +35,7 @@ impl Log {
         if end.min(offset) < self.committed {
             return Err(Committed(self.committed));
         }
-        // Until the frame is durable a start finds the batches that are cut off, and needs all before them.
+        // Until the frame is durable, recovery finds the removed batches and needs all batches before them.
         let needed = self.oldest_seq().map_or(open_seq, |seq| seq.min(open_seq));
         self.persisted.begin_truncation(needed);
         self.generation += 1;
@@ -64,18 +63,18 @@ impl Log {
         }
     }
 
-    /// A batch that was written through may have been found damaged before it was cut off.
+    /// Clears the faulty ranges of truncated offsets. A written-through batch may have been found damaged.
     pub(super) fn clear_marks_from(&mut self, from: i64) {
         self.mark_range(OffsetRange { from, to: i64::MAX }, false);
     }
 
-    /// Take the batches that end after `end` out of the tail.
+    /// Removes the batches that end after `end` from the tail.
     pub(super) fn cut_tail(&mut self, end: i64) {
         self.log_end = self.tail.truncate(end).unwrap_or(self.log_end);
         self.cut_through();
     }
 
-    /// The producers are those of the last checkpoint and of the tail, where they count as seen now.
+    /// Rebuilds the producer table from the last checkpoint and the tail. Producers in the tail count as seen now.
     pub(super) fn rebuild_producers(&mut self, now_ms: i64) {
         self.producers.table_mut().rewind();
         for header in self.tail.iter().filter_map(|it| it.producer_header()) {

@@ -1,4 +1,4 @@
-//! x
+//! Validates a produced batch against Kafka's rules and the topic's config, before its producer's sequence is checked.
 
 use std::borrow::Cow;
 
@@ -10,35 +10,35 @@ use crate::batch::{
 };
 use crate::error_code::ErrorCode;
 
-/// Why a batch was refused; nothing has changed.
+/// Why a batch was refused. The log is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppendError {
-    /// Kafka's code.
+    /// The Kafka error code.
     pub code: ErrorCode,
-    /// For people.
+    /// The error message.
     pub text: Cow<'static, str>,
-    /// The records that are at fault, where they can be named (KIP-467): index and why.
+    /// The index and the message of each offending record, where they are known (KIP-467).
     pub records: Vec<(i32, String)>,
-    /// The log was asked, so that the answer names its start (`ReplicaManager.scala`); else the
-    /// request was bad in itself.
+    /// The log refused the batch, so the response names the log start, as Kafka's does. Otherwise the request itself
+    /// was invalid.
     pub by_log: bool,
 }
 
-/// A batch that may enter the log as far as its bytes go: its producer's sequence is yet to be judged.
+/// A batch whose bytes are valid. Its producer's sequence has not been checked yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ValidatedBatch {
     header: BatchHeader,
-    /// Timestamp of its youngest record, ms.
+    /// The largest timestamp of its records, in ms.
     max_timestamp: i64,
 }
 
 impl ValidatedBatch {
-    /// Its head as it was sent.
+    /// The header as the producer sent it.
     pub fn header(&self) -> &BatchHeader {
         &self.header
     }
 
-    /// A batch that this broker has built.
+    /// Accepts a batch that this broker has built.
     pub fn own(batch: &[u8]) -> Result<ValidatedBatch, AppendError> {
         let header = parse_header(batch).map_err(|error| invalid(error, batch))?;
         Ok(ValidatedBatch {
@@ -49,7 +49,7 @@ impl ValidatedBatch {
 }
 
 impl AppendError {
-    /// The request is bad in itself.
+    /// An error for a request that is invalid in itself.
     pub fn of_request(code: ErrorCode, text: &'static str) -> AppendError {
         AppendError {
             code,
@@ -59,7 +59,7 @@ impl AppendError {
         }
     }
 
-    /// The log does not take it.
+    /// An error for a batch that the log refuses.
     pub fn of_log(code: ErrorCode, text: &'static str) -> AppendError {
         AppendError {
             by_log: true,
@@ -77,7 +77,7 @@ pub(super) fn refused_by_log<T>(code: ErrorCode, text: &'static str) -> Result<T
 }
 
 impl Log {
-    /// Check one produced batch that is not compressed.
+    /// Validates an uncompressed batch, including its records.
     pub fn validate(&self, records: &[u8], now_ms: i64) -> Result<ValidatedBatch, AppendError> {
         let header = self.validate_header(records)?;
         let bounds = self.record_rules(&header, now_ms);
@@ -87,12 +87,11 @@ impl Log {
         }
     }
 
-    /// What the records of a batch must be at this time of the broker.
+    /// The rules for the records of a batch at the broker's time `now_ms`.
     ///
-    /// Where times are the broker's, its producer must not say that they are
-    /// (`LogValidator.validateTimestamp`). Where times are the producers', Kafka reads such a batch's
-    /// largest timestamp as that of every record; here each is judged by its own, which is the one that
-    /// readers see, as the mark is cleared.
+    /// In a LogAppendTime topic, a producer must not set the LogAppendTime flag (`LogValidator.validateTimestamp`). In
+    /// a CreateTime topic, Kafka takes the max timestamp of a flagged batch as that of every record. Seedlog clears the
+    /// flag and checks each record's own timestamp, which is the one that consumers see.
     pub fn record_rules(&self, header: &BatchHeader, now_ms: i64) -> RecordRules {
         let config = &self.config;
         let claims = header.attributes & ATTRIBUTE_LOG_APPEND_TIME != 0;
@@ -110,7 +109,7 @@ impl Log {
         }
     }
 
-    /// Everything in a batch's head that can refuse it, and its CRC. Returns its head as it was sent.
+    /// Checks the header fields and the CRC of a batch. Returns the header as the producer sent it.
     pub fn validate_header(&self, records: &[u8]) -> Result<BatchHeader, AppendError> {
         let header = parse_header(records).map_err(|error| invalid(error, records))?;
         if header.size != records.len() {
@@ -156,14 +155,14 @@ impl Log {
         Ok(header)
     }
 
-    /// A batch of this size is larger than a segment may be (`UnifiedLog.append`). What tests set to have
-    /// small segments, `internal.segment.bytes`, counts for nothing here, though Kafka asks it too.
+    /// Whether a batch of this size exceeds `segment.bytes`. Unlike in Kafka, the test setting `internal.segment.bytes`
+    /// does not limit batches.
     pub fn overflows_segment(&self, size: usize) -> bool {
         let config = &self.config;
         size as u64 > config.segment_bytes.unsigned_abs() && !config.internal_segment
     }
 
-    /// How this batch is to be written anew, if the topic wants another compression than it has.
+    /// The compression to rewrite this batch with, if the topic demands another codec than it has.
     pub fn recompression(&self, records: &[u8]) -> Option<Compression> {
         let wanted = self.config.compression;
         wanted
@@ -172,7 +171,7 @@ impl Log {
             .then_some(wanted)
     }
 
-    /// What the log says of an admitted batch's time, where that is not what its producer said.
+    /// The timestamp type and max timestamp to patch into a batch, if they differ from what its producer wrote.
     pub(super) fn stamp(&self, validated: &ValidatedBatch, now_ms: i64) -> Option<Stamp> {
         let log_append_time = self.config.log_append_time;
         let max_timestamp = match log_append_time {
@@ -189,7 +188,8 @@ impl Log {
     }
 }
 
-/// A batch whose records are well formed is admitted, unless some are too old or too young, or lack a key.
+/// Completes the validation of a batch with well-formed records. It is refused if a timestamp is out of bounds or a
+/// required key is missing.
 pub fn validate_checked(
     header: BatchHeader,
     checked: &Checked,
@@ -234,8 +234,8 @@ pub fn validate_checked(
     })
 }
 
-/// Why these bytes are refused before anything is asked about their partition, as far as they are
-/// looked at then (`ProduceRequest.validateRecords`): not the CRC, nor what a head says beyond them.
+/// The error for bytes that are refused before their partition is looked up (`ProduceRequest.validateRecords`). This
+/// checks the magic and the length, and neither the CRC nor the counts.
 pub fn precheck_batch(records: &[u8]) -> Option<ErrorCode> {
     match parse_header(records) {
         Ok(header) if header.size != records.len() => Some(ErrorCode::InvalidRecord),
@@ -244,7 +244,7 @@ pub fn precheck_batch(records: &[u8]) -> Option<ErrorCode> {
     }
 }
 
-/// The answer to bytes that are no batch (`ProduceRequest.java`, `ByteBufferLogInputStream.java`).
+/// Kafka's error for bytes that are not a batch (`ProduceRequest.java`, `ByteBufferLogInputStream.java`).
 pub(super) fn invalid(error: BatchError, records: &[u8]) -> AppendError {
     use ErrorCode::{CorruptMessage, InvalidRecord};
     let (code, text) = match error {

@@ -1,19 +1,22 @@
-//! x
+//! Decides when a log is due for a compaction pass.
+//!
+//! Ages count from when records were appended. Kafka uses their timestamps (`LogCleanerManager.java`), so a producer's
+//! clock can have records compacted before `min.compaction.lag.ms`, or never.
 
 use crate::log::{Log, Segment};
 
-/// What compaction asks for.
+/// Whether a log needs a compaction pass.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CompactionDue {
     /// A pass is due over the segments below this offset.
     pub to: Option<i64>,
-    /// If none is, none is before this wall time, ms, unless the log changes. `None`: never.
+    /// The wall time of the next check if the log does not change, in ms. `None` means never.
     pub again_ms: Option<i64>,
 }
 
 impl Log {
-    /// What compaction asks for at this wall time: a pass, if enough is new, if something new has waited for
-    /// `max.compaction.lag.ms`, or if a tombstone may go.
+    /// A pass is due if the dirty ratio is reached, if a dirty segment has waited for `max.compaction.lag.ms`, or if a
+    /// tombstone has expired.
     pub fn compaction_due(&self, now_ms: i64) -> CompactionDue {
         let config = &self.config;
         if !config.compacts || self.job().is_some() {
@@ -25,7 +28,7 @@ impl Log {
         let is_dirty = |it: &&Segment| it.end > self.cleaner.cleaned_to;
         let overdue_ms = |it: &Segment| it.begun_ms.saturating_add(config.max_lag_ms);
         let ripe_ms = |it: &Segment| it.last_ms.min(now_ms).saturating_add(config.min_lag_ms);
-        // The last one is closed for a pass that cannot wait, and was by one that has made it.
+        // The last segment counts as closed if an overdue pass needs it, or if a pass has written it.
         let is_closed =
             |it: &Segment| it.cleaning > 0 || (overdue_ms(it) <= now_ms && !self.is_pinned());
         let closed = self.segments.len()

@@ -1,12 +1,8 @@
-//! Compaction as a log sees it: when it is due, and how a compacted segment takes the place of others.
+//! Builds a compacted or repaired segment, and swaps it in for the old ones.
 //!
-//! Only closed segments are compacted, and those hold only what is committed and durable. What a pass writes has a name
-//! that no segment has had, so no file is ever renamed or written over: the swap is the manifest that lists the new
-//! name, and the old files go once a start would find that manifest. A file that a crash leaves unlisted goes with the
-//! next look through the folder (`strays.rs`).
-//!
-//! Ages count from when records were appended. Kafka goes by their timestamps (`LogCleanerManager.java`), with which a
-//! producer's clock can have records compacted before `min.compaction.lag.ms`, or never.
+//! Only closed segments are rewritten, and they hold only committed, durable batches. The new segment has a name that
+//! no segment has had, so no file is ever renamed or overwritten. The swap is the manifest that lists the new name, and
+//! the old files go once that manifest is proved. A file that a crash leaves unlisted goes with the next orphan scan.
 
 use bytes::{Bytes, BytesMut};
 
@@ -17,8 +13,7 @@ use crate::log::format::frame::identity_checksum;
 use crate::log::{Log, Segment, SegmentName};
 
 impl Log {
-    /// A pass over the segments below `to` begins: none of them is added to any more. Returns the offset from which on
-    /// keys count.
+    /// Closes the segments below `to` for a pass. Returns the first dirty offset.
     pub(crate) fn begin_cleaning(&mut self, to: i64) -> i64 {
         if self.segments.last().is_some_and(|it| it.end <= to)
             && !planted!(self, CompactActiveSegment)
@@ -28,13 +23,14 @@ impl Log {
         self.cleaner.cleaned_to.max(self.log_start)
     }
 
-    /// No segment that begins below this offset is added to any more.
+    /// Whether no segment that begins below this offset can still grow.
     pub(crate) fn is_closed_below(&self, offset: i64) -> bool {
         self.writer.is_segment_closed() || self.segments.last().is_none_or(|it| it.base >= offset)
     }
 
-    /// The next segments that become one: from the one that holds `from` on, none that begins at `to` or later, and as
-    /// many as fit into a segment as they are. Returns the new one without a batch, and the names of the old ones.
+    /// Chooses the segments that are merged next: from the one that holds `from`, none that begins at or after `to`,
+    /// and as many as fit into one segment uncompacted. Returns the empty new segment, the old names and their end
+    /// offset.
     pub(crate) fn begin_segment(
         &mut self,
         from: i64,
@@ -42,7 +38,7 @@ impl Log {
     ) -> Option<(Segment, Vec<SegmentName>, i64)> {
         let later = &self.segments[self.segments.partition_point(|it| it.end <= from)..];
         let (first, mut size) = (later.first().filter(|it| it.base < to)?, 0);
-        // Retention takes whole segments: old records must not stay for the sake of young ones.
+        // Retention deletes whole segments, so old records must not be merged with much newer ones.
         let is_near = |it: &Segment| {
             self.config.keeps_all
                 || it.last_ms.saturating_sub(first.begun_ms) < self.config.segment_ms
@@ -66,12 +62,13 @@ impl Log {
         ))
     }
 
-    /// The head of this batch stays though no record does: by it a replica that has only the log knows its producer.
+    /// Whether this batch's header must stay even without records, because it is its producer's last. A replica that
+    /// has only the log learns the producer's state from it.
     pub(crate) fn keeps_header(&self, header: &BatchHeader) -> bool {
         self.producers().last_is(header) && !planted!(self, CompactionDropsProducersLastBatch)
     }
 
-    /// Add batches to a segment that is to replace others. Returns what is to be written; `None` if one is no batch.
+    /// Adds batches to a replacement segment, and returns the writes. `None` if a header cannot be parsed.
     pub(crate) fn add_rewritten(
         &self,
         segment: &mut Segment,
@@ -107,7 +104,7 @@ impl Log {
         })
     }
 
-    /// What makes such a segment durable, once its writes are done.
+    /// The request that makes a replacement segment durable once its writes have completed.
     pub(crate) fn sync_rewritten(&self, name: SegmentName) -> DiskRequest {
         let mut files = vec![self.segment_path(name), self.index_path(name)];
         let mut dirs = vec![Path::from(self.dir())];
@@ -120,7 +117,7 @@ impl Log {
         DiskRequest::SyncMany { files, dirs }
     }
 
-    /// Add a batch to a compacted segment, and its row to these bytes.
+    /// Adds a batch to a replacement segment, and encodes its entry into `index`.
     pub(crate) fn add_compacted(
         &self,
         segment: &mut Segment,
@@ -145,8 +142,8 @@ impl Log {
         segment.add(&entry, segment.last_ms, rows_per_page);
     }
 
-    /// A compacted segment is durable, and takes the place of these; keys counted up to `keys_to`. False if one of them
-    /// is not listed any more. A manifest is to follow, and [`Log::release_replaced`] once that is proved.
+    /// Replaces the `old` segments by a durable new one, whose pass has mapped the keys below `keys_to`. Returns false
+    /// if one of them is no longer listed. A manifest must follow, and [`Log::release_replaced`] once that is proved.
     pub(crate) fn swap(&mut self, new: Segment, old: &[SegmentName], keys_to: i64) -> bool {
         let from = self.segments.partition_point(|it| it.base < new.base);
         let listed = self.segments.get(from..from + old.len());
@@ -172,30 +169,29 @@ impl Log {
         true
     }
 
-    /// How long tombstones outlast their horizons, ms: the longest that making a segment has taken in this life. A
-    /// horizon is written while readers still get the values that its tombstone replaces, until the swap, and
-    /// `delete.retention.ms` is owed to the last of those readers too.
+    /// How long tombstones outlive their delete horizon: the longest time that rewriting a segment has taken since the
+    /// start. Consumers read the deleted values until the swap, and the last of them is owed `delete.retention.ms` too.
     pub(crate) fn horizon_delay_ms(&self) -> i64 {
         self.cleaner.horizon_delay_ms
     }
 
-    /// A segment was swapped in so long after it was begun.
+    /// Records how long rewriting a segment has taken.
     pub(crate) fn record_segment_time(&mut self, millis: u64) {
         self.cleaner.horizon_delay_ms = self.cleaner.horizon_delay_ms.max(millis as i64);
     }
 
-    /// No start would list these any more, or never has: their files may go.
+    /// Drops segments that no recovery will list any more, or that no manifest ever listed.
     pub(crate) fn release_replaced(&mut self, names: &[SegmentName]) {
         self.dropped.release_replaced(names);
     }
 
-    /// How often compaction has replaced segments since the broker started.
+    /// The number of swaps since the broker started.
     pub fn swaps(&self) -> u64 {
         self.cleaner.swaps
     }
 
-    /// Every replica has compacted up to here, and only tombstones below go. Else a replica that repairs its log from
-    /// another, or catches up with it, could be left with a value and without the tombstone that has deleted it.
+    /// Every replica has compacted up to this offset, and only tombstones below it are removed. Otherwise a replica
+    /// that repairs or catches up from another could keep a value and miss the tombstone that deleted it.
     pub fn cleaned_by_all(&self) -> i64 {
         self.cleaner
             .cleaned_by_all
@@ -203,12 +199,12 @@ impl Log {
             .unwrap_or(i64::MAX)
     }
 
-    /// They have up to this offset at least; `None` if there is no other.
+    /// Raises [`Log::cleaned_by_all`]. `None` says that there is no other replica.
     pub(crate) fn set_cleaned_by_all(&mut self, offset: Option<i64>) {
         self.cleaner.cleaned_by_all = offset.and(offset.max(self.cleaner.cleaned_by_all));
     }
 
-    /// [`Log::cleaned_to`] as other replicas are told: nothing while a crash or a repair could take it back.
+    /// [`Log::cleaned_to`] as it is reported to peers: 0 while a crash or a repair could take it back.
     pub(crate) fn durable_cleaned_to(&self) -> i64 {
         match self.has_unproved_swap() || !self.faulty().is_empty() {
             true => 0,
@@ -216,13 +212,13 @@ impl Log {
         }
     }
 
-    /// Below this offset no record has the key of a later one that is below it too.
+    /// Below this offset each key has at most one record.
     pub fn cleaned_to(&self) -> i64 {
         self.cleaner.cleaned_to
     }
 
-    /// The segment that holds this offset is closed, to be written anew; no write-behind may be under way. Returns as
-    /// [`Log::begin_segment`] does.
+    /// Closes the segment that holds this offset, to rewrite it. No write-behind may be running. Returns the same as
+    /// [`Log::begin_segment`].
     pub(crate) fn begin_repair(&mut self, offset: i64) -> Option<(Segment, Vec<SegmentName>, i64)> {
         let &Segment {
             base,
@@ -237,8 +233,8 @@ impl Log {
         Some((Segment { horizon_ms, ..new }, old, end))
     }
 
-    /// A batch without records that ends at this offset. A segment ends with a batch, and a peer whose segments end
-    /// elsewhere may have compacted that one away.
+    /// An empty batch that ends at this offset. A segment must end with a batch, and a peer with other segment
+    /// boundaries may have compacted that one away.
     pub(crate) fn closing_batch(&self, end: i64) -> Bytes {
         let batch = build_batch(BatchSpec::plain(-1), &[(None, &[])]);
         let (header, front, _) = place(&batch, end - 1, self.epoch_before(end), None);
@@ -252,13 +248,13 @@ impl Log {
         )
     }
 
-    /// As [`Log::swap`]. The peer may have compacted less, so all keys from the segment on count again.
+    /// Like [`Log::swap`]. The peer may have compacted less, so the log is dirty again from this segment on.
     pub(crate) fn swap_repaired(&mut self, new: Segment, old: &[SegmentName]) -> bool {
         self.cleaner.cleaned_to = self.cleaner.cleaned_to.min(new.base);
         self.swap(new, old, 0)
     }
 
-    /// A start might still list a segment that was replaced.
+    /// Whether recovery might still list a replaced segment.
     pub fn has_unproved_swap(&self) -> bool {
         self.dropped.has_replaced()
     }

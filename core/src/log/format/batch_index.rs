@@ -1,55 +1,55 @@
-//! Rows: one per batch of a segment, in the segment's side file (`.seal`): where the batch stands,
-//! how young its records are, and the seal that binds it to its place.
+//! The format of a segment's batch index (`.seal`). It has one entry per batch, with its offsets, position, max
+//! timestamp and identity checksum.
 
 use bytes::{Buf, BufMut, BytesMut};
 
 use crate::ids::{PartitionId, Uuid};
 
-/// Bytes of a row on disk.
+/// The size of an entry on disk.
 pub const ENTRY_LEN: usize = 49;
-/// Each row begins with it: rows are read a page at a time, so a header of their file would not be seen.
+/// Every entry begins with this version. The index is read a page at a time, so a file header would not be seen.
 pub(crate) const ENTRY_VERSION: u8 = 1;
 
-/// A batch of a segment.
+/// The index entry of one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchEntry {
-    /// The log's end before the batch: the offset of its first record, unless compaction has left a gap.
+    /// The log end before the batch. This is the offset of its first record, unless compaction has left a gap.
     pub base: i64,
-    /// Offset after its last record.
+    /// The offset after its last record.
     pub next: i64,
-    /// Where it starts in the segment file.
+    /// Its first byte in the segment file.
     pub position: u64,
-    /// Its bytes.
+    /// Its size in bytes.
     pub size: u32,
-    /// Largest timestamp, ms.
+    /// The largest timestamp of its records, in ms.
     pub max_timestamp: i64,
-    /// See [`super::frame::identity_checksum`].
+    /// Its [`identity_checksum`](super::frame::identity_checksum).
     pub seal: u32,
     /// The generation in which it was appended.
     pub generation: u32,
 }
 
-/// Whose rows they are. Each row's checksum begins with it, so that rows of another partition, which a
-/// misdirected write or read brings, are none.
+/// The partition that an index belongs to. It seeds each entry's checksum, so the entries of another partition fail
+/// after a misdirected write or read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Owner(u32);
 
 impl Owner {
-    /// A partition of a cluster.
+    /// The owner for a partition of a cluster.
     pub fn of(cluster: Uuid, partition: PartitionId) -> Owner {
         let index = partition.index.to_be_bytes();
         let identity = [&cluster.0[..], &partition.topic.0, &index].concat();
         Owner(crc32c::crc32c(&identity))
     }
 
-    /// The checksum of a row's other bytes.
+    /// The checksum over the other bytes of an entry.
     pub(crate) fn crc(self, entry: &[u8]) -> u32 {
         crc32c::crc32c_append(self.0, entry)
     }
 }
 
 impl BatchEntry {
-    /// The row's bytes, its own checksum last.
+    /// Appends the entry's bytes, with its checksum last.
     pub fn encode(&self, owner: Owner, out: &mut BytesMut) {
         let start = out.len();
         out.put_u8(ENTRY_VERSION);

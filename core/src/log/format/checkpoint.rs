@@ -1,13 +1,12 @@
-//! The format of a shard's checkpoint log: what its logs were when their frames left the journal.
+//! The format of a shard's checkpoint log, which holds the state of its logs whose frames have left the journal.
 //!
-//! A file is a header and entries. Each write is padded to whole pages, so that the next one touches no page that
-//! counts already. How much of it counts is not in the file: every block of the journal carries a
-//! [`Proof`](super::ring::Proof).
+//! A file is a header followed by entries. Each write is padded to whole pages, so the next one touches no page that
+//! already counts. The file does not say how much of it counts: every journal block carries a
+//! [`Proof`](super::ring::Proof) for that.
 //!
-//! Departures from the design: producers stand in the manifests and not in files of their own, as thousands of those
-//! would each need a sync. And one checksum covers all entries, so damage refuses the start as it does in the ring,
-//! where the design would rebuild the partitions that it hit from their segments. Segments tell neither where a log
-//! starts nor whether its last one is missing, so a broker without peers would serve a guess.
+//! Producer state is part of the manifests, because thousands of snapshot files would each need a sync. One checksum
+//! covers all entries, so damage refuses the start. A log cannot be rebuilt from its segments instead, because they
+//! show neither where it starts nor whether the last one is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,61 +20,62 @@ use crate::log::producer::Producer;
 use crate::log::segment::{OffsetRange, Segment, SegmentName};
 use crate::schema;
 
-/// Magic and version of the file.
+/// The magic number and the version of the file.
 pub const CHECKPOINT_HEADER: &[u8] = b"SEEDLOGC\0\0\0\x01";
-/// The version of entries that is written. All from 1 on are read.
+/// The entry version that this build writes. It reads all from 1 on.
 const VERSION: u8 = 2;
 
 schema! {
-    /// A log up to where its tail begins: all of it, or what has changed since its last manifest.
+    /// A log up to the start of its tail: whole, or as the changes since its last manifest.
     pub struct Manifest {
         /// No earlier manifest is needed.
         whole: bool;
-        /// Frames in blocks before this one are of an earlier replica of the partition.
+        /// Frames in blocks before this one belong to an earlier replica of the partition.
         since: u64;
-        /// Offset at which the tail begins.
+        /// The offset at which the tail begins.
         end: i64;
-        /// Generation of the last batch below `end`. Batches of older ones are below `end`, or were cut off.
+        /// The generation of the last batch below `end`. Batches of older generations are below `end`, or were
+        /// truncated.
         end_generation: u32;
         /// The log's generation.
         generation: u32;
-        /// First offset kept; it may lie in the tail.
+        /// The log start offset. It may lie in the tail.
         log_start: i64;
-        /// Everything below is committed and durable.
+        /// The batches below this offset are committed and durable.
         committed: i64;
-        /// A segment is to begin here.
+        /// A new segment is to begin at this offset.
         roll_at: i64;
-        /// Metadata offset at which the topic was seen.
+        /// The metadata offset at which the topic was last seen.
         seen: i64;
-        /// Folder of the segments.
+        /// The directory of the segments.
         dir: String;
-        /// Of the segments listed before, those with these base offsets stay as they are.
+        /// The segments of the last manifest whose base offsets lie in this range are unchanged.
         unchanged: OffsetRange;
-        /// The segments behind those.
+        /// The segments after those.
         segments: Vec<Segment>;
-        /// What version 1 has in place of the next; empty once it is read.
+        /// Version 1 has this in place of `dropped`. It is empty after decoding.
         dropped_bases: BTreeSet<i64>, until(1);
-        /// Segments whose files are to be removed.
+        /// The segments whose files are to be unlinked.
         dropped: BTreeSet<SegmentName>, since(2);
-        /// First offsets by leader epoch.
+        /// The first offset of each leader epoch.
         epochs: BTreeMap<i32, i64>;
-        /// What could not be read.
+        /// The ranges whose last read failed.
         faulty: Vec<OffsetRange>;
-        /// Ids of producers that are not remembered any more.
+        /// The ids of the producers that were forgotten.
         forgotten: BTreeSet<i64>;
-        /// Producers that have appended, by id.
+        /// The producers that have changed, by id.
         producers: BTreeMap<i64, Producer>;
-        /// The last number that compaction has given to a segment.
+        /// The highest number in the name of a rewritten segment.
         cleanings: u32, since(2);
         /// See [`crate::log::Log::cleaned_to`].
         cleaned_to: i64, since(2);
     }
 
-    /// A partition is gone from this shard, and something of it is left.
+    /// A partition was dropped from this shard, and its removal is not complete.
     pub struct Tombstone {
-        /// A frame that creates it counts only from this block on.
+        /// A `Create` frame of the partition counts only from this block on.
         since: u64;
-        /// Folder to be removed; empty if it moved to another shard.
+        /// The directory to remove. It is empty if the partition has moved to another shard.
         dir: String;
     }
 }
@@ -89,19 +89,19 @@ pub(crate) struct CheckpointPosition {
     pub offset: u64,
 }
 
-/// What the checkpoint log says of one partition.
+/// An entry of the checkpoint log, about one partition.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Entry {
-    /// It is here.
+    /// The partition is hosted.
     Manifest(Box<Manifest>),
-    /// It is gone.
+    /// The partition was dropped.
     Tombstone(Tombstone),
-    /// Nothing is left of it.
+    /// The removal of the partition is complete.
     Removed,
 }
 
 impl Manifest {
-    /// A broker can have written it. Sums are made with its fields, files named by them, and memory taken for them.
+    /// Whether a broker can have written this. Its fields go into sums, file names and allocations.
     fn is_valid(&self) -> bool {
         let mut offsets = [self.log_start, self.end, self.committed, self.cleaned_to]
             .into_iter()
@@ -121,7 +121,7 @@ impl Manifest {
 }
 
 impl Entry {
-    /// Its bytes: kind, version, partition, fields.
+    /// Encodes the kind, the version, the partition and the fields.
     pub fn encode(&self, partition: PartitionId) -> Bytes {
         let mut writer = Writer::new(VERSION.into(), Form::Stored);
         let kind = match self {
@@ -140,7 +140,7 @@ impl Entry {
         writer.into_bytes()
     }
 
-    /// The next entry of bytes that end with a page; `None` after the last.
+    /// Decodes the next entry from bytes that end at a page boundary. Returns `None` after the last.
     ///
     /// # Errors
     /// If neither this build nor an older one can have written it.

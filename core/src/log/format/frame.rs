@@ -1,8 +1,7 @@
-//! Frames: what a journal block holds. Every change of a log since its last checkpoint is one.
+//! The format of frames, which journal blocks hold. Every change to a log since its last manifest is one frame.
 //!
-//! Departure from the design: no frame swaps segments. A new segment comes with its index, which has no bound, and
-//! nothing without a bound may need the ring. A swap is a manifest, which can already replace a log's segments from any
-//! one on; compaction and repair will be the first to write such a one.
+//! No frame swaps segments. A new segment comes with its sparse index, whose size has no bound, and nothing unbounded
+//! may need space in the ring. A swap is recorded by a manifest instead.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -11,66 +10,66 @@ use crate::batch::{crc_over_records, BatchHeader, HEAD_LEN};
 use crate::codec::{Form, Malformed, Reader, Wire};
 use crate::ids::{PartitionId, Uuid};
 
-/// Kind, version, topic id, partition index, generation, length of the body.
+/// The size of a frame header: kind, version, topic id, partition index, generation and body length.
 const HEADER_LEN: usize = 30;
-/// The first of [`batch_pieces`]: the header, two offsets, the seal and the batch's head.
+/// The size of the first of [`batch_pieces`]: the frame header, two offsets, the identity checksum and the batch
+/// header.
 const BATCH_FRONT_LEN: usize = HEADER_LEN + 20 + HEAD_LEN;
-/// Fewer bytes are read sooner than a checksum is moved over them.
+/// Below this size, checksumming the records is faster than combining their batch's CRC.
 const COMBINED_FROM: usize = 4 << 10;
 /// A frame of another version, or of an unknown kind, refuses the start.
 const VERSION: u8 = 1;
 /// The kind of [`JournalRecord::Extent`].
 const EXTENT: u8 = 11;
-/// Folder of all partitions' folders, below the data folder.
+/// The parent of all partition directories, relative to the data directory.
 pub const TOPICS: &str = "topics";
-/// Folder of the metadata log's segments.
+/// The directory of the metadata log's segments.
 pub const METADATA_DIR: &str = "journal/metadata";
-/// No log comes near this offset: one that does was not written by a broker, and sums with it would
-/// overflow.
+/// No log comes near this offset. A larger one was not written by a broker, and could overflow a sum.
 pub const OFFSET_MAX: i64 = i64::MAX / 2;
 
-/// One change of one log.
+/// One change to one log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Frame {
     /// The partition.
     pub partition: PartitionId,
-    /// How often its log had been truncated. Within one generation an offset names one record.
+    /// The number of truncations of the log so far. Within one generation, an offset names one record.
     pub generation: u32,
-    /// What happened.
+    /// The change.
     pub fact: JournalRecord,
 }
 
-/// What a frame says.
+/// The change that a frame records.
 #[derive(Clone, Debug, PartialEq)]
 pub enum JournalRecord {
     /// The partition exists on this shard from here on.
     Create {
-        /// Metadata offset at which its topic was seen: see [`crate::log::Log::topic_seen_at`].
+        /// See [`Log::topic_seen_at`](crate::log::Log::topic_seen_at).
         seen: i64,
-        /// Folder of its segments, below the data folder.
+        /// The directory of its segments, relative to the data directory.
         dir: String,
     },
     /// A record batch was appended.
     Batch {
-        /// The log's end before it. The batch may begin later: that is the only legal gap in a log.
+        /// The log end before the batch. The batch may begin later, which is the only legal gap in a log.
         after: i64,
-        /// Everything below is committed once this frame is durable.
+        /// The batches below this offset are committed once this frame is durable.
         committed: i64,
         /// See [`identity_checksum`].
         seal: u32,
         /// The whole batch.
         batch: Bytes,
     },
-    /// A record batch was appended, and only its head is here. It stands in the files of the last segment, and so do all
-    /// batches between that segment's listed end and this one (`write_through.rs`). Since feature level 3.
+    /// A record batch was appended, and only its header is here. The batch is in the files of the last segment, as are
+    /// all batches between that segment's listed end and this one. Since feature level 3.
     Extent {
-        /// As of a batch.
+        /// As in `Batch`.
         after: i64,
-        /// As of a batch.
+        /// As in `Batch`.
         committed: i64,
-        /// As of a batch.
+        /// As in `Batch`.
         seal: u32,
-        /// Its first [`HEAD_LEN`] bytes.
+        /// The batch header, of [`HEAD_LEN`] bytes.
         head: Bytes,
     },
     /// The log starts at this offset.
@@ -83,17 +82,17 @@ pub enum JournalRecord {
     Roll(i64),
     /// The offsets from the first up to the second cannot be read from their segment.
     Faulty(i64, i64),
-    /// They were read after all.
+    /// These offsets can be read again.
     Readable(i64, i64),
-    /// All batches from this offset on follow once more, so that their earlier blocks can be freed.
+    /// Copies of all batches from this offset on follow, so that their earlier blocks can be freed.
     Carried(i64),
-    /// The partition is gone from this journal, and this folder is to be removed. It is empty if the partition moved
-    /// to another journal.
+    /// The partition is dropped from this journal, and this directory is to be removed. It is empty if the partition
+    /// has moved to another journal.
     Drop(String),
 }
 
-/// A check over a batch's identity: who it belongs to and where it stands. Kafka's CRC covers
-/// neither base offset, length and epoch nor the topic, so a misdirected write passes it.
+/// A checksum that binds a batch to its cluster, partition, generation and offset. Kafka's CRC covers neither the base
+/// offset, length and epoch nor the topic, so a misdirected write would pass it.
 pub fn identity_checksum(
     cluster: Uuid,
     partition: PartitionId,
@@ -113,13 +112,8 @@ pub fn identity_checksum(
     crc32c::crc32c(&identity)
 }
 
-/// A frame's header and these parts of its body, which has `more` bytes behind them.
-fn framed(
-    kind: u8,
-    (partition, generation): (PartitionId, u32),
-    body: &[&[u8]],
-    more: usize,
-) -> Bytes {
+/// Encodes a frame header and these parts of the body. `more` bytes of the body follow in another piece.
+fn framed(kind: u8, partition: PartitionId, generation: u32, body: &[&[u8]], more: usize) -> Bytes {
     let len: usize = body.iter().map(|part| part.len()).sum();
     let mut out = BytesMut::with_capacity(HEADER_LEN + len);
     out.put_slice(&[kind, VERSION]);
@@ -131,38 +125,39 @@ fn framed(
     out.freeze()
 }
 
-/// The frame of a batch, in pieces: a small one with the batch's head, then the records, which are not copied.
+/// The frame of a batch in two pieces: a small one that ends with the batch header, and the records, which are not
+/// copied.
 pub fn batch_pieces(
     partition: PartitionId,
-    row: &BatchEntry,
+    entry: &BatchEntry,
     committed: i64,
     [head, records]: &[Bytes; 2],
 ) -> [Bytes; 2] {
     let body: [&[u8]; 4] = [
-        &row.base.to_be_bytes(),
+        &entry.base.to_be_bytes(),
         &committed.to_be_bytes(),
-        &row.seal.to_be_bytes(),
+        &entry.seal.to_be_bytes(),
         head,
     ];
     [
-        framed(2, (partition, row.generation), &body, records.len()),
+        framed(2, partition, entry.generation, &body, records.len()),
         records.clone(),
     ]
 }
 
-/// This piece of a block is the frame of an extent, or a client's records that look like one.
+/// Whether this piece of a block is an extent frame, or a client's records that look like one.
 pub fn may_be_extent(piece: &[u8]) -> bool {
     piece.len() == BATCH_FRONT_LEN && piece[0] == EXTENT
 }
 
-/// The CRC-32C of frames, each of which is one piece or [`batch_pieces`]. What large records add to it follows from their
-/// batch's own CRC, which was verified when it came.
+/// The CRC-32C of frames, each of which is one piece or [`batch_pieces`]. The share of large records is derived from
+/// their batch's own CRC, which was verified on arrival.
 pub fn checksum(frames: &[Bytes]) -> u32 {
     let (mut crc, mut pieces) = (0, frames.iter());
     while let Some(piece) = pieces.next() {
         crc = crc32c::crc32c_append(crc, piece);
         if let Some((head, records)) =
-            head_of_front(piece).and_then(|it| Some((it, pieces.next()?)))
+            header_of_front(piece).and_then(|it| Some((it, pieces.next()?)))
         {
             crc = match records.len() {
                 len @ COMBINED_FROM.. => crc_over_records(crc, head, len),
@@ -173,8 +168,8 @@ pub fn checksum(frames: &[Bytes]) -> u32 {
     crc
 }
 
-/// The batch's head, if a frame begins with this piece and has its records in the next.
-fn head_of_front(piece: &[u8]) -> Option<&[u8; HEAD_LEN]> {
+/// The batch header, if this piece begins a frame whose records are in the next piece.
+fn header_of_front(piece: &[u8]) -> Option<&[u8; HEAD_LEN]> {
     let alone = ((BATCH_FRONT_LEN - HEADER_LEN) as u32).to_be_bytes();
     let goes_on = piece.len() == BATCH_FRONT_LEN
         && piece[..2] == [2, VERSION]
@@ -182,7 +177,8 @@ fn head_of_front(piece: &[u8]) -> Option<&[u8; HEAD_LEN]> {
     piece.last_chunk().filter(|_| goes_on)
 }
 
-/// This can be a log's folder. What is in it is written and removed, so a forged one must not lead elsewhere.
+/// Whether this can be the directory of a log. Files are written and removed there, so a forged name must not lead
+/// elsewhere.
 pub fn is_log_dir(dir: &str) -> bool {
     let name = dir.strip_prefix(TOPICS).and_then(|it| it.strip_prefix('/'));
     let stays = |name: &str| !matches!(name, "" | "." | "..") && !name.contains(['/', '\0']);
@@ -203,9 +199,9 @@ fn folder(body: &mut Reader) -> Result<String, Malformed> {
 }
 
 impl Frame {
-    /// The frame's bytes.
+    /// Encodes the frame.
     pub fn encode(&self) -> Bytes {
-        let of = |kind, body: &[&[u8]]| framed(kind, (self.partition, self.generation), body, 0);
+        let of = |kind, body: &[&[u8]]| framed(kind, self.partition, self.generation, body, 0);
         let long = |number: &i64| number.to_be_bytes();
         match &self.fact {
             JournalRecord::Create { seen, dir } => of(1, &[&long(seen), dir.as_bytes()]),
@@ -240,7 +236,7 @@ impl Frame {
         }
     }
 
-    /// The next frame.
+    /// Decodes the next frame.
     ///
     /// # Errors
     /// If neither this build nor an older one can have written it.
@@ -374,7 +370,7 @@ mod tests {
 
     #[test]
     fn the_checksum_of_frames_is_that_of_their_bytes() {
-        let row = BatchEntry {
+        let entry = BatchEntry {
             base: 1,
             next: 2,
             position: 0,
@@ -386,7 +382,7 @@ mod tests {
         let of = |batch: &Bytes| {
             batch_pieces(
                 ID,
-                &row,
+                &entry,
                 1,
                 &[batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)],
             )

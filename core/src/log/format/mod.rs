@@ -1,4 +1,5 @@
-//! The formats on disk: the journal, the checkpoint log and the batch index.
+//! The formats on disk: the journal (`ring.rs`, `frame.rs`), the checkpoint log (`checkpoint.rs`) and a segment's batch
+//! index (`batch_index.rs`). `ring_scan.rs` finds the live blocks of a journal at a start.
 
 pub mod batch_index;
 pub mod checkpoint;

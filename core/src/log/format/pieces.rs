@@ -1,4 +1,4 @@
-//! A file that was read in pieces, so that the memory of each goes once nobody needs it.
+//! A file that was read in pieces, so that each piece is freed as soon as nothing refers to it.
 
 use std::ops::Range;
 
@@ -17,19 +17,19 @@ impl From<Bytes> for Pieces {
 }
 
 impl Pieces {
-    /// The next bytes.
+    /// Appends the next piece.
     pub fn push(&mut self, piece: Bytes) {
         self.0.push((self.size(), piece));
     }
 
-    /// Bytes of all.
+    /// The total size.
     pub fn size(&self) -> u64 {
         self.0
             .last()
             .map_or(0, |(at, piece)| at + piece.len() as u64)
     }
 
-    /// These bytes, as far as they are there.
+    /// The bytes in this range, as far as they were read.
     pub fn slices(&self, Range { start, end }: Range<u64>) -> impl Iterator<Item = Bytes> + '_ {
         let first = self
             .0
@@ -40,7 +40,7 @@ impl Pieces {
         })
     }
 
-    /// The page of this number, as far as it is there.
+    /// The page of this number, as far as it was read.
     pub fn page(&self, number: u64) -> Bytes {
         self.slices(number * PAGE..(number + 1) * PAGE)
             .next()

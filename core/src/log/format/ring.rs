@@ -1,12 +1,12 @@
-//! The journal ring: where blocks go, and which room is free.
+//! The format of the journal file, and the ring that decides where the next block goes.
 //!
-//! The file is two header pages and then a ring of 4 KiB pages. A block is a 104-byte header and
-//! frames, padded to whole pages, and never wraps. A block that holds a frame still needed is never
-//! overwritten. The ring starts small and grows at its end while it is not wrapped.
+//! The file is two header pages followed by a ring of 4 KiB pages. A block is a 104-byte header and frames, padded to
+//! whole pages, and never wraps. A block with a frame that is still needed is never overwritten. The ring starts small,
+//! and grows at its end while it is not wrapped.
 //!
-//! The header says how long the file is, so that one cut short is refused: blocks that are gone from its
-//! end would look like blocks that never were. When the ring grows the file does first, then one copy of
-//! the header and then the other say so, and only then the new pages are used.
+//! The file header records the file's length, so that a shortened file is refused: its lost blocks would otherwise look
+//! like blocks that were never written. To grow, the file is extended first, then each header copy is rewritten in
+//! turn, and only then are the new pages used.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use std::collections::VecDeque;
@@ -26,30 +26,30 @@ pub const FILE_MAGIC: u64 = 0x5345_4544_4c4f_474a;
 /// Version of the journal's format: `docs/formats.md`.
 pub const FORMAT_VERSION: u32 = 9;
 
-/// The first bytes of a file.
+/// A prefix of a checkpoint file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Extent {
-    /// How many.
+    /// Its length in bytes.
     pub len: u64,
-    /// Their checksum.
+    /// Its checksum.
     pub crc: u32,
 }
 
-/// How much of the checkpoint log counts. It was synced before a block says so.
+/// The part of the checkpoint log that recovery reads. It was synced before a block records it.
 ///
-/// design.md has a frame for it. In the header, the block that frees others proves what replaces them, so a full
-/// ring is freed with one page.
+/// The proof is in the block header rather than in a frame, so the block that frees others also proves the manifests
+/// that replace them, and one page can free a full ring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Proof {
-    /// Number of the newer file, one up per compaction; 0 before there is any.
+    /// The number of the newer checkpoint file. It rises with each compaction, and is 0 before the first write.
     pub file: u32,
-    /// Of the file before it: nothing, once a compaction is over.
+    /// The valid part of the file before it. It is empty once a compaction is complete.
     pub older: Extent,
-    /// Of the newer file.
+    /// The valid part of the newer file.
     pub newer: Extent,
 }
 
-/// What a block says beside its frames.
+/// The header fields that the writer of a block chooses.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BlockSpec {
     /// See [`BlockHeader::tail`].
@@ -64,25 +64,25 @@ pub struct BlockSpec {
     pub written_ms: i64,
 }
 
-/// Where a live block stands.
+/// The position of a live block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockPlace {
-    /// Sequence, one up per block.
+    /// The sequence number, which rises by one per block.
     pub seq: u64,
     /// First page.
     pub page: u64,
     /// Pages.
     pub pages: u64,
-    /// Wall time when it was written, ms: what it holds was appended no later, and hardly sooner.
+    /// The wall time of its write, in ms. Its batches were appended at most a moment earlier.
     pub written_ms: i64,
 }
 
 /// The header of a block, as written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BlockHeader {
-    /// Which ring: drawn at random when the file was made.
+    /// The id of the ring, drawn at random when the file was created.
     pub ring: u64,
-    /// Sequence.
+    /// The sequence number.
     pub seq: u64,
     /// Payload bytes after the header.
     pub payload: u32,
@@ -90,24 +90,24 @@ pub struct BlockHeader {
     pub payload_crc: u32,
     /// The previous block's [`BlockHeader::link`].
     pub previous: u32,
-    /// Drawn anew at every start: a block that was cut off by an earlier recovery never links to one
-    /// written since, even if both look the same otherwise.
+    /// Drawn at random at every start, so a block that an earlier recovery cut off never links to one written since,
+    /// even if the two are otherwise identical.
     pub incarnation: u64,
     /// Every block up to this sequence was durable when this one was written.
     pub attested: u64,
     /// Blocks before this sequence are no longer needed.
     pub tail: u64,
-    /// What stands in for them.
+    /// The checkpoint entries that replace those blocks.
     pub proof: Proof,
-    /// Blocks after this one may hold what was acknowledged without a sync, for a topic that opted
-    /// out. A clean stop ends with a block that says no.
+    /// Later blocks may hold batches that were acknowledged without a sync, for a topic that opted out. A clean stop
+    /// ends with a block that clears this.
     pub unsynced_acks: bool,
     /// See [`BlockPlace::written_ms`].
     pub written_ms: i64,
 }
 
 impl BlockHeader {
-    /// Its bytes.
+    /// Encodes the header, with its checksum last.
     pub fn encode(&self) -> [u8; BLOCK_HEADER] {
         let mut out = BytesMut::with_capacity(BLOCK_HEADER);
         out.put_u32(BLOCK_MAGIC);
@@ -166,8 +166,8 @@ impl BlockHeader {
         })
     }
 
-    /// What the next block says to name this one as its predecessor: the header's checksum. One over
-    /// the header and that checksum tells little: it has 65,536 values.
+    /// The value by which the next block names this one as its predecessor: the header's checksum. A checksum over the
+    /// header including that checksum would have only 65,536 values.
     pub fn link(&self) -> u32 {
         let bytes = self.encode();
         let (_, crc) = bytes.split_at(BLOCK_HEADER - 4);
@@ -186,24 +186,24 @@ pub fn pages_for(payload: u64) -> u64 {
     (payload + BLOCK_HEADER as u64).div_ceil(PAGE)
 }
 
-/// Who a journal must belong to.
+/// The owner that a journal's file header must name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Owner {
     /// Cluster.
     pub cluster: Uuid,
-    /// Data folder.
+    /// The id of the data directory.
     pub directory: Uuid,
     /// Shard.
     pub shard: u16,
 }
 
-/// Bytes that a file's header begins with in every version, a checksum over them next: an older or a newer
-/// build can tell that it is a journal, whose, and of which version.
+/// The size of the part of the file header that is the same in every version. A checksum follows it, so any build can
+/// tell that the file is a journal, whose it is, and its version.
 pub const FILE_PRELUDE: usize = 54;
-/// Bytes of a file's header, a checksum over all of them next.
+/// The size of the file header. A checksum over all of it follows.
 pub const FILE_HEADER: usize = 66;
 
-/// The file's header page, of a ring of so many pages (the two copies of the header among them).
+/// Encodes the header page of a file of `pages` pages, which includes the two header pages.
 pub fn file_header(ring: u64, pages: u64, owner: &Owner) -> Bytes {
     let mut out = BytesMut::with_capacity(PAGE as usize);
     out.put_u64(FILE_MAGIC);
@@ -237,7 +237,7 @@ pub struct Ring {
 }
 
 impl Ring {
-    /// A ring just made, `capacity` pages long.
+    /// An empty ring in a file of `capacity` pages.
     pub fn fresh(id: u64, capacity: u64) -> Ring {
         Ring {
             id,
@@ -281,18 +281,18 @@ impl Ring {
         &self.live
     }
 
-    /// The file durably has so many pages.
+    /// Records that the file durably has this many pages.
     pub fn grown(&mut self, capacity: u64) {
         self.capacity = self.capacity.max(capacity);
     }
 
-    /// The blocks up to this one are durable, as far as there are any.
+    /// Records that the existing blocks up to `seq` are durable.
     pub fn synced(&mut self, seq: u64) {
         self.durable_seq = seq.clamp(self.durable_seq, self.next_seq - 1);
     }
 
-    /// This block at this page is the newest.
-    pub(in crate::log) fn hold(&mut self, header: &BlockHeader, page: u64, written_ms: i64) {
+    /// Adds this block, at this page, as the newest live one.
+    pub(super) fn hold(&mut self, header: &BlockHeader, page: u64, written_ms: i64) {
         let (seq, pages) = (header.seq, header.pages());
         self.used += pages;
         self.live.push_back(BlockPlace {
@@ -304,12 +304,12 @@ impl Ring {
         (self.next_page, self.next_seq, self.previous) = (page + pages, seq + 1, header.link());
     }
 
-    /// Pages that hold nothing needed; a block may still not fit, as it never wraps.
+    /// The pages without a live block. A block may still not fit, because it never wraps.
     pub fn free_pages(&self) -> u64 {
         (self.capacity - FIRST_PAGE).saturating_sub(self.used)
     }
 
-    /// Free pages in a row: at the head, and those reached by going on at the ring's start.
+    /// The consecutive free pages at the head, and those at the ring's start.
     pub fn free_runs(&self) -> (u64, u64) {
         let Some(oldest) = self.live.front() else {
             return (self.capacity - FIRST_PAGE, 0);
@@ -322,23 +322,23 @@ impl Ring {
         ((oldest.page - self.next_page).saturating_sub(1), 0)
     }
 
-    /// True if blocks of `pages` in all, cut anywhere between frames, leave `reserve` pages free.
+    /// Whether blocks of `pages` in total, split anywhere between frames, leave `reserve` pages free.
     pub fn leaves_free(&self, pages: u64, reserve: u64) -> bool {
         let (at_head, at_start) = self.free_runs();
         let at_once = pages <= at_head && at_head - pages + at_start >= reserve;
         at_once || pages + reserve <= at_start
     }
 
-    /// Pages of the largest block at the head that leaves `reserve` pages free.
+    /// The size in pages of the largest block at the head that leaves `reserve` pages free.
     pub fn largest_block(&self, reserve: u64) -> u64 {
         let (at_head, at_start) = self.free_runs();
         at_head.min((at_head + at_start).saturating_sub(reserve))
     }
 
-    /// The page where a block of `pages` can go now.
+    /// The page at which a block of `pages` can be written now.
     pub fn find_space(&self, pages: u64) -> Option<u64> {
         let Some(oldest) = self.live.front() else {
-            // Nothing is needed: anywhere will do, but not over the newest attestation.
+            // No block is live, so any page will do, except that of the newest attestation.
             let at = if self.next_page + pages <= self.capacity {
                 self.next_page
             } else {
@@ -356,14 +356,14 @@ impl Ring {
         (self.next_page + pages < oldest.page).then_some(self.next_page)
     }
 
-    /// True if growing at the end makes room now.
+    /// Whether pages added at the end could be used now.
     pub fn can_grow(&self) -> bool {
         self.live
             .front()
             .is_none_or(|oldest| self.next_page > oldest.page)
     }
 
-    /// Blocks that were written later than now were so while the wall clock was ahead: they count as written now.
+    /// Sets block times that lie in the future, because the clock was ahead, to now.
     pub fn clamp_future_times(&mut self, now_ms: i64) {
         for block in &mut self.live {
             block.written_ms = block.written_ms.min(now_ms);
@@ -377,7 +377,7 @@ impl Ring {
         block.map(|block| block.written_ms)
     }
 
-    /// Build the next block at `page` from frames; the ring moves past it.
+    /// Builds the next block at `page` and advances the head. Returns its sequence number and its pieces.
     pub fn next_block(
         &mut self,
         page: u64,
@@ -408,7 +408,7 @@ impl Ring {
         (header.seq, pieces)
     }
 
-    /// Blocks before `tail` are no longer needed.
+    /// Frees the blocks before `tail`.
     pub fn release(&mut self, tail: u64) {
         while let Some(block) = self.live.front().filter(|block| block.seq < tail) {
             self.used -= block.pages;

@@ -1,7 +1,7 @@
-//! Reading a journal back: which blocks are there, where the tail is torn, what is damaged.
+//! Scans a journal file at a start: finds its live blocks, and tells a torn tail from damage.
 //!
-//! At most one block is in flight at a time and the next one attests it, so a bad block at or below
-//! the highest attested sequence is damage, and only above it is it torn and cut.
+//! At most one block is in flight at a time, and the next block attests it. A bad block at or below the highest
+//! attested sequence number is therefore damage. Only a bad block above it is torn, and is cut off.
 
 use bytes::{Buf, Bytes};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,36 +17,38 @@ use crate::contract::JournalFault;
 use crate::ids::Uuid;
 use crate::planted::Knobs;
 
-/// What a journal file turned out to be.
+/// The result of [`scan_journal`], with the fault as text.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Recovery {
-    /// A journal: its ring and its blocks.
+    /// A usable journal.
     Journal(Box<Recovered>),
-    /// It cannot be used; the text says why.
+    /// The journal cannot be used, for this reason.
     Unusable(String),
 }
 
-/// A journal read back.
+/// The live contents of a journal.
 #[derive(Clone, Debug)]
 pub struct Recovered {
-    /// The ring, ready to go on.
+    /// The ring, ready for the next block.
     pub ring: Ring,
     /// Its live blocks in order.
     pub blocks: Vec<Payload>,
-    /// What of the checkpoint log they follow.
+    /// The part of the checkpoint log that the blocks build on.
     pub proof: Proof,
-    /// Blocks cut off as torn.
+    /// The number of blocks that were cut off as torn.
     pub torn: u64,
-    /// The pages with their headers, to be erased before anything is said of the logs: a later write that is torn too
-    /// may bring just the sectors that such a block lacks, and the next start would find records that this one has not.
+    /// The pages with the headers of those blocks, which must be erased before the logs are served. A later torn write
+    /// could supply just the sectors that such a block lacks, and the next start would then find records that this one
+    /// did not.
     pub torn_pages: Vec<u64>,
     /// A topic that opted out of syncing may have lost its last acknowledged records.
     pub unsynced_acks: bool,
-    /// Copies of the file's header that are damaged or name fewer pages than there are, the worst first.
+    /// The copies of the file header that are damaged or name too few pages, the worst first.
     pub stale_headers: Vec<u64>,
 }
 
-/// What a live block holds. Its frames are read when they are replayed: all at once they would take as much memory again.
+/// The payload of a live block. Its frames are decoded only when they are replayed, because all at once would double
+/// the memory.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Payload {
     seq: u64,
@@ -54,10 +56,10 @@ pub struct Payload {
 }
 
 impl Payload {
-    /// Its frames, each with the block's sequence.
+    /// Decodes the frames, each with the block's sequence number.
     ///
     /// # Errors
-    /// Why one of them cannot be read.
+    /// The reason why a frame cannot be decoded.
     pub fn frames(self) -> Result<Vec<(u64, Frame)>, String> {
         let (seq, mut frames) = (self.seq, Vec::new());
         let bytes = match &self.slices[..] {
@@ -75,7 +77,7 @@ impl Payload {
 }
 
 impl Recovered {
-    /// The frames of all blocks that have no bad one: for tests and fuzzers.
+    /// For tests and fuzzers: the frames of all blocks that decode completely.
     pub fn frames(&self) -> Vec<(u64, Frame)> {
         self.blocks
             .iter()
@@ -183,11 +185,11 @@ pub fn scan_journal(file: &Pieces, owner: Owner, knobs: &Knobs) -> Result<Recove
     )
 }
 
-/// Blocks by sequence. Two may carry the same one: a block cut off by an earlier recovery, and the
-/// one written in its stead.
+/// Block headers and their pages by sequence number. Two may share one: a block that an earlier recovery cut off, and
+/// its replacement.
 type Blocks = BTreeMap<u64, Vec<(BlockHeader, u64)>>;
 
-/// Every block header of this ring, wherever it stands.
+/// Finds every block header of this ring.
 fn scan(file: &Pieces, ring: u64, capacity: u64) -> Blocks {
     let mut blocks = Blocks::new();
     for page in FIRST_PAGE..capacity {
@@ -221,16 +223,16 @@ struct Chain {
     attested: u64,
 }
 
-/// No journal comes near this sequence: a block that says so is forged, and the next would overflow.
+/// No journal comes near this sequence number. A larger one is forged, and could overflow.
 const SEQ_MAX: u64 = u64::MAX / 2;
-/// Blocks may say that they lie over each other: stale ones do over newer ones, hardly any twice. More
-/// payload than so many times the file is forged, and would take for ever to be checked.
+/// Stale headers may claim pages of newer blocks, but hardly ever twice. A total payload above this multiple of the
+/// file size is forged, and would take too long to check.
 const OVERLAP_MAX: u64 = 16;
 
-/// The newest block whose whole run, from the tail it names up to itself, is there and linked.
+/// Finds the newest block whose whole run, from the tail that it names up to itself, is intact and linked.
 ///
-/// A block above the highest attested sequence without such a run was never promised: it is torn, or
-/// was cut off by an earlier recovery. One at or below it is damage.
+/// A block without such a run was never promised if it is above the highest attested sequence number: it is torn, or an
+/// earlier recovery cut it off. At or below that number it is damage.
 fn chain(file: &Pieces, blocks: &Blocks, knobs: &Knobs) -> Result<Chain, JournalFault> {
     let headers = || blocks.values().flatten().map(|(header, _)| header);
     let attested = headers().map(|header| header.attested).max().unwrap_or(0);
@@ -244,14 +246,14 @@ fn chain(file: &Pieces, blocks: &Blocks, knobs: &Knobs) -> Result<Chain, Journal
     }
     let runs = Runs::new(file, blocks);
     let damaged = |seq| JournalFault::BlockDamaged { seq, attested };
-    // Only the blocks that are there are gone through: the numbers between them may be any.
+    // This visits only existing blocks, because the gaps between their numbers may be huge.
     for (&seq, here) in blocks.range(1..).rev() {
         if seq < attested && !planted!(knobs, DamageTakenForTornTail) {
             return Err(damaged(attested));
         }
         let whole = (0..here.len()).filter(|index| runs.gap(seq, *index).is_none());
         let whole = whole.filter(|index| runs.counts(seq, *index));
-        // Of two that fit, neither was attested; the later one knew more to be durable.
+        // If two blocks fit, neither was attested. The later one attests more.
         if let Some(newest) = whole.max_by_key(|index| here[*index].0.attested) {
             let mut live = runs.live(seq, newest);
             if planted!(knobs, TrustStaleClosingBlock) {
@@ -285,7 +287,7 @@ fn chain(file: &Pieces, blocks: &Blocks, knobs: &Knobs) -> Result<Chain, Journal
     })
 }
 
-/// The pages at which blocks after `seq` begin. What looks like a header inside a live block is its payload.
+/// The pages at which blocks after `seq` begin. What looks like a header inside a live block is payload.
 fn headers_after(blocks: &Blocks, seq: u64, live: &[(BlockHeader, u64)]) -> Vec<u64> {
     let later = blocks.range(seq + 1..).flat_map(|(_, here)| here);
     let mut pages = BTreeSet::from_iter(later.map(|(_, page)| *page));
@@ -295,13 +297,13 @@ fn headers_after(blocks: &Blocks, seq: u64, live: &[(BlockHeader, u64)]) -> Vec<
     Vec::from_iter(pages)
 }
 
-/// How far down each block is linked to whole ones. Found once for all, in ascending order, so that a
-/// long run which is broken at its start is not walked again from each of its blocks.
+/// How far back each block links to intact blocks. This is computed once in ascending order, so a long run that is
+/// broken at its start is not walked again from each of its blocks.
 struct Runs<'a> {
     blocks: &'a Blocks,
-    /// The block of a sequence with this [`BlockHeader::link`] that counts, as a place in its list.
+    /// For a sequence number and a [`BlockHeader::link`], the index of the block that counts.
     links: BTreeMap<(u64, u32), usize>,
-    /// Lowest sequence of the unbroken run that ends in a block; none if it is not whole itself.
+    /// The lowest sequence number of the unbroken run that ends in each block. `None` if the block itself is damaged.
     floors: BTreeMap<(u64, usize), Option<u64>>,
 }
 
@@ -319,8 +321,8 @@ impl<'a> Runs<'a> {
                 let whole = is_whole(file, header, *page);
                 let floor = whole.then_some(below.unwrap_or(seq));
                 runs.floors.insert((seq, index), floor);
-                // Of two that look the same, as after a misdirected write, a whole one counts, and
-                // best the one that stands where the block before it ends.
+                // Of two identical headers, as after a misdirected write, an intact block counts, and preferably the
+                // one that begins where its predecessor ends.
                 let stands = |index: usize| match (runs.floors.get(&(seq, index)), here.get(index))
                 {
                     (Some(Some(_)), Some((_, page))) => 1 + u8::from(runs.follows(before, *page)),
@@ -336,13 +338,13 @@ impl<'a> Runs<'a> {
         runs
     }
 
-    /// A block at this page stands where the one before it ends, or at the ring's start.
+    /// Whether a block at this page begins where its predecessor ends, or at the ring's start.
     fn follows(&self, before: Option<(u64, usize)>, page: u64) -> bool {
         let before = before.and_then(|(seq, index)| self.blocks.get(&seq)?.get(index));
         before.is_some_and(|(header, at)| page == at + header.pages() || page == FIRST_PAGE)
     }
 
-    /// Of blocks that look the same, this is the one that counts.
+    /// Whether this is the block that counts among those with identical headers.
     fn counts(&self, seq: u64, index: usize) -> bool {
         let header = self.blocks.get(&seq).and_then(|here| here.get(index));
         let link = header.map(|(header, _)| (seq, header.link()));
@@ -383,7 +385,7 @@ impl<'a> Runs<'a> {
     }
 }
 
-/// Blocks of a ring stand one after the other, and begin again at its start at most once.
+/// Whether the blocks follow each other in the file, and wrap to its start at most once.
 fn are_in_a_ring(live: &[(BlockHeader, u64)]) -> bool {
     let end = |(header, page): &(BlockHeader, u64)| page + header.pages();
     let back = live.windows(2).filter(|pair| pair[1].1 < end(&pair[0]));

@@ -1,6 +1,4 @@
-//! A log and the journal: the frames of its changes, and which blocks it needs.
-//!
-//! It needs the blocks of its tail, and those of all other frames until a manifest says the same.
+//! Builds the journal frames for a log's changes, and tracks which journal blocks the log needs.
 
 use bytes::Bytes;
 
@@ -11,7 +9,7 @@ use crate::metadata::TopicConfig;
 use crate::planted::Knobs;
 
 impl Log {
-    /// Where it ends now.
+    /// The current generation and end.
     pub fn position(&self) -> Position {
         Position {
             generation: self.generation,
@@ -19,7 +17,7 @@ impl Log {
         }
     }
 
-    /// The end of what is left of the log as it was then.
+    /// The end of what remains of the log as it was at `then`.
     fn end_of(&self, then: Position) -> i64 {
         if then.generation == self.generation || planted!(self, StaleBlockCoversNewBatches) {
             return then.end.min(self.log_end);
@@ -31,7 +29,7 @@ impl Log {
             .min(self.tail.get(later).map_or(self.log_end, |it| it.row.base))
     }
 
-    /// The frame that says this of it.
+    /// Encodes a record of this log as a frame.
     pub fn frame(&self, fact: JournalRecord) -> Bytes {
         let (partition, generation) = (self.id, self.generation);
         Frame {
@@ -42,7 +40,7 @@ impl Log {
         .encode()
     }
 
-    /// The frame of a batch that is in the tail.
+    /// The frame of a tail batch: an extent if it was written through, and otherwise the whole batch.
     pub(in crate::log) fn frame_of(&self, batch: &TailBatch) -> [Bytes; 2] {
         let committed = self.committed.min(batch.row.next);
         let committed = if planted!(self, RecoveredTailIsCommitted) {
@@ -66,7 +64,7 @@ impl Log {
         [extent.encode(), Bytes::new()]
     }
 
-    /// The frame of the batch that it ended with then, if that is still there and is written through.
+    /// The extent of the batch that ended the log at `then`, if that batch is still there and was written through.
     pub(crate) fn extent_of(&self, then: Position) -> Option<[Bytes; 2]> {
         let at = self.tail.binary_search_by_key(&then.end, |it| it.row.next);
         let batch = &self.tail[at.ok()?];
@@ -74,7 +72,7 @@ impl Log {
             .then(|| self.frame_of(batch))
     }
 
-    /// The frames that repeat its tail.
+    /// The frames that copy the tail to the journal's head.
     pub(crate) fn carried_frames(&self) -> Vec<Bytes> {
         let mut frames = vec![self.frame(JournalRecord::Carried(self.tail_start()))];
         frames.extend(self.tail.iter().flat_map(|it| self.frame_of(it)));
@@ -88,23 +86,22 @@ impl Log {
         frames
     }
 
-    /// Those frames are staged.
+    /// Whether those frames are staged.
     pub(crate) fn is_carrying(&self) -> bool {
         self.persisted.is_carrying
     }
 
-    /// Those frames are staged, or are not any more.
     pub(crate) fn set_carrying(&mut self, carrying: bool) {
         self.persisted.is_carrying = carrying;
     }
 
-    /// This journal has it from block `seq` on.
+    /// Records that the log's first frame in this journal is in block `seq`.
     pub fn begins_in(&mut self, seq: u64) {
         self.persisted.first_seq = seq;
         self.needs_block(seq);
     }
 
-    /// Block `seq` says something of it that no manifest does.
+    /// Records that block `seq` holds a change that no manifest has yet.
     pub(crate) fn needs_block(&mut self, seq: u64) {
         self.persisted.uncheckpointed_seq = Some(
             self.persisted
@@ -113,17 +110,17 @@ impl Log {
         );
     }
 
-    /// The batches that were staged up to there are in block `seq`.
+    /// Records that the staged batches up to `to` are in block `seq`.
     pub(crate) fn place_batches(&mut self, seq: u64, to: Position) {
         let end = self.end_of(to);
-        // A block may have 25,000 batches of one partition: the tail is not walked for each.
+        // A block may hold tens of thousands of batches of one partition, so the tail is not walked for each.
         let staged = self.tail.count_up_to(end);
         let staged = self.tail.range_mut(..staged).rev();
         let fresh = staged.take_while(|batch| batch.seq == 0);
         fresh.for_each(|batch| batch.seq = seq);
     }
 
-    /// The tail up to there is in block `seq`, whatever of it was in others.
+    /// Records that the tail up to `to` was carried into block `seq`.
     pub(crate) fn place_carried(&mut self, seq: u64, to: Position) {
         let carried = 0..self.tail.count_up_to(self.end_of(to));
         let carried = if planted!(self, CarriedBatchInOldBlock) {
@@ -137,7 +134,7 @@ impl Log {
         self.persisted.is_carrying = false;
     }
 
-    /// Everything up to there is durable.
+    /// Advances the durable end.
     pub fn made_durable(&mut self, to: Position) {
         self.durable_end = self.durable_end.max(self.end_of(to));
         if planted!(self, DurableEndGoesBack) {
@@ -145,34 +142,34 @@ impl Log {
         }
     }
 
-    /// Everything up to there is written, and counts without a sync.
+    /// Advances the end of the batches that count without a sync.
     pub(crate) fn made_written(&mut self, to: Position) {
         self.written_end = self.written_end.max(self.end_of(to));
     }
 
-    /// What it holds below `end` is committed once it counts as held, and is never cut off.
+    /// Advances [`Log::committed`]. No truncation goes below it.
     pub fn advance_committed(&mut self, end: i64) {
         self.committed = self.committed.max(end);
     }
 
-    /// A frame is staged that has the log start at `offset`.
+    /// Records that a frame with this log start is staged.
     pub(crate) fn start_staged(&mut self, offset: i64) {
         self.pending_start = self.pending_start.max(offset);
     }
 
-    /// A leader epoch begins at its end. Returns what the journal is to say.
+    /// Begins a leader epoch at the log end. Returns the record for the journal.
     pub(crate) fn begin_epoch(&mut self, epoch: i32) -> JournalRecord {
         self.assign_epoch(epoch, self.log_end);
         JournalRecord::EpochStart(epoch, self.log_end)
     }
 
-    /// The next batch begins a segment. Returns what the journal is to say.
+    /// Makes the next batch begin a segment. Returns the record for the journal.
     pub(crate) fn roll(&mut self) -> JournalRecord {
         self.writer.set_roll_at(self.log_end);
         JournalRecord::Roll(self.log_end)
     }
 
-    /// These offsets are `faulty`, or could be read. Returns what the journal is to say, if that is news.
+    /// Marks a range as faulty or as readable. Returns the record for the journal if that has changed anything.
     pub(crate) fn mark_range(&mut self, range: OffsetRange, faulty: bool) -> Option<JournalRecord> {
         let record = if faulty {
             JournalRecord::Faulty
@@ -184,7 +181,7 @@ impl Log {
             .then(|| record(range.from, range.to))
     }
 
-    /// Its topic has these configs.
+    /// Applies the topic's config.
     pub(crate) fn configure(&mut self, config: TopicConfig, knobs: Knobs) {
         if self.config.opts_out_of_syncing() && config != self.config {
             self.opted_out_below = self.log_end;
@@ -192,16 +189,16 @@ impl Log {
         (self.config, self.knobs) = (config, knobs);
     }
 
-    /// The metadata at this offset has its topic; `None` if metadata has gone back to before it, which will be further
-    /// one day and say no more about it then. True if that makes it owe a manifest: a start must know whether
-    /// metadata can tell of its deletion.
+    /// Sets [`Log::topic_seen_at`], where `None` means that the metadata was rolled back. Returns true if the log
+    /// enters or leaves that state. It then needs a manifest, because the next start must know whether an image can
+    /// prove its deletion.
     pub(crate) fn set_topic_seen_at(&mut self, offset: Option<i64>) -> bool {
         let changes = (self.topic_seen_at == i64::MAX) != offset.is_none();
         self.topic_seen_at = offset.unwrap_or(i64::MAX);
         changes
     }
 
-    /// The block with the first batch of its tail, unless that is only staged.
+    /// The block with the first batch of the tail, unless that batch is only staged.
     pub fn tail_seq(&self) -> Option<u64> {
         self.tail
             .front()
@@ -209,7 +206,7 @@ impl Log {
             .filter(|seq| *seq > 0)
     }
 
-    /// Oldest journal block this log still needs.
+    /// The oldest journal block that this log needs.
     pub fn oldest_seq(&self) -> Option<u64> {
         let unlisted = self
             .persisted
@@ -221,17 +218,17 @@ impl Log {
             .min()
     }
 
-    /// Its first block in this journal; 0 until that is durable.
+    /// The log's first block in this journal, or 0 until that block is durable.
     pub fn first_seq(&self) -> u64 {
         self.persisted.first_seq
     }
 
-    /// The oldest block that a manifest would free it of.
+    /// The oldest block that the log's next manifest would free.
     pub fn uncheckpointed_seq(&self) -> Option<u64> {
         self.persisted.uncheckpointed_seq
     }
 
-    /// Number of the checkpoint file with its last manifest; 0 if there is none.
+    /// The number of the checkpoint file with the log's last manifest, or 0.
     pub fn checkpoint_file(&self) -> u32 {
         self.persisted.checkpoint_file
     }

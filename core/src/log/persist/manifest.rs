@@ -1,14 +1,14 @@
-//! Manifests: a log as of the beginning of its tail, for the checkpoint log. A start reads them and the journal, and
-//! scans no segment.
+//! Builds and adopts manifests. A manifest describes a log up to the start of its tail, so that recovery scans no
+//! segment.
 //!
-//! A manifest holds only what is committed and durable, so it is true whichever staged frames a crash takes, and no
+//! It holds only committed, durable state. It is therefore true whichever staged frames a crash loses, and no
 //! truncation reaches into it.
 
 use crate::log::format::checkpoint::Manifest;
 use crate::log::{Log, OffsetRange};
 
 impl Log {
-    /// All of it, or what has changed since the last one.
+    /// A `whole` manifest, or one with the changes since the last.
     pub fn manifest(&self, whole: bool) -> Manifest {
         let end = self.tail_start();
         let from = self.segments.first().map_or(end, |it| it.base);
@@ -59,8 +59,8 @@ impl Log {
         manifest
     }
 
-    /// Its next manifest, for the checkpoint file of this number, and the oldest block that is needed until that is
-    /// durable. The first one in a file is whole.
+    /// The log's next manifest for the checkpoint file of this number, and the oldest block that is needed until it is
+    /// synced. The first manifest in each file is whole.
     pub fn checkpoint(&mut self, file: u32) -> (Manifest, Option<u64>) {
         let manifest = self.manifest(self.persisted.checkpoint_file != file);
         self.checkpointed_in(file);
@@ -83,8 +83,8 @@ impl Log {
         self.producers.table_mut().checkpointed();
     }
 
-    /// Take over a manifest from the checkpoint file of this number; a whole one into an empty log. Whether all fits
-    /// together is for [`Log::find_inconsistency`] to say.
+    /// Applies a manifest from the checkpoint file of this number. A whole one needs an empty log.
+    /// [`Log::find_inconsistency`] checks the result.
     pub fn adopt_manifest(&mut self, manifest: Manifest, file: u32) {
         let OffsetRange { from, to } = manifest.unchanged;
         self.segments
@@ -108,7 +108,7 @@ impl Log {
         self.checkpointed_in(file);
     }
 
-    /// Bytes of a whole manifest, near enough.
+    /// The approximate size of a whole manifest.
     pub fn manifest_bytes(&self) -> u64 {
         let segments = self
             .segments
@@ -117,7 +117,7 @@ impl Log {
         (160 + self.dir.len() + segments.sum::<usize>() + self.producers().stored() * 100) as u64
     }
 
-    /// This whole manifest lists the records that this log has, all of them.
+    /// Whether this whole manifest lists exactly the records of this log.
     pub fn matches_manifest(&self, manifest: &Manifest) -> bool {
         let own = (self.log_start, self.log_end, &self.segments, &self.dir);
         self.tail.is_empty()

@@ -1,8 +1,9 @@
-//! Replay: a log from its last manifest and the frames that are still in the journal.
+//! Replays a log's journal frames on top of its last manifest.
 //!
-//! The journal begins wherever some log needs it to, so this one finds frames that its manifest holds already, and
-//! the later part of batches that were cut off or carried forward. The first change nothing. The second leave a hole
-//! that a later frame must close: if none does, records are missing and the start is refused.
+//! The journal begins at the oldest block that any log needs. A log therefore also finds frames that its manifest
+//! already covers, which change nothing. It may also find only the later ones of batches that were truncated or carried
+//! forward. These leave a hole that a later frame must close. If none does, records are missing and the start is
+//! refused.
 
 use bytes::Bytes;
 
@@ -11,10 +12,10 @@ use crate::log::format::frame::{identity_checksum, JournalRecord, OFFSET_MAX};
 use crate::log::{Log, OffsetRange};
 
 impl Log {
-    /// A frame of this generation in block `seq`. Whether the log exists is not its own matter.
+    /// Applies a record from block `seq`. The caller handles `Create` and `Drop`.
     ///
     /// # Errors
-    /// If a batch is damaged, of another place, or overlaps the one before it.
+    /// If a batch is damaged, fails its identity checksum, or overlaps the one before it.
     pub fn replay(
         &mut self,
         seq: u64,
@@ -126,7 +127,7 @@ impl Log {
         Ok(())
     }
 
-    /// All frames are replayed, and [`Log::find_inconsistency`] has found nothing.
+    /// Completes recovery, after all frames are replayed and [`Log::find_inconsistency`] has found nothing.
     pub fn open(&mut self, now_ms: i64) {
         if !planted!(self, ReplaySkipsProducerTable) {
             self.rebuild_producers(now_ms);

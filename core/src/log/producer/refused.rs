@@ -1,9 +1,9 @@
-//! Batches of idempotent producers that were refused, and that it sends again.
+//! Remembers the refused batches that idempotent producers will send again.
 //!
-//! A producer that the log does not know, or has forgotten since, may begin at any sequence ([`super::table::Producers::check_sequence`]). It
-//! has up to five batches under way: were the first refused for want of room and the second taken, the first
-//! could never be taken any more, and librdkafka would report it as delivered when it hears of the second.
-//! Nothing of this is durable: with its connection a client's later batches are gone too.
+//! An unknown or forgotten producer may begin at any sequence, and has up to five batches in flight. If the first were
+//! refused for lack of space and the second accepted, the first could never be accepted, and librdkafka would report it
+//! as delivered together with the second. This state is not durable, because a client's later batches are lost with its
+//! connection.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -11,22 +11,23 @@ use std::collections::BTreeMap;
 use crate::batch::BatchHeader;
 use crate::limits::PRODUCERS_MAX;
 
-/// Clients send again within seconds, and give up after two minutes (`delivery.timeout.ms`): this many looks of
-/// retention later nobody does.
+/// A refusal is forgotten after this many retention scans. Clients retry within seconds, and give up after two minutes
+/// (`delivery.timeout.ms`).
 const TICKS_MAX: u32 = 36;
 
-/// What is owed by one producer.
+/// The first batch that one producer must send again.
 #[derive(Clone, Copy, Debug)]
 struct Owed {
     epoch: i16,
-    /// The lowest sequence.
+    /// Its base sequence.
     sequence: i32,
-    /// Which refusal in all was its last, and how often retention had looked by then.
+    /// The number of the producer's last refusal among all refusals. `tick` is the retention scan in which that
+    /// happened.
     serial: u64,
     tick: u32,
 }
 
-/// By producer id, the latest if they are too many.
+/// The refusals of one partition by producer id. If there are too many, the latest stay.
 #[derive(Clone, Debug, Default)]
 pub struct Refused {
     owed: BTreeMap<i64, Owed>,
@@ -35,7 +36,7 @@ pub struct Refused {
 }
 
 impl Refused {
-    /// This batch was refused, and its producer is to send it again.
+    /// Records that this batch was refused with a retriable error.
     pub fn record(&mut self, header: &BatchHeader) {
         self.serial += 1;
         let refused = Owed {
@@ -56,7 +57,7 @@ impl Refused {
         }
     }
 
-    /// Forget the tenth that was refused longest ago, and one at least: finding it takes a look at all.
+    /// Forgets the oldest tenth, and at least one. Finding them takes a pass over all.
     pub fn forget_oldest(&mut self) {
         let mut serial: Vec<u64> = self.owed.values().map(|owed| owed.serial).collect();
         serial.sort();
@@ -65,12 +66,12 @@ impl Refused {
         }
     }
 
-    /// How many producers owe a batch.
+    /// The number of producers that must resend a batch.
     pub fn count(&self) -> usize {
         self.owed.len()
     }
 
-    /// An earlier batch of this one's producer was refused and has not come again.
+    /// Whether an earlier batch of the same producer was refused and has not been resent.
     pub fn has_before(&self, header: &BatchHeader) -> bool {
         let owed = self.owed.get(&header.producer_id);
         owed.is_some_and(|owed| {
@@ -78,7 +79,7 @@ impl Refused {
         })
     }
 
-    /// This very batch is the first that its producer owes.
+    /// Whether this is the batch that its producer must resend first.
     pub fn is_first(&self, header: &BatchHeader) -> bool {
         let owed = self.owed.get(&header.producer_id);
         owed.is_some_and(|it| {
@@ -86,7 +87,7 @@ impl Refused {
         })
     }
 
-    /// Retention looks at the partition, as it does every few seconds: what nobody sends again is forgotten.
+    /// Ages the refusals by one retention scan, and forgets those that nobody has resent.
     pub fn tick(&mut self) {
         self.ticks = self.ticks.wrapping_add(1);
         let ticks = self.ticks;
@@ -94,18 +95,18 @@ impl Refused {
             .retain(|_, owed| ticks.wrapping_sub(owed.tick) <= TICKS_MAX);
     }
 
-    /// Nothing is owed.
+    /// Whether no producer must resend a batch.
     pub fn is_empty(&self) -> bool {
         self.owed.is_empty()
     }
 
-    /// A batch of this producer is in the log: from here on its sequences tell what comes next.
+    /// Forgets a producer that has appended a batch. The producer table checks its sequences from now on.
     pub fn forget(&mut self, producer_id: i64) {
         self.owed.remove(&producer_id);
     }
 }
 
-/// Sequences go on with 0 after the largest: of two the first is the one from which the way to the other is shorter.
+/// Compares sequences, which wrap to 0 after the largest, by the shorter distance.
 fn comes_before(one: i32, other: i32) -> bool {
     let way = other.wrapping_sub(one) & i32::MAX;
     way > 0 && way < i32::MAX / 2

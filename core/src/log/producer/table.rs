@@ -1,5 +1,5 @@
-//! Idempotent producers: what each one appended last, so that a resent batch is recognised
-//! (KIP-98, `ProducerStateManager.java`).
+//! The producer table of a partition. It remembers each idempotent producer's last batches, so that a retry is
+//! recognised as a duplicate (KIP-98, Kafka's `ProducerStateManager`).
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use crate::error_code::ErrorCode;
 use crate::limits::PRODUCERS_MAX;
 use crate::schema;
 
-/// Batches remembered per producer: as many as a client keeps in flight.
+/// The batches remembered per producer: as many as a client keeps in flight.
 pub const PRODUCER_WINDOW: usize = 5;
 
 schema! {
@@ -35,7 +35,7 @@ impl Appended {
     }
 }
 
-/// What is remembered of one producer: between one and [`PRODUCER_WINDOW`] batches of its newest epoch.
+/// The state of one producer: between one and [`PRODUCER_WINDOW`] batches of its newest epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Producer {
     pub(super) epoch: i16,
@@ -43,7 +43,7 @@ pub struct Producer {
     window: Vec<Appended>,
 }
 
-/// A window is counted with one byte.
+/// The window's length is stored in one byte.
 impl Wire for Producer {
     const TYPE: Type = Type::Other(27);
 
@@ -72,7 +72,7 @@ impl Wire for Producer {
 }
 
 impl Producer {
-    /// It has appended this batch at this wall time.
+    /// Records a batch that was appended at this wall time.
     pub fn record(&mut self, header: &BatchHeader, now_ms: i64) {
         if self.epoch != header.producer_epoch {
             self.window.clear();
@@ -81,7 +81,7 @@ impl Producer {
         if self.window.len() == PRODUCER_WINDOW {
             self.window.remove(0);
         }
-        // There may be a million of them: room for eight would be 48 MB more.
+        // There may be a million producers, and a capacity of eight would take 48 MB more.
         self.window.reserve_exact(1);
         self.window.push(Appended {
             first_sequence: header.base_sequence,
@@ -102,43 +102,42 @@ impl Producer {
         })
     }
 
-    /// Offset after its last batch.
+    /// The offset after its last batch.
     fn end(&self) -> i64 {
         self.window.last().map_or(0, |batch| batch.next_offset())
     }
 }
 
-/// What the table says of a batch that wants in.
+/// The result of checking a batch's producer epoch and sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SequenceCheck {
-    /// Append it.
+    /// The batch may be appended.
     Next,
-    /// It is here already, at these offsets (first, after the last).
+    /// The batch is already in the log, with this base offset and next offset.
     Duplicate(i64, i64),
-    /// Refuse it.
+    /// The batch is refused with this code.
     Refused(ErrorCode),
 }
 
-/// The producer table of one partition: a fold of its batches, kept apart at the beginning of the tail. A checkpoint
-/// holds the first part, and a truncation folds the second anew.
+/// The producer table, in two parts that meet at the start of the tail. A manifest stores the first part, and a
+/// truncation rebuilds the second.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Producers {
-    /// As of the beginning of the tail.
+    /// The state at the start of the tail.
     table: BTreeMap<i64, Producer>,
-    /// Those with a batch in the tail, as of the log's end.
+    /// The state at the log end, for the producers that have a batch in the tail.
     recent: BTreeMap<i64, Producer>,
-    /// Who has changed in `table`, or left it, since the last manifest.
+    /// The producers that have changed in `table`, or left it, since the last manifest.
     changed: BTreeSet<i64>,
-    /// Nobody was last seen before this time, ms, if that is known: until then `expire` looks at none.
+    /// A lower bound of all last-seen times, if known. It lets `expire` skip its scan.
     oldest_ms: Option<i64>,
 }
 
 impl Producers {
-    /// May this batch be appended? (`ProducerAppendInfo.checkSequence`; Kafka 4.3 never answers
-    /// DUPLICATE_SEQUENCE_NUMBER.)
+    /// Checks a batch like Kafka's `ProducerAppendInfo.checkSequence`, which never answers DUPLICATE_SEQUENCE_NUMBER.
     pub fn check_sequence(&self, header: &BatchHeader) -> SequenceCheck {
-        // Of a producer that idled past its expiry, or whose topic is a new one of its old name, any
-        // sequence is the next: it has no way to know, and refused it would never come back.
+        // An unknown producer may begin at any sequence. It may have expired, or its topic may have been recreated, and
+        // it could not recover from a refusal.
         let Some(producer) = self.get(header.producer_id) else {
             return SequenceCheck::Next;
         };
@@ -157,15 +156,15 @@ impl Producers {
                 last.is_none_or(|batch| sequence_after(batch.last_sequence(), 1) == first)
             }
         };
-        // A gap; a repeat that is no longer remembered; or a part of it is old and a part is new, and
-        // a client that is told of a duplicate would count the new part as written.
+        // The batch leaves a gap, repeats a forgotten batch, or is partly new. A client would take a partly new
+        // "duplicate" as written.
         match fits {
             true => SequenceCheck::Next,
             false => SequenceCheck::Refused(ErrorCode::OutOfOrderSequenceNumber),
         }
     }
 
-    /// All that is known of its producer lies below `start`, and this batch is a later one.
+    /// Whether all known batches of the producer lie below `start`, and this batch is a later one.
     pub fn is_beyond_deleted(&self, header: &BatchHeader, start: i64) -> bool {
         self.get(header.producer_id).is_some_and(|it| {
             let last = it.window.last().map_or(0, Appended::last_sequence);
@@ -174,19 +173,19 @@ impl Producers {
         })
     }
 
-    /// This producer has appended, and that is remembered.
+    /// Whether the table has this producer.
     pub fn knows(&self, producer_id: i64) -> bool {
         self.get(producer_id).is_some()
     }
 
-    /// This is the last batch of a producer that is remembered, in the log or as of the beginning of its tail.
-    pub(in crate::log) fn last_is(&self, header: &BatchHeader) -> bool {
+    /// Whether this is its producer's last batch before the tail.
+    pub(crate) fn last_is(&self, header: &BatchHeader) -> bool {
         self.table
             .get(&header.producer_id)
             .is_some_and(|it| it.end() == header.next_offset())
     }
 
-    /// As DescribeProducers tells them.
+    /// The producers as DescribeProducers lists them.
     pub fn described(&self) -> Vec<ActiveProducer> {
         let older = self
             .table
@@ -207,7 +206,7 @@ impl Producers {
         self.recent.get(&id).or_else(|| self.table.get(&id))
     }
 
-    /// A batch was appended.
+    /// Records an appended batch.
     pub fn record(&mut self, header: &BatchHeader, now_ms: i64) {
         self.oldest_ms = self.oldest_ms.map(|oldest| oldest.min(now_ms));
         let before = || {
@@ -222,15 +221,15 @@ impl Producers {
             .record(header, now_ms);
     }
 
-    /// Forget what the tail has added.
-    pub(in crate::log) fn rewind(&mut self) {
+    /// Forgets the state that comes from the tail.
+    pub(crate) fn rewind(&mut self) {
         self.recent.clear();
     }
 
-    /// These batches leave the tail, which begins at `end` from now on.
-    pub(in crate::log) fn advance(&mut self, headers: impl Iterator<Item = BatchHeader>, end: i64) {
+    /// Moves the batches that leave the tail into `table`. The tail begins at `end` from now on.
+    pub(crate) fn advance(&mut self, headers: impl Iterator<Item = BatchHeader>, end: i64) {
         let stored = self.table.len();
-        // Who has no batch left in the tail is taken over as a whole.
+        // A producer with no batch left in the tail moves as a whole.
         for (id, producer) in std::mem::take(&mut self.recent) {
             if producer.end() > end {
                 self.recent.insert(id, producer);
@@ -248,20 +247,20 @@ impl Producers {
                     .record(&header, recent.last_seen_ms);
             }
         }
-        // Ids come in order, which leaves the nodes of a tree half empty. One that is built at once has them full.
+        // Ascending ids leave the B-tree's nodes half empty. A rebuild fills them.
         if self.table.len() > stored + stored / 8 {
             self.table = std::mem::take(&mut self.table).into_iter().collect();
         }
         self.forget_beyond(PRODUCERS_MAX);
     }
 
-    /// How many are remembered as of the beginning of the tail.
+    /// The number of producers at the start of the tail.
     pub fn stored(&self) -> usize {
         self.table.len()
     }
 
-    /// Where there are more than `max` of those, keep the nine tenths of it that appended last.
-    pub(in crate::log) fn forget_beyond(&mut self, max: usize) {
+    /// If there are more than `max` of those, keeps the nine tenths of `max` that appended last.
+    pub(crate) fn forget_beyond(&mut self, max: usize) {
         if self.table.len() <= max {
             return;
         }
@@ -278,14 +277,14 @@ impl Producers {
         });
     }
 
-    /// Forget producers not seen since `before_ms` (`producer.id.expiration.ms`). The next one to go was not
-    /// seen before the time that is returned.
+    /// Forgets the producers last seen before `before_ms` (`producer.id.expiration.ms`). Returns a lower bound of the
+    /// remaining last-seen times.
     pub fn expire(&mut self, before_ms: i64) -> Option<i64> {
         if self.oldest_ms.is_some_and(|oldest| oldest >= before_ms) {
             return self.oldest_ms;
         }
         let stays = |producer: &Producer| producer.last_seen_ms >= before_ms;
-        // The older part of a producer stays and goes with the newer one.
+        // Both parts of a producer's state expire together.
         for (id, recent) in &self.recent {
             if let Some(older) = self.table.get_mut(id) {
                 older.last_seen_ms = recent.last_seen_ms;
@@ -298,8 +297,9 @@ impl Producers {
         self.oldest_ms
     }
 
-    /// For a manifest: who was forgotten since the last one and who has changed; or the `whole` table.
-    pub(in crate::log) fn changes(&self, whole: bool) -> (BTreeSet<i64>, BTreeMap<i64, Producer>) {
+    /// For a manifest: the producers that were forgotten and those that have changed since the last one, or the `whole`
+    /// table.
+    pub(crate) fn changes(&self, whole: bool) -> (BTreeSet<i64>, BTreeMap<i64, Producer>) {
         if whole {
             return (BTreeSet::new(), self.table.clone());
         }
@@ -309,13 +309,13 @@ impl Producers {
         (forgotten.collect(), changed.collect())
     }
 
-    /// A manifest has those changes.
-    pub(in crate::log) fn checkpointed(&mut self) {
+    /// Records that a manifest has those changes.
+    pub(crate) fn checkpointed(&mut self) {
         self.changed.clear();
     }
 
-    /// Take over the changes of a manifest.
-    pub(in crate::log) fn adopt(
+    /// Applies the changes in a manifest.
+    pub(crate) fn adopt(
         &mut self,
         forgotten: &BTreeSet<i64>,
         mut changed: BTreeMap<i64, Producer>,
@@ -329,8 +329,8 @@ impl Producers {
         }
     }
 
-    /// Each producer's id, epoch and batches remembered, oldest first, as (first sequence, last
-    /// sequence, base offset, offset after it): for checkers.
+    /// For checkers: each producer's id, epoch and remembered batches, oldest first, as (first sequence, last sequence,
+    /// base offset, next offset).
     pub fn remembered(
         &self,
     ) -> impl Iterator<Item = (i64, i16, impl Iterator<Item = (i32, i32, i64, i64)> + '_)> + '_
@@ -420,7 +420,7 @@ mod tests {
 
     #[test]
     fn any_first_sequence_of_an_unknown_producer_is_taken() {
-        // Field case 1: 55, 56, then 60.
+        // A producer begins at 55, continues with 56, and skips to 60.
         let mut producers = Producers::default();
         for (sequence, verdict) in [
             (55, SequenceCheck::Next),
@@ -443,7 +443,7 @@ mod tests {
 
     #[test]
     fn an_overlap_is_out_of_order_and_never_a_duplicate() {
-        // Field case 3: 0 to 6 one by one; 6 and 7; 1; 7 to 9; 8 alone.
+        // Sequences 0 to 6 arrive one by one. Then come 6 and 7, 1, 7 to 9, and 8 alone.
         let mut producers = Producers::default();
         for sequence in 0..7 {
             producers.record(&of(1, header(0, sequence, i64::from(sequence))), 1);

@@ -6,11 +6,11 @@ use super::{holds, OffsetRange};
 use crate::log::format::batch_index::BatchEntry;
 use crate::time::Instant;
 
-/// Pages that one log keeps: so many readers can stand at different places without taking each other's.
+/// The pages that one log caches, so that this many readers at different offsets do not evict each other's.
 const PAGES_KEPT: usize = 16;
 
-/// The rows of one log that are in memory: of each page all, its first ones, or those behind a damaged one. Those
-/// that came last are at the back.
+/// Each cached page is complete, or has its first entries, or those after a damaged one. The newest page is at the
+/// back.
 #[derive(Clone, Debug, Default)]
 pub struct IndexCache {
     pages: VecDeque<Vec<BatchEntry>>,
@@ -18,13 +18,13 @@ pub struct IndexCache {
 }
 
 impl IndexCache {
-    /// Adjacent rows of one page that hold these offsets, if they are here.
+    /// Adjacent entries of one page that cover these offsets, if they are cached.
     pub fn of(&self, wanted: OffsetRange) -> Option<&[BatchEntry]> {
         let holding = self.pages().filter(|entries| holds(entries, wanted));
         holding.max_by_key(|entries| entries.last().map(|entry| entry.next))
     }
 
-    /// Take those of the page that begins at this offset out.
+    /// Removes and returns the entries that begin at this offset.
     pub fn take(&mut self, base: i64) -> Vec<BatchEntry> {
         let at = self
             .pages
@@ -33,9 +33,9 @@ impl IndexCache {
         at.and_then(|at| self.pages.remove(at)).unwrap_or_default()
     }
 
-    /// Keep the rows of a page, unless more of them are here.
+    /// Caches the entries of a page, unless more of them are cached already.
     pub fn keep(&mut self, mut entries: Vec<BatchEntry>) {
-        // They are counted by their number.
+        // The cache is bounded by the number of entries, so it must hold no spare capacity.
         entries.shrink_to_fit();
         let Some(before) = entries.first().map(|entry| self.take(entry.base)) else {
             return;
@@ -47,7 +47,7 @@ impl IndexCache {
             .push_back(std::cmp::max_by_key(before, entries, Vec::len));
     }
 
-    /// Forget the pages that begin below this offset.
+    /// Evicts the pages that begin below this offset.
     pub fn forget_below(&mut self, offset: i64) {
         self.pages.retain(|entries| entries[0].base >= offset);
     }

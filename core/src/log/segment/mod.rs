@@ -1,7 +1,9 @@
-//! A segment, and the sparse index over its rows.
+//! Segments, and the sparse index over their batch index.
 //!
-//! The side file has a row for every batch. Memory has one [`PageStart`] of 32 bytes for each page of rows
-//! ([`crate::limits::Limits::rows_per_page`]), and the rows of a few pages that were used last.
+//! A segment is two files: the batches in Kafka's format (`.log`), and a batch index with one entry per batch
+//! (`.seal`). Memory holds one [`PageStart`] for each page of that index ([`crate::limits::Limits::rows_per_page`]),
+//! and a few recently used pages. `write_behind.rs` and `write_through.rs` write segments, `verify.rs` checks them, and
+//! `orphans.rs` deals with files that no manifest lists.
 
 mod damage;
 mod dropped;
@@ -26,70 +28,70 @@ use crate::batch::HEAD_LEN;
 use crate::schema;
 
 schema! {
-    /// A segment file and what is known of it, in memory as in a checkpoint.
+    /// The metadata of a segment, the same in memory and in a manifest.
     pub struct Segment {
-        /// Base offset: the file's name.
+        /// The base offset, which names its files.
         base: i64;
-        /// Offset after the last batch written to it.
+        /// The offset after its last batch.
         end: i64;
-        /// Bytes written to it.
+        /// The bytes of its batches.
         size: u64;
-        /// Rows in its side file.
+        /// The number of entries in its batch index.
         row_count: u64;
-        /// Largest timestamp, ms.
+        /// The largest record timestamp, in ms.
         max_timestamp: i64 = -1;
-        /// Wall time when its first batch was appended, ms.
+        /// The wall time at which its first batch was appended, in ms.
         begun_ms: i64;
-        /// Wall time when its last batch was appended, ms. With `begun_ms` it bounds what a producer's
-        /// clock can do to retention (KIP-937).
+        /// The wall time at which its last batch was appended, in ms. With `begun_ms` it bounds the effect of a
+        /// producer's clock on retention.
         last_ms: i64;
-        /// Where each page of its rows begins.
+        /// The start of each page of its batch index.
         index: Vec<PageStart>;
         /// See [`SegmentName::cleaning`].
         cleaning: u32, since(2);
-        /// When the first of its tombstones may go, ms since 1970; -1 if compaction has given none a horizon.
+        /// The earliest delete horizon of its tombstones, in ms since 1970, or -1.
         horizon_ms: i64 = -1, since(2);
     }
 
-    /// What the files of a segment are named by: `BASE.log` and `BASE.seal`, or `BASE.CLEANING.log` and so on.
+    /// The name of a segment's files: `BASE.log` and `BASE.seal`, or `BASE.CLEANING.log` and `BASE.CLEANING.seal`.
     #[derive(Copy, PartialOrd, Ord)]
     pub struct SegmentName {
         /// Base offset.
         base: i64;
-        /// 0 as it was appended. What compaction writes has a number that no segment of its log has had.
+        /// 0 for an appended segment. A rewritten one has a number that no segment of its log has had.
         cleaning: u32;
     }
 
-    /// Adjacent offsets.
+    /// A range of offsets.
     #[derive(Copy)]
     pub struct OffsetRange {
-        /// The first.
+        /// The first offset.
         from: i64;
-        /// The one after the last.
+        /// The offset after the last.
         to: i64;
     }
 
-    /// The beginning of a page of rows.
+    /// Where a page of the batch index begins.
     #[derive(Copy)]
     pub struct PageStart {
-        /// Offset.
+        /// The first offset.
         base: i64;
-        /// Byte of the segment file.
+        /// The byte in the segment file.
         position: u64;
-        /// Number of the row in the side file.
+        /// The number of the entry in the batch index.
         row: u64;
-        /// Largest timestamp of the page, ms.
+        /// The largest record timestamp of the page, in ms.
         max_timestamp: i64;
     }
 }
 
 impl SegmentName {
-    /// Of the segment that is appended to from this offset on.
+    /// The name of the appended segment that begins at this offset.
     pub fn at(base: i64) -> SegmentName {
         SegmentName { base, cleaning: 0 }
     }
 
-    /// Of a segment's file, or its side file. No log has an offset beyond [`OFFSET_MAX`].
+    /// Parses the name of a segment file or an index file. No log has an offset beyond [`OFFSET_MAX`].
     pub fn of_file(file: &str) -> Option<SegmentName> {
         let stem = file.strip_suffix(".log").or(file.strip_suffix(".seal"))?;
         let (base, cleaning) = stem.split_once('.').unwrap_or((stem, "0"));
@@ -111,7 +113,7 @@ impl std::fmt::Display for SegmentName {
 }
 
 impl OffsetRange {
-    /// This offset alone.
+    /// The range of this one offset.
     pub fn at(offset: i64) -> OffsetRange {
         OffsetRange {
             from: offset,
@@ -120,24 +122,24 @@ impl OffsetRange {
     }
 }
 
-/// Rows that are read together.
+/// A page of a batch index: the entries that are read together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// Their segment.
+    /// Its segment.
     pub segment: SegmentName,
-    /// Where they begin.
+    /// Where it begins.
     pub from: PageStart,
-    /// Where what follows them begins.
+    /// Where it ends.
     pub to: PageStart,
 }
 
 impl Page {
-    /// How many they are.
+    /// The number of its entries.
     pub fn count(&self) -> u64 {
         self.to.row - self.from.row
     }
 
-    /// The offsets that it holds.
+    /// The offsets that it covers.
     pub fn range(&self) -> OffsetRange {
         OffsetRange {
             from: self.from.base,
@@ -145,9 +147,9 @@ impl Page {
         }
     }
 
-    /// Of what was read for it, the rows that hold the `wanted` offsets: all, or those before the first damaged one, or
-    /// those behind the last. They must lead on from the page's beginning or up to its end. Those of another place do
-    /// not: a reader would find nothing where something stands.
+    /// Picks the entries that cover `wanted` from what was read for this page: all, those before the first damaged one,
+    /// or those after the last. They must continue from the page's start or lead up to its end. This rejects a
+    /// misplaced page, in which a reader would miss records.
     pub(super) fn valid_entries(
         &self,
         read: &[Option<BatchEntry>],
@@ -185,14 +187,14 @@ impl Page {
     }
 }
 
-/// These adjacent rows hold all of these offsets.
+/// Whether these adjacent entries cover all `wanted` offsets.
 fn holds(entries: &[BatchEntry], wanted: OffsetRange) -> bool {
     let ends = entries.first().zip(entries.last());
     ends.is_some_and(|(first, last)| first.base <= wanted.from && wanted.to <= last.next)
 }
 
 impl Segment {
-    /// One that begins at this offset and wall time.
+    /// A segment that begins at this offset and wall time.
     pub fn empty(base: i64, at_ms: i64) -> Segment {
         Segment {
             base,
@@ -203,7 +205,7 @@ impl Segment {
         }
     }
 
-    /// What its files are named by.
+    /// The name of its files.
     pub fn name(&self) -> SegmentName {
         SegmentName {
             base: self.base,
@@ -220,7 +222,7 @@ impl Segment {
         }
     }
 
-    /// One more batch, appended at this wall time, is written to its end.
+    /// Adds a batch that was appended at this wall time.
     pub fn add(&mut self, entry: &BatchEntry, at_ms: i64, rows_per_page: u64) {
         if self
             .index
@@ -247,7 +249,7 @@ impl Segment {
         }
     }
 
-    /// Its pages that end after this offset.
+    /// Its index pages that end after this offset.
     pub fn pages_from(&self, offset: i64) -> impl Iterator<Item = Page> + '_ {
         let first = self
             .index
@@ -257,7 +259,8 @@ impl Segment {
         pages.filter(move |page| page.to.base > offset)
     }
 
-    /// A broker can have written it: its pages lead through it, and every row stands for a batch's head at least.
+    /// Whether a broker can have written this: the pages ascend from the segment's start, and each entry stands for at
+    /// least a batch header.
     pub(super) fn is_valid(&self) -> bool {
         let rises = |Page { from, to, .. }| {
             from.base < to.base && from.position < to.position && from.row < to.row

@@ -1,19 +1,14 @@
-//! Files of segments that no manifest lists, looked for in a partition's folder before the first
-//! write-behind of a life.
+//! Scans a partition's directory for orphan files, which belong to segments that no manifest lists. The scan runs
+//! before the first write-behind after a start.
 //!
-//! A write-behind that a crash cut short leaves such files: all that is in them stands in the journal
-//! too. So does a journal that is older than its files, be it that an operator put it back or that a disk
-//! lost it and gave up an old one: then they may hold what was acknowledged and stands nowhere else.
-//! Nothing is removed because nobody lists it (design.md section 3). One thing proves that a file is of
-//! no use: what is in it, where that was read and the journal holds all of it. Every other file, one that
-//! cannot be read too, gets another name, which no segment ever has, and is kept until an operator decides.
+//! A crash during a write-behind leaves orphans whose batches are all in the journal. A journal that is older than the
+//! segment files, after a restore or a disk fault, also leaves orphans, and those may hold the only copy of
+//! acknowledged records. A file is therefore never deleted just because it is unlisted. It is deleted only if it was
+//! read and the journal holds all of it, or if it is compaction output whose sources are all still listed. Every other
+//! file, even an unreadable one, is renamed and kept for an operator.
 //!
-//! What a compaction had begun is of no use where all that it was made of is still there: in listed segments.
-//!
-//! A name below the end of what is listed proves nothing: where a look failed, the journal may have come to
-//! that end without the folder having been looked through. A name that a manifest gives as to be unlinked
-//! proves nothing at or above that end: a write-behind that failed had begun it, and one that did not fail
-//! may have begun it again since.
+//! A name alone proves nothing. After a failed scan, the log may have moved past an orphan's offset. And a name that a
+//! manifest lists for unlinking, at or after the tail's start, may since have been reused by a successful write-behind.
 
 use std::collections::BTreeSet;
 
@@ -26,60 +21,60 @@ use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
 use crate::log::tail::Tail;
 use crate::planted::Knobs;
 
-/// What a file's name that was set aside ends with; a number follows where one of that name is there.
+/// The suffix of a file that was set aside. A number follows if that name is taken.
 pub const SET_ASIDE: &str = ".unlisted";
-/// Bytes that are compared at a time, whole rows.
+/// The bytes that are compared at once. This is a whole number of index entries.
 const PIECE: usize = ENTRY_LEN << 14;
 
-/// What a look comes to, so far.
+/// What follows an operation of an orphan scan.
 #[derive(Clone, Debug, PartialEq)]
 pub enum OrphanScanStep {
-    /// This is to be done next.
+    /// The next disk operation.
     Ask(DiskRequest),
-    /// It cannot go on.
+    /// The scan has failed.
     Failed(DiskError),
-    /// The driver answered something else than was asked.
+    /// The driver returned a result of the wrong kind.
     Wrong(DiskDone),
-    /// It is over.
+    /// The scan is complete.
     Over {
-        /// What stands aside now.
+        /// The files that are set aside in the directory.
         aside: Aside,
-        /// The tail is to be written behind next.
+        /// A write-behind is to follow.
         to_write: bool,
     },
 }
 
-/// A segment's file, or its side file, that was set aside.
+/// Whether this is a segment file or an index file that was set aside.
 fn is_aside(name: &str) -> bool {
     let of_segment = |(name, _): (&str, &str)| SegmentName::of_file(name).is_some();
     name.rsplit_once(SET_ASIDE).is_some_and(of_segment)
 }
 
-/// These bytes of a file hold nothing but what is in `known`. A power cut may have taken some of it: there
-/// are zeroes. A batch of other records has another checksum, so that it differs in more than zeroes.
+/// Whether `found` holds nothing but the bytes in `known`, or zeros where a power cut lost them. A batch of other
+/// records has another CRC, so it differs in more than zeros.
 fn is_copy(found: &[u8], known: &[u8]) -> bool {
     let mut pairs = found.iter().zip(known);
     found.len() <= known.len() && pairs.all(|(found, known)| found == known || *found == 0)
 }
 
-/// How far a look through a folder is.
+/// The progress of a scan.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OrphanScan {
-    /// The tail is to be written behind once it is over.
+    /// A write-behind is to follow.
     to_write: bool,
     step: Step,
-    /// The names in the folder.
+    /// All file names in the directory.
     names: BTreeSet<String>,
-    /// Segments whose files were being unlinked when it began: the listing may have them still.
+    /// The segments that were being unlinked when the scan began. The listing may still show them.
     leaving: BTreeSet<SegmentName>,
-    /// Segments that nobody lists, the next one last.
+    /// The orphans that are not dealt with yet, the next one last.
     left: Vec<Orphan>,
-    /// Names that were set aside now.
+    /// The files that this scan has set aside.
     set_aside: Vec<String>,
-    /// Files that stand aside, and their bytes.
+    /// All files that are set aside, by this scan or an earlier one.
     aside_files: u64,
     aside_bytes: u64,
-    /// Segments that are of no use.
+    /// The orphans that may be deleted.
     useless: BTreeSet<SegmentName>,
 }
 
@@ -92,40 +87,40 @@ enum Step {
     Syncing,
 }
 
-/// The files of a segment that nobody lists.
+/// The files of an unlisted segment.
 #[derive(Clone, Debug, PartialEq)]
 struct Orphan {
     name: SegmentName,
     /// Names and sizes.
     files: Vec<(String, u64)>,
-    /// The file under comparison, how far that is, and where in the tail.
+    /// The index of the current file. `at` is the compared part of it, and `cursor` the same point in the tail.
     file: usize,
     at: u64,
     cursor: Cursor,
-    /// The tail's batch that it begins with.
+    /// The index of the tail batch at which the segment begins.
     first: usize,
     verdict: Verdict,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 enum Verdict {
-    /// Its files are being compared.
+    /// The files are being compared.
     #[default]
     Open,
-    /// It is of no use.
+    /// The files may be deleted.
     Useless,
-    /// It may hold what stands nowhere else: its files get other names, the next one by `file`.
+    /// The files may hold the only copy of records, and are being renamed.
     Unknown,
 }
 
-/// A place in the tail.
+/// A position in the tail.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Cursor {
-    /// The batch.
+    /// The index of the batch.
     index: usize,
-    /// Where it would stand in the segment.
+    /// Where that batch would be in the segment file.
     position: u64,
-    /// Bytes of it that were taken already.
+    /// The bytes of it that were already compared.
     taken: usize,
 }
 
@@ -153,7 +148,7 @@ impl Known<'_> {
             || self.dropped.contains(name)
     }
 
-    /// The next bytes of a segment that begins in the tail, or of its rows.
+    /// The next `len` bytes that the data file or the index of a segment would have if it were written from the tail.
     fn copy_of(&self, is_index: bool, cursor: &mut Cursor, len: usize) -> BytesMut {
         let mut out = BytesMut::with_capacity(len);
         while out.len() < len {
@@ -254,7 +249,7 @@ impl OrphanScan {
             }
             self.names.insert(name);
         }
-        // An append that is under way is no proof yet.
+        // A batch that is not durable yet proves nothing.
         let durable = log
             .tail
             .iter()
@@ -270,7 +265,7 @@ impl OrphanScan {
                 continue;
             }
             match bases.binary_search(&orphan.name.base) {
-                // No segment is ever begun with a batch that was written through.
+                // No segment ever begins with a batch that was written through.
                 Ok(index) if !is_compacted && index >= log.through_count => {
                     (orphan.first, orphan.cursor.index) = (index, index)
                 }
@@ -326,9 +321,9 @@ impl OrphanScan {
             }
             orphan.next_file();
         }
-        // Also for those of a life that ended before this was done: then a segment may take the name. And copies of
-        // batches that are about to leave the tail may have been unlinked by such a life: were they to come back with a
-        // power cut, nothing would tell what they are.
+        // The sync also covers renames before a crash, whose old names a new segment may take. And copies of batches
+        // that are about to leave the tail may have been unlinked before a crash. If a power cut brought those back,
+        // nothing could identify them.
         self.step = Step::Syncing;
         let dir = log.dir.into();
         (self.aside_files > 0 || log.discards_batches).then_some(DiskRequest::SyncDir { dir })
@@ -383,7 +378,7 @@ impl Orphan {
     }
 }
 
-/// A name beside this one that no file has.
+/// An unused name under which to set this file aside.
 fn free_name(names: &BTreeSet<String>, name: &str) -> String {
     let mut free = format!("{name}{SET_ASIDE}");
     let mut number = 1;

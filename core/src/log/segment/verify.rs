@@ -1,4 +1,5 @@
-//! A way through a log's segments that takes nothing on trust: rows come from the side file, never from memory.
+//! Reads a log's segments in order and verifies every batch, for the scrubber, repair and the offline check. It trusts
+//! no cache, and reads the index entries from their file too.
 
 use bytes::Bytes;
 
@@ -7,35 +8,35 @@ use crate::log::format::batch_index::{decode_entries, BatchEntry, Owner};
 use crate::log::planted::batches_ignoring_identity;
 use crate::log::{ColdRead, Log, OffsetRange, SegmentName};
 
-/// The smallest read is tried so often: a disk may fail once and then answer.
+/// How often the smallest read is tried. A disk may fail once and then succeed.
 const TRIES: u8 = 3;
 
-/// What a read has come to.
+/// The result of one read.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Verified {
-    /// Nothing yet.
+    /// No result yet. The verifier needs another read.
     Nothing,
-    /// Verified batches, which stand for these offsets. The walk is behind them.
+    /// Intact batches, and the offsets that they cover. The verifier has moved past them.
     Whole(OffsetRange, Vec<Bytes>),
-    /// These offsets cannot be read. The walk stays where it is.
+    /// These offsets cannot be read. The verifier stays where it is.
     Faulty(OffsetRange),
 }
 
-/// Where a reader stands. It has one read under way.
+/// A position in a log's segments, with at most one read in flight.
 #[derive(Clone, Debug, Default)]
 pub struct SegmentVerifier {
     offset: i64,
     piece_bytes: u64,
-    /// Adjacent rows of one page of this segment.
+    /// Adjacent entries of one index page of `segment`.
     rows: Vec<BatchEntry>,
     segment: SegmentName,
-    /// Reads in this page are halved so often: a bad sector fails all of a read, and may take seconds each time.
+    /// How often the read size is halved in this page. A bad sector fails a whole read, and may take seconds each time.
     halvings: u32,
     failures: u8,
 }
 
 impl SegmentVerifier {
-    /// From this offset on, about so many bytes at a time.
+    /// Starts at this offset, with reads of about `piece_bytes`.
     pub fn new(offset: i64, piece_bytes: u64) -> SegmentVerifier {
         SegmentVerifier {
             offset,
@@ -44,17 +45,17 @@ impl SegmentVerifier {
         }
     }
 
-    /// What it reads next.
+    /// The next offset to verify.
     pub fn offset(&self) -> i64 {
         self.offset
     }
 
-    /// Go on there instead.
+    /// Continues at this offset.
     pub fn skip_to(&mut self, offset: i64) {
         (self.offset, self.halvings, self.failures) = (offset, 0, 0);
     }
 
-    /// The next read, or `None` where the rest of the log is in memory. What the log start has passed is left out.
+    /// The next read, or `None` if the rest of the log is in memory. Offsets below the log start are skipped.
     pub fn next_read(&mut self, log: &Log) -> Option<ColdRead> {
         self.offset = self.offset.max(log.start());
         let Some(page) = log.page_at(self.offset) else {
@@ -71,9 +72,9 @@ impl SegmentVerifier {
         Some(log.data_read(&page, rows[..count.max(1)].to_vec()))
     }
 
-    /// That read has ended.
+    /// Takes the result of that read.
     pub fn read_done(&mut self, log: &Log, read: &ColdRead, result: DiskResult) -> Verified {
-        // No later batch of those offsets goes into the same file.
+        // A truncation closes the segment, so a later batch at these offsets is never in the same file.
         let last = read.range(usize::MAX).to - 1;
         let is_cut_off = matches!(read, ColdRead::Data { file, .. }
             if log.file_of(last).is_none_or(|it| log.segment_path(it) != *file));

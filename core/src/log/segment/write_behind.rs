@@ -1,5 +1,6 @@
-//! Writing behind: committed batches go from memory into segment files, the files are synced, and a
-//! manifest then frees their journal blocks.
+//! A log's side of write-behind: it copies the committed part of its tail into segment files. The files are then
+//! synced, the batches leave the tail, and a manifest frees their journal blocks. The first job after a start is an
+//! orphan scan.
 
 use std::collections::BTreeSet;
 
@@ -25,13 +26,14 @@ struct Gathered {
 }
 
 impl Log {
-    /// Begin writing every durable and committed tail batch behind. Returns the operations; none if there is
-    /// nothing to do, or if a manifest must first take out what the log start has passed. Segments roll
-    /// by size and age here, as if each batch had been written when it was appended: `written` says
-    /// when that was, by the block it is in. No more than `most` are begun beside the first.
+    /// Begins to write the durable, committed tail batches behind, and returns the operations. There are none if there
+    /// is nothing to write, or if a manifest must first discard the batches below the log start.
     ///
-    /// With `one_segment` it ends where a second one would begin. That is for a full disk: a job that fails keeps nothing, and
-    /// retention drops a tail's older part only once that is a segment.
+    /// Segments roll by size and age as if each batch had been written when it was appended. `written` gives the time
+    /// of a journal block. `rolled` counts the rolls, up to `most`.
+    ///
+    /// With `one_segment` the job ends where a second segment would begin. This is for a full disk: a failed job keeps
+    /// nothing, and retention can drop the older part of a tail only as a segment.
     pub fn begin_write_behind(
         &mut self,
         written: &dyn Fn(u64) -> i64,
@@ -94,33 +96,34 @@ impl Log {
         requests
     }
 
-    /// This batch, appended at this wall time, begins a new segment. So many bytes stand `between` the last one and it.
+    /// Whether this batch, appended at `at_ms`, begins a new segment. `between` counts the bytes between the last
+    /// segment's listed end and the batch.
     pub(in crate::log) fn must_roll(&self, entry: &BatchEntry, at_ms: i64, between: u64) -> bool {
         let Some(segment) = self.segments.last() else {
             return true;
         };
         let full =
             segment.size + between + u64::from(entry.size) > self.config.segment_bytes as u64;
-        // One that was begun while the wall clock was far ahead is as good as old.
+        // A segment that was begun while the wall clock was far ahead also counts as old.
         let age = at_ms.saturating_sub(segment.begun_ms).saturating_abs();
         let old = age >= self.config.segment_ms;
         let asked = entry.base == self.writer.roll_at;
-        // Retention drops whole segments, so a log's only one rolls however many others have.
+        // Retention drops whole segments, so a log's only segment rolls even at the shard's segment limit.
         let rolls = self.writer.rolls || self.segments.len() == 1;
         self.writer.roll_next || (rolls && segment.size > 0 && (full || old || asked))
     }
 
     fn start_segment(&mut self, base: i64, at_ms: i64, requests: &mut Vec<DiskRequest>) {
         let name = SegmentName::at(base);
-        // A write-behind that failed may have left a file of this name. What was there before this life is
-        // gone or has another name since the folder was looked through.
+        // A failed write-behind may have left files of this name. The orphan scan has dealt with those from before the
+        // start.
         requests.push(DiskRequest::Unlink {
             file: self.segment_path(name),
         });
         requests.push(DiskRequest::Unlink {
             file: self.index_path(name),
         });
-        // The name is in use again: an older file of it is unlinked now, not later.
+        // Any older files of this name are unlinked now, and must not be unlinked later.
         self.dropped.reuse(name);
         self.writer.roll_next = false;
         self.segments.push(Segment::empty(base, at_ms));
@@ -160,8 +163,8 @@ impl Log {
         }
     }
 
-    /// An operation of the job ended well. The caller has files synced when the job stands at
-    /// [`Job::Written`], and ends it at [`Job::Synced`].
+    /// An operation of the job has succeeded. The caller syncs the files at [`Job::Written`], and ends the job at
+    /// [`Job::Synced`].
     pub fn advance_job(&mut self, knobs: &Knobs) {
         self.writer.job = match self.writer.job.take() {
             Some(Job::Writing {
@@ -193,7 +196,7 @@ impl Log {
         };
     }
 
-    /// What a written job needs synced: its files, and its folder if that has a new entry.
+    /// Returns what a written job needs synced: its files, and its directory if it has created one of them.
     pub fn begin_sync(&mut self) -> Option<(Vec<Path>, Option<Path>)> {
         match self.writer.job.take() {
             Some(Job::Written {
@@ -211,7 +214,7 @@ impl Log {
         }
     }
 
-    /// The write-behind has synced the batches below `end`: they leave the tail. A manifest is to follow.
+    /// The batches below `end` are synced in their segment, and leave the tail. A manifest must follow.
     pub fn job_done(&mut self, end: i64) {
         (self.writer.job, self.writer.before_job) = (None, None);
         let end = if planted!(self, ManifestTakesOneOffsetMore) {
@@ -220,7 +223,7 @@ impl Log {
             end
         };
         let count = self.tail.count_up_to(end);
-        // Readers are mostly near the end, so the rows of the last page stay.
+        // Most readers are near the end, so the last index page stays cached.
         if let Some(base) = self
             .segments
             .last()
@@ -248,7 +251,7 @@ impl Log {
         self.drop_segments_below_start();
     }
 
-    /// So many batches leave the tail. Their blocks are needed until a manifest says so.
+    /// Removes the `count` oldest batches from the tail. Their blocks are needed until the next manifest.
     pub(crate) fn leave_tail(&mut self, count: usize) {
         let Some(last) = self.tail.range(..count).next_back().map(|it| it.row) else {
             return;
@@ -271,24 +274,24 @@ impl Log {
         self.tail.remove_front(count);
     }
 
-    /// The segments that were dropped since the last call: their files may go. No start lists them again, as a durable
-    /// log start has passed them or no manifest ever had them.
+    /// Returns the segments dropped since the last call, whose files may be unlinked. No recovery lists them again,
+    /// because a durable log start has passed them or no manifest ever had them.
     pub(crate) fn release_dropped(&mut self) -> BTreeSet<SegmentName> {
         self.dropped.release()
     }
 
-    /// The files of these dropped segments are durably gone: no manifest names them any more.
+    /// Records that the files of these segments are durably gone, so that manifests no longer name them.
     pub(crate) fn unlinked(&mut self, names: &[SegmentName]) {
         self.dropped.unlinked(names);
     }
 
-    /// Whether segments roll by size and age.
+    /// Sets whether segments roll by size and age.
     pub(crate) fn allow_rolls(&mut self, rolls: bool) {
         self.writer.rolls = rolls;
     }
 
-    /// A write or sync of the job failed. The files it touched are not trusted beyond what the last
-    /// manifest says; the batches are still in the journal and go to a new segment next time.
+    /// A write or the sync of the job has failed. Its files are not trusted beyond what the last manifest lists. The
+    /// batches are still in the journal, and go to a new segment next time.
     pub fn job_failed(&mut self) {
         self.writer.job = None;
         if planted!(self, FailedWriteBehindKeepsSegments) {
@@ -300,7 +303,7 @@ impl Log {
         self.drop_segments_below_start();
     }
 
-    /// The requests of a write-behind or a write-through go out now.
+    /// Records when the requests of a write-behind or a write-through were submitted.
     pub(crate) fn job_began(&mut self, now: Instant) {
         self.writer.began_at = now;
     }
@@ -310,7 +313,7 @@ impl Log {
             return;
         };
         self.writer.roll_next = true;
-        // Files that were begun go, unless the next try begins them anew.
+        // The new files are dropped, unless the next try reuses their names first.
         let begun = self.segments.iter().map(Segment::name);
         self.dropped.add(begun.filter(|it| it.base >= first));
         self.segments.retain(|segment| segment.base < first);
@@ -326,22 +329,22 @@ impl Log {
         }
     }
 
-    /// The write-behind in progress.
+    /// The job in progress.
     pub fn job(&self) -> Option<&Job> {
         self.writer.job.as_ref()
     }
 
-    /// Number of the newest write-behind; completions of an older one are ignored.
+    /// The number of the latest job. Completions of an earlier one are ignored.
     pub fn job_number(&self) -> u64 {
         self.writer.job_number
     }
 
-    /// When that began.
+    /// When the last write-behind or write-through began.
     pub fn written_behind_at(&self) -> Instant {
         self.writer.began_at
     }
 
-    /// Its folder was searched for unlisted files since the broker started.
+    /// Whether the directory was scanned for orphan files since the broker started.
     pub fn orphans_scanned(&self) -> bool {
         self.writer.orphans_scanned
     }

@@ -1,18 +1,19 @@
-//! Writing through: batches go to the end of the last segment before the journal has them, and the journal then takes only
-//! their heads ([`JournalRecord::Extent`](crate::log::format::frame::Fact::Extent)). So their records are written once (design.md section 3).
+//! A log's side of write-through: large batches go to the end of the last segment first, and the journal then takes
+//! only their headers, as extents. Their records are therefore written once.
 //!
-//! The journal is still the only authority. Bytes in a segment's files count once a durable frame or a manifest says so, and not
-//! before. Four rules keep this path small:
+//! The journal stays the only authority: bytes in a segment's files count only once a durable frame or a manifest says
+//! so. Four rules keep this path small:
 //!
-//! - Batches and rows are both synced before a frame tells of them. So all that can fail has happened by then. After a failure the
-//!   journal takes the whole batches, and the segment is closed.
-//! - Only a segment that a start would find is written to, and only write-behind begins one. So no file is ever unlisted.
-//! - What is written through is a prefix of the tail: batches that the journal has whole go along. So an extent needs no position.
-//! - Nothing is written over. A truncation closes the segment, and what it has cut off stays behind the listed end of the files,
-//!   as does what a crash has interrupted.
+//! - Batches and index entries are synced before a frame refers to them, so every failure comes before the frame. After
+//!   a failure the journal takes the whole batches, and the segment is closed.
+//! - Only a segment that recovery would find is written to, and only write-behind begins one, so no file is unlisted.
+//! - The written-through batches are a prefix of the tail, so an extent needs no position. Batches that the journal
+//!   already holds whole are written along.
+//! - Nothing is overwritten. A truncation closes the segment. The truncated bytes, and those of a write that a crash
+//!   interrupted, stay after the listed end of the files.
 //!
-//! Such batches stay in the tail until they are committed and their memory or their blocks are wanted. Then the segment lists them,
-//! which takes no disk operation. A start does not read them: they are read like any batch of a segment, when somebody asks.
+//! Such batches stay in the tail until they are committed and their memory or their blocks are needed. The segment then
+//! lists them, which takes no disk operation. Recovery does not read them.
 
 use bytes::{Bytes, BytesMut};
 
@@ -22,22 +23,22 @@ use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
 use crate::log::format::checkpoint::CheckpointPosition;
 use crate::log::{ColdRead, Log, SegmentName, TailBatch};
 
-/// Batches that the journal has already go along only up to so many times the bytes of those that wait: one large batch among
-/// small ones would wait for the whole tail.
+/// Batches that the journal already holds are written along only up to this multiple of the staged bytes. Otherwise one
+/// large batch among small ones would wait for the whole tail.
 const CATCH_UP_FACTOR: u64 = 8;
 
 impl Log {
-    /// The batches of the tail below this offset stand in the files of the last segment.
+    /// The tail's batches below this offset are in the files of the last segment.
     pub fn through_end(&self) -> i64 {
         self.writer.through.end.max(self.tail_start())
     }
 
-    /// How many they are.
+    /// The number of those batches.
     pub(in crate::log) fn through_count(&self) -> usize {
         self.tail.count_up_to(self.writer.through.end)
     }
 
-    /// Their bytes.
+    /// The bytes of those batches.
     pub fn through_bytes(&self) -> u64 {
         let mut written = self.tail.range(..self.through_count()).map(|it| it.row);
         let from = written.clone().next().map_or(0, |it| it.position);
@@ -46,13 +47,14 @@ impl Log {
             .map_or(0, |it| it.position + u64::from(it.size) - from)
     }
 
-    /// More is on its way there.
+    /// Whether a write-through is in flight.
     pub fn is_writing_through(&self) -> bool {
         self.writer.through.writing.is_some()
     }
 
-    /// The last segment's files hold more than it lists, and a start may need that: it is neither dropped nor replaced, and
-    /// nothing is written behind. A start finds what was cut off until the truncation is durable.
+    /// Whether the last segment's files hold more than it lists, and recovery may need that. A pinned segment is
+    /// neither dropped nor replaced, and nothing is written behind. Recovery finds truncated batches until the
+    /// truncation is durable.
     pub fn is_pinned(&self) -> bool {
         let may_come_back = self.persisted.is_truncating()
             && self.writer.through.end > 0
@@ -67,12 +69,12 @@ impl Log {
         Some(last.or_else(|| self.segment_at(offset))?.name())
     }
 
-    /// The records of this batch of the tail are not in memory.
+    /// Whether the records of this tail batch are only on the disk.
     pub fn is_cold(&self, batch: &TailBatch) -> bool {
         batch.row.next <= self.writer.through.cold_end
     }
 
-    /// The read of such batches from the one that holds `offset` on, if that is one; `takes` says how far it goes.
+    /// The read of the cold tail batches from `offset` on, if the batch there is cold. `takes` says how far it goes.
     pub(in crate::log) fn cold_tail(
         &self,
         offset: i64,
@@ -89,7 +91,7 @@ impl Log {
         })
     }
 
-    /// A write-behind has ended, and the manifest at this place of the checkpoint log will say so.
+    /// Records that a write-behind has ended, and the position of the manifest that will list it.
     pub(crate) fn listed_at(&mut self, position: CheckpointPosition) {
         let base = self.segments.last().map(|it| it.base);
         if base != self.writer.through.listed_at.map(|it| it.0) {
@@ -97,12 +99,13 @@ impl Log {
         }
     }
 
-    /// So many bytes may be staged of it that are not written through.
+    /// Whether at least `bytes` may be staged that are not written through.
     pub(crate) fn may_have_staged(&self, bytes: u64) -> bool {
         self.writer.through.fresh_bytes >= bytes
     }
 
-    /// Its last segment can take more now. Compaction wants closed segments, and a topic that opts out of syncing no syncs.
+    /// Whether the last segment can take more now. Compaction needs closed segments, and a topic that opts out of
+    /// syncing wants no syncs.
     fn may_write_through(&self, is_proved: impl Fn(CheckpointPosition) -> bool) -> bool {
         let is_found = self
             .writer
@@ -120,8 +123,8 @@ impl Log {
             && self.batches_below_start() == 0
     }
 
-    /// Begin to write the tail through, as far as the last segment takes it at this wall time, if `least` bytes of that are only
-    /// staged. Returns the operations; [`Log::through_step`] follows each.
+    /// Begins to write the tail through, as far as the last segment takes it, if at least `least` bytes are only
+    /// staged. Returns the operations, and [`Log::through_step`] follows each.
     pub(crate) fn begin_write_through(
         &mut self,
         least: u64,
@@ -150,7 +153,7 @@ impl Log {
         (bytes > journaled).then(|| self.write_through(first..first + count, ahead))?
     }
 
-    /// These batches of the tail go so many bytes behind what the last segment lists.
+    /// Writes these tail batches `ahead` bytes after the listed end of the last segment.
     fn write_through(
         &mut self,
         batches: std::ops::Range<usize>,
@@ -185,7 +188,7 @@ impl Log {
         ])
     }
 
-    /// One of those operations has ended. True if it was the last.
+    /// One of those operations has completed. Returns true for the last.
     pub(crate) fn through_step(&mut self, has_failed: bool) -> bool {
         let Some(writing) = &mut self.writer.through.writing else {
             return false;
@@ -203,7 +206,7 @@ impl Log {
         true
     }
 
-    /// The tail has been cut at its end.
+    /// Adjusts the write-through state after a truncation.
     pub(in crate::log) fn cut_through(&mut self) {
         let (through, end) = (&mut self.writer.through, self.log_end);
         if let Some(writing) = through
@@ -219,8 +222,8 @@ impl Log {
         through.cold_end = through.cold_end.min(end);
     }
 
-    /// All frames are replayed. What the journal has whole of the batches that were written through is not kept either: so
-    /// those without records are the first of the tail.
+    /// Completes recovery. All written-through batches become cold, even those that the journal holds whole, so that
+    /// the cold batches are a prefix of the tail.
     pub(in crate::log) fn open_through(&mut self) {
         let mut position = self.segments.last().map_or(0, |it| it.size);
         let count = self.through_count();
@@ -235,24 +238,24 @@ impl Log {
         }
     }
 
-    /// The first batch of the tail is written through, and stands below this offset.
+    /// Whether the first tail batch is written through and ends at or before `end`.
     fn has_extent_below(&self, end: i64) -> bool {
         let end = end.min(self.writer.through.end);
         self.tail.front().is_some_and(|it| it.row.next <= end)
     }
 
-    /// The last segment may list that batch.
+    /// Whether [`Log::list_extents`] has a batch to list.
     pub(crate) fn can_list_extents(&self) -> bool {
         self.has_extent_below(self.stable_end())
     }
 
-    /// The log start has passed that batch.
+    /// Whether the log start has passed a written-through batch of the tail.
     pub(crate) fn starts_in_extents(&self) -> bool {
         self.has_extent_below(self.log_start)
     }
 
-    /// The last segment lists the batches below `end` that are written through, durable and committed; they leave the tail. `written`
-    /// says when a block was. True if there were any: a manifest is to follow.
+    /// Lets the last segment list the written-through, durable and committed batches below `end`, which leave the tail.
+    /// `written` gives the time of a journal block. Returns true if there were any, and a manifest must then follow.
     pub(crate) fn list_extents(
         &mut self,
         end: i64,
@@ -275,13 +278,14 @@ impl Log {
         true
     }
 
-    /// The offset that half of the tail's batches stand before.
+    /// The offset that splits the tail's batches in half.
     pub(crate) fn tail_middle(&self) -> i64 {
         let middle = self.tail.get(self.tail.len().div_ceil(2));
         middle.map_or(self.log_end, |it| it.row.base)
     }
 
-    /// The segment that holds this offset is to be written anew, and nothing more is written through to it. True if it can be now.
+    /// Prepares to rewrite the segment that holds this offset. Returns true if that can begin now. A pinned segment is
+    /// closed instead, so that it becomes unpinned.
     pub(crate) fn unpin(&mut self, offset: i64) -> bool {
         let is_last = self.segments.last().is_some_and(|it| it.base <= offset);
         let waits = is_last && self.is_pinned() && !planted!(self, RepairPinnedSegment);

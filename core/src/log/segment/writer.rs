@@ -1,4 +1,5 @@
-//! What is being done for a partition in the background.
+//! The state of a log's writes to its segments: the job in progress, when to roll, and how much of the tail is written
+//! through.
 
 use super::orphans::OrphanScan;
 use super::Segment;
@@ -6,39 +7,39 @@ use crate::disk::Path;
 use crate::log::format::checkpoint::CheckpointPosition;
 use crate::time::Instant;
 
-/// How far a write-behind is.
+/// The stage of a log's background job. A write-behind passes through these in order.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Job {
-    /// The folder is looked through for what no manifest lists, before anything is written there.
+    /// An orphan scan, which must precede the first write to the directory.
     Looking(OrphanScan),
-    /// Data and rows are being written.
+    /// Batches and index entries are being written.
     Writing {
-        /// Operations still out.
+        /// The operations in flight.
         pending: usize,
-        /// Offset after the last batch written.
+        /// The offset after the job's last batch.
         end: i64,
-        /// Files to sync, and whether their folder has a new entry.
+        /// The files to sync.
         files: Vec<Path>,
-        /// A file was created.
+        /// A file was created, so the directory must be synced too.
         created: bool,
     },
-    /// All is written; files and folder wait to be synced together with those of other partitions.
+    /// The files wait to be synced together with those of other partitions.
     Written {
-        /// As before.
+        /// The offset after the job's last batch.
         end: i64,
-        /// As before.
+        /// The files to sync.
         files: Vec<Path>,
-        /// As before.
+        /// A file was created, so the directory must be synced too.
         created: bool,
     },
-    /// Files and folder are being synced.
+    /// The files and the directory are being synced.
     Syncing {
-        /// As before.
+        /// The offset after the job's last batch.
         end: i64,
     },
-    /// All is synced.
+    /// Everything is synced.
     Synced {
-        /// As before.
+        /// The offset after the job's last batch.
         end: i64,
     },
 }
