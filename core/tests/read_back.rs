@@ -1,14 +1,16 @@
-//! Starts from a journal that a test writes block by block: what such a start keeps in memory, and what
-//! makes it refuse before it touches anything.
+//! Starts a broker from journals that the test builds block by block. The tests check what recovery keeps in memory,
+//! and which journals it refuses before it changes the disk.
 
 use crate::driver::{self, disk::Disk, Driver};
 use bytes::Bytes;
 use seedlog_core::batch::{build_batch, place, BatchSpec};
-use seedlog_core::contract::{Effects, Halt, Input};
+use seedlog_core::contract::{Effects, Halt, HaltCause, Input, JournalFault};
 use seedlog_core::disk::{DiskDone, DiskRequest};
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
-use seedlog_core::log::frame::{seal, Fact, Frame, METADATA_DIR};
-use seedlog_core::log::journal::{file_header, BlockSpec, Owner, Ring, FIRST_PAGE, PAGE};
+use seedlog_core::log::format::frame::{identity_checksum, Frame, JournalRecord, METADATA_DIR};
+use seedlog_core::log::format::ring::{
+    file_header, BlockSpec, Owner, Ring, FILE_PRELUDE, FIRST_PAGE, FORMAT_VERSION, PAGE,
+};
 use seedlog_core::metadata::{
     encode_records, ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
     RemoveTopicRecord, TopicRecord, METADATA,
@@ -86,7 +88,7 @@ impl Start {
         self.replica()
     }
 
-    /// It did not begin: the reason. The disk is as it was.
+    /// Asserts that the start was refused with the disk unchanged, and returns the reason.
     fn refused(&self) -> &str {
         assert!(!self.driver.shards[0].is_ready());
         assert_eq!(self.changes, [], "nothing is written and nothing removed");
@@ -113,7 +115,7 @@ fn journal(shard: u16, blocks: &[Vec<Frame>], tail: u64) -> Vec<u8> {
     let mut ring = Ring::fresh(9, PAGES);
 
     for (at, frames) in blocks.iter().enumerate() {
-        let page = ring.room_for(1).expect("room");
+        let page = ring.find_space(1).expect("room");
         let frames = frames.iter().map(Frame::encode).collect();
         let tail = if at + 1 < blocks.len() { 1 } else { tail };
         let (seq, pieces) = ring.next_block(
@@ -131,7 +133,7 @@ fn journal(shard: u16, blocks: &[Vec<Frame>], tail: u64) -> Vec<u8> {
     file
 }
 
-fn frame(partition: PartitionId, fact: Fact) -> Frame {
+fn frame(partition: PartitionId, fact: JournalRecord) -> Frame {
     Frame {
         partition,
         generation: 0,
@@ -142,7 +144,7 @@ fn frame(partition: PartitionId, fact: Fact) -> Frame {
 fn create(partition: PartitionId, dir: &str) -> Frame {
     frame(
         partition,
-        Fact::Create {
+        JournalRecord::Create {
             seen: 3,
             dir: dir.into(),
         },
@@ -152,10 +154,10 @@ fn create(partition: PartitionId, dir: &str) -> Frame {
 fn batch(partition: PartitionId, after: i64, value: &[u8]) -> Frame {
     let built = build_batch(BatchSpec::plain(1_700_000_000_000), &[(None, value)]);
     let (head, front, rest) = place(&built, after, 1, None);
-    let seal = seal(driver::config(0, 1).cluster_id, partition, 0, &head);
+    let seal = identity_checksum(driver::config(0, 1).cluster_id, partition, 0, &head);
     frame(
         partition,
-        Fact::Batch {
+        JournalRecord::Batch {
             after,
             committed: after + 1,
             seal,
@@ -284,7 +286,7 @@ fn metadata_of_which_records_are_missing_is_refused_at_the_start() {
         );
     }
     let and = |more: &[Vec<Frame>]| Start::with_metadata(&[&whole(&[]), more].concat(), 1);
-    let starts = |offset| vec![frame(METADATA, Fact::LogStart(offset))];
+    let starts = |offset| vec![frame(METADATA, JournalRecord::LogStart(offset))];
     refused_for(
         and(&[starts(3)]),
         METADATA_DIR,
@@ -386,4 +388,33 @@ fn a_damaged_copy_of_the_local_store_is_overwritten_first() {
             });
         assert_eq!(Vec::from_iter(written), [damaged, PAGE - damaged]);
     }
+}
+
+/// An operator is advised to replace a damaged data directory, and must not get that advice for one of a newer build.
+#[test]
+fn the_halt_cause_tells_a_damaged_journal_from_one_of_a_newer_build() {
+    let cause_after = |change: &dyn Fn(&mut [u8])| {
+        let mut file = records(&[0, 1]).to_vec();
+        file.chunks_mut(PAGE as usize).take(2).for_each(change);
+        let start = Start::from(journal(u16::MAX, &whole(&[]), 1), file.into());
+        let cause = start.driver.shards[0].halt_cause().expect("a halt");
+        assert_eq!(cause.to_string(), start.refused());
+        cause.clone()
+    };
+    let damaged = cause_after(&|header| header[20] ^= 1);
+    let (path, fault) = (JOURNAL.into(), JournalFault::HeaderDamaged);
+    assert_eq!(damaged, HaltCause::JournalDamaged { path, fault });
+
+    let (found, supported) = (FORMAT_VERSION + 1, FORMAT_VERSION);
+    let newer = cause_after(&|header| {
+        header[8..12].copy_from_slice(&found.to_be_bytes());
+        let crc = crc32c::crc32c(&header[..FILE_PRELUDE]);
+        header[FILE_PRELUDE..][..4].copy_from_slice(&crc.to_be_bytes());
+    });
+    let (path, fault) = (
+        JOURNAL.into(),
+        JournalFault::UnknownVersion { found, supported },
+    );
+    assert_eq!(newer, HaltCause::JournalForeign { path, fault });
+    assert!(damaged.is_unrepairable() && !newer.is_unrepairable());
 }

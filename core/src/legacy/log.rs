@@ -269,9 +269,3 @@ impl Refused {
         self.tick()
     }
 }
-
-impl Log {
-    pub(crate) fn note_cleaned_by_all(&mut self, offset: Option<i64>) {
-        self.set_cleaned_by_all(offset)
-    }
-}

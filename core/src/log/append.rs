@@ -112,7 +112,7 @@ impl Log {
             .check_sequence(validated.header(), kept, &self.knobs)
     }
 
-    /// Records that a batch was refused with a retriable error, so that no later batch of its producer overtakes the retry.
+    /// Records a refusal with a retriable error, so that no later batch of the producer overtakes the retry.
     pub fn refuse(&mut self, header: &BatchHeader) {
         self.producers.refuse(header);
     }
@@ -162,9 +162,9 @@ impl Log {
     /// The cached index entry of the batch at this offset, in a LogAppendTime topic. An entry does not record its
     /// timestamp type.
     fn entry_of(&self, base_offset: i64) -> Option<&BatchEntry> {
-        let rows = self.index_cache.of(OffsetRange::at(base_offset))?;
-        let at = rows.binary_search_by_key(&base_offset, |entry| entry.base);
-        let entry = at.ok().and_then(|at| rows.get(at));
+        let entries = self.index_cache.of(OffsetRange::at(base_offset))?;
+        let at = entries.binary_search_by_key(&base_offset, |entry| entry.base);
+        let entry = at.ok().and_then(|at| entries.get(at));
         entry.filter(|_| self.config.log_append_time)
     }
 

@@ -54,11 +54,11 @@ impl Prefix<'_> {
                 offset = page.to.base;
                 continue;
             }
-            let rows = log
+            let entries = log
                 .index_cache
                 .of(OffsetRange::at(offset))
                 .unwrap_or_default();
-            let later = rows[rows.partition_point(|entry| entry.next <= offset)..].iter();
+            let later = entries[entries.partition_point(|entry| entry.next <= offset)..].iter();
             match later.take_while(is_skipped).last() {
                 Some(entry) => offset = entry.next,
                 None => return offset,

@@ -61,8 +61,8 @@ impl Prefix<'_> {
             match self.log.index_cache.of(page.range()) {
                 _ if page.from.base >= from => times.push(page.from.max_timestamp),
                 None => straddling = Some(Straddling::Page(page)),
-                Some(rows) => {
-                    for entry in rows.iter().filter(|entry| entry.next > from) {
+                Some(entries) => {
+                    for entry in entries.iter().filter(|entry| entry.next > from) {
                         match entry.base >= from {
                             true => times.push(entry.max_timestamp),
                             false => straddling = Some(Straddling::Entry(page, entry)),

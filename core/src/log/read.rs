@@ -30,7 +30,7 @@ pub enum ColdRead {
     Data {
         /// The segment file.
         file: Path,
-        /// The index entries of the batches, which are adjacent.
+        /// The index rows: entries of the batches, which are adjacent.
         rows: Vec<BatchEntry>,
     },
 }
@@ -45,10 +45,13 @@ impl ColdRead {
                 len: self.index_bytes(),
                 past_cache: false,
             },
-            ColdRead::Data { file, rows } => DiskRequest::Read {
+            ColdRead::Data {
+                file,
+                rows: entries,
+            } => DiskRequest::Read {
                 file: file.clone(),
-                offset: rows.first().map_or(0, |entry| entry.position),
-                len: rows.iter().map(|entry| u64::from(entry.size)).sum(),
+                offset: entries.first().map_or(0, |entry| entry.position),
+                len: entries.iter().map(|entry| u64::from(entry.size)).sum(),
                 past_cache: false,
             },
         }
@@ -58,9 +61,12 @@ impl ColdRead {
     /// for a read of one batch or of an index page.
     pub fn first_batch_only(&self) -> Option<ColdRead> {
         match self {
-            ColdRead::Data { file, rows } if rows.len() > 1 => Some(ColdRead::Data {
+            ColdRead::Data {
+                file,
+                rows: entries,
+            } if entries.len() > 1 => Some(ColdRead::Data {
                 file: file.clone(),
-                rows: rows[..1].to_vec(),
+                rows: entries[..1].to_vec(),
             }),
             ColdRead::Data { .. } | ColdRead::Rows { .. } => None,
         }
@@ -77,11 +83,12 @@ impl ColdRead {
     pub fn range(&self, batches: usize) -> OffsetRange {
         let (from, to) = match self {
             ColdRead::Rows { wanted, .. } => return *wanted,
-            ColdRead::Data { rows, .. } => {
-                let from = rows.first().map_or(0, |entry| entry.base);
+            ColdRead::Data { rows: entries, .. } => {
+                let from = entries.first().map_or(0, |entry| entry.base);
                 (
                     from,
-                    rows.iter()
+                    entries
+                        .iter()
                         .take(batches)
                         .next_back()
                         .map_or(from, |entry| entry.next),
@@ -94,7 +101,9 @@ impl ColdRead {
     /// The bytes of batches that this read leads to. For an index page the result is capped at `limit`.
     pub fn expected_bytes(&self, limit: usize) -> usize {
         match self {
-            ColdRead::Data { rows, .. } => rows.iter().map(|entry| entry.size as usize).sum(),
+            ColdRead::Data { rows: entries, .. } => {
+                entries.iter().map(|entry| entry.size as usize).sum()
+            }
             ColdRead::Rows { page, .. } => {
                 (page.to.position - page.from.position).min(limit as u64) as usize
             }
@@ -125,7 +134,7 @@ impl ReadPlan {
     /// `Empty` for a read of no batches, and otherwise `Cold`.
     fn of(read: ColdRead) -> ReadPlan {
         match read {
-            ColdRead::Data { rows, .. } if rows.is_empty() => ReadPlan::Empty,
+            ColdRead::Data { rows: entries, .. } if entries.is_empty() => ReadPlan::Empty,
             read => ReadPlan::Cold(read),
         }
     }
@@ -186,16 +195,16 @@ impl Log {
         }
     }
 
-    pub(super) fn data_read(&self, page: &Page, rows: Vec<BatchEntry>) -> ColdRead {
+    pub(super) fn data_read(&self, page: &Page, entries: Vec<BatchEntry>) -> ColdRead {
         ColdRead::Data {
             file: self.segment_path(page.segment),
-            rows,
+            rows: entries,
         }
     }
 
     /// Whether one read can go no further than these entries, because their page or its cached part ends with them.
-    pub fn ends_index_page(&self, rows: &[BatchEntry]) -> bool {
-        let end = rows.last().map_or(0, |entry| entry.next);
+    pub fn ends_index_page(&self, entries: &[BatchEntry]) -> bool {
+        let end = entries.last().map_or(0, |entry| entry.next);
         self.page_at(end - 1).is_none_or(|page| {
             page.to.base == end || self.index_cache.of(OffsetRange::at(end)).is_none()
         })
@@ -217,13 +226,13 @@ impl Log {
         } else {
             read
         };
-        let Some(rows) = page
+        let Some(entries) = page
             .valid_entries(&read, wanted)
             .filter(|_| self.is_listed(page.segment) || planted!(self, KeepIndexOfReplacedSegment))
         else {
             return false;
         };
-        self.index_cache.keep_read(rows, now);
+        self.index_cache.keep_read(entries, now);
         true
     }
 
@@ -335,9 +344,9 @@ impl Prefix<'_> {
             return ReadPlan::Cold(self.log.index_read(page, wanted));
         };
         let from = all.partition_point(|entry| entry.next <= offset);
-        let rows = all[from..].iter().copied();
-        let rows = rows.take_while(self.takes(max_bytes, whole));
-        ReadPlan::of(self.log.data_read(&page, rows.collect()))
+        let entries = all[from..].iter().copied();
+        let entries = entries.take_while(self.takes(max_bytes, whole));
+        ReadPlan::of(self.log.data_read(&page, entries.collect()))
     }
 
     /// A predicate for consecutive entries that says whether a read still includes each.
@@ -354,8 +363,8 @@ impl Prefix<'_> {
     }
 
     /// Whether the prefix has more batches after these index entries.
-    pub fn continues_after_entries(&self, rows: &[BatchEntry]) -> bool {
-        rows.last().map_or(0, |entry| entry.next) < self.end
+    pub fn continues_after_entries(&self, entries: &[BatchEntry]) -> bool {
+        entries.last().map_or(0, |entry| entry.next) < self.end
     }
 
     /// Whether the prefix has more batches after these, which were read from the tail at `offset`.

@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
-use crate::log::{Admitted, Ages, AppendError, Appended, Log, Position, Prefix, Retention};
+use crate::log::{Ages, AppendError, Appended, Log, Position, Prefix, Retention, ValidatedBatch};
 use role::Role;
 
 /// One replica. Log start <= high watermark <= log end, once it is open.
@@ -105,15 +105,14 @@ impl Replica {
 
     /// This broker leads from now on. True if the high watermark moved.
     pub(crate) fn lead(&mut self, leadership: Leadership) -> bool {
-        self.log
-            .note_cleaned_by_all((!leadership.only).then_some(0));
+        self.log.set_cleaned_by_all((!leadership.only).then_some(0));
         self.role = std::mem::take(&mut self.role).lead(leadership, self.log.end());
         self.commit()
     }
 
     /// Another broker leads in `epoch`.
     pub(crate) fn follow(&mut self, epoch: i32) {
-        self.log.note_cleaned_by_all(Some(0));
+        self.log.set_cleaned_by_all(Some(0));
         self.role = std::mem::take(&mut self.role).follow(epoch);
     }
 
@@ -127,7 +126,7 @@ impl Replica {
 
     fn commit(&mut self) -> bool {
         let moved = self.role.commit(&self.log);
-        self.log.note_committed(self.role.high_watermark());
+        self.log.advance_committed(self.role.high_watermark());
         moved
     }
 
@@ -153,7 +152,7 @@ impl Replica {
     pub(crate) fn append(
         &mut self,
         records: &Bytes,
-        admitted: &Admitted,
+        admitted: &ValidatedBatch,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         let Some(leads) = self.role.leads() else {

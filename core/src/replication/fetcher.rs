@@ -206,7 +206,7 @@ impl Fetcher {
                     )));
                     learned.push((
                         reported.id,
-                        ReplicaUpdate::Heard(leader.node, Watermark { epoch, offset }),
+                        ReplicaUpdate::Watermark(leader.node, Watermark { epoch, offset }),
                     ));
                 }
             }
@@ -241,13 +241,13 @@ impl Fetcher {
             (_, None) => {}
             (None, _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (None, Some(session)) => drop(session.to_ask.insert(id)),
-            (Some(Stall::NoRoom), Some(session))
+            (Some(Stall::NoSpace), Some(session))
                 if turn.now.mono < session.answered_at.plus_millis(SPACE_RETRY_MS) =>
             {
                 session.lacks_space = true;
                 session.answers.push_front(rest);
             }
-            (Some(Stall::NoRoom), _) if self.throttle.holds(turn, id, turn.config.node) => {}
+            (Some(Stall::NoSpace), _) if self.throttle.holds(turn, id, turn.config.node) => {}
             (Some(stop), _) => {
                 let at = Some(turn.now.mono.plus_millis(RETRY_MS));
                 let before = std::mem::replace(

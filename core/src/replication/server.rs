@@ -321,7 +321,7 @@ impl Server {
                     .iter()
                     .any(|(node, end)| *node == follower.node && *end < offset)
             {
-                learned.push(ReplicaUpdate::Heard(
+                learned.push(ReplicaUpdate::Watermark(
                     follower.node,
                     Watermark { epoch, offset },
                 ));

@@ -170,10 +170,10 @@ pub fn checksum(frames: &[Bytes]) -> u32 {
 
 /// The batch header, if this piece begins a frame whose records are in the next piece.
 fn header_of_front(piece: &[u8]) -> Option<&[u8; HEAD_LEN]> {
-    let alone = ((BATCH_FRONT_LEN - HEADER_LEN) as u32).to_be_bytes();
+    let without_records = ((BATCH_FRONT_LEN - HEADER_LEN) as u32).to_be_bytes();
     let goes_on = piece.len() == BATCH_FRONT_LEN
         && piece[..2] == [2, VERSION]
-        && !piece[..HEADER_LEN].ends_with(&alone);
+        && !piece[..HEADER_LEN].ends_with(&without_records);
     piece.last_chunk().filter(|_| goes_on)
 }
 
@@ -192,7 +192,7 @@ fn offset(body: &mut Reader) -> Result<i64, Malformed> {
     }
 }
 
-fn folder(body: &mut Reader) -> Result<String, Malformed> {
+fn log_dir(body: &mut Reader) -> Result<String, Malformed> {
     let name = String::from_utf8(body.raw(body.remaining())?.to_vec()).ok();
     name.filter(|it| is_log_dir(it))
         .ok_or(Malformed("no partition's folder"))
@@ -251,7 +251,7 @@ impl Frame {
         let fact = match kind {
             1 => JournalRecord::Create {
                 seen: i64::read(body)?,
-                dir: folder(body)?,
+                dir: log_dir(body)?,
             },
             2 => JournalRecord::Batch {
                 after: offset(body)?,
@@ -267,7 +267,7 @@ impl Frame {
             8 => JournalRecord::Readable(offset(body)?, offset(body)?),
             9 => JournalRecord::Carried(offset(body)?),
             10 if len == 0 => JournalRecord::Drop(String::new()),
-            10 => JournalRecord::Drop(folder(body)?),
+            10 => JournalRecord::Drop(log_dir(body)?),
             EXTENT => JournalRecord::Extent {
                 after: offset(body)?,
                 committed: offset(body)?,

@@ -30,12 +30,12 @@ impl Log {
     }
 
     /// Encodes a record of this log as a frame.
-    pub fn frame(&self, fact: JournalRecord) -> Bytes {
+    pub fn frame(&self, record: JournalRecord) -> Bytes {
         let (partition, generation) = (self.id, self.generation);
         Frame {
             partition,
             generation,
-            fact,
+            fact: record,
         }
         .encode()
     }

@@ -28,7 +28,7 @@ pub struct SegmentVerifier {
     offset: i64,
     piece_bytes: u64,
     /// Adjacent entries of one index page of `segment`.
-    rows: Vec<BatchEntry>,
+    entries: Vec<BatchEntry>,
     segment: SegmentName,
     /// How often the read size is halved in this page. A bad sector fails a whole read, and may take seconds each time.
     halvings: u32,
@@ -62,14 +62,14 @@ impl SegmentVerifier {
             let bytes = (self.piece_bytes >> self.halvings) as usize;
             return log.cold_tail(self.offset, log.below(log.end()).takes(bytes, true));
         };
-        let rows = &self.rows[self.rows.partition_point(|it| it.next <= self.offset)..];
+        let entries = &self.entries[self.entries.partition_point(|it| it.next <= self.offset)..];
         let is_here = |it: &&BatchEntry| it.base <= self.offset && self.segment == page.segment;
-        let Some(first) = rows.first().filter(is_here) else {
+        let Some(first) = entries.first().filter(is_here) else {
             return Some(log.index_read(page, OffsetRange::at(self.offset)));
         };
         let end = first.position + (self.piece_bytes >> self.halvings);
-        let count = rows.partition_point(|it| it.position + u64::from(it.size) <= end);
-        Some(log.data_read(&page, rows[..count.max(1)].to_vec()))
+        let count = entries.partition_point(|it| it.position + u64::from(it.size) <= end);
+        Some(log.data_read(&page, entries[..count.max(1)].to_vec()))
     }
 
     /// Takes the result of that read.
@@ -86,18 +86,18 @@ impl SegmentVerifier {
         let from = self.offset;
         let to = match read {
             ColdRead::Rows { page, wanted, .. } => {
-                let rows = decode_entries(Owner::of(log.cluster, log.id), &bytes);
-                if let Some(rows) = page.valid_entries(&rows, *wanted) {
-                    (self.rows, self.segment) = (rows, page.segment);
+                let entries = decode_entries(Owner::of(log.cluster, log.id), &bytes);
+                if let Some(entries) = page.valid_entries(&entries, *wanted) {
+                    (self.entries, self.segment) = (entries, page.segment);
                     self.skip_to(from);
                     return Verified::Nothing;
                 }
                 page.to.base
             }
-            ColdRead::Data { rows, .. } => {
-                let good = log.verify_batches(rows, &bytes);
+            ColdRead::Data { rows: entries, .. } => {
+                let good = log.verify_batches(entries, &bytes);
                 let good = if planted!(log, ScrubberIgnoresIdentityChecksum) {
-                    batches_ignoring_identity(rows, &bytes)
+                    batches_ignoring_identity(entries, &bytes)
                 } else {
                     good
                 };
@@ -106,7 +106,7 @@ impl SegmentVerifier {
                     (self.offset, self.failures) = (to, 0);
                     return Verified::Whole(OffsetRange { from, to }, good);
                 }
-                if rows.len() > 1 {
+                if entries.len() > 1 {
                     let tried = read.expected_bytes(0).max(1) as u64;
                     self.halvings = (self.piece_bytes / tried).max(1).ilog2() + 1;
                     return Verified::Nothing;

@@ -107,10 +107,10 @@ impl Log {
         // A segment that was begun while the wall clock was far ahead also counts as old.
         let age = at_ms.saturating_sub(segment.begun_ms).saturating_abs();
         let old = age >= self.config.segment_ms;
-        let asked = entry.base == self.writer.roll_at;
+        let is_requested = entry.base == self.writer.roll_at;
         // Retention drops whole segments, so a log's only segment rolls even at the shard's segment limit.
         let rolls = self.writer.rolls || self.segments.len() == 1;
-        self.writer.roll_next || (rolls && segment.size > 0 && (full || old || asked))
+        self.writer.roll_next || (rolls && segment.size > 0 && (full || old || is_requested))
     }
 
     fn start_segment(&mut self, base: i64, at_ms: i64, requests: &mut Vec<DiskRequest>) {
@@ -233,18 +233,18 @@ impl Log {
             let before = self
                 .page_at(self.tail_start() - 1)
                 .map(|page| self.index_cache.take(page.from.base));
-            let mut rows = before
+            let mut entries = before
                 .filter(|_| base < self.tail_start())
                 .unwrap_or_default();
-            if rows.last().map_or(base, |entry| entry.next) >= self.tail_start() {
-                rows.extend(
+            if entries.last().map_or(base, |entry| entry.next) >= self.tail_start() {
+                entries.extend(
                     self.tail
                         .range(..count)
                         .map(|it| it.row)
                         .filter(|entry| entry.base >= base),
                 );
             }
-            self.index_cache.keep(rows);
+            self.index_cache.keep(entries);
         }
         self.leave_tail(count);
         // The log start may have passed the segment that was being written.

@@ -161,12 +161,12 @@ impl Log {
     ) -> Option<[DiskRequest; 2]> {
         let segment = self.segments.last()?;
         let (name, offset) = (segment.name(), segment.size + ahead);
-        let entry = segment.row_count + batches.start as u64;
+        let first_entry = segment.row_count + batches.start as u64;
         let (owner, mut position) = (Owner::of(self.cluster, self.id), offset);
-        let (mut pieces, mut rows, mut end) = (Vec::new(), BytesMut::new(), None);
+        let (mut pieces, mut index, mut end) = (Vec::new(), BytesMut::new(), None);
         for batch in self.tail.range_mut(batches) {
             batch.row.position = position;
-            batch.row.encode(owner, &mut rows);
+            batch.row.encode(owner, &mut index);
             pieces.extend(batch.pieces.iter().cloned());
             position += u64::from(batch.row.size);
             end = Some(batch.row.next);
@@ -181,8 +181,8 @@ impl Log {
             },
             DiskRequest::Write {
                 file: self.index_path(name),
-                offset: entry * ENTRY_LEN as u64,
-                pieces: vec![rows.freeze()],
+                offset: first_entry * ENTRY_LEN as u64,
+                pieces: vec![index.freeze()],
                 sync: !planted!(self, WriteThroughIndexNotSynced),
             },
         ])

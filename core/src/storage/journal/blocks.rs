@@ -161,14 +161,14 @@ impl Storage {
             (Change::Founded, _) => self.report_opened(turn, false),
             (Change::Dropped, _) => self.drop_durable(id),
             (Change::Batches(end), _) => self.batches_durable(id, end),
-            (Change::LogStart(offset, ask), log) => {
+            (Change::LogStart(offset, requester), log) => {
                 self.backlog.touch(id);
                 let mut start = None;
                 if let Some(log) = log {
                     log.needs_block(seq);
                     let segments = log.start_at(offset);
                     start = Some(log.start());
-                    let retained = ask.is_none() && segments > 0;
+                    let retained = requester.is_none() && segments > 0;
                     turn.out
                         .notes
                         .extend(retained.then_some(Note::Retained { segments }));
@@ -176,8 +176,12 @@ impl Storage {
                 if !planted!(turn, LogStartReleasesNothing) {
                     self.release_dropped(id);
                 }
-                if let Some(ask) = ask {
-                    self.replicas.release(Released::Start { id, ask, start });
+                if let Some(requester) = requester {
+                    self.replicas.release(Released::Start {
+                        id,
+                        ask: requester,
+                        start,
+                    });
                 }
             }
             (Change::Restarted(to), _) => {

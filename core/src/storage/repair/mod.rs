@@ -63,7 +63,7 @@ pub struct Scrubber {
     full_until: Option<Instant>,
     /// The logs that had a faulty range at the last report.
     faulty: Vec<PartitionId>,
-    /// Logs in which damage was found while the journal had no room to mark it.
+    /// Logs in which damage was found while the journal had no space to mark it.
     unmarked: BTreeSet<PartitionId>,
     suspicions_at: Instant,
     /// The partition and offset at which the sweep continues.

@@ -15,7 +15,7 @@ use crate::turn::Turn;
 /// Why a response was not applied completely.
 pub enum Stall {
     /// The journal has no space. The rest is applied when it has.
-    NoRoom,
+    NoSpace,
     /// The follower fetches again after a pause.
     Later,
     /// Like `Later`, and the operator is told this reason.
@@ -110,7 +110,7 @@ impl FetchedBatches {
             match start > committed {
                 true => storage
                     .restart_at(turn, id, start)
-                    .map_err(|code| refusal(code, Stall::NoRoom))?,
+                    .map_err(|code| refusal(code, Stall::NoSpace))?,
                 false => self.truncate(turn, storage, committed)?,
             }
             self.batches.retain(|(base, _)| *base >= committed);
@@ -127,7 +127,7 @@ impl FetchedBatches {
             if !storage.has_space_for(batch.len(), false) {
                 let fits = batch.len() as u64 <= 2 * turn.config.batch_bytes_max();
                 return Err(if fits {
-                    Stall::NoRoom
+                    Stall::NoSpace
                 } else {
                     Stall::Refused("a batch is larger than the journal can hold".into())
                 });
@@ -149,7 +149,7 @@ impl FetchedBatches {
 
     fn truncate(&self, turn: &Turn, storage: &mut Storage, offset: i64) -> Result<(), Stall> {
         if !storage.has_space_to_truncate() {
-            return Err(Stall::NoRoom);
+            return Err(Stall::NoSpace);
         }
         let cut = storage.truncate(turn, self.response.position.id, offset);
         cut.map_err(|it| {

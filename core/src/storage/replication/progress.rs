@@ -19,7 +19,7 @@ const AGES_SINCE: i16 = 4;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ReplicaUpdate {
     /// See [`Storage::receive_watermark`].
-    Heard(NodeId, Watermark),
+    Watermark(NodeId, Watermark),
     /// The leader's log starts at this offset.
     LogStart(i64),
     /// This broker is, or is about to be, proposed for the ISR.
@@ -48,7 +48,9 @@ impl Storage {
     /// Applies what replication has learned.
     pub(crate) fn apply_update(&mut self, id: PartitionId, update: ReplicaUpdate) {
         match update {
-            ReplicaUpdate::Heard(from, watermark) => self.receive_watermark(id, from, watermark),
+            ReplicaUpdate::Watermark(from, watermark) => {
+                self.receive_watermark(id, from, watermark)
+            }
             ReplicaUpdate::LogStart(offset) => self.stage_log_start(id, offset, None),
             ReplicaUpdate::CleanedByAll(offset) => self
                 .replicas
