@@ -1,7 +1,7 @@
 //! Tests that the producers and segments that clients can create without limit stay bounded in memory and in
 //! checkpoints.
 
-use crate::memory_broker::Broker;
+use crate::stories::Broker;
 use seedlog_core::batch::{build_batch, BatchSpec};
 
 /// A batch of one record of this producer.

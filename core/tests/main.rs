@@ -4,7 +4,6 @@ mod bounds;
 mod decoders;
 mod driver;
 mod flow;
-mod memory_broker;
 mod produce;
 mod read_back;
 mod stories;

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use crate::memory_broker::Broker;
+use crate::stories::Broker;
 use bytes::{BufMut, Bytes, BytesMut};
 use seedlog_core::api::{RecordError, Response};
 use seedlog_core::batch::{build_batch, complete, put_varint, verify, BatchSpec, HEAD_LEN};

@@ -2,7 +2,9 @@
 //!
 //! `REWRITE=1 cargo test -p seedlog-core` rewrites the outputs. Read the diff before you keep it.
 
-use crate::memory_broker::Broker;
+mod commands;
+
+pub use commands::Broker;
 
 /// Run a story's verbs; one printed line per line of outcome.
 fn tell(script: &str) -> String {
