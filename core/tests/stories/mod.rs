@@ -2,9 +2,12 @@
 //!
 //! `REWRITE=1 cargo test -p seedlog-core` rewrites the outputs. Read the diff before you keep it.
 
+mod broker;
+mod client_commands;
 mod commands;
+mod disk_commands;
 
-pub use commands::Broker;
+pub use broker::Broker;
 
 /// Run a story's verbs; one printed line per line of outcome.
 fn tell(script: &str) -> String {
