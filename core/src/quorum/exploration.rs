@@ -459,3 +459,18 @@ fn a_change_waits_until_most_hold_what_is_committed() {
         it.elect(2, &[]);
     });
 }
+
+#[test]
+fn a_removed_voter_that_missed_its_removal_does_not_win_by_the_old_voters() {
+    needs(631, (3, 3), |it| {
+        // The model has no follower role, so the bug would also stop a node that hears its leader.
+        let knobs = std::mem::take(&mut it.0.config.knobs);
+        // Node 2 pulls the log but hears of neither change. Node 0 ends as the only voter, and commits a record.
+        it.elect(0, &[1, 2]);
+        it.toggle(0, 2, &[1], &[1, 2]);
+        it.toggle(0, 1, &[1], &[1, 2]);
+        it.toggle(0, 1, &[], &[]);
+        it.0.config.knobs = knobs;
+        it.elect(2, &[1]);
+    });
+}

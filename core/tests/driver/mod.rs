@@ -1,7 +1,7 @@
 //! The driver of every test broker in core and net: it runs the shards of one broker on one thread.
 //!
 //! The disk is in memory, and time moves only when the test moves it. By default the driver carries out every effect
-//! at once. A test can hold back disk operations, CPU jobs and responses.
+//! at once. A test can hold back disk operations, CPU jobs, messages between shards and responses.
 
 #![allow(dead_code, reason = "core and net each use a part of the driver")]
 
@@ -40,6 +40,9 @@ pub struct Driver {
     pub held_disk_ops: Vec<(usize, DiskOp)>,
     /// While this is set, CPU jobs wait here.
     pub held_jobs: Option<Vec<(usize, WorkJob)>>,
+    /// The sender and the receiver of the messages that are held back.
+    stalled_link: Option<(ShardId, ShardId)>,
+    pub held_messages: Vec<NeighbourMessage>,
     /// No socket takes any response.
     pub nobody_reads: bool,
     /// The sockets of these connections take no response.
@@ -77,6 +80,8 @@ impl Driver {
             disk_hook: None,
             held_disk_ops: Vec::new(),
             held_jobs: None,
+            stalled_link: None,
+            held_messages: Vec::new(),
             nobody_reads: false,
             not_reading: BTreeSet::new(),
             next_admin_response: None,
@@ -96,6 +101,7 @@ impl Driver {
         self.shards.clear();
         self.inputs.clear();
         self.held_disk_ops.clear();
+        self.held_messages.clear();
         self.halts.clear();
         self.connected.clear();
         for (at, (config, seed)) in shards.into_iter().enumerate() {
@@ -183,6 +189,15 @@ impl Driver {
         for (to, message) in out.neighbours {
             self.deliver(ShardId(at as u16), to, message);
         }
+        // A broker that leads its cluster forwards admin requests to itself. No other broker exists.
+        for datagram in out.peers {
+            let config = self.shards[at].config();
+            let receiver = datagram.receiver(config.quorum());
+            if let Some(to) = receiver.filter(|_| datagram.to.node == config.node) {
+                self.inputs
+                    .push_back((to.0.into(), Input::Peer(Box::new(datagram))));
+            }
+        }
         for (conn, id, response) in out.replies {
             if !self.nobody_reads && !self.not_reading.contains(&conn.0) {
                 let bytes = response.held_bytes();
@@ -196,6 +211,9 @@ impl Driver {
     }
 
     fn deliver(&mut self, from: ShardId, to: ShardId, mut message: NeighbourMessage) {
+        if self.stalled_link == Some((from, to)) {
+            return self.held_messages.push(message);
+        }
         match &mut message {
             NeighbourMessage::Wake { .. } => self.wakes += 1,
             NeighbourMessage::Answer {
@@ -210,6 +228,21 @@ impl Driver {
         }
         let input = Input::Neighbour { from, message };
         self.inputs.push_back((to.0.into(), input));
+    }
+
+    /// Holds back all messages from one shard to another, until [`Driver::resume_link`].
+    pub fn stall_link(&mut self, from: u16, to: u16) {
+        assert_eq!(self.stalled_link, None, "one link at a time");
+        self.stalled_link = Some((ShardId(from), ShardId(to)));
+    }
+
+    /// Delivers the held messages in their order.
+    pub fn resume_link(&mut self) {
+        let (from, to) = self.stalled_link.take().expect("a stalled link");
+        for message in std::mem::take(&mut self.held_messages) {
+            self.deliver(from, to, message);
+        }
+        self.run();
     }
 
     /// Runs a CPU job, and queues its result for its shard.

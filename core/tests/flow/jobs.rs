@@ -26,13 +26,17 @@ fn pack(plain: &[u8]) -> Bytes {
 }
 
 fn lookup() -> Request {
+    lookup_in("a")
+}
+
+fn lookup_in(topic: &str) -> Request {
     let query = PartitionOffsetQuery {
         index: 0,
         current_leader_epoch: -1,
         timestamp: 0,
     };
     Request::ListOffsets(ListOffsetsRequest {
-        topics: vec![TopicOffsetQuery::new(named("a"), vec![query])],
+        topics: vec![TopicOffsetQuery::new(named(topic), vec![query])],
         timeout_ms: -1,
         isolation: 0,
     })
@@ -194,40 +198,42 @@ fn who_waits_long_for_heavy_jobs_makes_room_where_there_is_none_for_others() {
 /// way, or the first could never be appended, and librdkafka would report it as delivered.
 #[test]
 fn what_follows_a_batch_that_was_left_is_not_taken_before_it() {
-    let sequenced = |sequence: i32, packed: bool| {
-        let spec = BatchSpec {
-            base_sequence: sequence,
-            producer_id: 7,
-            producer_epoch: 0,
-            ..BatchSpec::plain(1_700_000_000_000)
+    assert_finds(Bug::AcceptBatchAfterRefusedOne, || {
+        let sequenced = |sequence: i32, packed: bool| {
+            let spec = BatchSpec {
+                base_sequence: sequence,
+                producer_id: 7,
+                producer_epoch: 0,
+                ..BatchSpec::plain(1_700_000_000_000)
+            };
+            let plain = build_batch(spec, &[(None, &[7; 5_000][..])]);
+            if packed {
+                pack(&plain)
+            } else {
+                plain
+            }
         };
-        let plain = build_batch(spec, &[(None, &[7; 5_000][..])]);
-        if packed {
-            pack(&plain)
-        } else {
-            plain
+        let mut world = World::start(1);
+        world.topic("a", 1);
+        world.rest();
+        let each = LIMITS.produce_bytes / 2;
+        // A heavy job keeps the next one waiting.
+        world.queue(1, produce("a", 0, 1, packed()), each);
+        let first = world.queue(2, produce("a", 0, 1, sequenced(0, true)), each);
+        let second = world.queue(2, produce("a", 0, 1, sequenced(1, false)), 100);
+        world.run();
+        world.work_lightly();
+        world.pass(LIMITS.pressed_stall_ms);
+        let answer = world.take_response(first).expect("an answer");
+        assert_eq!(told(&answer).0, ErrorCode::RequestTimedOut);
+        world.work();
+        let answer = world.take_response(second).expect("an answer");
+        assert_eq!(told(&answer).0, ErrorCode::OutOfOrderSequenceNumber);
+        for sequence in [0, 1] {
+            let again = world.ask(2, produce("a", 0, 1, sequenced(sequence, sequence == 0)));
+            assert_eq!(told(&again), (ErrorCode::None, i64::from(sequence) + 1));
         }
-    };
-    let mut world = World::start(1);
-    world.topic("a", 1);
-    world.rest();
-    let each = LIMITS.produce_bytes / 2;
-    // A heavy job keeps the next one waiting.
-    world.queue(1, produce("a", 0, 1, packed()), each);
-    let first = world.queue(2, produce("a", 0, 1, sequenced(0, true)), each);
-    let second = world.queue(2, produce("a", 0, 1, sequenced(1, false)), 100);
-    world.run();
-    world.work_lightly();
-    world.pass(LIMITS.pressed_stall_ms);
-    let answer = world.take_response(first).expect("an answer");
-    assert_eq!(told(&answer).0, ErrorCode::RequestTimedOut);
-    world.work();
-    let answer = world.take_response(second).expect("an answer");
-    assert_eq!(told(&answer).0, ErrorCode::OutOfOrderSequenceNumber);
-    for sequence in [0, 1] {
-        let again = world.ask(2, produce("a", 0, 1, sequenced(sequence, sequence == 0)));
-        assert_eq!(told(&again), (ErrorCode::None, i64::from(sequence) + 1));
-    }
+    });
 }
 
 /// Nobody's pool is used up by this: 12 KB keep a job busy for a second.
@@ -292,4 +298,31 @@ fn a_lookup_that_waits_for_a_heavy_job_does_not_keep_the_room_of_batches_behind_
         );
     }
     assert_eq!(world.take_response(first), None);
+}
+
+#[test]
+fn lookups_that_were_queued_for_a_deleted_topic_do_not_block_later_ones() {
+    assert_finds(Bug::LookupOfRemovedPartitionLeaks, || {
+        let mut world = World::start(1);
+        for topic in ["a", "b"] {
+            world.topic(topic, 1);
+            world.ask(0, produce(topic, 0, 1, batch(10)));
+        }
+        world.rest();
+        // Half of them run, and the others are enough to take every slot afterwards.
+        let conns = 1..=2 * BEGUN as u64;
+        let ids = Vec::from_iter(conns.map(|conn| world.queue(conn, lookup_in("a"), 100)));
+        world.run();
+        let delete = DeleteTopicsRequest {
+            topics: vec![named("a").into()],
+            ..Default::default()
+        };
+        world.ask(0, Request::DeleteTopics(delete));
+        world.work();
+        for id in &ids[BEGUN..] {
+            let response = world.take_response(*id).expect("a response");
+            assert_eq!(told(&response), (ErrorCode::UnknownTopicOrPartition, -1));
+        }
+        assert_eq!(told(&world.ask(0, lookup_in("b"))), (ErrorCode::None, 0));
+    });
 }

@@ -1,5 +1,7 @@
 //! Tests which writes wait for journal space, and which may pass them.
 
+use seedlog_core::disk::DiskError;
+
 use super::*;
 
 /// A broker of one shard on a full disk, whose journal takes no more batches.
@@ -7,14 +9,40 @@ fn without_room() -> World {
     let mut world = World::start(1);
     world.topic("a", 1);
     world.topic("b", 1);
+    fill_disk_and_journal(&mut world);
+    world
+}
+
+fn fill_disk_and_journal(world: &mut World) {
     world.stall_writes("topics/");
     world.disk.full = true;
-    for _ in 0..1_000 {
-        let Response::Produce(told) = world.ask(0, produce("a", 0, -1, batch(5_000))) else {
-            panic!("an answer to something else");
-        };
-        if told.topics[0].partitions[0].error == ErrorCode::KafkaStorageError {
-            return world;
+    produce_until_refused(world);
+}
+
+/// Produces to topic `a` until the journal refuses a batch of 5,000 bytes.
+fn produce_until_refused(world: &mut World) {
+    let mut errors =
+        (0..1_000).map(|_| produced(world.ask(0, produce("a", 0, -1, batch(5_000)))).0);
+    assert!(
+        errors.any(|error| error == ErrorCode::KafkaStorageError),
+        "the journal has no end"
+    );
+}
+
+/// Produces large batches to topic `a` while the journal can neither grow nor free space, until one must wait.
+/// Returns that request, and the number of batches that were acknowledged before it.
+fn produce_until_blocked(world: &mut World) -> (CallId, i64) {
+    world.stall_disk(|request| match request {
+        DiskRequest::Allocate { .. } => true,
+        DiskRequest::Write { file, .. } => file.starts_with("topics/"),
+        _ => false,
+    });
+    for offset in 0..100 {
+        let id = world.queue(0, produce("a", 0, -1, batch(100_000)), 100);
+        world.run();
+        match world.take_response(id) {
+            Some(response) => assert_eq!(produced(response), (ErrorCode::None, offset)),
+            None => return (id, offset),
         }
     }
     panic!("the journal has no end");
@@ -94,22 +122,25 @@ fn topics_can_be_deleted_where_there_is_no_room_for_new_ones() {
 /// Nobody but its own producers hears of a partition whose files can never be written.
 #[test]
 fn a_partition_that_cannot_be_written_shows_before_its_tail_is_too_large_to_be_carried() {
-    let mut world = World::start(1);
-    world.topic("dead", 1);
-    world.topic("good", 1);
-    world.disk.broken = Some("topics/dead".into());
-    let mut send = |conn, topic| {
-        let Response::Produce(told) = world.ask(conn, produce(topic, 0, -1, batch(20_000))) else {
-            panic!("an answer to something else");
+    assert_finds(Bug::CarriedBatchInOldBlock, || {
+        let mut world = World::start(1);
+        world.topic("dead", 1);
+        world.topic("good", 1);
+        world.disk.broken = Some("topics/dead".into());
+        let mut send = |conn, topic| {
+            let Response::Produce(told) = world.ask(conn, produce(topic, 0, -1, batch(20_000)))
+            else {
+                panic!("an answer to something else");
+            };
+            told.topics[0].partitions[0].error
         };
-        told.topics[0].partitions[0].error
-    };
-    // Half of the ring, and nothing else in it.
-    let refused = (0..200).filter(|_| send(0, "dead") != ErrorCode::None);
-    assert!(refused.count() > 0);
-    for _ in 0..400 {
-        assert_eq!(send(2, "good"), ErrorCode::None);
-    }
+        // Half of the ring, and nothing else in it.
+        let refused = (0..200).filter(|_| send(0, "dead") != ErrorCode::None);
+        assert!(refused.count() > 0);
+        for _ in 0..400 {
+            assert_eq!(send(2, "good"), ErrorCode::None);
+        }
+    });
 }
 
 /// Each deletion takes a page of the ring. The one that would make room on the disk may come after the last.
@@ -153,6 +184,69 @@ fn a_deleted_topic_makes_room_though_the_ring_has_no_page_left_to_say_so() {
         .files
         .keys()
         .any(|file| file.starts_with(&folder)));
+}
+
+#[test]
+fn a_small_batch_stays_behind_a_large_one_that_waits_for_journal_space() {
+    assert_finds(Bug::SmallBatchOvertakesBlocked, || {
+        let mut world = World::start(1);
+        world.topic("a", 1);
+        let (large, offset) = produce_until_blocked(&mut world);
+        let small = world.queue(0, produce("a", 0, -1, batch(10)), 100);
+        world.run();
+        world.resume_disk();
+        assert_eq!(
+            [large, small].map(|id| produced(world.wait(id))),
+            [(ErrorCode::None, offset), (ErrorCode::None, offset + 1)]
+        );
+    });
+}
+
+#[test]
+fn a_journal_that_cannot_grow_refuses_batches_and_does_not_halt() {
+    assert_finds(Bug::RingGrowsBeforeFile, || {
+        let mut world = World::start(1);
+        world.topic("a", 1);
+        world.disk.full = true;
+        // A write beyond the end of the journal needs new space too. No segment is written, so no space is freed.
+        world.hook_disk(|disk, request| match request {
+            DiskRequest::Write { file, .. } if file.starts_with("topics/") => None,
+            DiskRequest::Write {
+                file,
+                offset,
+                pieces,
+                ..
+            } if file.ends_with(".ring")
+                && *offset as usize + pieces.concat().len() > disk.files[&**file].len() =>
+            {
+                Some(Err(DiskError::NoSpace))
+            }
+            _ => Some(disk.run(request.clone())),
+        });
+        produce_until_refused(&mut world);
+    });
+}
+
+/// An error would make the producer report a batch as failed that is in the log.
+#[test]
+fn a_retried_batch_is_acknowledged_although_the_journal_is_full() {
+    assert_finds(Bug::DuplicateNeedsJournalSpace, || {
+        let mut world = World::start(1);
+        world.topic("a", 1);
+        let spec = BatchSpec {
+            producer_id: 7,
+            producer_epoch: 0,
+            base_sequence: 0,
+            ..BatchSpec::plain(world.now.wall_ms)
+        };
+        let request = produce("a", 0, -1, build_batch(spec, &[(None, &[7; 5_000][..])]));
+        assert_eq!(
+            produced(world.ask(0, request.clone())),
+            (ErrorCode::None, 0)
+        );
+        fill_disk_and_journal(&mut world);
+        assert_eq!(produced(world.ask(0, request)), (ErrorCode::None, 0));
+    });
 }
 
 const TAIL_BYTES: u64 = 200_000;

@@ -1,13 +1,15 @@
 //! Tests flow control: floods, slow readers and a stalled disk must not exceed the memory bounds or stop other clients.
 //! The bounds are small here, so that the tests reach them.
 
+mod fetch_rounds;
 mod jobs;
 mod journal_space;
 mod parked;
+mod shard_messages;
 mod stalled;
 mod unread;
 
-use crate::driver::{self, Driver};
+use crate::driver::{self, assert_finds, Driver};
 use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::{build_batch, parse_header, BatchSpec};
@@ -17,6 +19,7 @@ use seedlog_core::disk::DiskRequest;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{CallId, ConnId, Uuid};
 use seedlog_core::limits::Limits;
+use seedlog_core::planted::Bug;
 use seedlog_core::shard::Shard;
 use seedlog_core::time::Instant;
 
@@ -184,6 +187,15 @@ fn produce(topic: &str, index: i32, acks: i16, records: Bytes) -> Request {
             }],
         }],
     })
+}
+
+/// The error and the base offset of the first partition of a Produce response.
+fn produced(response: Response) -> (ErrorCode, i64) {
+    let Response::Produce(response) = response else {
+        panic!("{response:?}");
+    };
+    let part = &response.topics[0].partitions[0];
+    (part.error, part.base_offset)
 }
 
 /// From offset 0 of these partitions.

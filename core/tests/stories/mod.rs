@@ -7,45 +7,86 @@ mod client_commands;
 mod commands;
 mod disk_commands;
 
+use seedlog_core::planted::Bug;
+
+use crate::driver::assert_finds;
 pub use broker::Broker;
 
-/// Run a story's verbs; one printed line per line of outcome.
-fn tell(script: &str) -> String {
+const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
+
+/// Runs a story's commands. Returns each of them, followed by the lines that it printed.
+fn run(script: &str) -> String {
     let mut broker = Broker::start(2);
-    let mut told = String::new();
+    let mut output = String::new();
     for line in script.lines().filter(|line| !line.trim().is_empty()) {
-        told.push_str(&format!("{line}\n"));
+        output.push_str(&format!("{line}\n"));
         for outcome in broker.verb(line) {
-            told.push_str(&format!("    {outcome}\n"));
+            output.push_str(&format!("    {outcome}\n"));
         }
     }
-    told
+    output
+}
+
+/// The commands of a story, and the output that they must give.
+#[allow(clippy::disallowed_methods, reason = "a test reads its golden files")]
+fn read(name: &str) -> (String, String) {
+    let text = std::fs::read_to_string(format!("{GOLDEN}/{name}")).expect("readable");
+    let (script, expected) = text.split_once("----\n").unwrap_or((&text, ""));
+    (script.into(), expected.into())
+}
+
+fn assert_story(name: &str) {
+    let (script, expected) = read(name);
+    let output = run(&script);
+    assert!(output == expected, "{name} went otherwise:\n{output}");
 }
 
 #[test]
 #[allow(clippy::disallowed_methods, reason = "a test reads its golden files")]
 fn stories_are_told_as_written() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden");
-    let mut files: Vec<_> = std::fs::read_dir(folder)
-        .expect("golden folder")
-        .map(|entry| entry.expect("entry").path())
-        .collect();
-    files.sort();
-    assert!(files.len() >= 3, "stories are missing");
-    for file in files {
-        let text = std::fs::read_to_string(&file).expect("readable");
-        let (script, expected) = text.split_once("----\n").unwrap_or((&text, ""));
-        let told = tell(script);
+    let entries = std::fs::read_dir(GOLDEN).expect("golden folder");
+    let names = entries.map(|entry| entry.expect("entry").file_name().into_string());
+    let mut names = Vec::from_iter(names.map(|name| name.expect("UTF-8")));
+    names.sort();
+    assert!(names.len() >= 3, "stories are missing");
+    for name in names {
         if std::env::var_os("REWRITE").is_some() {
-            std::fs::write(&file, format!("{script}----\n{told}")).expect("writable");
-            continue;
+            let (script, _) = read(&name);
+            let text = format!("{script}----\n{}", run(&script));
+            std::fs::write(format!("{GOLDEN}/{name}"), text).expect("writable");
+        } else {
+            assert_story(&name);
         }
-        assert!(told == expected, "{file:?} went otherwise:\n{told}");
     }
 }
 
 #[test]
 fn a_story_told_otherwise_is_seen() {
     let script = "topic a partitions=1\nproduce a/0 x\n";
-    assert_ne!(tell(script), tell("topic a partitions=1\nproduce a/0 yy\n"));
+    assert_ne!(run(script), run("topic a partitions=1\nproduce a/0 yy\n"));
+}
+
+#[test]
+fn a_start_removes_the_segments_that_retention_could_not() {
+    assert_finds(Bug::StartForgetsPendingUnlinks, || {
+        assert_story("deletion.txt")
+    });
+}
+
+/// The story writes enough to free the journal block that names the directory. It stops before a compaction of the
+/// checkpoint log, which writes every tombstone again.
+#[test]
+fn a_start_removes_a_deleted_partition_that_the_journal_no_longer_names() {
+    assert_finds(Bug::RemovalNotJournaled, || {
+        assert_story("removal_outlasts_journal.txt")
+    });
+}
+
+/// A write-behind fails, and a manifest marks its segment for removal. The retry uses the same name. After an older
+/// journal is restored, that segment holds the only copy of two acknowledged records.
+#[test]
+fn a_start_sets_aside_a_segment_whose_name_an_older_manifest_marks_for_removal() {
+    assert_finds(Bug::UnlinkReusedSegmentName, || {
+        assert_story("segment_name_reused.txt")
+    });
 }

@@ -2,10 +2,12 @@
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
+use seedlog_core::planted::Bug;
 
 use super::broker::{ask, named, Broker};
 use super::joining::join_of;
 use super::members::{coordinator, listed, Classic, Consumer};
+use crate::driver::assert_finds;
 
 /// Offsets are kept for a minute.
 const BRIEF: [(&str, &str); 2] = [
@@ -76,26 +78,28 @@ fn offsets_without_members_go_one_by_one_and_the_group_with_the_last() {
 
 #[test]
 fn offsets_of_what_a_member_reads_stay_until_the_group_has_been_empty_for_the_retention() {
-    let mut broker = coordinator(&BRIEF);
-    broker.create("u", 1, &[]);
-    let mut member = Classic::default();
-    member.join(&mut broker);
-    commit(&mut broker, "t", Some(&member));
-    commit(&mut broker, "u", Some(&member));
-    for _ in 0..4 {
-        broker.pass(20_000);
-        assert_eq!(member.beat(&mut broker), ErrorCode::None);
-    }
-    assert_eq!(committed(&mut broker), ["t"]);
-    // Its session of 30 s, and then the minute.
-    broker.pass(88_000);
-    assert_eq!(listed(&mut broker), "classic Empty");
-    assert_eq!(committed(&mut broker), ["t"]);
-    broker.pass(4_000);
-    assert_eq!(
-        (committed(&mut broker), listed(&mut broker)),
-        Default::default()
-    );
+    assert_finds(Bug::OffsetsExpireFromCommitTime, || {
+        let mut broker = coordinator(&BRIEF);
+        broker.create("u", 1, &[]);
+        let mut member = Classic::default();
+        member.join(&mut broker);
+        commit(&mut broker, "t", Some(&member));
+        commit(&mut broker, "u", Some(&member));
+        for _ in 0..4 {
+            broker.pass(20_000);
+            assert_eq!(member.beat(&mut broker), ErrorCode::None);
+        }
+        assert_eq!(committed(&mut broker), ["t"]);
+        // Its session of 30 s, and then the minute.
+        broker.pass(88_000);
+        assert_eq!(listed(&mut broker), "classic Empty");
+        assert_eq!(committed(&mut broker), ["t"]);
+        broker.pass(4_000);
+        assert_eq!(
+            (committed(&mut broker), listed(&mut broker)),
+            Default::default()
+        );
+    });
 }
 
 #[test]
@@ -161,14 +165,16 @@ fn no_session_ends_while_a_commit_waits_for_the_disk() {
 
 #[test]
 fn no_offset_goes_because_the_wall_clock_was_ahead_for_one_sweep() {
-    let mut broker = coordinator(&BRIEF);
-    commit(&mut broker, "t", None);
-    broker.pass(2_000);
-    broker.move_wall_clock(3_600_000);
-    broker.pass(1_000);
-    broker.move_wall_clock(-3_600_000);
-    broker.pass(2_000);
-    assert_eq!(committed(&mut broker), ["t"]);
+    assert_finds(Bug::OffsetsExpireOnClockJump, || {
+        let mut broker = coordinator(&BRIEF);
+        commit(&mut broker, "t", None);
+        broker.pass(2_000);
+        broker.move_wall_clock(3_600_000);
+        broker.pass(1_000);
+        broker.move_wall_clock(-3_600_000);
+        broker.pass(2_000);
+        assert_eq!(committed(&mut broker), ["t"]);
+    });
 }
 
 #[test]
