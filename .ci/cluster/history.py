@@ -1,4 +1,4 @@
-"""What clients saw, in the order of time, for the simulator's black box (`seedlog-sim judge`, sim/CLUSTERS.md)."""
+"""What clients saw, in the order of time, for the simulator's black box (`seedlog-sim judge`, docs/simulation.md)."""
 import json
 import os
 import subprocess

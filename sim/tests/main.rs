@@ -2,5 +2,6 @@
 
 mod determinism;
 mod nodes;
+mod released;
 mod scenario_files;
 mod seeds;

@@ -1,5 +1,6 @@
-//! Which files of a crate import which, and those that do so in a circle. A module that only passes on what
-//! another one defines (`pub use`) is not in between: what counts is the file in which a name is defined.
+//! Finds circles in the imports between the files of a crate.
+//!
+//! A re-export (`pub use`) is followed to the file that defines the name.
 
 use std::collections::{BTreeMap, BTreeSet};
 

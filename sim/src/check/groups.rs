@@ -1,4 +1,4 @@
-//! What members and admin clients know of a group, and the rules G1, G2, G5 and G6 of `failures.md`.
+//! What members and admin clients know of a group, and the rules for membership, assignments and commits.
 //!
 //! Nobody sees the moment at which the coordinator decides. So all is judged by intervals, microseconds of the world:
 //! from when a request was sent to when its answer came.

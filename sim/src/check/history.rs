@@ -1,5 +1,5 @@
-//! What clients did and saw, and the rules it must keep (Jepsen's Kafka checks and stricter ones,
-//! `failures.md` 2.3). Nothing here looks inside the broker.
+//! What clients did and saw, and the rules it must keep (Jepsen's Kafka checks and stricter ones).
+//! Nothing here looks inside the broker.
 
 mod audit;
 mod lookup;

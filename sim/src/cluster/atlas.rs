@@ -1,7 +1,7 @@
 //! The atlas: which bytes of which replicas are damaged, and how much more the cluster is bound to survive.
 //!
-//! The budget is one for damaged, wiped and lagging copies together: every damaged range keeps one good, durable copy
-//! (`failures.md` 2.6). That allows all that a budget of f does, and more.
+//! The budget is one for damaged, wiped and lagging copies together: every damaged range keeps one good, durable copy.
+//! That allows all that a budget of f does, and more.
 
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_core::metadata::METADATA;

@@ -1,4 +1,4 @@
-//! Seeds in which little has happened are no evidence (`failures.md` 2.8).
+//! Seeds in which little has happened are no evidence.
 
 use std::collections::BTreeMap;
 

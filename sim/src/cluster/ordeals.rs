@@ -1,4 +1,4 @@
-//! Faults that outlast the chaos (`failures.md` 2.7), and the power-cut oracle (2.6).
+//! Faults that outlast the chaos, and the power-cut oracle.
 
 use seedlog_core::metadata::METADATA;
 

@@ -1,4 +1,4 @@
-//! The voters as each node has them on its disk, and what elections and changes must rest on (`failures.md` X6).
+//! The voters as each node has them on its disk, and what elections and changes must rest on.
 
 use std::collections::{BTreeMap, BTreeSet};
 

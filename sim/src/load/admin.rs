@@ -1,6 +1,6 @@
 //! A client that makes, grows and removes topics of its own. As nobody else touches them it knows what
 //! every answer must be, the refusals too: records of a topic that was removed never come back under
-//! its name (X9 of `failures.md`), and what was acknowledged is all there is.
+//! its name, and what was acknowledged is all there is.
 //!
 //! An operation whose outcome it never learns may still take effect later: it goes on with a topic of
 //! another name then.

@@ -2,7 +2,7 @@
 //!
 //! A checkpoint in it is an event's number and the hash up to there, not the world's state. The plan is in the file,
 //! and replaying it reaches any event in a third of a second; within a process a world is cloned. A state on disk
-//! needs shards that serialize, which come with recordings (design.md section 5).
+//! would need shards that serialize.
 //!
 //! bincode is not maintained any more: nothing outside this file knows that it is there.
 

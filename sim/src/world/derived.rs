@@ -1,4 +1,4 @@
-//! P7 of `failures.md`: what is derived from a log equals the fold of it. A reader's own fold of the
+//! The rule `P7`: what is derived from a log equals the fold of it. A reader's own fold of the
 //! batches it was given is held against a replica's tables; and at rest, a live shard's hard state
 //! against that of a shard booted from a copy of the disk.
 

@@ -11,7 +11,7 @@ use super::view::View;
 use crate::plan::{Choices, Ending};
 
 /// The broker stands idle this long before, so that its last block is attested: damage to one that
-/// is not is outside the contract (design.md section 3).
+/// is not is indistinguishable from a torn tail.
 const QUIET_US: u64 = 200_000;
 /// A broker goes on for up to so long on a damaged journal, which it reads only at a start.
 const IN_USE_US: u64 = 8_000_000;

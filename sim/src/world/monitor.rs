@@ -1,4 +1,4 @@
-//! White-box rules over time: what a replica's marks may do (P2 of `failures.md`), and what a power cut
+//! White-box rules over time: what a replica's marks may do (the rule `P2`), and what a power cut
 //! may take of a topic that opted out of syncing.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -1,4 +1,4 @@
-//! Nothing is deleted because something is absent (design.md section 4). On a copy of the disk the metadata's
+//! Nothing is deleted because something is absent. On a copy of the disk the metadata's
 //! journal is replaced by one from before there were topics, as a restore of that file alone would. The broker may
 //! refuse that or start; it may remove no segment.
 

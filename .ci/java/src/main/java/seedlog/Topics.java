@@ -156,7 +156,7 @@ final class Topics {
         var producers = admin.describeProducers(List.of(FIRST)).partitionResult(FIRST).get().activeProducers();
         check.same("producers", 1, producers.size());
         check.same("last sequence", 9, producers.get(0).lastSequence());
-        // Kafka tells the last batch's timestamp, and Seedlog when that batch was appended (docs/groups.md).
+        // Kafka tells the last batch's timestamp, and Seedlog when that batch was appended (docs/compatibility.md).
         long last = producers.get(0).lastTimestamp();
         check.same("last time", true, time + 9 <= last && last <= System.currentTimeMillis());
         check.same("a transaction", false, producers.get(0).currentTransactionStartOffset().isPresent());

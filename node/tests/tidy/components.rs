@@ -1,7 +1,9 @@
-//! Core's rooms are changed through their methods alone, and only the shard has more than one in hand. Relies on
-//! rustfmt: an item ends with a brace at the start of a line.
+//! Checks that the components of core are encapsulated: each changes only through its methods, and only the shard
+//! holds more than one.
 
-/// Types that have methods which change them, and no invariant.
+use crate::repository::{assert_none, samples, sources, words, File};
+
+/// Types with mutating methods but no invariant, whose fields may be public.
 const PLAIN: [(&str, &str); 5] = [
     ("Effects", "lanes that a driver empties"),
     ("Turn", "borrows of a shard's fields"),
@@ -10,15 +12,10 @@ const PLAIN: [(&str, &str); 5] = [
     ("Retention", "an answer"),
 ];
 
-/// What a shard holds beside its rooms.
-const NO_ROOMS: [&str; 5] = ["Config", "u64", "Instant", "VecDeque", "Option"];
+/// The types of the shard's fields that are not components.
+const NO_COMPONENTS: [&str; 5] = ["Config", "u64", "Instant", "VecDeque", "Option"];
 
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| !c.is_alphanumeric() && c != '_')
-        .filter(|word| !word.is_empty())
-}
-
-/// Name and lines of code of every `struct` or `impl` of a file.
+/// The name and the code of every `struct` or `impl` in a file. An item ends with a brace at the start of a line.
 fn items<'a>(text: &'a str, keyword: &str) -> Vec<(&'a str, Vec<&'a str>)> {
     let (mut lines, mut found) = (
         text.lines()
@@ -37,19 +34,24 @@ fn items<'a>(text: &'a str, keyword: &str) -> Vec<(&'a str, Vec<&'a str>)> {
     found
 }
 
-fn room_of(path: &str) -> Option<&str> {
-    path.split_once("/core/src/")?.1.split('/').next()
+fn component_of(path: &str) -> Option<&str> {
+    path.strip_prefix("core/src/")?.split('/').next()
 }
 
-/// Fields that other rooms can set, of types with invariants: those that hide another field, check themselves, or have a
-/// method that changes them. `pub(super)` stays inside the room.
-pub fn open_fields(sources: &[(String, String)]) -> Vec<String> {
+/// Finds fields that another component can set, in types with invariants. A type has invariants if it has a private
+/// field, a `check` method or a mutating method.
+fn open_fields(sources: &[File]) -> Vec<String> {
     let mut faults = Vec::new();
-    for (path, text) in sources.iter().filter(|(path, _)| room_of(path).is_some()) {
-        let room = sources
+    for (path, text) in sources
+        .iter()
+        .filter(|(path, _)| component_of(path).is_some())
+    {
+        let component = sources
             .iter()
-            .filter(|(other, _)| room_of(other) == room_of(path));
-        let impls: Vec<_> = room.flat_map(|(_, text)| items(text, "impl")).collect();
+            .filter(|(other, _)| component_of(other) == component_of(path));
+        let impls: Vec<_> = component
+            .flat_map(|(_, text)| items(text, "impl"))
+            .collect();
         for (name, lines) in items(text, "struct") {
             let fields = lines
                 .iter()
@@ -71,12 +73,12 @@ pub fn open_fields(sources: &[(String, String)]) -> Vec<String> {
     faults
 }
 
-/// Outside `shard/`: functions that can change two rooms, and structs that hold two. The rooms are the shard's fields.
-pub fn two_rooms(sources: &[(String, String)]) -> Vec<String> {
+/// Finds functions that can change two components, and structs that hold two, outside `shard/`.
+fn two_components(sources: &[File]) -> Vec<String> {
     let (inside, outside): (Vec<_>, Vec<_>) = sources
         .iter()
-        .filter(|it| room_of(&it.0).is_some())
-        .partition(|it| room_of(&it.0) == Some("shard"));
+        .filter(|it| component_of(&it.0).is_some())
+        .partition(|it| component_of(&it.0) == Some("shard"));
     let shard = inside
         .iter()
         .flat_map(|it| items(&it.1, "struct"))
@@ -86,19 +88,22 @@ pub fn two_rooms(sources: &[(String, String)]) -> Vec<String> {
         .1
         .iter()
         .filter_map(|line| words(line.split_once(": ")?.1).next());
-    let rooms: Vec<&str> = types.filter(|it| !NO_ROOMS.contains(it)).collect();
+    let components: Vec<&str> = types.filter(|it| !NO_COMPONENTS.contains(it)).collect();
     let weight = |name: &str| {
         if name == "Shard" {
-            rooms.len()
+            components.len()
         } else {
-            usize::from(rooms.contains(&name))
+            usize::from(components.contains(&name))
         }
     };
     let mut faults = Vec::new();
     for (path, text) in outside {
+        if text.contains(concat!("impl ", "Shard {")) && !path.contains("/legacy/") {
+            faults.push(format!("{path}: adds methods to the shard"));
+        }
         for (name, lines) in items(text, "struct") {
             if weight(name) + lines.into_iter().flat_map(words).map(weight).sum::<usize>() > 1 {
-                faults.push(format!("{path}: {name} holds two rooms"));
+                faults.push(format!("{path}: {name} holds two components"));
             }
         }
         let methods = items(text, "impl")
@@ -115,7 +120,7 @@ pub fn two_rooms(sources: &[(String, String)]) -> Vec<String> {
                     .skip(1)
                     .filter_map(|it| words(it).next());
                 if changed.map(weight).sum::<usize>() > 1 {
-                    faults.push(format!("{path}: two rooms in {signature}"));
+                    faults.push(format!("{path}: two components in {signature}"));
                 }
             }
         }
@@ -124,15 +129,17 @@ pub fn two_rooms(sources: &[(String, String)]) -> Vec<String> {
 }
 
 #[test]
+fn components_are_encapsulated() {
+    let core = sources("core/src/");
+    assert_none([open_fields(&core), two_components(&core)].concat());
+}
+
+#[test]
 fn each_rule_sees_a_fault() {
     let with = |text: &str| {
         let shard = "pub struct Shard {\n    config: Config,\n    a: A,\n    b: B<T>,\n}";
-        let sources = [
-            ("/core/src/shard/mod.rs", shard),
-            ("/core/src/a/x.rs", text),
-        ]
-        .map(|(path, text)| (path.into(), text.into()));
-        (open_fields(&sources).len(), two_rooms(&sources).len())
+        let sources = samples(&[("core/src/shard/mod.rs", shard), ("core/src/a/x.rs", text)]);
+        (open_fields(&sources).len(), two_components(&sources).len())
     };
     assert_eq!(with("struct X {\n    pub a: u8,\n}"), (0, 0));
     assert_eq!(with("struct X {\n    pub a: u8,\n    b: u8,\n}"), (1, 0));
@@ -152,4 +159,5 @@ fn each_rule_sees_a_fault() {
         (0, 1)
     );
     assert_eq!(with("struct A {\n    b: B<T>,\n}"), (0, 1));
+    assert_eq!(with(concat!("impl ", "Shard {\n}")), (0, 1));
 }

@@ -1,0 +1,105 @@
+//! Checks that imports point one way: between crates, between the modules of core and node, and between files.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use crate::imports;
+use crate::repository::{assert_none, code, root, samples, sources, words, File};
+
+/// The top modules of core, from the bottom up. A module may import only those before it.
+const CORE: &str = "planted ids time timers seed error_code disk codec batch work api limits pools config image \
+    manifest log contract turn partition ledger metadata group storage replication broker quorum requests gateway \
+    shard decoders search legacy";
+
+/// The same for node. Above all, the server imports nothing from the command line.
+const NODE: &str = "cli";
+
+/// Finds imports of a module that is not lower in `order`, and modules that `order` lacks.
+fn upward_imports(package: &str, order: &str, files: &[File]) -> Vec<String> {
+    let rank = |module: &str| order.split_whitespace().position(|it| it == module);
+    let mut faults = Vec::new();
+    for (path, text) in files {
+        let module = imports::module_of(&path[format!("{package}/src/").len()..]);
+        let is_test = |name: &String| name.ends_with("tests") || name == "exploration";
+        let Some(top) = module.first().filter(|_| !module.iter().any(is_test)) else {
+            continue;
+        };
+        let Some(own) = rank(top) else {
+            faults.push(format!(
+                "{path}: `{top}` is missing from the order of modules"
+            ));
+            continue;
+        };
+        let lines = code(text).filter(|line| !line.starts_with("pub use crate::legacy"));
+        let named = lines.flat_map(|line| line.split("crate::").skip(1));
+        let above = named.filter_map(|rest| words(rest).next().filter(|it| rank(it) > Some(own)));
+        faults.extend(
+            above.map(|other| format!("{path}: imports `{other}`, which is above `{top}`")),
+        );
+    }
+    faults
+}
+
+/// Finds files of a crate that import each other in a circle.
+fn circle(package: &str) -> Option<String> {
+    let prefix = format!("{package}/src/");
+    let files = sources(&prefix).into_iter();
+    let modules = files.map(|(path, text)| (imports::module_of(&path[prefix.len()..]), text));
+    let modules = BTreeMap::from_iter(modules.filter(|(it, _)| !it.ends_with(&["tests".into()])));
+    let names = Vec::from_iter(imports::circle(&modules)?.iter().map(|it| it.join("::")));
+    Some(format!(
+        "{package}: a circle of imports: {}",
+        names.join(" -> ")
+    ))
+}
+
+/// Finds dependencies of a crate on one that it must not know.
+fn wrong_dependencies(package: &str, manifest: &str) -> Vec<String> {
+    let allowed: &[&str] = match package {
+        "core" => &[],
+        "net" => &["core"],
+        _ => &["core", "net"],
+    };
+    let named = manifest
+        .lines()
+        .filter_map(|line| words(line.strip_prefix("seedlog-")?).next());
+    let wrong = named.filter(|other| !allowed.contains(other));
+    wrong.map(|other| format!("{package} -> {other}")).collect()
+}
+
+#[test]
+fn crates_and_files_import_one_way() {
+    for package in ["core", "net", "sim", "node"] {
+        let manifest = fs::read_to_string(root().join(package).join("Cargo.toml"));
+        assert_none(wrong_dependencies(package, &manifest.expect("a manifest")));
+        assert_none(circle(package));
+    }
+}
+
+#[test]
+fn the_modules_of_core_import_downwards() {
+    assert_none(upward_imports("core", CORE, &sources("core/src/")));
+}
+
+#[test]
+fn the_modules_of_node_import_downwards() {
+    assert_none(upward_imports("node", NODE, &sources("node/src/")));
+}
+
+#[test]
+fn each_rule_sees_a_fault() {
+    let faults = |path, text| upward_imports("x", "low high", &samples(&[(path, text)])).len();
+    assert_eq!(faults("x/src/high/a.rs", "use crate::low::A;"), 0);
+    assert_eq!(faults("x/src/low/a.rs", "use crate::high::A;"), 1);
+    assert_eq!(faults("x/src/low.rs", "// See crate::high::A."), 0);
+    assert_eq!(faults("x/src/new.rs", ""), 1);
+    assert_eq!(
+        wrong_dependencies("core", "seedlog-net.workspace = true"),
+        ["core -> net"]
+    );
+    assert_eq!(
+        wrong_dependencies("node", "seedlog-sim.workspace = true"),
+        ["node -> sim"]
+    );
+    assert!(wrong_dependencies("sim", "seedlog-net.workspace = true").is_empty());
+}
