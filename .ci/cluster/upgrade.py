@@ -2,7 +2,7 @@
 
   PYTHONPATH=.ci/clients .ci/venv/bin/python .ci/cluster/upgrade.py LONE OLD NEW
 
-LONE is a build without clusters (63121ef3), OLD one of feature level 1 (20b764f0).
+LONE is a build without clusters, OLD one of feature level 1.
 """
 import logging
 import os

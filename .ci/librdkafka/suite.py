@@ -21,7 +21,7 @@ from broker import Broker, bound
 HERE = os.path.dirname(os.path.abspath(__file__))
 SOURCES = os.path.join(HERE, "build", "librdkafka")
 LOGS = os.path.join(HERE, "build", "logs")
-# The settings with which Apache Kafka 4.3 was measured (kafka-surface.md, section 5).
+# The settings with which Apache Kafka 4.3 was measured.
 SETTINGS = {"num.partitions": 4, "auto.create.topics.enable": "true", "group.initial.rebalance.delay.ms": 0}
 # These expect consumers that start together to be in one first generation, which without a delay is a race.
 WITH_KAFKAS_DELAY = {"0089", "0102", "0113", "0118"}

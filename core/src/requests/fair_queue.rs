@@ -140,7 +140,7 @@ mod tests {
                 let id = PartitionId { topic, index: slot };
                 (
                     PartId {
-                        request: request,
+                        request,
                         slot,
                     },
                     id,

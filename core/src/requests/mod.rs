@@ -95,7 +95,7 @@ impl Requests {
         let parts = parts.map(|(slot, id, what)| {
             (
                 PartId {
-                    request: request,
+                    request,
                     slot,
                 },
                 id,

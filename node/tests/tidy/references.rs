@@ -3,12 +3,13 @@
 use crate::repository::{assert_none, files, samples, words, File};
 
 /// Documents that are not in the repository. Each name is split, so that this file does not cite it.
-const OUTSIDE: [[&str; 2]; 8] = [
+const OUTSIDE: [[&str; 2]; 9] = [
     ["../", "shared"],
     ["design", ".md"],
     ["failures", ".md"],
     ["review", "-1"],
     ["review", "-2"],
+    ["kafka-surface", ".md"],
     ["BENCHMARKS", ".md"],
     ["CAMPAIGNS", ".md"],
     ["CLUSTERS", ".md"],

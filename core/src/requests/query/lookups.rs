@@ -130,7 +130,7 @@ mod tests {
             for slot in 0..count {
                 lookups.push(Lookup {
                     at: PartId {
-                        request: request,
+                        request,
                         slot,
                     },
                     id: PartitionId { topic, index: 0 },
