@@ -138,14 +138,7 @@ mod tests {
             (0..count).map(move |slot| {
                 let topic = Uuid([1; 16]);
                 let id = PartitionId { topic, index: slot };
-                (
-                    PartId {
-                        request,
-                        slot,
-                    },
-                    id,
-                    PartitionRequest::Delete(0),
-                )
+                (PartId { request, slot }, id, PartitionRequest::Delete(0))
             })
         };
         queue.push(ConnId(1), parts(0, 200));

@@ -92,16 +92,7 @@ impl Requests {
         self.pending.insert(request, pending);
         self.by_caller.insert(caller, request);
         let parts = parts.into_iter();
-        let parts = parts.map(|(slot, id, what)| {
-            (
-                PartId {
-                    request,
-                    slot,
-                },
-                id,
-                what,
-            )
-        });
+        let parts = parts.map(|(slot, id, what)| (PartId { request, slot }, id, what));
         self.queue.push(conn, parts);
     }
 

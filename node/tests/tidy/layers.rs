@@ -11,12 +11,16 @@ const CORE: &str = "planted ids time timers seed error_code disk codec batch wor
     manifest log contract turn partition ledger metadata group storage replication broker quorum requests gateway \
     shard decoders search legacy";
 
-/// The same for node. Above all, the server imports nothing from the command line.
-const NODE: &str = "cli";
+/// The same for node: nothing imports the command line. Modules that are joined by `+` may import each other.
+const NODE: &str = "random client config+logging+disk+http+offline+server cli";
 
 /// Finds imports of a module that is not lower in `order`, and modules that `order` lacks.
 fn upward_imports(package: &str, order: &str, files: &[File]) -> Vec<String> {
-    let rank = |module: &str| order.split_whitespace().position(|it| it == module);
+    let rank = |module: &str| {
+        order
+            .split_whitespace()
+            .position(|layer| layer.split('+').any(|it| it == module))
+    };
     let mut faults = Vec::new();
     for (path, text) in files {
         let module = imports::module_of(&path[format!("{package}/src/").len()..]);

@@ -63,16 +63,9 @@ impl Gateway {
     fn route(&mut self, turn: &mut Turn, in_flight: InFlight, request: Request) {
         let cluster @ Cluster { image, config } = Cluster::of(turn);
         let response = match request {
-            Request::Metadata(request) => {
-                let deadline = self.timeout(turn, 0);
-                return self.metadata(turn, in_flight.of(Awaited::AutoCreate(request), deadline));
-            }
-            Request::FindCoordinator(request) => {
-                return self.find_coordinator(turn, in_flight, request)
-            }
-            Request::InitProducerId(request) => {
-                return self.init_producer_id(turn, in_flight, request)
-            }
+            Request::Metadata(it) => return self.metadata(turn, in_flight, it),
+            Request::FindCoordinator(it) => return self.find_coordinator(turn, in_flight, it),
+            Request::InitProducerId(it) => return self.init_producer_id(turn, in_flight, it),
             Request::DescribeQuorum(ref it) if *it != DescribeQuorumRequest::of_metadata() => {
                 return self.fan_out(turn, in_flight, request)
             }
@@ -312,15 +305,13 @@ impl Gateway {
         );
     }
 
-    fn metadata(&mut self, turn: &mut Turn, in_flight: InFlight) {
-        let Awaited::AutoCreate(request) = &in_flight.awaits else {
-            return;
-        };
-        let missing = Cluster::of(turn).topics_to_create(request);
+    fn metadata(&mut self, turn: &mut Turn, in_flight: InFlight, request: MetadataRequest) {
+        let missing = Cluster::of(turn).topics_to_create(&request);
         if missing.is_empty() {
-            let response = Cluster::of(turn).describe(request);
+            let response = Cluster::of(turn).describe(&request);
             return self.finish(turn, in_flight, Response::Metadata(response));
         }
+        let in_flight = in_flight.of(Awaited::AutoCreate(request), self.timeout(turn, 0));
         let request = Cluster::of(turn).creation(missing);
         self.send_to_controller(turn, in_flight, request);
     }

@@ -129,10 +129,7 @@ mod tests {
         for (request, count) in [(3, 4), (5, 1), (9, 2)] {
             for slot in 0..count {
                 lookups.push(Lookup {
-                    at: PartId {
-                        request,
-                        slot,
-                    },
+                    at: PartId { request, slot },
                     id: PartitionId { topic, index: 0 },
                     timestamp: 0,
                     from: 0,
