@@ -11,17 +11,17 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
-use seedlog_core::batch::{build_batch, BatchSpec, HEAD_LEN};
+use seedlog_core::batch::{build_batch, BatchSpec, HEADER_LEN};
+use seedlog_core::format::batch_index::{BatchEntry, Owner};
+use seedlog_core::format::checkpoint::{Entry, Tombstone};
+use seedlog_core::format::frame::{Frame, JournalRecord};
+use seedlog_core::format::ring::Ring;
 use seedlog_core::ids::{NodeId, PartitionId, Uuid};
-use seedlog_core::log::format::batch_index::{BatchEntry, Owner};
-use seedlog_core::log::format::checkpoint::{Entry, Tombstone};
-use seedlog_core::log::format::frame::{Frame, JournalRecord};
-use seedlog_core::log::format::ring::Ring;
-use seedlog_core::log::Log;
-use seedlog_core::metadata::{
+use seedlog_core::image::{
     encode_records, ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
     RemoveTopicRecord, TopicRecord,
 };
+use seedlog_core::log::Log;
 
 const PARTITION: PartitionId = PartitionId {
     topic: Uuid([7; 16]),
@@ -69,7 +69,7 @@ fn frames() -> [(&'static str, Frame); 11] {
                 after: 0,
                 committed: 2,
                 seal: 9,
-                head: batch().slice(..seedlog_core::batch::HEAD_LEN),
+                head: batch().slice(..seedlog_core::batch::HEADER_LEN),
             },
         ),
         ("log-start", JournalRecord::LogStart(5)),
@@ -229,7 +229,7 @@ fn main() {
             &[&[how, 5, 7], &batch()],
         );
     }
-    for (name, attributes, bytes) in compressed(&batch()[HEAD_LEN..]) {
+    for (name, attributes, bytes) in compressed(&batch()[HEADER_LEN..]) {
         let input: [&[u8]; 2] = [&[attributes, 2, 0, 0, 0], &bytes];
         write(folder, "decompression", name, &input);
     }

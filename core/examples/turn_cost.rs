@@ -15,7 +15,7 @@ use seedlog_core::config::Config;
 use seedlog_core::contract::{Effects, Input};
 use seedlog_core::disk::{DiskDone, DiskError, DiskRequest};
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::{CallId, ConnId};
+use seedlog_core::ids::{ConnId, RequestId};
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
 
@@ -111,7 +111,7 @@ impl Broker {
     fn ask(&mut self, connections: u64, requests: &[Request]) {
         self.calls += 1;
         self.pass(1);
-        let call = CallId(self.calls);
+        let call = RequestId(self.calls);
         let input = |conn| Input::Client {
             conn: ConnId(conn),
             call,

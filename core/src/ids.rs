@@ -1,5 +1,7 @@
 //! Identifiers. Each has its own type, so that one cannot be passed for another.
 
+#[doc(hidden)]
+pub use crate::legacy::ids::*;
 use std::fmt;
 
 /// A shard of one broker: the last one hosts the metadata quorum, and all before it partitions.
@@ -12,7 +14,7 @@ pub struct ConnId(pub u64);
 
 /// A request of one connection, in arrival order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct CallId(pub u64);
+pub struct RequestId(pub u64);
 
 /// One disk operation of one shard; unique for the life of the shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

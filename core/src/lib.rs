@@ -26,6 +26,7 @@ pub mod contract;
 pub mod decoders;
 pub mod disk;
 pub mod error_code;
+pub mod format;
 mod gateway;
 pub mod group;
 pub mod ids;

@@ -33,7 +33,7 @@ impl Pool {
     }
 
     /// An empty pool of which a quarter is kept back.
-    pub fn of_answers(max: u64) -> Pool {
+    pub fn of_responses(max: u64) -> Pool {
         Pool {
             kept_back: max / 4,
             ..Pool::new(max)
@@ -44,7 +44,7 @@ impl Pool {
     pub fn of_requests(max: u64, small: u64) -> Pool {
         Pool {
             large_from: Some(small),
-            ..Pool::of_answers(max)
+            ..Pool::of_responses(max)
         }
     }
 
@@ -55,14 +55,14 @@ impl Pool {
 
     /// Bytes that are still to be had. A large request that is larger than its part leaves the rest all the
     /// same.
-    pub fn room(&self) -> u64 {
+    pub fn available(&self) -> u64 {
         let large = self.large.min(self.max - self.kept_back);
         self.max.saturating_sub(self.held - self.large + large)
     }
 
     /// True if there is any room.
-    pub fn has_room(&self) -> bool {
-        self.room() > 0
+    pub fn has_space(&self) -> bool {
+        self.available() > 0
     }
 
     /// Bytes that are still to be had without what is kept back; of requests, by large ones.
@@ -70,14 +70,14 @@ impl Pool {
         match self.large_from {
             Some(_) => (self.max - self.kept_back)
                 .saturating_sub(self.large)
-                .min(self.room()),
-            None => self.room().saturating_sub(self.kept_back),
+                .min(self.available()),
+            None => self.available().saturating_sub(self.kept_back),
         }
     }
 
     /// True if less than a sixteenth is left, or only what is kept back or for small ones: who holds some of
     /// it without moving must let go.
-    pub fn is_pressed(&self) -> bool {
+    pub fn is_nearly_full(&self) -> bool {
         self.spare() <= self.max / 16
     }
 
@@ -136,7 +136,7 @@ pub const LANES: usize = 3;
 
 impl Pools {
     /// The pool of one of the [`LANES`].
-    pub fn answers(&mut self, lane: usize) -> &mut Pool {
+    pub fn responses(&mut self, lane: usize) -> &mut Pool {
         match lane {
             0 => &mut self.fetches,
             1 => &mut self.replies,
@@ -153,8 +153,8 @@ impl Pools {
             produces: Pool::of_requests(limits.produce_bytes, small),
             requests: Pool::of_requests(limits.request_bytes, small),
             parked: Pool::new(limits.parked_bytes),
-            fetches: Pool::of_answers(limits.fetch_bytes),
-            replies: Pool::of_answers(limits.reply_bytes / 4),
+            fetches: Pool::of_responses(limits.fetch_bytes),
+            replies: Pool::of_responses(limits.reply_bytes / 4),
             large_replies: Pool::new(limits.reply_bytes - limits.reply_bytes / 4),
         }
     }
@@ -168,44 +168,50 @@ mod tests {
     fn a_pool_gives_while_it_has_any_room() {
         let mut pool = Pool::new(160);
         pool.take(149);
-        assert!(pool.has_room() && !pool.is_pressed());
+        assert!(pool.has_space() && !pool.is_nearly_full());
         pool.take(1000);
-        assert!(!pool.has_room() && pool.is_pressed());
-        assert_eq!((pool.room(), pool.held()), (0, 1149));
+        assert!(!pool.has_space() && pool.is_nearly_full());
+        assert_eq!((pool.available(), pool.held()), (0, 1149));
         pool.give(1149);
-        assert_eq!(pool.room(), 160);
+        assert_eq!(pool.available(), 160);
     }
 
     #[test]
     fn a_quarter_of_a_pool_of_answers_is_kept_back() {
-        let mut pool = Pool::of_answers(160);
+        let mut pool = Pool::of_responses(160);
         pool.take(109);
-        assert_eq!((pool.spare(), pool.is_pressed()), (11, false));
+        assert_eq!((pool.spare(), pool.is_nearly_full()), (11, false));
         pool.take(1);
-        assert_eq!((pool.spare(), pool.is_pressed()), (10, true));
+        assert_eq!((pool.spare(), pool.is_nearly_full()), (10, true));
         pool.take(10);
-        assert_eq!((pool.spare(), pool.room(), pool.has_room()), (0, 40, true));
+        assert_eq!(
+            (pool.spare(), pool.available(), pool.has_space()),
+            (0, 40, true)
+        );
         pool.take(40);
-        assert_eq!((pool.spare(), pool.room(), pool.has_room()), (0, 0, false));
+        assert_eq!(
+            (pool.spare(), pool.available(), pool.has_space()),
+            (0, 0, false)
+        );
     }
 
     #[test]
     fn large_requests_leave_room_for_small_ones_and_not_the_other_way_round() {
         let mut pool = Pool::of_requests(160, 10);
         pool.take(100);
-        assert_eq!((pool.spare(), pool.is_pressed()), (20, false));
+        assert_eq!((pool.spare(), pool.is_nearly_full()), (20, false));
         pool.take(15);
-        assert_eq!((pool.spare(), pool.is_pressed()), (5, true));
-        assert_eq!(pool.room(), 45);
+        assert_eq!((pool.spare(), pool.is_nearly_full()), (5, true));
+        assert_eq!(pool.available(), 45);
         pool.give(100);
         (0..10).for_each(|_| pool.take(10));
         // Small ones hold most of it: a large one still gets what is left.
-        assert_eq!((pool.spare(), pool.room()), (45, 45));
+        assert_eq!((pool.spare(), pool.available()), (45, 45));
         pool.take(45);
-        assert_eq!((pool.spare(), pool.has_room()), (0, false));
+        assert_eq!((pool.spare(), pool.has_space()), (0, false));
         let mut pool = Pool::of_requests(160, 10);
         pool.take(1_000);
-        assert_eq!((pool.spare(), pool.room()), (0, 40));
+        assert_eq!((pool.spare(), pool.available()), (0, 40));
     }
 
     #[test]

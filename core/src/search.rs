@@ -9,7 +9,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crate::config::Config;
 use crate::contract::Effects;
-use crate::metadata::Image;
+use crate::image::Image;
 use crate::time::{Instant, Now};
 use crate::turn::Turn;
 

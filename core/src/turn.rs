@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 
 use crate::config::Config;
 use crate::contract::peer::{Address, Datagram, PeerMessage};
-use crate::contract::{Effects, NeighbourMessage};
+use crate::contract::{Effects, ShardMessage};
 use crate::disk::{DiskOp, DiskRequest};
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, PartitionId, ShardId};
-use crate::metadata::Image;
+use crate::image::Image;
 use crate::planted::Knobs;
 use crate::time::{Instant, Now};
 
@@ -28,7 +28,7 @@ pub struct Turn<'a> {
     /// What the driver is asked for.
     pub out: &'a mut Effects,
     /// What this shard says to itself.
-    pub mailbox: &'a mut VecDeque<NeighbourMessage>,
+    pub mailbox: &'a mut VecDeque<ShardMessage>,
     /// Number of the shard's next disk operation.
     pub next_op: &'a mut u64,
 }
@@ -36,7 +36,7 @@ pub struct Turn<'a> {
 impl Turn<'_> {
     /// Speak to a shard of this broker. What it says to itself is heard in order, and not from within
     /// what it is doing.
-    pub fn tell(&mut self, to: ShardId, message: NeighbourMessage) {
+    pub fn send_to_shard(&mut self, to: ShardId, message: ShardMessage) {
         match to == self.config.shard {
             true if planted!(self, OwnMessagesReversed) => self.mailbox.push_front(message),
             true => self.mailbox.push_back(message),
@@ -56,9 +56,9 @@ impl Turn<'_> {
     }
 
     /// Tell all shards the same, in order.
-    pub fn tell_all(&mut self, message: &NeighbourMessage) {
+    pub fn broadcast(&mut self, message: &ShardMessage) {
         for shard in 0..=self.config.running {
-            self.tell(ShardId(shard), message.clone());
+            self.send_to_shard(ShardId(shard), message.clone());
         }
     }
 

@@ -5,7 +5,7 @@ use std::io::Write;
 use crate::stories::Broker;
 use bytes::{BufMut, Bytes, BytesMut};
 use seedlog_core::api::{RecordError, Response};
-use seedlog_core::batch::{build_batch, complete, put_varint, verify, BatchSpec, HEAD_LEN};
+use seedlog_core::batch::{build_batch, complete, put_varint, verify, BatchSpec, HEADER_LEN};
 
 /// The broker's wall clock at its start, ms.
 const NOW: i64 = 1_700_000_000_000;
@@ -54,7 +54,7 @@ fn records(times: &[i64], size: usize) -> Vec<u8> {
 
 /// A batch of these attributes: so many records from `base` on, the youngest said to be of `max`.
 fn batch(attributes: i16, count: i32, (base, max): (i64, i64), records: &[u8]) -> Bytes {
-    let mut out = build_batch(BatchSpec::plain(base), &[])[..HEAD_LEN].to_vec();
+    let mut out = build_batch(BatchSpec::plain(base), &[])[..HEADER_LEN].to_vec();
     out[21..23].copy_from_slice(&attributes.to_be_bytes());
     out[23..27].copy_from_slice(&(count - 1).to_be_bytes());
     out[35..43].copy_from_slice(&max.to_be_bytes());
@@ -96,7 +96,7 @@ fn the_records_of_a_compressed_batch_say_how_young_it_is() {
         let kept = broker.batches("a/0");
         let head = verify(&kept[0]).expect("its CRC holds");
         assert_eq!((head.max_timestamp, head.attributes), (80, attributes));
-        assert_eq!(kept[0][HEAD_LEN..], packed, "as it came");
+        assert_eq!(kept[0][HEADER_LEN..], packed, "as it came");
         assert_eq!(offset(&mut broker, 65), "NONE offset=1 time=70");
         assert_eq!(offset(&mut broker, 80), "NONE offset=2 time=80");
         assert_eq!(offset(&mut broker, -3), "NONE offset=2 time=80");

@@ -4,17 +4,19 @@
 use crate::driver::{self, disk::Disk, Driver};
 use bytes::Bytes;
 use seedlog_core::batch::{build_batch, place, BatchSpec};
-use seedlog_core::contract::{Effects, Halt, HaltCause, Input, JournalFault};
+use seedlog_core::contract::{Effects, Halt, HaltCause, Input};
 use seedlog_core::disk::{DiskDone, DiskRequest};
-use seedlog_core::ids::{NodeId, PartitionId, Uuid};
-use seedlog_core::log::format::frame::{identity_checksum, Frame, JournalRecord, METADATA_DIR};
-use seedlog_core::log::format::ring::{
+use seedlog_core::format::frame::{identity_checksum, Frame, JournalRecord, METADATA_DIR};
+use seedlog_core::format::ring::{
     file_header, BlockSpec, Owner, Ring, FILE_PRELUDE, FIRST_PAGE, FORMAT_VERSION, PAGE,
 };
-use seedlog_core::metadata::{
+use seedlog_core::format::JournalFault;
+use seedlog_core::ids::{NodeId, PartitionId, Uuid};
+use seedlog_core::image::{
     encode_records, ConfigEntry, PartitionState, PartitionsRecord, ProducerIdsRecord, Record,
-    RemoveTopicRecord, TopicRecord, METADATA,
+    RemoveTopicRecord, TopicRecord,
 };
+use seedlog_core::metadata::METADATA;
 use seedlog_core::partition::Replica;
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};

@@ -64,11 +64,11 @@ fn peer_frames(folder: &Path) {
         write(
             folder,
             &format!("datagram-{number}"),
-            &frame[peer::HEAD_LEN..],
+            &frame[peer::HEADER_LEN..],
         );
     }
     let hello = peer::Hello::default().encode();
-    write(folder, "hello", &hello[peer::HEAD_LEN..]);
+    write(folder, "hello", &hello[peer::HEADER_LEN..]);
     write(folder, "frame", &hello);
 }
 

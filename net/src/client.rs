@@ -67,7 +67,7 @@ impl Connection {
 
     /// The frame that asks which versions the broker serves: ApiVersions 0, which every one knows. The answer is
     /// for [`Connection::take_versions`].
-    pub fn ask_versions(&mut self) -> Bytes {
+    pub fn request_versions(&mut self) -> Bytes {
         self.frame((API_VERSIONS, 0), &[]).1
     }
 
@@ -100,7 +100,7 @@ impl Connection {
     }
 
     /// The frame that asks for the cluster's feature levels. The answer is for [`Connection::levels_in`].
-    pub fn ask_levels(&mut self) -> Bytes {
+    pub fn request_levels(&mut self) -> Bytes {
         let request = ApiVersionsRequest {
             client_software_name: "seedlog".into(),
             client_software_version: env!("CARGO_PKG_VERSION").into(),

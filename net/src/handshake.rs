@@ -8,7 +8,7 @@ use seedlog_core::api::table::{Api, ApiRequest, APIS, API_VERSIONS};
 use seedlog_core::api::*;
 use seedlog_core::codec::{Malformed, Reader, Wire, Writer};
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::metadata::{FEATURE, LEVEL};
+use seedlog_core::image::{FEATURE, LEVEL};
 
 const SASL_HANDSHAKE: i16 = SaslHandshakeRequest::API.key;
 const SASL_AUTHENTICATE: i16 = SaslAuthenticateRequest::API.key;

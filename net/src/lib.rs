@@ -9,6 +9,7 @@ mod compat;
 #[doc(hidden)]
 pub mod decoders;
 mod handshake;
+mod legacy;
 pub mod peer;
 pub mod records;
 pub mod server;

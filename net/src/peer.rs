@@ -9,6 +9,8 @@
 //!
 //! A tagged field can be added without a new version.
 
+#[doc(hidden)]
+pub use crate::legacy::peer::*;
 use bytes::{Buf, BufMut, Bytes};
 use seedlog_core::codec::{Form, Malformed, Reader, Wire, Writer};
 use seedlog_core::config::Config;
@@ -19,7 +21,7 @@ use seedlog_core::schema;
 /// The one version that this build speaks.
 pub const VERSION: i16 = 1;
 /// Bytes of a frame before its body.
-pub const HEAD_LEN: usize = 10;
+pub const HEADER_LEN: usize = 10;
 /// Bytes of a [`Hello`]'s frame at most.
 pub const HELLO_BYTES_MAX: usize = 1024;
 const LENGTH_LEN: usize = 4;
@@ -34,14 +36,14 @@ pub fn frame_bytes_max(config: &Config) -> usize {
 ///
 /// # Errors
 /// If it is of another version, or has more than `most`.
-pub fn frame_len(head: &[u8; HEAD_LEN], most: usize) -> Result<usize, Malformed> {
+pub fn frame_len(head: &[u8; HEADER_LEN], most: usize) -> Result<usize, Malformed> {
     let mut head = &head[..];
     let len = (head.get_u32() as usize).saturating_add(LENGTH_LEN);
     match len {
         _ if head.get_i16() != VERSION => Err(Malformed(
             "it speaks another protocol, or another version of it",
         )),
-        ..HEAD_LEN => Err(Malformed("a frame is shorter than its head")),
+        ..HEADER_LEN => Err(Malformed("a frame is shorter than its head")),
         _ if len > most => Err(Malformed("a frame is larger than this broker takes")),
         _ => Ok(len),
     }
@@ -64,8 +66,8 @@ pub(crate) fn framed(write: impl FnOnce(&mut Writer)) -> Vec<Bytes> {
     let mut writer = Writer::new(VERSION, Form::Flexible);
     write(&mut writer);
     let mut pieces = writer.finish();
-    let len = HEAD_LEN - LENGTH_LEN + pieces.iter().map(Bytes::len).sum::<usize>();
-    let mut head = Vec::with_capacity(HEAD_LEN);
+    let len = HEADER_LEN - LENGTH_LEN + pieces.iter().map(Bytes::len).sum::<usize>();
+    let mut head = Vec::with_capacity(HEADER_LEN);
     // No receiver takes the largest length.
     head.put_u32(u32::try_from(len).unwrap_or(u32::MAX));
     head.put_i16(VERSION);
@@ -82,7 +84,7 @@ fn unframed<T>(
     if frame_len(frame.first_chunk().ok_or(UNEVEN)?, usize::MAX)? != frame.len() {
         return Err(UNEVEN);
     }
-    frame.advance(HEAD_LEN - size_of::<u32>());
+    frame.advance(HEADER_LEN - size_of::<u32>());
     if frame.get_u32() != crc32c::crc32c(&frame) {
         return Err(Malformed("a frame's checksum is wrong"));
     }

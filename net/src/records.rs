@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use seedlog_core::batch::{
-    complete, parse_header, put_varint, take_record, BatchError, BatchHeader, HEAD_LEN,
+    complete, parse_header, put_varint, take_record, BatchError, BatchHeader, HEADER_LEN,
 };
 use seedlog_core::codec::Malformed;
 
@@ -37,7 +37,7 @@ pub fn build(records: &[Record], producer: Option<Producer>) -> Bytes {
     let sizes = records
         .iter()
         .map(|it| it.value.as_ref().map_or(0, Bytes::len) + 32);
-    let mut out = BytesMut::with_capacity(HEAD_LEN + sizes.sum::<usize>());
+    let mut out = BytesMut::with_capacity(HEADER_LEN + sizes.sum::<usize>());
     out.put_i64(0);
     out.put_i32(0);
     out.put_i32(-1);
@@ -75,7 +75,7 @@ pub fn build(records: &[Record], producer: Option<Producer>) -> Bytes {
 /// left out, as Kafka's clients do.
 pub fn batches(mut bytes: Bytes) -> Result<Vec<(BatchHeader, Bytes)>, Malformed> {
     let mut found = Vec::new();
-    while bytes.len() >= HEAD_LEN {
+    while bytes.len() >= HEADER_LEN {
         let head = match parse_header(&bytes) {
             Err(BatchError::Truncated) => break,
             head => head.map_err(|_| Malformed("a batch is malformed"))?,

@@ -1,13 +1,15 @@
 //! The broker's side of a client connection: decodes frames into typed requests, and encodes responses in request
 //! order.
 
+#[doc(hidden)]
+pub use crate::legacy::server::*;
 use std::collections::VecDeque;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use seedlog_core::api::table::{find, Api, API_VERSIONS, PRODUCE};
 use seedlog_core::api::{Request, Response};
 use seedlog_core::codec::{Form, Malformed, Reader, Wire, Writer};
-use seedlog_core::ids::CallId;
+use seedlog_core::ids::RequestId;
 use seedlog_core::limits::Limits;
 
 use crate::compat::{self, Address};
@@ -31,7 +33,7 @@ impl From<Malformed> for Close {
 /// A call whose answer has not been written yet.
 #[derive(Clone, Debug)]
 struct Slot {
-    call: CallId,
+    call: RequestId,
     api: &'static Api,
     version: i16,
     correlation: i32,
@@ -81,9 +83,9 @@ pub struct Waiting {
 
 /// A decoded request.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Call {
+pub struct DecodedRequest {
     /// Its place on the connection.
-    pub call: CallId,
+    pub call: RequestId,
     /// What it asks.
     pub request: Request,
     /// Bytes that it takes in memory.
@@ -111,7 +113,7 @@ pub struct Connection {
     /// Its bytes, and how many of them are missing.
     partial: BytesMut,
     missing: usize,
-    calls: VecDeque<Call>,
+    calls: VecDeque<DecodedRequest>,
     slots: VecDeque<Slot>,
     /// Produce requests among them that are not answered, and what they hold.
     produces: usize,
@@ -159,7 +161,7 @@ impl Connection {
     }
 
     /// ApiVersions tells the feature level of this metadata, if that is a cluster's.
-    pub fn tell_level(&mut self, image: &seedlog_core::metadata::Image) {
+    pub fn set_feature_level(&mut self, image: &seedlog_core::image::Image) {
         self.level = image.controller().map(|_| (image.level(), image.offset()));
     }
 
@@ -234,13 +236,13 @@ impl Connection {
 
     /// Room for bytes of the frame that is arriving, so that they need not be copied; how many came is
     /// told by [`Connection::filled`].
-    pub fn room(&mut self) -> bytes::buf::Limit<&mut BytesMut> {
+    pub fn read_buffer(&mut self) -> bytes::buf::Limit<&mut BytesMut> {
         self.make_room();
         let missing = self.missing;
         (&mut self.partial).limit(missing)
     }
 
-    /// So many bytes were put into [`Connection::room`].
+    /// So many bytes were put into [`Connection::read_buffer`].
     pub fn filled(&mut self, bytes: usize) {
         self.missing -= bytes;
         self.end_frame();
@@ -315,7 +317,7 @@ impl Connection {
     ///
     /// # Errors
     /// If what came next is no request.
-    pub fn decode(&mut self) -> Result<Option<Call>, Close> {
+    pub fn decode(&mut self) -> Result<Option<DecodedRequest>, Close> {
         let Some(frame) = self.frames.pop_front() else {
             return self.bad.take().map_or(Ok(None), Err);
         };
@@ -326,7 +328,7 @@ impl Connection {
         self.frame(frame)
     }
 
-    /// Take bytes from the socket and decode all requests that are whole; [`Connection::next_call`]
+    /// Take bytes from the socket and decode all requests that are whole; [`Connection::next_request`]
     /// gives them.
     pub fn receive(&mut self, bytes: Bytes) -> Result<(), Close> {
         self.arrived(&bytes)?;
@@ -337,14 +339,14 @@ impl Connection {
         Ok(())
     }
 
-    fn frame(&mut self, mut frame: Bytes) -> Result<Option<Call>, Close> {
+    fn frame(&mut self, mut frame: Bytes) -> Result<Option<DecodedRequest>, Close> {
         let size = frame.len() as u64;
         let (key, version, correlation) = (frame.get_i16(), frame.get_i16(), frame.get_i32());
         let unknown = || Close {
             reason: format!("API {key} version {version} is not served"),
         };
         let api = find(key).ok_or_else(unknown)?;
-        let call = CallId(self.next_call);
+        let call = RequestId(self.next_call);
         self.next_call += 1;
         let mut slot = Slot {
             call,
@@ -394,7 +396,7 @@ impl Connection {
             self.produce_bytes += held;
         }
         self.slots.push_back(slot);
-        Ok(Some(Call {
+        Ok(Some(DecodedRequest {
             call,
             request,
             held,
@@ -409,12 +411,12 @@ impl Connection {
     }
 
     /// The next call of those that [`Connection::receive`] decoded.
-    pub fn next_call(&mut self) -> Option<Call> {
+    pub fn next_request(&mut self) -> Option<DecodedRequest> {
         self.calls.pop_front()
     }
 
     /// The core's answer to a call.
-    pub fn reply(&mut self, call: CallId, mut response: Response) {
+    pub fn reply(&mut self, call: RequestId, mut response: Response) {
         let Some(slot) = self.slots.iter_mut().find(|slot| slot.call == call) else {
             return;
         };
@@ -463,7 +465,7 @@ impl Connection {
     }
 
     /// Calls not answered yet.
-    pub fn pending_calls(&self) -> usize {
+    pub fn pending_requests(&self) -> usize {
         self.slots.len()
     }
 }

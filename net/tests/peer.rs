@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use seedlog_core::codec::Malformed;
 use seedlog_core::contract::peer::*;
 use seedlog_core::ids::{NodeId, Uuid};
-use seedlog_net::peer::{decode, encode, frame_len, Hello, HEAD_LEN, VERSION};
+use seedlog_net::peer::{decode, encode, frame_len, Hello, HEADER_LEN, VERSION};
 
 fn datagram(message: PeerMessage) -> Datagram {
     let address = |node, shard| Address {
@@ -70,7 +70,7 @@ fn sealed(body: &[u8]) -> Bytes {
 fn a_frame_comes_back_whole_and_with_no_bit_changed() {
     for datagram in one_of_each_kind() {
         let frame = encode(&datagram).concat();
-        assert_eq!(sealed(&frame[HEAD_LEN..]), frame);
+        assert_eq!(sealed(&frame[HEADER_LEN..]), frame);
         assert_eq!(decode(frame.clone().into()), Ok(datagram));
         for bit in 0..frame.len() * 8 {
             let mut changed = frame.clone();
@@ -80,11 +80,11 @@ fn a_frame_comes_back_whole_and_with_no_bit_changed() {
         for cut in 0..frame.len() {
             assert!(decode(frame[..cut].to_vec().into()).is_err(), "{cut}");
             assert!(
-                decode(sealed(&frame[HEAD_LEN.min(cut)..cut])).is_err(),
+                decode(sealed(&frame[HEADER_LEN.min(cut)..cut])).is_err(),
                 "{cut}"
             );
         }
-        let longer = sealed(&[&frame[HEAD_LEN..], &[0]].concat());
+        let longer = sealed(&[&frame[HEADER_LEN..], &[0]].concat());
         assert_eq!(decode(longer), Err(Malformed("bytes follow the message")));
     }
 }
@@ -103,7 +103,7 @@ fn lengths_are_not_believed() {
     assert_eq!(told, [None, Some(10), Some(100), None]);
     let frame = encode(&datagram(PeerMessage::AlterIsr(AlterIsr::default()))).concat();
     let billions = [
-        &frame[HEAD_LEN..frame.len() - 2],
+        &frame[HEADER_LEN..frame.len() - 2],
         &[0xff, 0xff, 0xff, 0xff, 7, 0],
     ];
     assert_eq!(
@@ -160,7 +160,7 @@ proptest! {
         kind in 0..7usize,
         edits in prop::collection::vec(any::<(usize, u8)>(), 1..6),
     ) {
-        let mut body = encode(&one_of_each_kind()[kind]).concat().split_off(HEAD_LEN);
+        let mut body = encode(&one_of_each_kind()[kind]).concat().split_off(HEADER_LEN);
         let len = body.len();
         edits.into_iter().for_each(|(at, byte)| body[at % len] = byte);
         if let Ok(datagram) = decode(sealed(&body)) {

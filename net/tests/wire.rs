@@ -20,7 +20,7 @@ fn server() -> server::Connection {
 fn request(api: &Api, version: i16) -> Request {
     let mut server = server();
     server.receive(frame(api, version)).expect("understood");
-    server.next_call().expect("a call").request
+    server.next_request().expect("a call").request
 }
 
 #[test]
@@ -28,10 +28,10 @@ fn a_request_may_come_byte_by_byte() {
     for (api, version) in versions(&CORE_APIS) {
         let mut server = server();
         for byte in frame(api, version) {
-            assert_eq!(server.next_call(), None);
+            assert_eq!(server.next_request(), None);
             server.receive(vec![byte].into()).expect("understood");
         }
-        let read = server.next_call().expect("a call").request;
+        let read = server.next_request().expect("a call").request;
         assert_eq!(read, request(api, version), "{} v{version}", api.name);
     }
 }
@@ -42,7 +42,7 @@ fn each_api_is_answered_by_the_core_or_by_the_connection() {
         let mut server = server();
         server.receive(frame(api, version)).expect("understood");
         let told = (
-            server.next_call().is_some(),
+            server.next_request().is_some(),
             server.take_output().is_empty(),
         );
         let by_core = CORE_APIS.contains(api);
@@ -82,7 +82,7 @@ fn every_byte_but_zero_is_true() {
         let mut server = server();
         let frame = with_body(3, 4, &[0, 0, 0, 0, byte]);
         server.receive(frame).expect("understood");
-        let Request::Metadata(read) = server.next_call().expect("a call").request else {
+        let Request::Metadata(read) = server.next_request().expect("a call").request else {
             panic!("another request");
         };
         assert_eq!(read.allow_auto_topic_creation, byte != 0, "{byte}");
@@ -103,7 +103,7 @@ fn answers_leave_in_the_order_of_the_calls() {
             .receive(client.request(&request).1)
             .expect("understood");
     }
-    let calls: Vec<_> = std::iter::from_fn(|| server.next_call())
+    let calls: Vec<_> = std::iter::from_fn(|| server.next_request())
         .map(|call| call.call)
         .collect();
     for call in [calls[2], calls[1]] {
@@ -128,7 +128,7 @@ fn bytes_after_a_request_are_ignored() {
     frame.extend_from_slice(&[0; 8]);
     let mut server = server();
     assert!(server.receive(frame.into()).is_ok());
-    let request = server.next_call().expect("a call").request;
+    let request = server.next_request().expect("a call").request;
     assert!(matches!(request, Request::Metadata(_)), "{request:?}");
 }
 

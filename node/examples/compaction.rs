@@ -14,7 +14,7 @@ use std::{fs, thread};
 
 use clap::Parser;
 use seedlog_core::api::*;
-use seedlog_core::batch::HEAD_LEN;
+use seedlog_core::batch::HEADER_LEN;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_net::records::{self, Record};
 
@@ -134,7 +134,7 @@ impl Partition {
         assert_eq!(response.error, ErrorCode::None, "at {next}");
         for (header, batch) in records::batches(response.records.concat().into()).expect("batches")
         {
-            let each = records::each(&header, &batch[HEAD_LEN..], |record| {
+            let each = records::each(&header, &batch[HEADER_LEN..], |record| {
                 let (key, value) = self.content(record.offset);
                 assert_eq!(
                     (record.key, record.value),

@@ -116,7 +116,7 @@ fn pages() -> Vec<PathBuf> {
 #[test]
 fn every_link_leads_to_a_page_and_a_heading() {
     let readme = root().join("README.md");
-    let doctored = "[a](docs/none.md) [b](docs/limits.md#none) [c](docs/limits.md#memory)";
+    let doctored = "[a](none.md) [b](docs/limits.md#none) [c](docs/limits.md#memory)";
     assert_eq!(broken_links(&readme, doctored).len(), 2);
 
     let pages = pages().into_iter().chain([readme]);

@@ -36,6 +36,8 @@ pub mod table;
 mod topic_ref;
 mod topics;
 
+#[doc(hidden)]
+pub use crate::legacy::api::*;
 pub use classic::*;
 pub use cluster::*;
 pub use commits::*;

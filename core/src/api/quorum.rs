@@ -108,7 +108,7 @@ schema! {
 }
 
 /// Asked about a topic's partition, a replica whose disk is full or damaged begins its message with this, and a line of why.
-pub const UNFIT: &str = "unfit: ";
+pub const UNHEALTHY_PREFIX: &str = "unfit: ";
 
 impl DescribeQuorumRequest {
     /// The one that the controller answers.

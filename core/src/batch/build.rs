@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{complete, put_varint, HEAD_LEN};
+use super::{complete, put_varint, HEADER_LEN};
 
 /// What the head of a new batch says. Offsets are patched when it is placed.
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +51,7 @@ pub fn build_nullable(spec: BatchSpec, records: &[(Option<&[u8]>, Option<&[u8]>)
         put_varint(&mut body, record.len() as i64);
         body.put_slice(&record);
     }
-    let mut batch = BytesMut::with_capacity(HEAD_LEN + body.len());
+    let mut batch = BytesMut::with_capacity(HEADER_LEN + body.len());
     batch.put_i64(0);
     batch.put_i32(0);
     batch.put_i32(-1);
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_batch_that_is_a_head_alone_is_placed_with_its_crc() {
-        let mut batch = build_batch(BatchSpec::plain(7), &[(None, b"v")])[..HEAD_LEN].to_vec();
+        let mut batch = build_batch(BatchSpec::plain(7), &[(None, b"v")])[..HEADER_LEN].to_vec();
         complete(&mut batch);
         let stamp = Stamp {
             log_append_time: true,

@@ -8,6 +8,8 @@ mod build;
 mod crc;
 mod records;
 
+#[doc(hidden)]
+pub use crate::legacy::batch::*;
 pub(crate) use attributes::{attributes_of, CODEC_ZSTD};
 pub use attributes::{is_compressed, is_transactional, is_zstd};
 pub use build::{build_batch, build_nullable, BatchSpec};
@@ -20,7 +22,7 @@ use bytes::{Bytes, BytesMut};
 use crc::moved_over;
 
 /// Bytes of a batch before its records.
-pub const HEAD_LEN: usize = 61;
+pub const HEADER_LEN: usize = 61;
 /// Where the bytes covered by the batch's CRC begin.
 pub const CRC_START: usize = 21;
 /// Attribute bits: which compression, 0 for none.
@@ -116,7 +118,7 @@ fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 /// Read the head at the start of `bytes`, which may hold more after the batch. Checks lengths, not
 /// the CRC.
 pub fn parse_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
-    let head = header_alone(bytes)?;
+    let head = parse_bare_header(bytes)?;
     match head.size > bytes.len() {
         true => Err(BatchError::Truncated),
         false => Ok(head),
@@ -130,12 +132,12 @@ pub(crate) fn producer_of(batch: &[u8]) -> Option<i64> {
 }
 
 /// Read a head whose records are kept elsewhere.
-pub fn header_alone(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
-    if bytes.len() < HEAD_LEN {
+pub fn parse_bare_header(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
+    if bytes.len() < HEADER_LEN {
         return Err(BatchError::Truncated);
     }
     let length = i32::from_be_bytes(array(bytes, 8));
-    if length < (HEAD_LEN - 12) as i32 {
+    if length < (HEADER_LEN - 12) as i32 {
         return Err(BatchError::Malformed);
     }
     match bytes[16] {
@@ -168,7 +170,7 @@ pub fn header_alone(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
 /// True if the CRC of the batch of `size` bytes that `bytes` start with holds, whatever else is in
 /// its head.
 pub fn crc_holds(bytes: &[u8], size: usize) -> bool {
-    size >= HEAD_LEN
+    size >= HEADER_LEN
         && bytes.len() >= size
         && crc32c::crc32c(&bytes[CRC_START..size]) == u32::from_be_bytes(array(bytes, 17))
 }
@@ -183,7 +185,7 @@ pub fn verify(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
 }
 
 /// The checksum `crc` continued over the `len` bytes of records behind this head of a verified batch, which are not read again.
-pub fn crc_over_records(crc: u32, head: &[u8; HEAD_LEN], len: usize) -> u32 {
+pub fn crc_over_records(crc: u32, head: &[u8; HEADER_LEN], len: usize) -> u32 {
     let change = crc ^ crc32c::crc32c(&head[CRC_START..]);
     u32::from_be_bytes(array(head, 17)) ^ moved_over(change, len)
 }
@@ -198,7 +200,7 @@ pub fn complete(batch: &mut [u8]) {
 
 /// A batch of these records behind this head, which takes its attributes, times and count from `head`.
 pub fn with_records(front: &[u8], head: &BatchHeader, records: &[u8]) -> Bytes {
-    let mut batch = [&front[..HEAD_LEN], records].concat();
+    let mut batch = [&front[..HEADER_LEN], records].concat();
     batch[21..23].copy_from_slice(&head.attributes.to_be_bytes());
     batch[27..35].copy_from_slice(&head.base_timestamp.to_be_bytes());
     batch[35..43].copy_from_slice(&head.max_timestamp.to_be_bytes());
@@ -225,8 +227,8 @@ pub fn place(
     leader_epoch: i32,
     stamp: Option<Stamp>,
 ) -> (BatchHeader, Bytes, Bytes) {
-    let mut head = BytesMut::from(&batch[..HEAD_LEN]);
-    let rest = batch.slice(HEAD_LEN..);
+    let mut head = BytesMut::from(&batch[..HEADER_LEN]);
+    let rest = batch.slice(HEADER_LEN..);
     head[0..8].copy_from_slice(&base_offset.to_be_bytes());
     head[12..16].copy_from_slice(&leader_epoch.to_be_bytes());
     if let Some(stamp) = stamp {
@@ -245,7 +247,7 @@ pub fn place(
         head[17..21].copy_from_slice(&crc.to_be_bytes());
     }
     let head = head.freeze();
-    let fields = header_alone(&head)
+    let fields = parse_bare_header(&head)
         .unwrap_or_else(|error| panic!("a verified head is readable: {error:?}"));
     (fields, head, rest)
 }

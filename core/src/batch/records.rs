@@ -330,7 +330,7 @@ pub fn check_records(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_header, BatchSpec, HEAD_LEN};
+    use crate::batch::{build_batch, parse_header, BatchSpec, HEADER_LEN};
 
     #[test]
     fn short_varints_are_read_as_any_other() {
@@ -350,7 +350,7 @@ mod tests {
             &[(Some(b"key"), b"value"), (None, b"w")],
         );
         let head = parse_header(&batch).expect("a head");
-        (head, batch[HEAD_LEN..].to_vec())
+        (head, batch[HEADER_LEN..].to_vec())
     }
 
     #[test]
@@ -426,7 +426,7 @@ mod tests {
             &vec![(None, &b"v"[..]); NAMED_MAX + 5],
         );
         let head = parse_header(&many).expect("a head");
-        let all = check_records(&head, &many[HEAD_LEN..], bounds).expect("well formed");
+        let all = check_records(&head, &many[HEADER_LEN..], bounds).expect("well formed");
         assert_eq!(all.outside.len(), NAMED_MAX);
     }
 

@@ -12,8 +12,8 @@ use crate::codec::{Form, Reader, Wire, Writer};
 use crate::contract::peer::VoterSet;
 use crate::contract::{DiskAction, HaltCause, LOCAL_STORE};
 use crate::disk::{DiskDone, DiskError, DiskRequest, DiskResult};
+use crate::format::ring::PAGE;
 use crate::ids::{NodeId, OpId, Uuid};
-use crate::log::format::ring::PAGE;
 use crate::schema;
 use crate::turn::Turn;
 

@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::local_store::{LocalStore, NodeState};
 use crate::config::Config;
-use crate::contract::{HaltCause, NeighbourMessage, Note};
+use crate::contract::{HaltCause, ShardEvent, ShardMessage};
 use crate::disk::DiskResult;
 use crate::ids::{OpId, ShardId};
+use crate::image::{Image, Record, RegisterBrokerRecord};
 use crate::log::Log;
-use crate::metadata::{partitions_max, store_settings, Image, Record, RegisterBrokerRecord};
+use crate::metadata::{partitions_max, store_settings};
 use crate::turn::Turn;
 
 /// What the shard must do next for the start.
@@ -120,7 +121,7 @@ impl Startup {
             Phase::BeforeReshard => {
                 self.phase = Phase::Resharding(BTreeSet::new());
                 (0..config.running)
-                    .for_each(|shard| turn.tell(ShardId(shard), NeighbourMessage::Rehome));
+                    .for_each(|shard| turn.send_to_shard(ShardId(shard), ShardMessage::Rehome));
             }
             Phase::Resharding(done) if done.len() == usize::from(config.running) => {
                 self.phase = Phase::AfterReshard;
@@ -136,7 +137,7 @@ impl Startup {
             }
             Phase::AfterReshard => {
                 self.phase = Phase::Over;
-                turn.tell_all(&NeighbourMessage::Reboot);
+                turn.broadcast(&ShardMessage::Reboot);
             }
             Phase::Voting if !config.is_alone() => {
                 self.phase = Phase::Over;
@@ -169,7 +170,7 @@ impl Startup {
         // block is a lost one.
         if self.opened.values().any(|journal| journal.fresh) {
             for (shard, _) in self.opened.iter().filter(|(_, journal)| journal.fresh) {
-                turn.tell(*shard, NeighbourMessage::BeginJournal);
+                turn.send_to_shard(*shard, ShardMessage::BeginJournal);
             }
             self.opened.retain(|_, journal| !journal.fresh);
             return None;
@@ -254,7 +255,7 @@ impl Startup {
             }
         } else {
             self.phase = Phase::BeforeReshard;
-            turn.out.notes.push(Note::Resharding);
+            turn.out.notes.push(ShardEvent::Resharding);
             if !planted!(turn, LocalStoreOmitsReshard) && turn.config.is_alone() {
                 (state.journals, state.home) = (running, 0);
             }
@@ -270,7 +271,7 @@ impl Startup {
         let before = self.opened.len();
         self.opened.retain(|shard, journal| {
             if journal.seen > offset {
-                turn.tell(*shard, NeighbourMessage::MetadataEnds { offset });
+                turn.send_to_shard(*shard, ShardMessage::MetadataEnds { offset });
             }
             journal.seen <= offset
         });

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use crate::config::Config;
-use crate::contract::NeighbourMessage;
+use crate::contract::ShardMessage;
 use crate::ids::ShardId;
 use crate::turn::Turn;
 
@@ -34,7 +34,7 @@ impl Stopping {
     /// Tells all shards, once, that this shard owes no response.
     pub fn drained(&mut self, turn: &mut Turn) {
         if !std::mem::replace(&mut self.drained, true) {
-            turn.tell_all(&NeighbourMessage::Drained);
+            turn.broadcast(&ShardMessage::Drained);
         }
     }
 

@@ -5,6 +5,7 @@
 use thiserror::Error;
 
 use crate::disk::{DiskDone, DiskError, Path};
+use crate::format::JournalFault;
 use crate::ids::{NodeId, PartitionId, ShardId, Uuid};
 
 /// The name of the local store in the data directory. It is outside `journal/`, because the loss of both together
@@ -166,7 +167,7 @@ pub enum HaltCause {
 
 impl HaltCause {
     /// Whether a file that no other broker can repair is damaged, lost or unwritable. The shard then also reports
-    /// [`Note::Unrepairable`](super::Note::Unrepairable). Never true for the intact files of a newer build.
+    /// [`ShardEvent::Unrepairable`](super::Note::Unrepairable). Never true for the intact files of a newer build.
     pub fn is_unrepairable(&self) -> bool {
         matches!(
             self,
@@ -225,59 +226,4 @@ pub enum DiskAction {
     /// Writing or syncing the local store.
     #[error("cannot be written")]
     WriteLocalStore,
-}
-
-/// Why a journal file cannot be used.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[non_exhaustive]
-pub enum JournalFault {
-    /// The checksum of the file header fails.
-    #[error("both header pages are damaged")]
-    HeaderDamaged,
-    /// The file header has another magic number.
-    #[error("it is not a journal")]
-    NotAJournal,
-    /// An older or a newer build wrote the file.
-    #[error("format version {found} is unknown (this build reads {supported})")]
-    UnknownVersion {
-        /// The version in the file header.
-        found: u32,
-        /// The version that this build reads.
-        supported: u32,
-    },
-    /// The journal belongs to the cluster with this id.
-    #[error("it belongs to cluster {0:?}")]
-    OtherCluster(Uuid),
-    /// The journal belongs to the data directory with this id.
-    #[error("it belongs to data folder {0:?}")]
-    OtherDirectory(Uuid),
-    /// The journal belongs to this shard.
-    #[error("it belongs to shard {0}")]
-    OtherShard(u16),
-    /// The file is shorter than its header says.
-    #[error("it has {bytes} bytes, and had {pages} pages of {page_bytes}: its end is missing")]
-    Shortened {
-        /// The size of the file.
-        bytes: u64,
-        /// The page count in its header.
-        pages: u64,
-        /// The size of a page.
-        page_bytes: u64,
-    },
-    /// A block is damaged or missing although a later block attests that it was durable.
-    #[error(
-        "block {seq} is damaged or missing, though it was durable (attested up to {attested})"
-    )]
-    BlockDamaged {
-        /// The sequence number of the block.
-        seq: u64,
-        /// The highest attested sequence number.
-        attested: u64,
-    },
-    /// A block header names this sequence number, which no journal can reach.
-    #[error("a block speaks of block {0}: no journal has as many")]
-    ImpossibleSequence(u64),
-    /// Live blocks overlap.
-    #[error("its blocks lie over each other")]
-    OverlappingBlocks,
 }

@@ -3,18 +3,22 @@
 //! All of them are plain values, with no handle, closure or future, so a driver can store, hash and compare them. See
 //! "The core's contract" in `docs/architecture.md`.
 
+mod event;
 mod halt;
-mod note;
 pub mod peer;
 mod shard_message;
 
-pub use halt::{DiskAction, HaltCause, JournalFault, LOCAL_STORE, OTHER_VOTERS};
-pub use note::{Aside, Note};
-pub use shard_message::{Answer, Ask, NeighbourMessage, PartitionRequest, PartitionResult};
+#[doc(hidden)]
+pub use crate::legacy::contract::*;
+pub use event::{Aside, ShardEvent};
+pub use halt::{DiskAction, HaltCause, LOCAL_STORE, OTHER_VOTERS};
+pub use shard_message::{
+    PartitionRequest, PartitionResult, ShardMessage, ShardRequest, ShardResponse,
+};
 
 use crate::api::{Request, Response};
 use crate::disk::{DiskOp, DiskResult};
-use crate::ids::{CallId, ConnId, NodeId, OpId, ShardId, WorkId};
+use crate::ids::{ConnId, NodeId, OpId, RequestId, ShardId, WorkId};
 use crate::work::{WorkJob, WorkResult};
 
 /// Everything that can make a shard work. Closed: no wildcard match on it.
@@ -40,7 +44,7 @@ pub enum Input {
         /// The connection.
         conn: ConnId,
         /// The request's place on its connection.
-        call: CallId,
+        call: RequestId,
         /// What it asks.
         request: Request,
         /// Bytes that it takes in memory: its frame and what was made of it.
@@ -70,7 +74,7 @@ pub enum Input {
         /// The sender.
         from: ShardId,
         /// What it says.
-        message: NeighbourMessage,
+        message: ShardMessage,
     },
     /// A disk operation ended.
     Disk {
@@ -89,7 +93,7 @@ pub enum Input {
     /// The operator asked for a clean stop: flush, answer parked calls, then halt cleanly.
     Shutdown,
     /// For the quorum's shard in a cluster: a controlled shutdown. Other brokers are to lead what this one does, which
-    /// goes on answering. [`Note::HandedOver`] follows, and [`Input::Shutdown`] is to follow that.
+    /// goes on answering. [`ShardEvent::HandedOver`] follows, and [`Input::Shutdown`] is to follow that.
     HandOver,
     /// Another broker speaks, or seems to: see [`peer::Datagram::receiver`].
     Peer(Box<peer::Datagram>),
@@ -114,15 +118,15 @@ pub struct Effects {
     /// CPU jobs, to be done in any order.
     pub work: Vec<WorkJob>,
     /// Answers to clients.
-    pub replies: Vec<(ConnId, CallId, Response)>,
+    pub replies: Vec<(ConnId, RequestId, Response)>,
     /// Connections to close. The core has forgotten them; their Hangup may still come.
     pub closes: Vec<(ConnId, CloseReason)>,
     /// Messages to other shards of this broker, in order per receiver.
-    pub neighbours: Vec<(ShardId, NeighbourMessage)>,
+    pub neighbours: Vec<(ShardId, ShardMessage)>,
     /// Datagrams for brokers. A driver that has no room for one drops it.
     pub peers: Vec<peer::Datagram>,
     /// Things worth telling an operator or a test.
-    pub notes: Vec<Note>,
+    pub notes: Vec<ShardEvent>,
     /// This shard is over; one shard's halt is the broker's.
     pub halt: Option<Halt>,
 }
@@ -177,7 +181,7 @@ pub enum Halt {
 /// How much more a shard will take, by what it is of, so that the driver stops reading and decoding in
 /// time. What is 0 waits; one piece more is taken while there is any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Appetite {
+pub struct ReadBudget {
     /// Bytes that may arrive: with 0, only enough of a connection for a small request.
     pub frame_bytes: u64,
     /// Bytes of Produce requests.
@@ -188,7 +192,7 @@ pub struct Appetite {
     pub large_bytes: [u64; 2],
 }
 
-impl Appetite {
+impl ReadBudget {
     /// Room for such a request: a Produce or another, a small one or not.
     pub fn of(&self, produce: bool, small: bool) -> u64 {
         match (small, produce) {

@@ -7,13 +7,13 @@ use bytes::Bytes;
 use crate::api::*;
 use crate::disk::Path;
 use crate::error_code::ErrorCode;
+use crate::format::checkpoint::Manifest;
 use crate::ids::{ConnId, PartitionId};
-use crate::log::format::checkpoint::Manifest;
-use crate::metadata::Record;
+use crate::image::Record;
 
 /// One shard to another: lossless, in order per pair.
 #[derive(Clone, Debug, PartialEq, Hash)]
-pub enum NeighbourMessage {
+pub enum ShardMessage {
     /// Work on partitions of the receiver, or for the ledger. `token` is the asker's.
     Ask {
         /// The asker's name for it.
@@ -23,14 +23,14 @@ pub enum NeighbourMessage {
         /// Offset of the metadata that the asker acts on; the receiver catches up with it first.
         metadata: i64,
         /// What is asked.
-        ask: Ask,
+        ask: ShardRequest,
     },
-    /// The outcome of an [`NeighbourMessage::Ask`].
+    /// The outcome of an [`ShardMessage::Ask`].
     Answer {
         /// The asker's name for it.
         token: u64,
         /// The outcome.
-        answer: Answer,
+        answer: ShardResponse,
     },
     /// A request about a group waits for other members, maybe for minutes.
     Parked {
@@ -64,7 +64,7 @@ pub enum NeighbourMessage {
         seen: i64,
     },
     /// From the quorum: the metadata has gone back to this offset, so it cannot tell that a topic which was seen later
-    /// was deleted. [`NeighbourMessage::Opened`] answers once that is durable.
+    /// was deleted. [`ShardMessage::Opened`] answers once that is durable.
     MetadataEnds {
         /// The end of its log.
         offset: i64,
@@ -125,7 +125,7 @@ pub enum NeighbourMessage {
 
 /// What is asked.
 #[derive(Clone, Debug, PartialEq, Hash)]
-pub enum Ask {
+pub enum ShardRequest {
     /// Things to do to partitions; `slot` names each in the asker's answer.
     Partitions {
         /// (slot, partition, what).
@@ -186,9 +186,9 @@ pub enum PartitionResult {
 // One request may have 100,000 of them, in several places at once: 24 bytes more cost 13 MiB.
 const _: () = assert!(size_of::<PartitionResult>() <= 104);
 
-/// The outcome of an [`Ask`].
+/// The outcome of an [`ShardRequest`].
 #[derive(Clone, Debug, PartialEq, Hash)]
-pub enum Answer {
+pub enum ShardResponse {
     /// Per slot.
     Partitions(Vec<(u32, PartitionResult)>),
     /// From the ledger.

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 
 use super::Script;
-use crate::batch::{check_records, header_alone, BatchHeader, RecordRules, HEAD_LEN};
+use crate::batch::{check_records, parse_bare_header, BatchHeader, RecordRules, HEADER_LEN};
 use crate::work::{plain, run, WorkRequest, WorkResult};
 
 /// Bytes that may come out.
@@ -61,9 +61,9 @@ pub fn decompression(input: &[u8]) {
 fn head(attributes: i16, count: i32) -> Option<BatchHeader> {
     let built =
         crate::batch::build_batch(crate::batch::BatchSpec::plain(1000), &[(None, &b"x"[..])]);
-    let mut front = BytesMut::from(&built[..HEAD_LEN]);
+    let mut front = BytesMut::from(&built[..HEADER_LEN]);
     front[21..23].copy_from_slice(&attributes.to_be_bytes());
     front[23..27].copy_from_slice(&count.wrapping_sub(1).to_be_bytes());
     front[57..61].copy_from_slice(&count.to_be_bytes());
-    header_alone(&front).ok()
+    parse_bare_header(&front).ok()
 }

@@ -4,10 +4,10 @@ use bytes::{Bytes, BytesMut};
 
 use super::Script;
 use crate::codec::{Form, Reader};
+use crate::format::batch_index::{decode_entries, Owner, ENTRY_LEN, ENTRY_VERSION};
+use crate::format::frame::Frame;
+use crate::format::ring::{BlockHeader, BLOCK_HEADER, BLOCK_MAGIC};
 use crate::ids::{PartitionId, Uuid};
-use crate::log::format::batch_index::{decode_entries, Owner, ENTRY_LEN, ENTRY_VERSION};
-use crate::log::format::frame::Frame;
-use crate::log::format::ring::{BlockHeader, BLOCK_HEADER, BLOCK_MAGIC};
 
 /// One of the three, by the first byte.
 pub fn journal(input: &[u8]) {

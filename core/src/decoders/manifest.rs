@@ -5,8 +5,8 @@ use bytes::Bytes;
 use super::Script;
 use crate::batch::{build_batch, parse_header, BatchHeader, BatchSpec};
 use crate::codec::{Form, Reader};
+use crate::format::checkpoint::Entry;
 use crate::ids::{PartitionId, Uuid};
-use crate::log::format::checkpoint::Entry;
 use crate::log::{Log, SequenceCheck};
 use crate::partition::Replica;
 

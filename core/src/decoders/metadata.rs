@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::metadata::{decode_records, encode_records, Image};
+use crate::image::{decode_records, encode_records, Image};
 
 /// `decode_records`, and the image that the records fold to: it comes back from its own records.
 pub fn metadata(input: &[u8]) {

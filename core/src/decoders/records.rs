@@ -4,8 +4,8 @@ use bytes::{Bytes, BytesMut};
 
 use super::Script;
 use crate::batch::{
-    check_records, complete, crc_holds, header_alone, parse_header, place, put_varint, take_record,
-    verify, BatchHeader, RawRecord, RecordRules, Stamp, CRC_START, HEAD_LEN,
+    check_records, complete, crc_holds, parse_bare_header, parse_header, place, put_varint,
+    take_record, verify, BatchHeader, RawRecord, RecordRules, Stamp, CRC_START, HEADER_LEN,
 };
 use crate::codec::Malformed;
 
@@ -14,21 +14,21 @@ pub fn records(input: &[u8]) {
     let mut script = Script::new(input);
     let (how, base, time) = (script.byte(), script.signed(), script.signed());
     let mut batch = BytesMut::from(script.all());
-    if how & 1 == 1 && batch.len() >= HEAD_LEN {
+    if how & 1 == 1 && batch.len() >= HEADER_LEN {
         batch[16] = 2;
         complete(&mut batch);
     }
     let batch = batch.freeze();
-    let _ = header_alone(&batch);
+    let _ = parse_bare_header(&batch);
     let Ok(head) = parse_header(&batch) else {
         return;
     };
-    assert!(head.size >= HEAD_LEN && head.size <= batch.len());
+    assert!(head.size >= HEADER_LEN && head.size <= batch.len());
     assert!(head.next_offset() > head.last_offset());
     let _ = head.last_sequence();
     let whole = batch.slice(..head.size);
     assert_eq!(verify(&batch).is_ok(), crc_holds(&batch, head.size));
-    walk(&head, &whole[HEAD_LEN..], time);
+    walk(&head, &whole[HEADER_LEN..], time);
     if let Ok(head) = verify(&whole) {
         let stamp = (how & 2 == 2).then_some(Stamp {
             log_append_time: how & 4 == 4,

@@ -6,12 +6,12 @@ use bytes::{Bytes, BytesMut};
 
 use super::Script;
 use crate::batch::{build_batch, place, BatchSpec};
-use crate::ids::{PartitionId, Uuid};
-use crate::log::format::frame::{identity_checksum, Frame, JournalRecord};
-use crate::log::format::ring::{
+use crate::format::frame::{identity_checksum, Frame, JournalRecord};
+use crate::format::ring::{
     file_header, BlockHeader, BlockSpec, Owner, BLOCK_HEADER, FIRST_PAGE, PAGE,
 };
-use crate::log::format::ring_scan::{scan_journal, Recovery};
+use crate::format::ring_scan::{scan_journal, Recovery};
+use crate::ids::{PartitionId, Uuid};
 use crate::log::Log;
 
 const OWNER: Owner = Owner {
@@ -72,7 +72,7 @@ fn replay(frames: &[(u64, Frame)]) {
 }
 
 /// A block is written where the ring says that there is room: all frames are there once more, and its own.
-fn goes_on(file: &Bytes, mut ring: crate::log::format::ring::Ring, mut frames: Vec<(u64, Frame)>) {
+fn goes_on(file: &Bytes, mut ring: crate::format::ring::Ring, mut frames: Vec<(u64, Frame)>) {
     let Some(page) = ring.find_space(1) else {
         return;
     };
@@ -243,7 +243,7 @@ fn frame(script: &mut Script) -> Bytes {
                 after,
                 committed,
                 seal,
-                head: batch.slice(..crate::batch::HEAD_LEN),
+                head: batch.slice(..crate::batch::HEADER_LEN),
             },
             other => other,
         },

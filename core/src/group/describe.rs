@@ -9,7 +9,7 @@ use super::state::ConsumerGroup;
 use super::step::{millis, Step};
 use crate::api::*;
 use crate::error_code::ErrorCode;
-use crate::metadata::Image;
+use crate::image::Image;
 
 /// What a client may do with a group where nobody is kept from anything: read, delete and describe it, and describe
 /// and alter its configs (`AclEntry.supportedOperations`).

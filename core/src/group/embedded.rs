@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::assignment::{by_topic, Partition, Partitions};
 use crate::codec::{Form, Reader, Wire, Writer};
-use crate::metadata::Image;
+use crate::image::Image;
 use crate::schema;
 
 /// The protocol type of consumers.

@@ -10,8 +10,8 @@ use super::state::{ConsumerGroup, Group};
 use super::step::Step;
 use crate::api::*;
 use crate::error_code::ErrorCode;
+use crate::image::Image;
 use crate::ledger::Ticket;
-use crate::metadata::Image;
 
 /// The soft state of one group.
 #[derive(Clone, Debug, Default)]

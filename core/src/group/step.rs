@@ -6,8 +6,8 @@ use super::deadlines::{Deadlines, Due, Schedule};
 use super::record::{Change, Record};
 use crate::api::Response;
 use crate::config::Settings;
+use crate::image::Image;
 use crate::ledger::{Context, Ticket};
-use crate::metadata::Image;
 use crate::planted::Knobs;
 use crate::seed::Stream;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use super::rules::{Ledger, Reads};
-use crate::batch::{parse_header, take_record, HEAD_LEN};
+use crate::batch::{parse_header, take_record, HEADER_LEN};
 use crate::disk::{DiskDone, DiskResult};
 use crate::log::{ColdRead, Log, ReadPlan};
 use crate::partition::Replica;
@@ -267,7 +267,7 @@ impl<L: Ledger> Loading<L> {
 
     fn take_batch(bytes: &mut &[u8]) -> Option<(Vec<(i64, L::Record)>, i64)> {
         let head = parse_header(bytes).ok()?;
-        let mut plain = bytes.get(HEAD_LEN..head.size)?;
+        let mut plain = bytes.get(HEADER_LEN..head.size)?;
         *bytes = &bytes[head.size..];
         let records = (0..head.record_count).map(|_| {
             let raw = take_record(&mut plain).ok()?;

@@ -327,7 +327,7 @@ impl<L: Ledger, C: Clone> Ledgers<L, C> {
     }
 
     /// A request is to be decided, behind those before it: see [`Ledgers::next_proposal`].
-    pub fn ask(&mut self, id: PartitionId, request: L::Request, caller: C) {
+    pub fn submit(&mut self, id: PartitionId, request: L::Request, caller: C) {
         self.asked.push_back((id, request, caller));
     }
 

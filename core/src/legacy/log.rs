@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::batch::BatchHeader;
 use crate::disk::{DiskRequest, DiskResult, Path};
-use crate::log::format::{batch_index::BatchEntry, checkpoint::Manifest, ring::Ring};
+use crate::format::{batch_index::BatchEntry, checkpoint::Manifest, ring::Ring};
 use crate::log::planted::batches_ignoring_identity;
 use crate::log::{
     AppendError, ColdRead, CompactionDue, Log, OffsetRange, OrphanScanStep, Page, Prefix,
@@ -15,7 +15,7 @@ use crate::log::{
 use crate::time::Instant;
 
 pub use crate::batch::{is_compressed, is_transactional, is_zstd};
-pub use crate::log::format::{checkpoint, pieces, ring as journal};
+pub use crate::format::{checkpoint, pieces, ring as journal};
 pub use crate::log::{
     precheck_batch as unfit_at_sight, validate_checked as admit_checked, CompactionDue as Cleaning,
     OrphanScanStep as Looked, PageStart as IndexEntry, SegmentVerifier as Walk,
@@ -24,7 +24,7 @@ pub use crate::log::{
 
 #[doc(hidden)]
 pub mod frame {
-    pub use crate::log::format::frame::{
+    pub use crate::format::frame::{
         batch_pieces, checksum, identity_checksum as seal, is_log_dir as is_folder, may_be_extent,
         Frame, JournalRecord as Fact, METADATA_DIR, OFFSET_MAX, TOPICS,
     };
@@ -32,9 +32,9 @@ pub mod frame {
 
 #[doc(hidden)]
 pub mod rows {
-    pub use crate::log::format::batch_index::{BatchEntry as Row, Owner, ENTRY_LEN as ROW_LEN};
+    pub use crate::format::batch_index::{BatchEntry as Row, Owner, ENTRY_LEN as ROW_LEN};
 
-    use crate::log::format::{batch_index::decode_entries, planted::decode_unchecked};
+    use crate::format::{batch_index::decode_entries, planted::decode_unchecked};
 
     pub fn decode_rows(owner: Owner, bytes: &[u8], trust: bool) -> Vec<Option<Row>> {
         match trust {
@@ -46,9 +46,9 @@ pub mod rows {
 
 #[doc(hidden)]
 pub mod recovery {
-    pub use crate::log::format::ring_scan::{Payload, Recovered, Recovery};
+    pub use crate::format::ring_scan::{Payload, Recovered, Recovery};
 
-    use crate::log::format::{pieces::Pieces, ring::Owner, ring_scan::scan_journal};
+    use crate::format::{pieces::Pieces, ring::Owner, ring_scan::scan_journal};
     use crate::planted::{Bug, Knobs};
 
     #[derive(Clone, Copy, Debug, Default)]

@@ -5,6 +5,25 @@
 pub mod log;
 pub mod storage;
 
+pub mod api {
+    pub use crate::api::UNHEALTHY_PREFIX as UNFIT;
+}
+
+pub mod batch {
+    pub use crate::batch::{parse_bare_header as header_alone, HEADER_LEN as HEAD_LEN};
+}
+
+pub mod contract {
+    pub use crate::contract::{
+        ReadBudget as Appetite, ShardEvent as Note, ShardMessage as NeighbourMessage,
+        ShardRequest as Ask, ShardResponse as Answer,
+    };
+}
+
+pub mod ids {
+    pub use crate::ids::RequestId as CallId;
+}
+
 pub mod metadata {
     pub use crate::image::{
         broker_name_of, decode_records, encode_records, fold_name, ConfigEntry, ConfigsRecord,
@@ -15,7 +34,12 @@ pub mod metadata {
     };
 }
 
+use crate::contract::{ReadBudget, ShardMessage};
+use crate::ids::{PartitionId, ShardId};
+use crate::ledger::{Ledger, Ledgers};
 use crate::planted::Knobs;
+use crate::pools::{Pool, Pools};
+use crate::shard::Shard;
 use crate::turn::Turn;
 
 #[doc(hidden)]
@@ -29,5 +53,57 @@ impl Knobs {
 impl Turn<'_> {
     pub fn has_bug(&self, number: u16) -> bool {
         self.config.knobs.has(number)
+    }
+
+    pub fn tell(&mut self, to: ShardId, message: ShardMessage) {
+        self.send_to_shard(to, message)
+    }
+
+    pub fn tell_all(&mut self, message: &ShardMessage) {
+        self.broadcast(message)
+    }
+}
+
+#[doc(hidden)]
+impl Shard {
+    pub fn appetite(&self) -> ReadBudget {
+        self.read_budget()
+    }
+
+    pub fn waits_for_room(&self) -> bool {
+        self.waits_for_journal_space()
+    }
+}
+
+#[doc(hidden)]
+impl Pool {
+    pub fn of_answers(max: u64) -> Pool {
+        Pool::of_responses(max)
+    }
+
+    pub fn room(&self) -> u64 {
+        self.available()
+    }
+
+    pub fn has_room(&self) -> bool {
+        self.has_space()
+    }
+
+    pub fn is_pressed(&self) -> bool {
+        self.is_nearly_full()
+    }
+}
+
+#[doc(hidden)]
+impl Pools {
+    pub fn answers(&mut self, lane: usize) -> &mut Pool {
+        self.responses(lane)
+    }
+}
+
+#[doc(hidden)]
+impl<L: Ledger, C: Clone> Ledgers<L, C> {
+    pub fn ask(&mut self, id: PartitionId, request: L::Request, caller: C) {
+        self.submit(id, request, caller)
     }
 }

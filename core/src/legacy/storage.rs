@@ -3,9 +3,10 @@
 use bytes::Bytes;
 
 use crate::contract::HaltCause;
+use crate::format::checkpoint::Manifest;
 use crate::ids::{NodeId, PartitionId, ShardId, WorkId};
-use crate::log::{format::checkpoint::Manifest, OffsetRange};
-use crate::metadata::{Image, Record};
+use crate::image::{Image, Record};
+use crate::log::OffsetRange;
 use crate::partition::Watermark;
 use crate::storage::Storage;
 use crate::turn::Turn;

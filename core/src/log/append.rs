@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 
-use super::format::batch_index::BatchEntry;
-use super::format::frame::{identity_checksum, OFFSET_MAX};
 use super::validate::{bad_request, invalid, refused_by_log};
 use super::{AppendError, Log, OffsetRange, SequenceCheck, TailBatch, ValidatedBatch};
 use crate::batch::{
-    attributes_of, place, verify, BatchHeader, ATTRIBUTE_LOG_APPEND_TIME, HEAD_LEN,
+    attributes_of, place, verify, BatchHeader, ATTRIBUTE_LOG_APPEND_TIME, HEADER_LEN,
 };
 use crate::error_code::ErrorCode;
+use crate::format::batch_index::BatchEntry;
+use crate::format::frame::{identity_checksum, OFFSET_MAX};
 
 /// A batch that is in the log, newly or as a duplicate.
 #[derive(Clone, Debug, PartialEq)]
@@ -92,8 +92,8 @@ impl Log {
         }
         Ok(self.append_placed(
             &header,
-            batch.slice(..HEAD_LEN),
-            batch.slice(HEAD_LEN..),
+            batch.slice(..HEADER_LEN),
+            batch.slice(HEADER_LEN..),
             now_ms,
         ))
     }
@@ -287,7 +287,7 @@ mod tests {
             ),
             (InvalidRecord, set(51, &(-1i16).to_be_bytes())),
             (InvalidRecord, set(53, &(-1i32).to_be_bytes())),
-            (InvalidRecord, set(HEAD_LEN, &[3])),
+            (InvalidRecord, set(HEADER_LEN, &[3])),
             (InvalidRecord, set(21, &5i16.to_be_bytes())),
             (InvalidRecord, set(21, &7i16.to_be_bytes())),
         ]

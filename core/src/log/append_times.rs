@@ -79,7 +79,7 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, parse_header, BatchSpec, HEAD_LEN};
+    use crate::batch::{build_batch, parse_header, BatchSpec, HEADER_LEN};
     use crate::log::Segment;
 
     const HOUR: i64 = 3_600_000;
@@ -93,7 +93,7 @@ mod tests {
             &header,
             0,
             0,
-            [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)],
+            [batch.slice(..HEADER_LEN), batch.slice(HEADER_LEN..)],
             seq,
         );
         (log.durable_end, log.committed) = (log.log_end, log.log_end);

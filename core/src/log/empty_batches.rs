@@ -7,9 +7,9 @@
 
 use bytes::Bytes;
 
-use super::format::batch_index::BatchEntry;
 use super::{Log, OffsetRange, Page, Prefix};
-use crate::batch::{header_alone, HEAD_LEN};
+use crate::batch::{parse_bare_header, HEADER_LEN};
+use crate::format::batch_index::BatchEntry;
 
 impl Log {
     /// Only a log that is or was compacted has empty batches.
@@ -25,8 +25,8 @@ impl Log {
         let (mut left, mut follows_empty) = (0, false);
         pieces.retain(|piece| {
             if left == 0 && !piece.is_empty() {
-                left = header_alone(piece).map_or(piece.len(), |header| header.size);
-                if std::mem::replace(&mut follows_empty, left == HEAD_LEN) && left == HEAD_LEN {
+                left = parse_bare_header(piece).map_or(piece.len(), |header| header.size);
+                if std::mem::replace(&mut follows_empty, left == HEADER_LEN) && left == HEADER_LEN {
                     left = 0;
                     return false;
                 }
@@ -46,9 +46,9 @@ impl Prefix<'_> {
             return offset;
         }
         let is_skipped =
-            |entry: &&BatchEntry| entry.size as usize == HEAD_LEN && entry.next < self.end;
+            |entry: &&BatchEntry| entry.size as usize == HEADER_LEN && entry.next < self.end;
         let is_empty =
-            |page: &Page| page.to.position - page.from.position == page.count() * HEAD_LEN as u64;
+            |page: &Page| page.to.position - page.from.position == page.count() * HEADER_LEN as u64;
         while let Some(page) = log.page_at(offset) {
             if is_empty(&page) && page.to.base < self.end {
                 offset = page.to.base;

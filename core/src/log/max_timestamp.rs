@@ -4,7 +4,7 @@
 //! record with that timestamp may be deleted, so the lookup has to read its contents.
 
 use super::{Page, Prefix, TailBatch, TimeLookup};
-use crate::log::format::batch_index::BatchEntry;
+use crate::format::batch_index::BatchEntry;
 
 /// An index page or a batch that begins before an offset and ends after it.
 #[derive(Clone, Copy, Debug)]

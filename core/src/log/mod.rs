@@ -1,4 +1,4 @@
-//! The log of one partition, and the formats in which it is stored.
+//! The log of one partition.
 //!
 //! A [`Log`] consists of Kafka segment files followed by a tail, which is in memory and in the shard's journal. The
 //! journal is the only authority on what exists after the last checkpoint. Committed batches are written behind into
@@ -12,14 +12,12 @@
 //! - `tail.rs`, `append_times.rs`, `state.rs`: the tail, when its batches were appended, and read-only accessors
 //! - `segment/`: segment files, their index, and damage
 //! - `persist/`: journal frames, manifests and replay
-//! - `format/`: the formats on disk
 
 mod append;
 mod append_times;
 mod compaction;
 mod empty_batches;
 mod epochs;
-pub mod format;
 mod max_timestamp;
 mod persist;
 pub(crate) mod planted;
@@ -56,7 +54,7 @@ use tail::Tail;
 
 use crate::disk::Path;
 use crate::ids::{PartitionId, Uuid};
-use crate::metadata::TopicConfig;
+use crate::image::TopicConfig;
 use crate::planted::Knobs;
 
 /// More bytes than any disk holds.

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use super::format::batch_index::BatchEntry;
 use super::read::intact_batches;
 use super::{Log, SequenceCheck, ValidatedBatch};
 use crate::batch::place;
+use crate::format::batch_index::BatchEntry;
 
 /// For `IgnoreIdentityChecksum` and `ScrubberIgnoresIdentityChecksum`: checks only the CRC of each batch.
 pub(crate) fn batches_ignoring_identity(entries: &[BatchEntry], bytes: &Bytes) -> Vec<Bytes> {

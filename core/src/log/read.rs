@@ -6,12 +6,12 @@
 use bytes::Bytes;
 
 use super::{Log, OffsetRange, Page, SegmentName, TailBatch};
-use crate::batch::{header_alone, verify, BatchHeader, HEAD_LEN};
+use crate::batch::{parse_bare_header, verify, BatchHeader, HEADER_LEN};
 use crate::disk::{DiskRequest, Path};
 use crate::error_code::ErrorCode;
-use crate::log::format::batch_index::{decode_entries, BatchEntry, Owner, ENTRY_LEN};
-use crate::log::format::frame::identity_checksum;
-use crate::log::format::planted::decode_unchecked;
+use crate::format::batch_index::{decode_entries, BatchEntry, Owner, ENTRY_LEN};
+use crate::format::frame::identity_checksum;
+use crate::format::planted::decode_unchecked;
 use crate::time::Instant;
 
 /// A read that needs the disk.
@@ -260,7 +260,7 @@ impl Log {
 
     /// Continues a lookup in a batch that was read from the disk.
     pub fn lookup_in_batch(batch: &Bytes) -> TimeLookup {
-        Self::inside(batch, batch.slice(HEAD_LEN.min(batch.len())..))
+        Self::inside(batch, batch.slice(HEADER_LEN.min(batch.len())..))
     }
 
     /// Continues a lookup in a batch of the tail.
@@ -274,7 +274,7 @@ impl Log {
 
     fn inside(front: &[u8], records: Bytes) -> TimeLookup {
         // The batch was verified when it was appended or read.
-        header_alone(front).map_or(TimeLookup::Nowhere, |header| {
+        parse_bare_header(front).map_or(TimeLookup::Nowhere, |header| {
             TimeLookup::Inside(header, records)
         })
     }

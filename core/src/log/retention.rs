@@ -265,7 +265,7 @@ impl Log {
 mod tests {
 
     use super::*;
-    use crate::batch::{build_batch, parse_header, BatchSpec, HEAD_LEN};
+    use crate::batch::{build_batch, parse_header, BatchSpec, HEADER_LEN};
     use crate::ids::{PartitionId, Uuid};
 
     /// Of block 1 at 1,000 ms, of block 2 at 2,000 and so on; what is only staged, now.
@@ -287,7 +287,7 @@ mod tests {
             let batch = build_batch(BatchSpec::plain(written(seq)), &[(None, b"a")]);
             let mut header = parse_header(&batch).expect("a head");
             header.base_offset = seq as i64 - 1;
-            let pieces = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
+            let pieces = [batch.slice(..HEADER_LEN), batch.slice(HEADER_LEN..)];
             log.push_tail(&header, 0, 0, pieces, seq);
         }
         (log.durable_end, log.committed) = (durable, log.log_end);

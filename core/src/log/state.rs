@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::format::batch_index::BatchEntry;
 use super::{Log, OffsetRange, Producers, Segment, SegmentName, TailBatch};
+use crate::format::batch_index::BatchEntry;
 use crate::ids::{PartitionId, Uuid};
-use crate::metadata::TopicConfig;
+use crate::image::TopicConfig;
 use crate::planted::Knobs;
 use crate::time::Instant;
 

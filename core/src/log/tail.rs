@@ -5,8 +5,8 @@ use std::ops::{Deref, RangeBounds};
 
 use bytes::Bytes;
 
-use super::format::batch_index::BatchEntry;
-use crate::batch::{header_alone, BatchHeader};
+use crate::batch::{parse_bare_header, BatchHeader};
+use crate::format::batch_index::BatchEntry;
 
 /// A batch that the journal holds, whole or as an extent, and that no segment lists yet.
 #[derive(Clone, Debug, PartialEq)]
@@ -23,7 +23,7 @@ pub struct TailBatch {
 impl TailBatch {
     /// Its header, if an idempotent producer sent it.
     pub(super) fn producer_header(&self) -> Option<BatchHeader> {
-        header_alone(&self.pieces[0])
+        parse_bare_header(&self.pieces[0])
             .ok()
             .filter(BatchHeader::has_producer)
     }

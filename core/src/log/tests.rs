@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::format::batch_index::BatchEntry;
-use super::format::checkpoint::{Entry, Manifest};
-use super::format::frame::{Frame, JournalRecord, OFFSET_MAX};
 use super::*;
-use crate::batch::{build_batch, header_alone, place, BatchHeader, BatchSpec};
+use crate::batch::{build_batch, parse_bare_header, place, BatchHeader, BatchSpec};
 use crate::codec::{Form, Reader};
 use crate::disk::{DiskDone, DiskRequest};
 use crate::error_code::ErrorCode;
+use crate::format::batch_index::BatchEntry;
+use crate::format::checkpoint::{Entry, Manifest};
+use crate::format::frame::{Frame, JournalRecord, OFFSET_MAX};
 use crate::limits::Limits;
 use crate::time::Instant;
 use bytes::Bytes;
@@ -297,7 +297,7 @@ impl Stored {
     /// A bit of this row of the first segment flips.
     fn corrupt_entry(&mut self, row: usize) {
         let file = self.files.get_mut(&self.log.index_path(SegmentName::at(0)));
-        file.expect("written")[row * format::batch_index::ENTRY_LEN + 20] ^= 1;
+        file.expect("written")[row * crate::format::batch_index::ENTRY_LEN + 20] ^= 1;
     }
 }
 
@@ -332,7 +332,7 @@ fn the_oldest_refusals_are_forgotten_first() {
     let header = |producer_id, base_sequence| BatchHeader {
         producer_id,
         base_sequence,
-        ..header_alone(&batch(BatchSpec::plain(0), (0, 1), 1)).expect("a head")
+        ..parse_bare_header(&batch(BatchSpec::plain(0), (0, 1), 1)).expect("a head")
     };
     let mut refused = Refused::default();
     (0..20).for_each(|id| refused.record(&header(id, 0)));

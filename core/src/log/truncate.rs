@@ -5,8 +5,8 @@
 //! checkpoint and the rest of the tail. The price is that an uncommitted tail stays in the journal. Otherwise a
 //! truncation would have to read segments, and to cut and rename files in crash-safe steps.
 
-use super::format::frame::JournalRecord;
 use super::{Log, OffsetRange};
+use crate::format::frame::JournalRecord;
 
 /// A truncation was refused because the records up to this offset are committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use super::Log;
 use crate::batch::{
     attributes_of, check_records, crc_holds, parse_header, BatchError, BatchHeader, Checked,
     Compression, RecordRules, Stamp, ATTRIBUTE_COMPRESSION, ATTRIBUTE_CONTROL,
-    ATTRIBUTE_LOG_APPEND_TIME, ATTRIBUTE_TRANSACTIONAL, CODEC_ZSTD, HEAD_LEN,
+    ATTRIBUTE_LOG_APPEND_TIME, ATTRIBUTE_TRANSACTIONAL, CODEC_ZSTD, HEADER_LEN,
 };
 use crate::error_code::ErrorCode;
 
@@ -81,7 +81,7 @@ impl Log {
     pub fn validate(&self, records: &[u8], now_ms: i64) -> Result<ValidatedBatch, AppendError> {
         let header = self.validate_header(records)?;
         let bounds = self.record_rules(&header, now_ms);
-        match check_records(&header, &records[HEAD_LEN..], bounds) {
+        match check_records(&header, &records[HEADER_LEN..], bounds) {
             Ok(checked) => validate_checked(header, &checked, bounds),
             Err(malformed) => refused_by_log(ErrorCode::InvalidRecord, malformed.0),
         }

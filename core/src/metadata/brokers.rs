@@ -7,11 +7,11 @@
 //! for it. A leader commits nothing while the ELR is not empty, and only its own proposal clears the ELR.
 
 use super::space::{partitions_bytes, Space};
-use super::{Image, Topic};
 use crate::config::{Config, LISTENERS_SINCE};
 use crate::contract::peer::{IsrChange, Registration};
 use crate::ids::NodeId;
 use crate::image::record::*;
+use crate::image::{Image, Topic};
 use crate::turn::Turn;
 
 /// How many partitions one batch may change.

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 
-use super::{decide, decode_records, encode_records, Image, Record, Space};
+use super::{decide, Space};
 use crate::api::{Request, Response};
 use crate::ids::{PartitionId, Uuid};
+use crate::image::{decode_records, encode_records, Image, Record};
 use crate::ledger::{Context, Decision, Ledger, Reads};
 use crate::seed::Stream;
 use crate::turn::Turn;
@@ -88,7 +89,7 @@ impl Ledger for Controller {
 
     /// After a downgrade the log is to start behind all that the older build cannot read.
     fn needs_snapshot(record: &Record) -> bool {
-        matches!(record, Record::Level(it) if it.level < super::LEVEL)
+        matches!(record, Record::Level(it) if it.level < crate::image::LEVEL)
     }
 
     fn snapshot(image: &Image, turn: &Turn) -> Vec<Record> {

@@ -6,9 +6,6 @@ use super::alter::{alter, as_changes, check_level, check_topic, entries, Set};
 use super::describe::of_topic;
 use super::placement::{has_leader, is_assignment, place};
 use super::space::{check_name, doubled, Budget, Refusal, Space};
-use super::{
-    fold_name, ConfigEntry, Image, ProducerIdsRecord, Record, RemoveTopicRecord, TopicRecord,
-};
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
@@ -16,6 +13,9 @@ use crate::ids::{PartitionId, Uuid};
 use crate::image::config_keys::LISTED_CONFIGS;
 use crate::image::quote::Quote;
 use crate::image::topic_config::OFFSETS_TOPIC;
+use crate::image::{
+    fold_name, ConfigEntry, Image, ProducerIdsRecord, Record, RemoveTopicRecord, TopicRecord,
+};
 
 /// Most partitions that one request may add: Kafka's `MAX_PARTITIONS_PER_BATCH`
 /// (`ReplicationControlManager`), answered POLICY_VIOLATION as there.

@@ -5,12 +5,12 @@
 //! settings at each start. As in Kafka, a value from AlterConfigs overrides them. `min.insync.replicas` is the
 //! exception: it is stored once, because it decides what is committed after the cluster has grown.
 
-use super::{Image, TopicConfig};
 use crate::api::RESOURCE_BROKER;
 use crate::config::Config;
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::image::config_keys::Key;
 use crate::image::record::{value_of, ConfigEntry, ConfigsRecord, Record, TopicRecord};
+use crate::image::{Image, TopicConfig};
 
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
@@ -107,14 +107,14 @@ pub(super) fn with_fallbacks(
 }
 
 /// One warning for each setting of this broker that differs from the cluster's value.
-pub(crate) fn overridden_settings(config: &Config, image: &Image) -> Vec<Note> {
+pub(crate) fn overridden_settings(config: &Config, image: &Image) -> Vec<ShardEvent> {
     let in_force = TopicConfig::of(&TopicRecord::default(), image.cluster_configs());
     let all = config.settings.topic_defaults.cluster_configs().into_iter();
     all.filter_map(|(name, wanted)| {
         let (key, mut changed) = (Key::of_broker(name)?, in_force);
         changed.set(key.name, &wanted).ok()?;
         let value = value_of(image.cluster_configs(), name).unwrap_or(key.default);
-        (changed != in_force).then(|| Note::SettingOverridden {
+        (changed != in_force).then(|| ShardEvent::SettingOverridden {
             name,
             wanted,
             in_force: value.trim().into(),
@@ -147,7 +147,7 @@ mod tests {
         let warned = overridden_settings(&config, image)
             .into_iter()
             .map(|it| match it {
-                Note::SettingOverridden { name, .. } => name,
+                ShardEvent::SettingOverridden { name, .. } => name,
                 other => panic!("{other:?}"),
             });
         (configs.join(" "), warned.collect())

@@ -537,7 +537,7 @@ mod tests {
     use super::*;
     use crate::codec::{Reader, Writer};
     use crate::ids::Uuid;
-    use crate::metadata::{ConfigsRecord, Record};
+    use crate::image::{ConfigsRecord, Record};
 
     /// One replica each, and every other topic has configs of its own.
     fn many_topics(count: u128) -> Image {

@@ -1,9 +1,9 @@
 //! Chooses the brokers for the replicas of a new partition.
 
-use super::{Image, PartitionState, PartitionsRecord, Record};
 use crate::config::Config;
 use crate::ids::{NodeId, Uuid};
 use crate::image::state::join;
+use crate::image::{Image, PartitionState, PartitionsRecord, Record};
 
 /// These are so many brokers of the cluster, each once.
 pub(super) fn is_assignment(
@@ -141,7 +141,7 @@ mod tests {
 
     #[test]
     fn a_new_partition_starts_at_the_epoch_of_a_deleted_one_also_after_a_snapshot() {
-        use crate::metadata::{LevelRecord, RemoveTopicRecord};
+        use crate::image::{LevelRecord, RemoveTopicRecord};
         let (old, mut image) = (Uuid([1; 16]), Image::default());
         let level = |level| Record::Level(LevelRecord { level });
         image.add_topic(old, "a", 2);
@@ -172,7 +172,7 @@ mod tests {
             ..Config::of_tests()
         };
         let member = |node| {
-            Record::Member(crate::metadata::MemberRecord {
+            Record::Member(crate::image::MemberRecord {
                 node: NodeId(node),
                 is_broker: node < 4,
                 ..Default::default()

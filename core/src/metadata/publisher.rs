@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{Image, Record, Space};
+use super::Space;
 use crate::api::Response;
-use crate::contract::{Answer, NeighbourMessage};
+use crate::contract::{ShardMessage, ShardResponse};
 use crate::ids::{Caller, ShardId};
+use crate::image::{Image, Record};
 use crate::turn::Turn;
 
 /// What the shards of this broker know.
@@ -35,7 +36,7 @@ impl Publisher {
     ) {
         let first = std::mem::replace(&mut self.published, offset) == 0;
         let records = if first { appended.records() } else { records };
-        turn.tell_all(&NeighbourMessage::Published {
+        turn.broadcast(&ShardMessage::Published {
             first,
             offset,
             records,
@@ -102,8 +103,8 @@ impl Publisher {
             .drain(..self.deleted.partition_point(|(at, _)| *at <= everywhere));
         let ready = self.answers.partition_point(|(at, ..)| *at <= everywhere);
         for (_, Caller { shard: to, token }, response) in self.answers.drain(..ready) {
-            let answer = Answer::Admin(response);
-            turn.tell(to, NeighbourMessage::Answer { token, answer });
+            let answer = ShardResponse::Admin(response);
+            turn.send_to_shard(to, ShardMessage::Answer { token, answer });
         }
     }
 

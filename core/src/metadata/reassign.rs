@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use super::brokers;
 use super::placement::is_assignment;
 use super::space::{partitions_bytes, Refusal, Space};
-use super::{Image, Topic};
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartitionId};
 use crate::image::record::*;
+use crate::image::{Image, Topic};
 
 fn refuse<T>(error: ErrorCode, why: &str) -> Result<T, Refusal> {
     Err((error, why.into()))

@@ -11,11 +11,12 @@ use siphasher::sip::SipHasher13;
 
 use super::alter::{as_changes, configs_of};
 use super::decide::{already_created, decide};
-use super::{Image, Space};
+use super::Space;
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::ids::{PartitionId, Uuid};
+use crate::image::Image;
 
 /// The state of one thing that a request would change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

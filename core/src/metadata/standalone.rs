@@ -1,9 +1,9 @@
 //! Answers the quorum APIs for a standalone broker, which is the only voter and stays so.
 
-use super::Image;
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
+use crate::image::Image;
 
 /// The answer, if the request is about voters, brokers or features. None of them changes anything.
 pub(super) fn answer(image: &Image, config: &Config, request: &Request) -> Option<Response> {

@@ -50,7 +50,7 @@ bugs! {
     FinishedFetchStaysRegistered = 98, [Seeds], "A shard keeps waking a fetch that has ended.";
     AnswerReadBelowLogStart = 99, [Test("records_that_are_deleted_during_their_disk_read_are_not_returned")], "A disk read is answered although the log start has passed it.";
     JournalReserveSpent = 100, [Seeds], "The journal gives its last pages to blocks that free nothing.";
-    RemovalNotJournaled = 101, [Test("a_start_removes_a_deleted_partition_that_the_journal_no_longer_names")], "The checkpoint log gets no tombstone for a directory that is to be removed.";
+    TombstoneNotCheckpointed = 101, [Test("a_start_removes_a_deleted_partition_that_the_journal_no_longer_names")], "The checkpoint log gets no tombstone for a directory that is to be removed.";
     IdleShardDoesNotAttest = 102, [ManySeeds], "An idle shard does not attest its last block.";
     ProducersExpireAfterSecond = 103, [Seeds], "Producers expire after one second.";
     JournalNeverReusesBlocks = 104, [Seeds], "The journal never reuses freed blocks.";

@@ -6,9 +6,8 @@ use crate::api::*;
 use crate::config::LISTENERS_SINCE;
 use crate::error_code::ErrorCode;
 use crate::ids::NodeId;
-use crate::metadata::{
-    brokers, LevelRecord, MemberRecord, Record, UnregisterRecord, FEATURE, LEVEL,
-};
+use crate::image::{LevelRecord, MemberRecord, Record, UnregisterRecord, FEATURE, LEVEL};
+use crate::metadata::brokers;
 
 type Outcome = Result<Vec<Record>, (ErrorCode, String)>;
 

@@ -15,7 +15,8 @@ use crate::api::{Request, Response};
 use crate::contract::peer::{Address, AlterIsr, Forwarded, IsrChange};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, NodeId, PartitionId};
-use crate::metadata::{brokers, Command, Image, Record, Space};
+use crate::image::{Image, Record};
+use crate::metadata::{brokers, Command, Space};
 use crate::time::Instant;
 use crate::turn::Turn;
 

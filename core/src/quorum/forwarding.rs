@@ -354,7 +354,7 @@ impl Incoming {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::LEVEL;
+    use crate::image::LEVEL;
 
     /// A field of a newer version would be lost on the way without a row for it.
     #[test]

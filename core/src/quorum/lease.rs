@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use crate::api::{PartitionFetch, Request};
-use crate::contract::{Answer, NeighbourMessage, Note, PartitionRequest};
+use crate::contract::{PartitionRequest, ShardEvent, ShardMessage, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, PartitionId, ShardId};
 use crate::partition::Replica;
@@ -86,7 +86,7 @@ impl Lease {
             it.rounds = it.rounds.saturating_add(is_round.into());
             if it.unanswered < UNANSWERED_MAX {
                 it.unanswered += 1;
-                turn.tell(shard, NeighbourMessage::Lease(self.until));
+                turn.send_to_shard(shard, ShardMessage::Lease(self.until));
             }
         }
         let stalled = self
@@ -94,14 +94,14 @@ impl Lease {
             .iter()
             .find(|(_, it)| it.rounds > STALLED_ROUNDS && !planted!(turn, StalledBrokerNotFenced));
         if std::mem::replace(&mut self.stalled, stalled.map(|it| *it.0)) != self.stalled {
-            turn.out.notes.push(Note::Stalled(self.stalled));
+            turn.out.notes.push(ShardEvent::Stalled(self.stalled));
         }
     }
 }
 
-/// A shard answers [`NeighbourMessage::Lease`]; its journal is `writing` that block.
+/// A shard answers [`ShardMessage::Lease`]; its journal is `writing` that block.
 pub fn attest(turn: &mut Turn, writing: Option<u64>) {
-    turn.tell(turn.config.quorum(), NeighbourMessage::Attested(writing));
+    turn.send_to_shard(turn.config.quorum(), ShardMessage::Attested(writing));
 }
 
 /// Whether this replica answers NOT_LEADER_OR_FOLLOWER: it does not lead, or it has no lease and the answer would tell
@@ -136,6 +136,6 @@ pub fn refuse(
         Request::ListGroups(_) => ErrorCode::CoordinatorNotAvailable,
         _ => ErrorCode::NotCoordinator,
     };
-    let answer = Answer::Groups(id.index, Err(code));
-    turn.tell(to, NeighbourMessage::Answer { token, answer });
+    let answer = ShardResponse::Groups(id.index, Err(code));
+    turn.send_to_shard(to, ShardMessage::Answer { token, answer });
 }

@@ -12,9 +12,10 @@ use crate::api::{Listener, Request, Response};
 use crate::broker::NodeState;
 use crate::config::LISTENERS_SINCE;
 use crate::contract::peer::*;
-use crate::contract::{HaltCause, Note};
+use crate::contract::{HaltCause, ShardEvent};
 use crate::ids::{Caller, NodeId, ShardId, Uuid};
-use crate::metadata::{Command, Image, Space, LEVEL};
+use crate::image::{Image, LEVEL};
+use crate::metadata::{Command, Space};
 use crate::partition::{CommitRule, Leadership, Replica};
 use crate::replication::QuorumState;
 use crate::seed::Stream;
@@ -224,7 +225,7 @@ impl Member {
             turn.out.notes.extend(
                 self.foreigners
                     .insert(from.node)
-                    .then_some(Note::Foreign(from.node)),
+                    .then_some(ShardEvent::Foreign(from.node)),
             );
             return match vote.voters.nodes == [me.node] && known.incarnation != 0 {
                 true => Err(HaltCause::RivalCluster(from.node)),
@@ -241,7 +242,7 @@ impl Member {
             && !planted!(turn, RestoredDirectoryKeepsVote)
         {
             self.election.expel();
-            turn.out.notes.push(Note::Restored);
+            turn.out.notes.push(ShardEvent::Restored);
         }
         self.locate(turn, status.leader, &status.leader_address);
         self.election.receive(turn, from, to, status);
@@ -255,14 +256,14 @@ impl Member {
             && self.addresses.get(&node) != Some(address)
         {
             self.addresses.insert(node, address.clone());
-            turn.out.notes.push(Note::PeerAddress {
+            turn.out.notes.push(ShardEvent::PeerAddress {
                 node,
                 address: address.clone(),
             });
         }
     }
 
-    /// See [`crate::contract::NeighbourMessage::Attested`].
+    /// See [`crate::contract::ShardMessage::Attested`].
     pub fn attested(&mut self, shard: ShardId, writing: Option<u64>) {
         self.lease.attested(shard, writing);
     }
@@ -288,7 +289,7 @@ impl Member {
             || ranges.all(|it| !it.state.isr.contains(&turn.config.node))
         {
             self.stage = Stage::HandedOver;
-            turn.out.notes.push(Note::HandedOver);
+            turn.out.notes.push(ShardEvent::HandedOver);
         }
     }
 
@@ -347,7 +348,7 @@ impl Member {
             if durable.voters.nodes != self.durable.voters.nodes {
                 turn.out
                     .notes
-                    .push(Note::Voters(durable.voters.nodes.clone()));
+                    .push(ShardEvent::Voters(durable.voters.nodes.clone()));
             }
             self.durable = durable;
         }
@@ -409,7 +410,7 @@ impl Member {
         if leader != before.leader {
             turn.out
                 .notes
-                .extend((!has_left).then_some(Note::Controller {
+                .extend((!has_left).then_some(ShardEvent::Controller {
                     leader: leader.map(|it| it.node),
                     epoch: vote.epoch,
                 }));
@@ -564,7 +565,7 @@ impl Member {
                 self.election.admit();
                 self.registered_at = self.applied;
                 if !self.registration.listeners.is_empty() && image.level() < LISTENERS_SINCE {
-                    turn.out.notes.push(Note::ListenersUnregistered);
+                    turn.out.notes.push(ShardEvent::ListenersUnregistered);
                 }
                 image
                     .fault()

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::election::Election;
 use crate::contract::peer::Registration;
 use crate::ids::NodeId;
-use crate::metadata::{brokers, Image, LevelRecord, Record, LEVEL};
+use crate::image::{Image, LevelRecord, Record, LEVEL};
+use crate::metadata::brokers;
 use crate::turn::Turn;
 
 /// A running node, as its last heartbeat describes it.

@@ -13,10 +13,10 @@ use super::small_logs::SmallLogs;
 use crate::config::Config;
 use crate::contract::peer::{IsrChange, Progress};
 use crate::ids::{NodeId, PartitionId, Uuid};
-use crate::metadata::{
-    brokers, ConfigEntry, Image, MemberRecord, PartitionState, PartitionsRecord, Record,
-    TopicRecord,
+use crate::image::{
+    ConfigEntry, Image, MemberRecord, PartitionState, PartitionsRecord, Record, TopicRecord,
 };
+use crate::metadata::brokers;
 use crate::partition::{Leadership, Replica};
 use crate::search::{explore, in_turn, Model};
 

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::position::position_of;
 use super::throttle::Throttle;
 use crate::contract::peer::*;
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::ids::PartitionId;
-use crate::metadata::{ThrottleKeys, METADATA};
+use crate::image::ThrottleKeys;
+use crate::metadata::METADATA;
 use crate::partition::Watermark;
 use crate::storage::{FetchedBatches, ReplicaUpdate, Stall, Storage};
 use crate::time::Instant;
@@ -259,7 +260,7 @@ impl Fetcher {
                     followed.has_complained = true;
                     let name = turn.image.topic_of(id).map_or("metadata", |it| it.name());
                     let why = format!("{name}-{}: {why}", id.index);
-                    turn.out.notes.push(Note::CannotReplicate { why });
+                    turn.out.notes.push(ShardEvent::CannotReplicate { why });
                 }
             }
         }

@@ -17,7 +17,7 @@ use crate::contract::peer::*;
 use crate::contract::PartitionResult;
 use crate::error_code::ErrorCode;
 use crate::ids::{NodeId, PartId, PartitionId};
-use crate::metadata::PartitionState;
+use crate::image::PartitionState;
 use crate::partition::Replica;
 use crate::storage::Storage;
 use crate::time::Instant;

@@ -9,11 +9,12 @@ use super::fetcher::KEEPALIVE_MS;
 use super::position::{is_match, judge};
 use super::throttle::Throttle;
 use crate::contract::peer::*;
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::disk::{DiskDone, DiskResult};
 use crate::ids::{NodeId, OpId, PartitionId};
+use crate::image::ThrottleKeys;
 use crate::log::{ColdRead, Log, ReadPlan};
-use crate::metadata::{shard_of, ThrottleKeys, METADATA};
+use crate::metadata::{shard_of, METADATA};
 use crate::partition::{Replica, Watermark};
 use crate::storage::{ReplicaUpdate, Storage};
 use crate::time::Instant;
@@ -469,7 +470,7 @@ impl Server {
             log.suspect(read.range(usize::MAX));
         }
         if state.failures == FAILURES_REPORTED {
-            turn.out.notes.push(Note::CannotReplicate {
+            turn.out.notes.push(ShardEvent::CannotReplicate {
                 why: format!("{}: it cannot be read", read.file()),
             });
         }

@@ -7,8 +7,9 @@ use super::position::{is_match, judge, position_of};
 use crate::batch::{build_batch, place, BatchSpec};
 use crate::config::Knobs;
 use crate::ids::{NodeId, Uuid};
+use crate::image::TopicConfig;
 use crate::log::Log;
-use crate::metadata::{TopicConfig, METADATA};
+use crate::metadata::METADATA;
 use crate::partition::{Leadership, Replica, Watermark};
 
 /// The real logs, made once.

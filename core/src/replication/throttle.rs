@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::contract::peer::Continuation;
 use crate::ids::{NodeId, PartitionId};
-use crate::metadata::ThrottleKeys;
+use crate::image::ThrottleKeys;
 use crate::time::Instant;
 use crate::turn::Turn;
 

@@ -1,6 +1,6 @@
 //! Turns what a group ledger reports into messages for the shard that asked.
 
-use crate::contract::{Answer, NeighbourMessage, Note};
+use crate::contract::{ShardEvent, ShardMessage, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::group::GroupCoordinator;
 use crate::ids::{Caller, PartitionId};
@@ -11,14 +11,14 @@ use crate::turn::Turn;
 pub fn send_group_event(turn: &mut Turn, id: PartitionId, event: Event<GroupCoordinator, Caller>) {
     let (Caller { shard: to, token }, outcome) = match event {
         Event::Loaded | Event::Committed(..) | Event::Snapshot(_) => return,
-        Event::Failed(why) => return turn.out.notes.push(Note::CannotLoad { why }),
+        Event::Failed(why) => return turn.out.notes.push(ShardEvent::CannotLoad { why }),
         Event::Parked(Caller { shard: to, token }) => {
-            return turn.tell(to, NeighbourMessage::Parked { token })
+            return turn.send_to_shard(to, ShardMessage::Parked { token })
         }
         Event::Reply(caller, response) => (caller, Ok(response)),
         Event::Refused(caller, code) => (caller, Err(code)),
         Event::Maybe(caller) => (caller, Err(ErrorCode::NotCoordinator)),
     };
-    let answer = Answer::Groups(id.index, outcome);
-    turn.tell(to, NeighbourMessage::Answer { token, answer });
+    let answer = ShardResponse::Groups(id.index, outcome);
+    turn.send_to_shard(to, ShardMessage::Answer { token, answer });
 }

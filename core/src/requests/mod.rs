@@ -28,7 +28,9 @@ use produce::validation::Validator;
 use query::lookups::{Lookups, SearchJob};
 
 use crate::batch::NAMED_MAX;
-use crate::contract::{Answer, Ask, NeighbourMessage, PartitionRequest, PartitionResult};
+use crate::contract::{
+    PartitionRequest, PartitionResult, ShardMessage, ShardRequest, ShardResponse,
+};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
 use crate::partition::{Outcome, Waiters, Watermark};
@@ -134,8 +136,8 @@ impl Requests {
             let bytes = pending.parts.iter().map(|(_, part)| part.counted_bytes());
             (enough, bytes.sum())
         });
-        let answer = Answer::Partitions(pending.parts);
-        turn.tell(to, NeighbourMessage::Answer { token, answer });
+        let answer = ShardResponse::Partitions(pending.parts);
+        turn.send_to_shard(to, ShardMessage::Answer { token, answer });
         if let Some((enough, bytes)) = read {
             self.has_read(turn, pending.caller, enough, bytes);
         }
@@ -167,7 +169,7 @@ impl Requests {
     /// Forgets a fetch that has ended, even if it still waits for metadata.
     pub fn cancelled(&mut self, caller: Caller) {
         for awaiting_metadata in &mut self.awaiting_metadata {
-            if let Ask::Partitions { interest, .. } = &mut awaiting_metadata.request {
+            if let ShardRequest::Partitions { interest, .. } = &mut awaiting_metadata.request {
                 interest.take_if(|_| awaiting_metadata.caller == caller);
             }
         }
@@ -331,7 +333,7 @@ impl Requests {
             if planted!(turn, OtherShardsFetchNotWoken) && shard != turn.config.shard {
                 continue;
             }
-            turn.tell(shard, NeighbourMessage::Wake { token });
+            turn.send_to_shard(shard, ShardMessage::Wake { token });
         }
     }
 

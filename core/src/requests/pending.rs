@@ -84,5 +84,5 @@ pub struct AwaitsMetadata {
     pub caller: Caller,
     pub conn: ConnId,
     pub metadata: i64,
-    pub request: crate::contract::Ask,
+    pub request: crate::contract::ShardRequest,
 }

@@ -1,10 +1,11 @@
 //! Routes inputs, messages from other shards and storage events to the component that handles them.
 
 use super::{turn, Shard};
-use crate::contract::{Effects, Input, NeighbourMessage, Note};
+use crate::contract::{Effects, Input, ShardEvent, ShardMessage};
 use crate::disk::DiskResult;
 use crate::ids::{Caller, OpId, PartId, ShardId};
-use crate::metadata::{overridden_settings, Record, METADATA, OFFSETS_TOPIC};
+use crate::image::{Record, OFFSETS_TOPIC};
+use crate::metadata::{overridden_settings, METADATA};
 use crate::quorum::lease;
 use crate::requests::{send_group_event, Lookup};
 use crate::storage::Released;
@@ -56,7 +57,7 @@ impl Shard {
             Input::PeerLost(node) => self.member.iter_mut().for_each(|it| it.lose(node)),
             Input::HandOver => match &mut self.member {
                 Some(member) => member.hand_over(turn),
-                None => out.notes.push(Note::HandedOver),
+                None => out.notes.push(ShardEvent::HandedOver),
             },
             Input::Shutdown => {
                 self.stopping.request();
@@ -155,61 +156,61 @@ impl Shard {
         &mut self,
         now: Now,
         from: ShardId,
-        message: NeighbourMessage,
+        message: ShardMessage,
         out: &mut Effects,
     ) {
         let turn = turn!(self, now, out);
         let caller = |token| Caller { shard: from, token };
         match message {
-            NeighbourMessage::Ask {
+            ShardMessage::Ask {
                 token,
                 conn,
                 metadata,
                 ask,
             } => self.receive_request(now, caller(token), conn, metadata, ask, out),
-            NeighbourMessage::Answer { token, answer } => {
+            ShardMessage::Answer { token, answer } => {
                 self.gateway.shard_responded(turn, token, answer)
             }
-            NeighbourMessage::Parked { token } => self.gateway.parked_at_group(turn, token),
-            NeighbourMessage::Wake { token } => self.gateway.woken(turn, token),
-            NeighbourMessage::Cancel { token } => {
+            ShardMessage::Parked { token } => self.gateway.parked_at_group(turn, token),
+            ShardMessage::Wake { token } => self.gateway.woken(turn, token),
+            ShardMessage::Cancel { token } => {
                 self.requests.cancelled(caller(token));
                 self.shed(now, caller(token), true, out);
             }
-            NeighbourMessage::Hurry { token } => self.shed(now, caller(token), false, out),
-            NeighbourMessage::Congested(is_so) => self.groups.congested(turn, from, is_so),
-            NeighbourMessage::Misdirected(id) => self.storage.record_misdirected(turn, Some(id)),
-            NeighbourMessage::BeginJournal => self.storage.begin_journal(),
-            NeighbourMessage::Published {
+            ShardMessage::Hurry { token } => self.shed(now, caller(token), false, out),
+            ShardMessage::Congested(is_so) => self.groups.congested(turn, from, is_so),
+            ShardMessage::Misdirected(id) => self.storage.record_misdirected(turn, Some(id)),
+            ShardMessage::BeginJournal => self.storage.begin_journal(),
+            ShardMessage::Published {
                 first,
                 offset,
                 records,
             } => self.published(now, first, offset, &records, out),
-            NeighbourMessage::Lease(until) => {
+            ShardMessage::Lease(until) => {
                 lease::attest(turn, self.storage.writing());
                 self.lease = until;
             }
-            NeighbourMessage::Attested(block) => self
+            ShardMessage::Attested(block) => self
                 .member
                 .iter_mut()
                 .for_each(|it| it.attested(from, block)),
-            NeighbourMessage::Rehome => self.storage.begin_reshard(turn),
-            NeighbourMessage::Move {
+            ShardMessage::Rehome => self.storage.begin_reshard(turn),
+            ShardMessage::Move {
                 partition,
                 manifest,
             } => self.storage.partition_arrives(from, partition, *manifest),
-            NeighbourMessage::MoveRemoval { partition, dir } => {
+            ShardMessage::MoveRemoval { partition, dir } => {
                 self.storage.removal_arrives(turn, from, partition, dir);
             }
-            NeighbourMessage::Moved { partition } => self.storage.partition_moved(turn, partition),
-            NeighbourMessage::Reboot => self.storage.begin_reboot(),
-            NeighbourMessage::Drained => self.stopping.shard_drained(from),
-            NeighbourMessage::Opened { fresh, holds, seen } => {
+            ShardMessage::Moved { partition } => self.storage.partition_moved(turn, partition),
+            ShardMessage::Reboot => self.storage.begin_reboot(),
+            ShardMessage::Drained => self.stopping.shard_drained(from),
+            ShardMessage::Opened { fresh, holds, seen } => {
                 self.startup.shard_opened(from, fresh, holds, seen)
             }
-            NeighbourMessage::MetadataEnds { offset } => self.storage.metadata_rolled_back(offset),
-            NeighbourMessage::Rehomed => self.startup.shard_resharded(from),
-            NeighbourMessage::Applied { offset, removing } => {
+            ShardMessage::MetadataEnds { offset } => self.storage.metadata_rolled_back(offset),
+            ShardMessage::Rehomed => self.startup.shard_resharded(from),
+            ShardMessage::Applied { offset, removing } => {
                 self.publisher.shard_applied(turn, from, offset, removing)
             }
         }
@@ -289,7 +290,7 @@ impl Shard {
             }
         }
         if begins && !self.config.is_quorum() {
-            out.notes.push(Note::Ready);
+            out.notes.push(ShardEvent::Ready);
             self.gateway.schedule_all();
         }
     }

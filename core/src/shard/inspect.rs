@@ -1,17 +1,18 @@
 //! Read-only views of a shard for drivers, metrics and the simulator's checkers.
 
 use super::Shard;
-use crate::contract::Appetite;
+use crate::contract::ReadBudget;
 use crate::group::Groups;
 use crate::ids::PartitionId;
-use crate::metadata::{Image, METADATA};
+use crate::image::Image;
+use crate::metadata::METADATA;
 use crate::partition::Replica;
 use crate::pools::Pools;
 
 impl Shard {
     /// How many more bytes of requests the shard accepts now.
-    pub fn appetite(&self) -> Appetite {
-        self.gateway.appetite()
+    pub fn read_budget(&self) -> ReadBudget {
+        self.gateway.read_budget()
     }
 
     /// The number of client connections.

@@ -24,12 +24,13 @@ use std::collections::VecDeque;
 
 use crate::broker::{Startup, Stopping};
 use crate::config::{ClientListener, Config};
-use crate::contract::{Effects, HaltCause, NeighbourMessage};
+use crate::contract::{Effects, HaltCause, ShardMessage};
 use crate::gateway::Gateway;
 use crate::group::GroupCoordinator;
 use crate::ids::{Caller, Uuid};
+use crate::image::Image;
 use crate::ledger::{Following, Ledgers};
-use crate::metadata::{Controller, Image, Publisher};
+use crate::metadata::{Controller, Publisher};
 use crate::quorum::Member;
 use crate::replication::Replication;
 use crate::requests::Requests;
@@ -43,7 +44,7 @@ pub struct Shard {
     config: Config,
     next_op: u64,
     /// Messages from this shard to itself.
-    mailbox: VecDeque<NeighbourMessage>,
+    mailbox: VecDeque<ShardMessage>,
     /// The committed metadata; `None` until the metadata shard has published it.
     image: Option<Image>,
     gateway: Gateway,

@@ -2,7 +2,7 @@
 
 use super::{turn, Shard};
 use crate::api::Response;
-use crate::contract::{Answer, Ask, Effects, NeighbourMessage, PartitionRequest};
+use crate::contract::{Effects, PartitionRequest, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::ids::{Caller, ConnId, PartId, PartitionId, WorkId};
 use crate::metadata::Command;
@@ -20,7 +20,7 @@ impl Shard {
         caller: Caller,
         conn: ConnId,
         metadata: i64,
-        ask: Ask,
+        ask: ShardRequest,
         out: &mut Effects,
     ) {
         let turn = turn!(self, now, out);
@@ -34,16 +34,18 @@ impl Shard {
             });
         }
         match ask {
-            Ask::Admin(request) => match &mut self.member {
+            ShardRequest::Admin(request) => match &mut self.member {
                 Some(member) => member.forward(turn, caller, &request),
                 None => self.run_or_block(now, Blocked::Admin(caller, *request), out),
             },
-            Ask::Groups(id, it) if !turn.has_lease() => lease::refuse(turn, caller, id, &it),
-            Ask::Groups(id, request) => {
-                self.groups
-                    .ask(id, crate::group::Command::Client(request), caller)
+            ShardRequest::Groups(id, it) if !turn.has_lease() => {
+                lease::refuse(turn, caller, id, &it)
             }
-            Ask::Partitions {
+            ShardRequest::Groups(id, request) => {
+                self.groups
+                    .submit(id, crate::group::Command::Client(request), caller)
+            }
+            ShardRequest::Partitions {
                 parts,
                 max_bytes,
                 interest,
@@ -157,9 +159,10 @@ impl Shard {
     /// Cancels a request's queued heavy jobs, or all of its queued work if `all`.
     pub(super) fn shed(&mut self, now: Now, caller: Caller, all: bool, out: &mut Effects) {
         if all && self.requests.withdraw(caller) {
-            let answer = Answer::Admin(Response::Nothing);
+            let answer = ShardResponse::Admin(Response::Nothing);
             let token = caller.token;
-            turn!(self, now, out).tell(caller.shard, NeighbourMessage::Answer { token, answer });
+            turn!(self, now, out)
+                .send_to_shard(caller.shard, ShardMessage::Answer { token, answer });
         }
         let Some(ask) = self.requests.shed(turn!(self, now, out), caller, all) else {
             return;
@@ -219,7 +222,7 @@ impl Shard {
     }
 
     /// Whether a write needs a checkpoint to free journal space, and not only the end of the running sync.
-    pub fn waits_for_room(&self) -> bool {
+    pub fn waits_for_journal_space(&self) -> bool {
         let lacks = |(large, batch): (bool, &Batch)| {
             !self.storage.has_space_for(batch.records.len(), large)
         };

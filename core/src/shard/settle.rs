@@ -38,7 +38,7 @@ impl Shard {
         }
         self.resume_blocked(now, out);
         self.run_pending(now, 0, out);
-        let waited_for = self.waits_for_room();
+        let waited_for = self.waits_for_journal_space();
         self.storage.settle(turn!(self, now, out), waited_for);
         if self.stopping.is_requested() {
             self.drain_clients(now, out);

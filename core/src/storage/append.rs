@@ -7,7 +7,7 @@ use super::journal::Change;
 use super::Storage;
 use crate::batch::{parse_header, producer_of};
 use crate::config::Config;
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
 use crate::log::{AppendError, Log, ValidatedBatch};
@@ -135,7 +135,7 @@ impl Storage {
                 self.backlog.appended(id, records.len());
                 self.stage(id, frames, change);
             }
-            None => turn.out.notes.push(Note::DuplicateSequence),
+            None => turn.out.notes.push(ShardEvent::DuplicateSequence),
         }
         self.probe_directory(turn, id);
         Some(AppendOutcome::Appended(outcome))

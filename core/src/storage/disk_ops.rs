@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::disk::{DiskRequest, Path};
+use crate::format::pieces::Pieces;
+use crate::format::ring::Extent;
+use crate::format::ring_scan::Recovered;
 use crate::ids::{OpId, PartitionId};
-use crate::log::format::pieces::Pieces;
-use crate::log::format::ring::Extent;
-use crate::log::format::ring_scan::Recovered;
 use crate::log::{ColdRead, Log};
 use crate::turn::Turn;
 

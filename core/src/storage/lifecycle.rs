@@ -1,6 +1,6 @@
 //! Tracks a shard's storage from recovery to its stop or halt.
 
-use crate::contract::{Halt, HaltCause, Note};
+use crate::contract::{Halt, HaltCause, ShardEvent};
 use crate::turn::Turn;
 
 /// The stages, in order. A start passes through either `Reading` or `Formatting`.
@@ -55,7 +55,7 @@ impl Lifecycle {
     /// Halts, and reports the cause to the driver.
     pub fn fail(&mut self, turn: &mut Turn, cause: HaltCause) {
         if cause.is_unrepairable() {
-            turn.out.notes.push(Note::Unrepairable);
+            turn.out.notes.push(ShardEvent::Unrepairable);
         }
         self.stage = Stage::Halted;
         turn.out.halt = Some(Halt::Fatal(cause.to_string()));

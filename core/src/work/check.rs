@@ -251,7 +251,9 @@ mod tests {
     use bytes::{BufMut, BytesMut};
 
     use super::*;
-    use crate::batch::{build_batch, header_alone, put_varint, BatchSpec, Checked, HEAD_LEN};
+    use crate::batch::{
+        build_batch, parse_bare_header, put_varint, BatchSpec, Checked, HEADER_LEN,
+    };
     use crate::work::samples::KINDS;
 
     const PLENTY: u64 = 1 << 20;
@@ -284,7 +286,7 @@ mod tests {
             attributes,
             record_count,
             last_offset_delta: record_count - 1,
-            ..header_alone(&built[..HEAD_LEN]).expect("a head")
+            ..parse_bare_header(&built[..HEADER_LEN]).expect("a head")
         }
     }
 

@@ -19,7 +19,7 @@ const KEYS_AT_ONCE: i32 = 64;
 /// The head of a verified batch, and its records without their compression.
 fn unpack(batch: &Bytes) -> Option<(BatchHeader, Bytes)> {
     let head = parse_header(batch).ok()?;
-    let records = batch.slice(HEAD_LEN..);
+    let records = batch.slice(HEADER_LEN..);
     Some((
         head,
         plain(head.attributes, &records, PLAIN_LOGGED_MAX).ok()?,
@@ -77,7 +77,7 @@ impl Filter {
                 true => {}
                 false if is_same => batches.push(batch.clone()),
                 false => {
-                    let rebuilt = self.rebuild(&batch[..HEAD_LEN], &head, &kept, horizon)?;
+                    let rebuilt = self.rebuild(&batch[..HEADER_LEN], &head, &kept, horizon)?;
                     room = room.checked_sub(rebuilt.len())?;
                     batches.push(rebuilt);
                 }
@@ -264,7 +264,7 @@ mod tests {
             attributes: 4,
             ..parse_header(&batch).expect("a batch")
         };
-        let packed = compress(4, &Compression::DEFAULT, &batch[HEAD_LEN..]).expect("memory");
+        let packed = compress(4, &Compression::DEFAULT, &batch[HEADER_LEN..]).expect("memory");
         let batch = with_records(&batch, &head, &packed);
         let loose = Compression {
             zstd_level: -131_072,
@@ -289,7 +289,7 @@ mod tests {
             else {
                 panic!("the job has failed");
             };
-            let mut rest = &batches[0][HEAD_LEN..];
+            let mut rest = &batches[0][HEADER_LEN..];
             let stayed =
                 std::iter::from_fn(|| Some(take_record(&mut rest).ok()?.offset_delta as usize));
             let wanted =

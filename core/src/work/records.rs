@@ -57,7 +57,7 @@ fn recompress(
     plain_max: u64,
     wanted: &Compression,
 ) -> Option<WorkResult> {
-    let (head, records) = (parse_header(batch).ok()?, batch.slice(HEAD_LEN..));
+    let (head, records) = (parse_header(batch).ok()?, batch.slice(HEADER_LEN..));
     let checked = match check_batch(&head, &records, rules, plain_max) {
         WorkResult::Checked(checked) => checked,
         refusal => return Some(refusal),
@@ -154,7 +154,7 @@ fn next_record(plain: &mut impl BufRead) -> io::Result<(i64, i64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, header_alone, BatchSpec, HEAD_LEN};
+    use crate::batch::{build_batch, parse_bare_header, BatchSpec, HEADER_LEN};
     use crate::work::samples::KINDS;
     use bytes::Bytes;
 
@@ -170,7 +170,7 @@ mod tests {
         let head = BatchHeader {
             base_offset: 100,
             max_timestamp: 1010,
-            ..header_alone(&built[..HEAD_LEN]).expect("a head")
+            ..parse_bare_header(&built[..HEADER_LEN]).expect("a head")
         };
         (head, plain)
     }

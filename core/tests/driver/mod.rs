@@ -14,9 +14,11 @@ use std::collections::{BTreeSet, VecDeque};
 
 use seedlog_core::api::{Request, Response};
 use seedlog_core::config::Config;
-use seedlog_core::contract::{Answer, CloseReason, Effects, Halt, Input, NeighbourMessage, Note};
+use seedlog_core::contract::{
+    CloseReason, Effects, Halt, Input, ShardEvent, ShardMessage, ShardResponse,
+};
 use seedlog_core::disk::{DiskOp, DiskRequest, DiskResult};
-use seedlog_core::ids::{CallId, ConnId, ShardId};
+use seedlog_core::ids::{ConnId, RequestId, ShardId};
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
 use seedlog_core::work::WorkJob;
@@ -42,7 +44,7 @@ pub struct Driver {
     pub held_jobs: Option<Vec<(usize, WorkJob)>>,
     /// The sender and the receiver of the messages that are held back.
     stalled_link: Option<(ShardId, ShardId)>,
-    pub held_messages: Vec<NeighbourMessage>,
+    pub held_messages: Vec<ShardMessage>,
     /// No socket takes any response.
     pub nobody_reads: bool,
     /// The sockets of these connections take no response.
@@ -50,10 +52,10 @@ pub struct Driver {
     /// Replaces the controller's next response.
     pub next_admin_response: Option<Response>,
 
-    pub responses: Vec<(ConnId, CallId, Response)>,
+    pub responses: Vec<(ConnId, RequestId, Response)>,
     pub closes: Vec<(ConnId, CloseReason)>,
     /// The events so far, each with the index of its shard.
-    pub events: Vec<(usize, Note)>,
+    pub events: Vec<(usize, ShardEvent)>,
     /// The halts since the last boot.
     pub halts: Vec<Halt>,
     /// The number of CPU jobs so far.
@@ -210,14 +212,14 @@ impl Driver {
         self.halts.extend(out.halt);
     }
 
-    fn deliver(&mut self, from: ShardId, to: ShardId, mut message: NeighbourMessage) {
+    fn deliver(&mut self, from: ShardId, to: ShardId, mut message: ShardMessage) {
         if self.stalled_link == Some((from, to)) {
             return self.held_messages.push(message);
         }
         match &mut message {
-            NeighbourMessage::Wake { .. } => self.wakes += 1,
-            NeighbourMessage::Answer {
-                answer: Answer::Admin(response),
+            ShardMessage::Wake { .. } => self.wakes += 1,
+            ShardMessage::Answer {
+                answer: ShardResponse::Admin(response),
                 ..
             } => {
                 if let Some(replacement) = self.next_admin_response.take() {
@@ -293,9 +295,9 @@ impl Driver {
     }
 
     /// Queues a request that holds `held` bytes. Its connection is opened on first use.
-    pub fn queue(&mut self, conn: u64, request: Request, held: u64) -> CallId {
+    pub fn queue(&mut self, conn: u64, request: Request, held: u64) -> RequestId {
         self.requests += 1;
-        let (at, conn, call) = (self.shard_of(conn), ConnId(conn), CallId(self.requests));
+        let (at, conn, call) = (self.shard_of(conn), ConnId(conn), RequestId(self.requests));
         if self.connected.insert(conn) {
             self.inputs.push_back((at, Input::Connect { conn }));
         }
@@ -318,13 +320,13 @@ impl Driver {
     }
 
     /// Takes the response to a request, if it has come.
-    pub fn take_response(&mut self, id: CallId) -> Option<Response> {
+    pub fn take_response(&mut self, id: RequestId) -> Option<Response> {
         let at = self.responses.iter().position(|it| it.1 == id)?;
         Some(self.responses.remove(at).2)
     }
 
     /// Runs until a request has its response, for up to five seconds of the test's time.
-    pub fn wait(&mut self, id: CallId) -> Response {
+    pub fn wait(&mut self, id: RequestId) -> Response {
         self.run();
         for _ in 0..500 {
             match self.take_response(id) {

@@ -1,6 +1,6 @@
 //! Tests one round of a fetch: how much the shards read, when it is enough, and what may change while they read.
 
-use seedlog_core::contract::{Answer, NeighbourMessage, PartitionResult};
+use seedlog_core::contract::{PartitionResult, ShardMessage, ShardResponse};
 
 use super::*;
 
@@ -17,8 +17,8 @@ fn a_shard_reads_beyond_max_bytes_for_its_first_partition_only() {
         world.stall_link(1, 0);
         world.queue(0, Request::Fetch(fetch("a", &all, 1_000, 0)), 100);
         world.run();
-        let [NeighbourMessage::Answer {
-            answer: Answer::Partitions(results),
+        let [ShardMessage::Answer {
+            answer: ShardResponse::Partitions(results),
             ..
         }] = &world.held_messages[..]
         else {

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use seedlog_core::batch::{complete, HEAD_LEN};
+use seedlog_core::batch::{complete, HEADER_LEN};
 use seedlog_core::work::Weight;
 
 use super::*;
@@ -17,8 +17,8 @@ fn packed() -> Bytes {
 
 fn pack(plain: &[u8]) -> Bytes {
     let mut out = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-    out.write_all(&plain[HEAD_LEN..]).expect("memory");
-    let mut batch = plain[..HEAD_LEN].to_vec();
+    out.write_all(&plain[HEADER_LEN..]).expect("memory");
+    let mut batch = plain[..HEADER_LEN].to_vec();
     batch[22] = 1;
     batch.extend(out.finish().expect("memory"));
     complete(&mut batch);
@@ -173,8 +173,8 @@ fn who_waits_long_for_heavy_jobs_makes_room_where_there_is_none_for_others() {
         world.run();
         world.work_lightly();
         let rooms = |world: &World| {
-            let appetite = world.shards[0].appetite();
-            [appetite.produce_bytes, appetite.request_bytes]
+            let read_budget = world.shards[0].read_budget();
+            [read_budget.produce_bytes, read_budget.request_bytes]
         };
         assert!(rooms(&world).contains(&0), "one pool is used up");
         world.pass(LIMITS.pressed_stall_ms - 1);
@@ -285,7 +285,7 @@ fn a_lookup_that_waits_for_a_heavy_job_does_not_keep_the_room_of_batches_behind_
     let behind = [0, 1].map(|_| world.queue(2, produce("a", 0, 1, batch(10)), each));
     world.run();
     world.work_lightly();
-    assert_eq!(world.shards[0].appetite().large_bytes[0], 0);
+    assert_eq!(world.shards[0].read_budget().large_bytes[0], 0);
     world.pass(LIMITS.pressed_stall_ms * 2);
     let answer = world
         .take_response(late)

@@ -31,7 +31,7 @@ fn produce_until_refused(world: &mut World) {
 
 /// Produces large batches to topic `a` while the journal can neither grow nor free space, until one must wait.
 /// Returns that request, and the number of batches that were acknowledged before it.
-fn produce_until_blocked(world: &mut World) -> (CallId, i64) {
+fn produce_until_blocked(world: &mut World) -> (RequestId, i64) {
     world.stall_disk(|request| match request {
         DiskRequest::Allocate { .. } => true,
         DiskRequest::Write { file, .. } => file.starts_with("topics/"),

@@ -17,7 +17,7 @@ use seedlog_core::config::Config;
 use seedlog_core::contract::{CloseReason, Effects, Input};
 use seedlog_core::disk::DiskRequest;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::{CallId, ConnId, Uuid};
+use seedlog_core::ids::{ConnId, RequestId, Uuid};
 use seedlog_core::limits::Limits;
 use seedlog_core::planted::Bug;
 use seedlog_core::shard::Shard;
@@ -276,7 +276,7 @@ fn calls_behind_a_parked_fetch_are_answered_in_order_without_recursion() {
     assert_eq!(world.responses.len(), 0);
     world.pass(300);
     world.run();
-    let order: Vec<CallId> = world.responses.iter().map(|row| row.1).collect();
+    let order: Vec<RequestId> = world.responses.iter().map(|row| row.1).collect();
     assert_eq!(order, calls);
     assert_eq!(world.held(), before);
 }
@@ -336,7 +336,7 @@ fn fetches_and_metadata_go_on_while_produces_wait_for_the_disk() {
     world.ask(0, produce("a", 0, -1, batch(100)));
     world.stall_writes("journal/");
     let mut calls = Vec::new();
-    while world.shards[0].appetite().produce_bytes > 0 {
+    while world.shards[0].read_budget().produce_bytes > 0 {
         calls.push(world.queue(0, produce("a", 0, 0, batch(1_000)), 1_100));
         world.run();
     }
@@ -345,14 +345,14 @@ fn fetches_and_metadata_go_on_while_produces_wait_for_the_disk() {
         world.responses.is_empty(),
         "acks=0 is charged until it is in"
     );
-    assert!(world.shards[0].appetite().request_bytes > 0);
+    assert!(world.shards[0].read_budget().request_bytes > 0);
     for conn in [2, 3, 4, 5] {
         let parts = fetched(world.ask(conn, Request::Fetch(fetch("a", &[0], 1 << 20, 0))));
         assert_eq!(with_data(&parts).0, [0]);
         world.ask(conn, metadata());
     }
     world.resume_disk();
-    let answered: Vec<CallId> = world.responses.drain(..).map(|row| row.1).collect();
+    let answered: Vec<RequestId> = world.responses.drain(..).map(|row| row.1).collect();
     assert_eq!(answered, calls);
     assert_eq!(world.held(), 0);
 }

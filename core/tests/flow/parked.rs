@@ -9,7 +9,7 @@ fn fetches_that_wait_keep_no_room_from_other_requests_and_answer_early_beyond_th
         world.topic("a", 2);
         let before = world.held();
         let each = 4 << 10;
-        let calls: Vec<CallId> = (0..100)
+        let calls: Vec<RequestId> = (0..100)
             .map(|conn| {
                 let asked = Request::Fetch(fetch("a", &[0, 1], 1_000, i32::MAX));
                 let call = world.queue(2 * conn, asked, each);
@@ -19,10 +19,10 @@ fn fetches_that_wait_keep_no_room_from_other_requests_and_answer_early_beyond_th
             .collect();
         let parked = world.shards[0].pools().parked.held();
         assert!(parked < LIMITS.parked_bytes && parked + each >= LIMITS.parked_bytes);
-        let room = world.shards[0].appetite().request_bytes;
+        let room = world.shards[0].read_budget().request_bytes;
         assert_eq!(room, LIMITS.request_bytes, "of other requests all");
         // Who came first has waited longest.
-        let answered: Vec<CallId> = world.responses.iter().map(|row| row.1).collect();
+        let answered: Vec<RequestId> = world.responses.iter().map(|row| row.1).collect();
         let beyond = calls.len() - (parked / each) as usize;
         assert_eq!(answered, calls[..beyond]);
         // The others wait for records still, and have them at once.

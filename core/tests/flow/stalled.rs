@@ -14,7 +14,7 @@ fn without_room_for_requests() -> World {
         }
         world.pass(10);
     }
-    assert_eq!(world.shards[0].appetite().request_bytes, 0);
+    assert_eq!(world.shards[0].read_budget().request_bytes, 0);
     world
 }
 
@@ -28,7 +28,7 @@ fn calls_behind_answers_that_nobody_takes_give_way_when_there_is_no_room_for_oth
     world.pass(1);
     let given_up = [0, 1].map(|conn| (ConnId(conn), CloseReason::StalledReader));
     assert_eq!(world.closes, given_up[..1], "no more than needed");
-    assert!(world.shards[0].appetite().request_bytes > 0);
+    assert!(world.shards[0].read_budget().request_bytes > 0);
     // A request that stands still although it could be decoded is its client's fault.
     world.pass(LIMITS.pressed_stall_ms);
     assert_eq!(
@@ -244,7 +244,7 @@ fn stalled_requests_give_way_when_there_is_no_room_for_others() {
         begins_a_request(&mut world, conn, LIMITS.frame_bytes / 8);
         world.pass(10);
     }
-    assert_eq!(world.shards[0].appetite().frame_bytes, 0);
+    assert_eq!(world.shards[0].read_budget().frame_bytes, 0);
     world.pass(LIMITS.pressed_stall_ms);
     let closed: Vec<ConnId> = world.closes.iter().map(|row| row.0).collect();
     assert_eq!(
@@ -252,7 +252,7 @@ fn stalled_requests_give_way_when_there_is_no_room_for_others() {
         [ConnId(0)],
         "the longest stalled, and no more than needed"
     );
-    assert!(world.shards[0].appetite().frame_bytes > 0);
+    assert!(world.shards[0].read_budget().frame_bytes > 0);
 }
 
 /// Its produce waits for room through no fault of its client, however long that takes.
@@ -297,7 +297,7 @@ fn a_request_that_uses_up_the_room_and_trickles_is_given_up_and_not_those_it_kee
     let mut bytes = LIMITS.frame_bytes;
     let slow = begins_a_request(&mut world, 2, bytes);
     world.run();
-    assert_eq!(world.shards[0].appetite().frame_bytes, 0);
+    assert_eq!(world.shards[0].read_budget().frame_bytes, 0);
     for _ in 0..3 {
         world.pass(LIMITS.pressed_stall_ms / 3);
         assert_eq!(world.closes, []);
@@ -311,7 +311,7 @@ fn a_request_that_uses_up_the_room_and_trickles_is_given_up_and_not_those_it_kee
     }
     world.pass(LIMITS.pressed_stall_ms / 3);
     assert_eq!(world.closes, [(slow, CloseReason::StalledRequest)]);
-    assert!(world.shards[0].appetite().frame_bytes > 0);
+    assert!(world.shards[0].read_budget().frame_bytes > 0);
     world.pass(LIMITS.pressed_stall_ms * 3);
     assert_eq!(world.closes.len(), 1, "{kept_out:?} may go on");
 }

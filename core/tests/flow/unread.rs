@@ -29,7 +29,7 @@ fn small_answers_do_not_wait_for_a_crowd_that_reads_nothing() {
         world.ask(0, produce("b", 0, -1, batch(10)));
         crowd(&mut world, 0..300, &metadata);
         let pools = world.shards[0].pools();
-        assert!(!pools.large_replies.has_room(), "the crowd has it all");
+        assert!(!pools.large_replies.has_space(), "the crowd has it all");
         assert!(pools.large_replies.held() < LIMITS.reply_bytes + 20_000);
         for (conn, request) in [
             (1_000, of_topic("b")),
@@ -89,7 +89,7 @@ fn a_large_answer_waits_until_some_of_a_crowd_are_given_up_not_all() {
     // The oldest have their turns as well.
     let oldest = begun as u64;
     (0..2).for_each(|_| world.pass(LIMITS.pressed_stall_ms));
-    let of_oldest = |row: &&(ConnId, CallId, Response)| row.0 == ConnId(oldest);
+    let of_oldest = |row: &&(ConnId, RequestId, Response)| row.0 == ConnId(oldest);
     assert!(world.responses.iter().any(|row| of_oldest(&row)));
 }
 
@@ -150,7 +150,7 @@ fn who_has_not_read_a_large_answer_gets_no_other() {
     world.nobody_reads = true;
     let calls = [0, 1, 2].map(|_| world.queue(0, metadata(), 100));
     world.run();
-    let answers: Vec<CallId> = world.responses.iter().map(|row| row.1).collect();
+    let answers: Vec<RequestId> = world.responses.iter().map(|row| row.1).collect();
     assert_eq!(answers, calls[..1]);
     let bytes = world.responses[0].2.held_bytes();
     assert!((LIMITS.small_answer_bytes..LIMITS.unsent_per_connection).contains(&bytes));
@@ -166,7 +166,7 @@ fn who_takes_next_to_nothing_is_given_up_where_there_is_no_room() {
     let mut world = World::start(1);
     world.topic("a", 200);
     crowd(&mut world, 0..10, &metadata);
-    assert!(!world.shards[0].pools().large_replies.has_room());
+    assert!(!world.shards[0].pools().large_replies.has_space());
     // It alone takes enough, each time.
     let held: u64 = world
         .responses

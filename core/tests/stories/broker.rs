@@ -6,7 +6,7 @@ use std::ops::{Deref, DerefMut};
 use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::config::Config;
-use seedlog_core::contract::{Halt, Note};
+use seedlog_core::contract::{Halt, ShardEvent};
 use seedlog_core::ids::Uuid;
 use seedlog_core::limits::Limits;
 use seedlog_core::partition::Replica;
@@ -94,7 +94,9 @@ impl Broker {
     /// How often a shard has reported that it forgot producers.
     pub fn forgotten_producer_events(&self) -> usize {
         let events = self.events.iter();
-        events.filter(|it| it.1 == Note::ProducersForgotten).count()
+        events
+            .filter(|it| it.1 == ShardEvent::ProducersForgotten)
+            .count()
     }
 
     /// Produce these bytes as they are.

@@ -167,7 +167,7 @@ impl Broker {
         while !bytes.is_empty() {
             let head = parse_header(&bytes).expect("a batch");
             let batch = bytes.split_to(head.size);
-            let value: String = batch[seedlog_core::batch::HEAD_LEN..]
+            let value: String = batch[seedlog_core::batch::HEADER_LEN..]
                 .iter()
                 .filter(|byte| byte.is_ascii_alphanumeric())
                 .map(|byte| char::from(*byte))

@@ -1,6 +1,6 @@
 //! Parses a line of a story and runs it. The commands that restart the broker or print its events are here.
 
-use seedlog_core::contract::{Input, Note};
+use seedlog_core::contract::{Input, ShardEvent};
 
 use super::Broker;
 
@@ -80,17 +80,17 @@ impl Broker {
         let events = std::mem::take(&mut self.events);
         let name = |dir: &str| dir.split('.').next().unwrap_or(dir).to_string();
         let lines = events.iter().filter_map(|(shard, event)| match event {
-            Note::Resharding => Some(format!("partitions move to {} shards", self.wanted)),
-            Note::SetAside { dir, aside } => {
+            ShardEvent::Resharding => Some(format!("partitions move to {} shards", self.wanted)),
+            ShardEvent::SetAside { dir, aside } => {
                 let (now, files, bytes) = (aside.now.join(" "), aside.files, aside.bytes);
                 Some(format!(
                     "{}: {files} files aside, {bytes} bytes, now {now}",
                     name(dir)
                 ))
             }
-            Note::CannotRemove { dir } => Some(format!("{}: cannot be removed", name(dir))),
-            Note::Quarantined { dir } => Some(format!("{}: is quarantined", name(dir))),
-            Note::LossyRestart => Some(format!("shard {shard}: lossy restart")),
+            ShardEvent::CannotRemove { dir } => Some(format!("{}: cannot be removed", name(dir))),
+            ShardEvent::Quarantined { dir } => Some(format!("{}: is quarantined", name(dir))),
+            ShardEvent::LossyRestart => Some(format!("shard {shard}: lossy restart")),
             _ => None,
         });
         self.failure().cloned().into_iter().chain(lines).collect()

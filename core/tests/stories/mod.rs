@@ -77,7 +77,7 @@ fn a_start_removes_the_segments_that_retention_could_not() {
 /// checkpoint log, which writes every tombstone again.
 #[test]
 fn a_start_removes_a_deleted_partition_that_the_journal_no_longer_names() {
-    assert_finds(Bug::RemovalNotJournaled, || {
+    assert_finds(Bug::TombstoneNotCheckpointed, || {
         assert_story("removal_outlasts_journal.txt")
     });
 }

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::{build_batch, BatchSpec};
 use seedlog_core::config::{Config, Settings};
-use seedlog_core::contract::{Input, Note};
+use seedlog_core::contract::{Input, ShardEvent};
 use seedlog_core::disk::DiskRequest;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::{CallId, ConnId, Uuid};
+use seedlog_core::ids::{ConnId, RequestId, Uuid};
 use seedlog_core::limits::Limits;
 
 use crate::driver::{self, Driver};
@@ -82,7 +82,7 @@ impl Broker {
         self.events.clear();
         self.restart();
         let names = self.events.iter().filter_map(|(_, event)| match event {
-            Note::SettingOverridden { name, .. } => Some(*name),
+            ShardEvent::SettingOverridden { name, .. } => Some(*name),
             _ => None,
         });
         names.collect()
@@ -130,7 +130,7 @@ impl Broker {
         (0..millis.div_ceil(250)).for_each(|_| self.stop_for(250));
     }
 
-    pub fn send(&mut self, conn: u64, request: Request) -> CallId {
+    pub fn send(&mut self, conn: u64, request: Request) -> RequestId {
         let id = self.queue(conn, request, 1_000);
         self.run();
         id
@@ -143,7 +143,7 @@ impl Broker {
         self.run();
     }
 
-    pub fn is_answered(&self, id: CallId) -> bool {
+    pub fn is_answered(&self, id: RequestId) -> bool {
         self.responses.iter().any(|it| it.1 == id)
     }
 

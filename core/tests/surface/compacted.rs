@@ -151,7 +151,7 @@ fn a_tombstone_stays_for_its_time_whatever_horizon_its_producer_has_set() {
         attributes: ATTRIBUTE_DELETE_HORIZON,
         ..parse_header(&batch).expect("a batch")
     };
-    let marked = with_records(&batch, &head, &batch[HEAD_LEN..]);
+    let marked = with_records(&batch, &head, &batch[HEADER_LEN..]);
     let mut broker = cramped(&[
         batch_of(b"k", Some(b"v")),
         marked,

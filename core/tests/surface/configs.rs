@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use seedlog_core::api::*;
-use seedlog_core::batch::{complete, parse_header, verify, HEAD_LEN};
+use seedlog_core::batch::{complete, parse_header, verify, HEADER_LEN};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::work::plain;
 
@@ -224,8 +224,8 @@ fn a_group_has_configs_within_the_bounds_of_the_broker() {
 
 /// This batch with its records in zstd.
 fn packed(batch: &Bytes) -> Bytes {
-    let records = zstd::encode_all(&batch[HEAD_LEN..], 3).expect("memory");
-    let mut out = [&batch[..HEAD_LEN], &records].concat();
+    let records = zstd::encode_all(&batch[HEADER_LEN..], 3).expect("memory");
+    let mut out = [&batch[..HEADER_LEN], &records].concat();
     out[22] |= 4;
     complete(&mut out);
     out.into()
@@ -252,8 +252,8 @@ fn batches_are_written_anew_in_the_compression_of_their_topic() {
             let head = parse_header(&read).expect("a batch");
             assert!(verify(&read).is_ok(), "{name}");
             assert_eq!((head.attributes, head.base_offset), (codec, next), "{name}");
-            let records = plain(codec, &read.slice(HEAD_LEN..), 1 << 20).ok();
-            assert_eq!(records, Some(batch.slice(HEAD_LEN..)), "{name}");
+            let records = plain(codec, &read.slice(HEADER_LEN..), 1 << 20).ok();
+            assert_eq!(records, Some(batch.slice(HEADER_LEN..)), "{name}");
             next += 2;
         }
     }

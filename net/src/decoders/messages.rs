@@ -68,7 +68,7 @@ pub fn request_of(key: i16, input: &[u8], seen: impl FnOnce(&Request)) {
             let size = answer[..4]
                 .iter()
                 .fold(0, |n, byte| n << 8 | usize::from(*byte));
-            assert_eq!((size, broker.pending_calls()), (answer.len() - 4, 0));
+            assert_eq!((size, broker.pending_requests()), (answer.len() - 4, 0));
             return;
         }
         Ok(Some(call)) => call,

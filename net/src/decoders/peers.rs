@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use seedlog_core::codec::Wire;
 
-use crate::peer::{decode, encode, frame_len, framed, Hello, HEAD_LEN, HELLO_BYTES_MAX};
+use crate::peer::{decode, encode, frame_len, framed, Hello, HEADER_LEN, HELLO_BYTES_MAX};
 
 /// The input as a frame, and as the body of one whose length and checksum are right: a hello or a datagram.
 pub fn peer_frames(input: &[u8]) {
@@ -11,7 +11,7 @@ pub fn peer_frames(input: &[u8]) {
         .first_chunk()
         .map(|head| frame_len(head, HELLO_BYTES_MAX))
     {
-        assert!((HEAD_LEN..=HELLO_BYTES_MAX).contains(&len));
+        assert!((HEADER_LEN..=HELLO_BYTES_MAX).contains(&len));
     }
     for frame in [
         input.to_vec(),

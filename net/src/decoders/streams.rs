@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use seedlog_core::api::Response;
-use seedlog_core::batch::HEAD_LEN;
+use seedlog_core::batch::HEADER_LEN;
 use seedlog_core::decoders::Script;
 
 use super::messages::{asking, server_side, version_of};
@@ -39,7 +39,7 @@ impl<'a> Cuts<'a> {
 /// What a broker's side made of a stream.
 #[derive(Debug, Default, PartialEq)]
 struct Heard {
-    calls: Vec<server::Call>,
+    calls: Vec<server::DecodedRequest>,
     closed: Option<Close>,
     output: Vec<u8>,
 }
@@ -90,7 +90,7 @@ pub fn server_connection(input: &[u8]) {
         assert!(parts.closed.is_some() || other.buffered_bytes() <= stream.len());
     }
     assert_eq!(whole, parts);
-    assert_eq!(one.pending_calls(), other.pending_calls());
+    assert_eq!(one.pending_requests(), other.pending_requests());
     if whole.closed.is_none() {
         assert_eq!(one.buffered_bytes(), other.buffered_bytes());
         assert_eq!(one.missing(), other.missing());
@@ -104,7 +104,7 @@ fn arrive(broker: &mut server::Connection, piece: &[u8], by_room: bool) -> Resul
         return broker.arrived(piece);
     }
     let (now, later) = piece.split_at(piece.len().min(missing));
-    let mut room = broker.room();
+    let mut room = broker.read_buffer();
     let fits = now.len().min(bytes::BufMut::remaining_mut(&room));
     room.put_slice(&now[..fits]);
     broker.filled(fits);
@@ -183,7 +183,7 @@ pub fn fetched(input: &[u8]) {
     assert!(sizes <= input.len(), "more batches than bytes");
     for (head, batch) in batches {
         assert_eq!(batch.len(), head.size);
-        let Ok(read) = records::read(&head, batch.slice(HEAD_LEN..)) else {
+        let Ok(read) = records::read(&head, batch.slice(HEADER_LEN..)) else {
             continue;
         };
         assert_eq!(read.len(), head.record_count as usize);
@@ -194,7 +194,7 @@ pub fn fetched(input: &[u8]) {
         let built = records::build(&read, None);
         let again = records::batches(built.clone()).map(|mut batches| batches.remove(0));
         let (head, batch) = again.unwrap_or_else(|error| panic!("a built batch: {error:?}"));
-        let again = records::read(&head, batch.slice(HEAD_LEN..));
+        let again = records::read(&head, batch.slice(HEADER_LEN..));
         let kept = |records: &[records::Record]| -> Vec<_> {
             let fields = records.iter().map(|record| {
                 let record = record.clone();

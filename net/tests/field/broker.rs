@@ -152,7 +152,7 @@ impl Broker {
         let received = socket.server.receive(Bytes::copy_from_slice(bytes));
         socket.out.extend(socket.server.take_output().concat());
         let id = ConnId(conn);
-        while let Some(call) = socket.server.next_call() {
+        while let Some(call) = socket.server.next_request() {
             let input = Input::Client {
                 conn: id,
                 call: call.call,

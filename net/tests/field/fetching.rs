@@ -487,7 +487,7 @@ fn old_consumers_are_told_of_another_leader_where_a_disk_fails() {
         let mut server = Connection::new("localhost".into(), 9092, Limits::DEFAULT);
         let request = fetch(version, PATIENT, &[(named("a"), &[Wanted::from(0, 0)])]);
         server.receive(Bytes::from(request.frame())).expect("whole");
-        let call = server.next_call().expect("a call");
+        let call = server.next_request().expect("a call");
         let failed = |index, error| PartitionFetched::failed(index, error);
         let topic = TopicRef {
             name: "a".into(),

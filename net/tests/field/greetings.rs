@@ -207,7 +207,7 @@ fn an_ipv6_address_is_told_as_it_is() {
         let mut server = Connection::new(local.0.clone(), local.1, Limits::DEFAULT);
         let request = Out::request(3, version).i32(0).u8(0);
         server.receive(request.frame().into()).expect("whole");
-        let call = server.next_call().expect("a call");
+        let call = server.next_request().expect("a call");
         let response = MetadataResponse {
             brokers: vec![seedlog_core::api::Endpoint {
                 rack: None,

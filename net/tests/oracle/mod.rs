@@ -142,7 +142,7 @@ fn relayed<R: protocol::Request>(api: &Api, version: i16, response: Bytes) -> (B
     server
         .receive(their_frame::<R>(version, &asked))
         .expect("understood");
-    let call = server.next_call().expect("a call");
+    let call = server.next_request().expect("a call");
     client.set_version(api.key, version);
     let (correlation, mut frame) = client.request(&call.request);
     assert_eq!(frame.get_i32() as usize, frame.len());

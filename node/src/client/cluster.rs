@@ -178,7 +178,10 @@ pub struct ReplicaStatus {
 
 /// Splits a replica's status message into the line about its disk fault and the remaining lines.
 fn split_disk_fault(message: Option<String>) -> (Option<String>, Option<String>) {
-    let Some(text) = message.as_ref().and_then(|it| it.strip_prefix(UNFIT)) else {
+    let Some(text) = message
+        .as_ref()
+        .and_then(|it| it.strip_prefix(UNHEALTHY_PREFIX))
+    else {
         return (None, message);
     };
     let mut parts = text.splitn(2, '\n').map(String::from);

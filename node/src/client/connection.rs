@@ -124,7 +124,7 @@ impl BrokerConnection {
 
     /// Negotiates the API versions.
     fn negotiate(&mut self) -> Result<(), ConnectionError> {
-        let request = self.codec.ask_versions();
+        let request = self.codec.request_versions();
         let response = self.exchange_versions(&request)?;
         self.codec
             .take_versions(response)
@@ -133,7 +133,7 @@ impl BrokerConnection {
 
     /// The cluster's finalized level of this feature, if the broker reports one.
     pub fn level_of(&mut self, feature: &str) -> Option<i16> {
-        let request = self.codec.ask_levels();
+        let request = self.codec.request_levels();
         let levels = Connection::levels_in(self.exchange_versions(&request).ok()?)?;
         Some(
             levels

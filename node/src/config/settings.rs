@@ -5,8 +5,9 @@
 use std::ops::RangeInclusive;
 
 use seedlog_core::config::{check_batch_size, number, Config, Settings, TopicDefaults};
+use seedlog_core::image::broker_name_of;
 use seedlog_core::limits::Limits;
-use seedlog_core::metadata::{broker_name_of, ADDED_MAX};
+use seedlog_core::metadata::ADDED_MAX;
 
 use crate::config::suggest::closest;
 use crate::config::units::{name_and_value, NotNameValue};

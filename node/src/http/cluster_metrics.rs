@@ -10,9 +10,9 @@ use prometheus_client::encoding::text::encode_registry;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
-use seedlog_core::contract::Note;
+use seedlog_core::contract::ShardEvent;
 use seedlog_core::ids::{NodeId, ShardId, Uuid};
-use seedlog_core::metadata::{Image, PartitionState, Topic};
+use seedlog_core::image::{Image, PartitionState, Topic};
 
 /// A gauge that counts partitions: its name, its help, and the condition for a partition on a given node.
 type PartitionGauge = (
@@ -204,13 +204,13 @@ pub struct ClusterMetrics(Mutex<State>);
 
 impl ClusterMetrics {
     /// Updates the metrics with the image and the events of one turn of the metadata shard.
-    pub fn update(&self, me: NodeId, image: Option<&Image>, notes: &[Note]) {
+    pub fn update(&self, me: NodeId, image: Option<&Image>, notes: &[ShardEvent]) {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(image) = image.filter(|it| it.offset() != state.offset) {
             state.count(me, image);
         }
         for note in notes {
-            if let Note::Controller { leader, epoch } = *note {
+            if let ShardEvent::Controller { leader, epoch } = *note {
                 state.has_controller = leader.is_some();
                 state.gauges.extend([
                     (
@@ -236,13 +236,13 @@ impl ClusterMetrics {
     }
 
     /// Counts an event from any shard.
-    pub fn count_event(&self, shard: ShardId, note: &Note) {
+    pub fn count_event(&self, shard: ShardId, note: &ShardEvent) {
         let state = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match *note {
-            Note::Scrubbed { bytes } => state().repair_counters[0] += bytes as i64,
-            Note::Repaired { .. } => state().repair_counters[1] += 1,
-            Note::CannotRepair { .. } => state().repair_counters[2] += 1,
-            Note::FaultyLogs(count) => _ = state().faulty.insert(shard, count as i64),
+            ShardEvent::Scrubbed { bytes } => state().repair_counters[0] += bytes as i64,
+            ShardEvent::Repaired { .. } => state().repair_counters[1] += 1,
+            ShardEvent::CannotRepair { .. } => state().repair_counters[2] += 1,
+            ShardEvent::FaultyLogs(count) => _ = state().faulty.insert(shard, count as i64),
             _ => {}
         }
     }

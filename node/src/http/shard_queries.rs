@@ -9,7 +9,8 @@ use std::sync::mpsc::Sender;
 use seedlog_core::api::Response;
 use seedlog_core::contract::peer::{Address, Datagram, HighWatermark, HighWatermarks, PeerMessage};
 use seedlog_core::ids::{ConnId, PartitionId};
-use seedlog_core::metadata::{shard_of, Image};
+use seedlog_core::image::Image;
+use seedlog_core::metadata::shard_of;
 use seedlog_core::shard::Shard;
 
 use crate::server::event::Partition;

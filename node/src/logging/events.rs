@@ -1,10 +1,10 @@
-//! Turns the core's events (`Note`) and halts into log lines, with a level and advice for the operator.
+//! Turns the core's events (`ShardEvent`) and halts into log lines, with a level and advice for the operator.
 
 use std::time::Duration;
 
 use bytesize::ByteSize;
 use seedlog_core::config::Config;
-use seedlog_core::contract::{Aside, HaltCause, Note};
+use seedlog_core::contract::{Aside, HaltCause, ShardEvent};
 use seedlog_core::ids::NodeId;
 use tokio::task::JoinHandle;
 use tracing::Level;
@@ -23,7 +23,7 @@ pub struct FullDisk {
 }
 
 impl FullDisk {
-    /// Handles [`Note::DiskFull`].
+    /// Handles [`ShardEvent::DiskFull`].
     pub fn began(&mut self, level: Level, text: &str) {
         match self.recovery.take().filter(|it| !it.is_finished()) {
             Some(pending) => pending.abort(),
@@ -31,7 +31,7 @@ impl FullDisk {
         }
     }
 
-    /// Handles [`Note::DiskFullOver`].
+    /// Handles [`ShardEvent::DiskFullOver`].
     pub fn ended(&mut self, level: Level, text: String) {
         self.recovery = Some(tokio::task::spawn_local(async move {
             tokio::time::sleep(FREE_FOR).await;
@@ -41,46 +41,46 @@ impl FullDisk {
 }
 
 /// The log level of an event. This match is exhaustive on purpose: a new event also needs a line in [`text`].
-pub fn level(note: &Note) -> Level {
+pub fn level(note: &ShardEvent) -> Level {
     match note {
-        Note::Ready
-        | Note::DuplicateSequence
-        | Note::SegmentRolled
-        | Note::Carried
-        | Note::WrittenThrough { .. }
-        | Note::Compacted
-        | Note::Retained { .. }
-        | Note::Resharding
-        | Note::Scrubbed { .. }
-        | Note::Repaired { .. }
-        | Note::FaultyLogs(_)
-        | Note::Controller { .. }
-        | Note::PeerAddress { .. }
-        | Note::Voters(_)
-        | Note::HandedOver
-        | Note::Stalled(None)
-        | Note::TornTail { .. }
-        | Note::DiskFullOver => Level::INFO,
-        Note::LossyRestart
-        | Note::Restored
-        | Note::ListenersUnregistered
-        | Note::SettingOverridden { .. }
-        | Note::Foreign(_)
-        | Note::Stalled(Some(_))
-        | Note::CannotRemove { .. }
-        | Note::CannotCompact { .. }
-        | Note::Quarantined { .. }
-        | Note::SetAside { .. }
-        | Note::SegmentsGrow
-        | Note::ProducersForgotten => Level::WARN,
-        Note::CannotWrite { .. }
-        | Note::CannotLoad { .. }
-        | Note::DataLoss { .. }
-        | Note::CannotRepair { .. }
-        | Note::CannotReplicate { .. }
-        | Note::FaultyRange { .. }
-        | Note::Unrepairable
-        | Note::DiskFull => Level::ERROR,
+        ShardEvent::Ready
+        | ShardEvent::DuplicateSequence
+        | ShardEvent::SegmentRolled
+        | ShardEvent::Carried
+        | ShardEvent::WrittenThrough { .. }
+        | ShardEvent::Compacted
+        | ShardEvent::Retained { .. }
+        | ShardEvent::Resharding
+        | ShardEvent::Scrubbed { .. }
+        | ShardEvent::Repaired { .. }
+        | ShardEvent::FaultyLogs(_)
+        | ShardEvent::Controller { .. }
+        | ShardEvent::PeerAddress { .. }
+        | ShardEvent::Voters(_)
+        | ShardEvent::HandedOver
+        | ShardEvent::Stalled(None)
+        | ShardEvent::TornTail { .. }
+        | ShardEvent::DiskFullOver => Level::INFO,
+        ShardEvent::LossyRestart
+        | ShardEvent::Restored
+        | ShardEvent::ListenersUnregistered
+        | ShardEvent::SettingOverridden { .. }
+        | ShardEvent::Foreign(_)
+        | ShardEvent::Stalled(Some(_))
+        | ShardEvent::CannotRemove { .. }
+        | ShardEvent::CannotCompact { .. }
+        | ShardEvent::Quarantined { .. }
+        | ShardEvent::SetAside { .. }
+        | ShardEvent::SegmentsGrow
+        | ShardEvent::ProducersForgotten => Level::WARN,
+        ShardEvent::CannotWrite { .. }
+        | ShardEvent::CannotLoad { .. }
+        | ShardEvent::DataLoss { .. }
+        | ShardEvent::CannotRepair { .. }
+        | ShardEvent::CannotReplicate { .. }
+        | ShardEvent::FaultyRange { .. }
+        | ShardEvent::Unrepairable
+        | ShardEvent::DiskFull => Level::ERROR,
     }
 }
 
@@ -145,51 +145,51 @@ fn cannot_repair(dir: &str, why: &str) -> String {
 }
 
 /// The log line for an event, or `None` for a routine event.
-pub fn text(config: &Config, note: &Note) -> Option<String> {
+pub fn text(config: &Config, note: &ShardEvent) -> Option<String> {
     storage_text(&config.shard_name(), note).or_else(|| cluster_text(note))
 }
 
 /// The log line for an event that concerns this broker's own files.
-fn storage_text(shard: &str, note: &Note) -> Option<String> {
+fn storage_text(shard: &str, note: &ShardEvent) -> Option<String> {
     Some(match note {
-        Note::CannotWrite { dir } => format!(
+        ShardEvent::CannotWrite { dir } => format!(
             "{dir}: cannot write the segment files; the partition continues in the journal while that has space"
         ),
-        Note::CannotRemove { dir } => format!("{dir}: cannot remove obsolete files; retrying"),
-        Note::CannotCompact { dir, why } => {
+        ShardEvent::CannotRemove { dir } => format!("{dir}: cannot remove obsolete files; retrying"),
+        ShardEvent::CannotCompact { dir, why } => {
             format!("{dir}: compaction failed and will be retried: {why}")
         }
-        Note::CannotLoad { why } => format!(
+        ShardEvent::CannotLoad { why } => format!(
             "cannot load a partition of __consumer_offsets, so its groups are unavailable: {why}"
         ),
-        Note::Quarantined { dir } => format!(
+        ShardEvent::Quarantined { dir } => format!(
             "{dir}: the committed metadata has neither this partition nor a deletion of its topic; its files are \
              kept but not served"
         ),
-        Note::SetAside { dir, aside } => set_aside(dir, aside),
-        Note::Resharding => {
+        ShardEvent::SetAside { dir, aside } => set_aside(dir, aside),
+        ShardEvent::Resharding => {
             "the number of shards has changed; moving partitions before serving".into()
         }
-        Note::SegmentsGrow => format!(
+        ShardEvent::SegmentsGrow => format!(
             "{shard}: the number of segments exceeds max.segments, so segments now grow beyond segment.bytes and \
              segment.ms"
         ),
-        Note::ProducersForgotten => format!(
+        ShardEvent::ProducersForgotten => format!(
             "{shard}: the number of idempotent producers, counted per partition, exceeds max.producers; the oldest \
              are evicted, and a batch that one of them retries is written twice"
         ),
-        Note::LossyRestart => format!(
+        ShardEvent::LossyRestart => format!(
             "{shard}: the last shutdown was not clean and a topic has opted out of syncing (flush.messages), so its \
              last acknowledged records may be lost"
         ),
-        Note::TornTail { blocks } => torn_tail(shard, *blocks),
-        Note::FaultyRange { file } => format!(
+        ShardEvent::TornTail { blocks } => torn_tail(shard, *blocks),
+        ShardEvent::FaultyRange { file } => format!(
             "{file}: a range is unreadable or damaged; reads of it fail with KAFKA_STORAGE_ERROR"
         ),
-        Note::Repaired { file } => format!("{file}: repaired from other brokers, into a new file"),
-        Note::CannotRepair { dir, why } => cannot_repair(dir, why),
-        Note::DiskFull => format!("{shard}: the disk is full; writes are refused"),
-        Note::DiskFullOver => {
+        ShardEvent::Repaired { file } => format!("{file}: repaired from other brokers, into a new file"),
+        ShardEvent::CannotRepair { dir, why } => cannot_repair(dir, why),
+        ShardEvent::DiskFull => format!("{shard}: the disk is full; writes are refused"),
+        ShardEvent::DiskFullOver => {
             format!("{shard}: the disk has free space again; writes are accepted")
         }
         _ => return None,
@@ -197,45 +197,45 @@ fn storage_text(shard: &str, note: &Note) -> Option<String> {
 }
 
 /// The log line for an event that concerns the cluster.
-fn cluster_text(note: &Note) -> Option<String> {
+fn cluster_text(note: &ShardEvent) -> Option<String> {
     Some(match note {
-        Note::ListenersUnregistered => String::from(
+        ShardEvent::ListenersUnregistered => String::from(
             "the cluster's feature level has no named listeners, so clients of all listeners but the first see only \
              this broker; run `seedlog cluster upgrade`",
         ),
-        Note::Voters(nodes) => format!(
+        ShardEvent::Voters(nodes) => format!(
             "the voters are {:?}",
             Vec::from_iter(nodes.iter().map(|it| it.0))
         ),
-        Note::Foreign(node) => format!(
+        ShardEvent::Foreign(node) => format!(
             "ignoring node {}, which belongs to another cluster with the same id; were all initial voters restarted \
              with empty data directories?",
             node.0
         ),
-        Note::SettingOverridden {
+        ShardEvent::SettingOverridden {
             name,
             wanted,
             in_force,
         } => overridden(name, wanted, in_force),
-        Note::Restored => String::from(
+        ShardEvent::Restored => String::from(
             "the data directory was restored from an older copy; the broker rejoins as a new replica, and votes \
              again once the other voters have admitted it",
         ),
-        Note::Stalled(Some(shard)) => format!(
+        ShardEvent::Stalled(Some(shard)) => format!(
             "shard {} or its disk is stalled; this broker asks to be fenced, so that other brokers take over its \
              partitions",
             shard.0
         ),
-        Note::Stalled(None) => "no shard is stalled any more".into(),
-        Note::Controller {
+        ShardEvent::Stalled(None) => "no shard is stalled any more".into(),
+        ShardEvent::Controller {
             leader: Some(node),
             epoch,
         } => format!("broker {} is the controller, in epoch {epoch}", node.0),
-        Note::Controller { leader: None, .. } => String::from(
+        ShardEvent::Controller { leader: None, .. } => String::from(
             "no contact with a controller; one is elected once a majority of the voters can reach each other",
         ),
-        Note::CannotReplicate { why } => format!("cannot replicate a partition: {why}"),
-        Note::DataLoss { dir, end } => format!(
+        ShardEvent::CannotReplicate { why } => format!("cannot replicate a partition: {why}"),
+        ShardEvent::DataLoss { dir, end } => format!(
             "{dir}: after an unclean election, this log (end offset {end}) is deleted and fetched again from the \
              leader"
         ),

@@ -14,7 +14,7 @@ use std::thread;
 use std::time::Duration;
 
 use seedlog_core::config::{ClientListener, Config};
-use seedlog_core::contract::{Halt, Input, Note};
+use seedlog_core::contract::{Halt, Input, ShardEvent};
 use seedlog_core::ids::ShardId;
 use seedlog_net::peer::frame_bytes_max;
 use tokio::runtime::Runtime;
@@ -179,7 +179,7 @@ struct Shards {
     wanted: u16,
     senders: Vec<UnboundedSender<Event>>,
     halts: UnboundedReceiver<(ShardId, Halt)>,
-    stages: UnboundedReceiver<Note>,
+    stages: UnboundedReceiver<ShardEvent>,
     /// `max.connections`, or fewer if file descriptors are short.
     sockets: usize,
     space: Arc<DiskSpace>,
@@ -304,7 +304,7 @@ impl Shards {
                     Some((_, halt)) => (halted, last) = (halted + 1, halt),
                     None => return Err(ServerError::ShardsGone),
                 },
-                Some(stage) = self.stages.recv() => if stage == Note::HandedOver {
+                Some(stage) = self.stages.recv() => if stage == ShardEvent::HandedOver {
                     shutdown_at = Some(Instant::now() + LINGER);
                 } else {
                     serving += 1;

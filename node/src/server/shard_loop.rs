@@ -12,8 +12,8 @@ use std::time::{Duration, Instant as StdInstant, SystemTime, UNIX_EPOCH};
 
 use seedlog_core::config::{ClientListener, Config};
 use seedlog_core::contract::peer::Datagram;
-use seedlog_core::contract::{CloseReason, Effects, Halt, Input, Note};
-use seedlog_core::ids::{CallId, ConnId, PartitionId, ShardId};
+use seedlog_core::contract::{CloseReason, Effects, Halt, Input, ShardEvent};
+use seedlog_core::ids::{ConnId, PartitionId, RequestId, ShardId};
 use seedlog_core::shard::Shard;
 use seedlog_core::time::{Instant, Now};
 use seedlog_net::server::{Connection, Waiting};
@@ -68,8 +68,8 @@ pub struct ShardContext {
     pub work: crate::server::cpu_pool::Jobs,
     /// Reports this shard's halt to the main thread.
     pub halted: UnboundedSender<(ShardId, Halt)>,
-    /// Reports [`Note::Ready`] and [`Note::HandedOver`] to the main thread.
-    pub stages: UnboundedSender<Note>,
+    /// Reports [`ShardEvent::Ready`] and [`ShardEvent::HandedOver`] to the main thread.
+    pub stages: UnboundedSender<ShardEvent>,
     /// The origin of the monotonic clock of all shards.
     pub started: StdInstant,
     /// The size and free space of the data directory's file system.
@@ -259,7 +259,8 @@ impl ShardLoop {
             self.checked = self.shard.check_sample(self.checked);
         }
         let halted = self.dispatch_effects(out);
-        self.sockets.set_budget(self.shard.appetite().frame_bytes);
+        self.sockets
+            .set_budget(self.shard.read_budget().frame_bytes);
         if (0..KINDS.len()).any(|kind| !self.blocked[kind].is_empty() && self.has_budget(kind)) {
             self.sockets.wakeup.notify_one();
         }
@@ -278,7 +279,7 @@ impl ShardLoop {
     fn handle_query(&mut self, now: Now, query: MetricsQuery, out: &mut Effects) {
         match query {
             MetricsQuery::Call(request, caller) => {
-                let (conn, call, request) = (self.new_conn(), CallId(0), *request);
+                let (conn, call, request) = (self.new_conn(), RequestId(0), *request);
                 self.queries.register(conn, caller);
                 self.shard.handle(now, Input::Connect { conn }, out);
                 let held = request.heap_bytes();
@@ -308,7 +309,7 @@ impl ShardLoop {
     /// Whether a request of this kind may be decoded now.
     fn has_budget(&self, kind: usize) -> bool {
         let Waiting { produce, small } = KINDS[kind];
-        self.shard.appetite().of(produce, small) > 0
+        self.shard.read_budget().of(produce, small) > 0
     }
 
     fn accept(
@@ -428,12 +429,12 @@ impl ShardLoop {
         let mut taken = 0;
         let mut codec = socket.codec.borrow_mut();
         if let Some(image) = self.shard.image() {
-            codec.tell_level(image);
+            codec.set_feature_level(image);
         }
         while let Some(mut waiting) = codec.waiting() {
             // Only produce requests run concurrently. Any other request behind an in-flight one would just wait in the
             // budget for small requests, and many of them would block those that can be served at once.
-            waiting.small &= waiting.produce || codec.pending_calls() == 0;
+            waiting.small &= waiting.produce || codec.pending_requests() == 0;
             let kind = KINDS.iter().position(|kind| *kind == waiting);
             let kind = kind.unwrap_or_default();
             if !self.has_budget(kind) {
@@ -537,11 +538,12 @@ impl ShardLoop {
             if let Some(metrics) = &self.context.health.cluster {
                 metrics.count_event(self.config.shard, &note);
             }
-            if let (Note::PeerAddress { node, address }, Some(peers)) = (&note, &self.context.peers)
+            if let (ShardEvent::PeerAddress { node, address }, Some(peers)) =
+                (&note, &self.context.peers)
             {
                 peers.set_address(*node, address);
             }
-            if matches!(note, Note::Ready | Note::HandedOver) {
+            if matches!(note, ShardEvent::Ready | ShardEvent::HandedOver) {
                 // This fails only if the main thread has already stopped.
                 let _ = self.context.stages.send(note.clone());
             }
@@ -551,9 +553,9 @@ impl ShardLoop {
                     format!("{}{text}", self.context.label),
                 );
                 match note {
-                    Note::FaultyRange { .. } => self.damage.log(level, &text),
-                    Note::DiskFull => self.full_disk.began(level, &text),
-                    Note::DiskFullOver => self.full_disk.ended(level, text),
+                    ShardEvent::FaultyRange { .. } => self.damage.log(level, &text),
+                    ShardEvent::DiskFull => self.full_disk.began(level, &text),
+                    ShardEvent::DiskFullOver => self.full_disk.ended(level, text),
                     _ => log(level, &text),
                 }
             }

@@ -352,7 +352,7 @@ impl ClientSocket {
 
     /// Whether every request has its response, and the socket has accepted them all.
     pub fn all_responses_sent(&self) -> bool {
-        self.unsent.get() == 0 && self.codec.borrow().pending_calls() == 0
+        self.unsent.get() == 0 && self.codec.borrow().pending_requests() == 0
     }
 
     /// Whether responses can no longer be delivered. Buffered requests are then useless too.
@@ -502,7 +502,7 @@ impl ClientSocket {
         let open = self.sockets.has_budget();
         let overdraft = !open && self.sockets.has_overdraft(self.conn);
         let read = if (open || overdraft) && codec.missing() >= DIRECT_FROM {
-            let read = self.stream.try_read_buf(&mut codec.room());
+            let read = self.stream.try_read_buf(&mut codec.read_buffer());
             if let Ok(size) = read {
                 codec.filled(size);
             }

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::metadata::{FEATURE, LEVEL};
+use seedlog_core::image::{FEATURE, LEVEL};
 use seedlog_net::client::Connection;
 use seedlog_net::records::{self, Record};
 

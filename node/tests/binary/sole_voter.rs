@@ -5,7 +5,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use seedlog_core::metadata::LEVEL;
+use seedlog_core::image::LEVEL;
 
 use crate::cluster::{address, consumed, produce};
 use crate::operate::wait_for_output;

@@ -121,6 +121,9 @@ fn references(text: &str) -> (Vec<Named>, Vec<Vec<String>>) {
                 true => passed.extend(found),
                 false => used.extend(found.into_iter().map(|(path, _)| path)),
             }
+        } else if word == "in" && at > 1 && words[at - 2] == "pub" {
+            // A visibility names a module without importing it.
+            at += words[at..].iter().take_while(|it| *it != ")").count();
         } else if word == "mod" {
             at += 2;
         } else if words.get(at + 1).is_some_and(|next| next == "::") {

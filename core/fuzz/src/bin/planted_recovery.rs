@@ -3,8 +3,8 @@
 #![no_main]
 
 use seedlog_core::decoders::recovery_of;
-use seedlog_core::log::format::frame::JournalRecord;
-use seedlog_core::log::format::ring_scan::Recovery;
+use seedlog_core::format::frame::JournalRecord;
+use seedlog_core::format::ring_scan::Recovery;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| recovery_of(input, |found| {
     let Recovery::Journal(journal) = found else {

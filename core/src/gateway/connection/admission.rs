@@ -2,7 +2,7 @@
 //! memory for its response.
 //!
 //! Many clients that do not read their responses can use that memory up. So part of it is reserved
-//! ([`crate::pools::Pool::of_answers`]): for small responses to clients that have read everything so far, and for
+//! ([`crate::pools::Pool::of_responses`]): for small responses to clients that have read everything so far, and for
 //! fetches of clients that have read many responses. Large responses have their own pool, and one starts per turn,
 //! after all small ones.
 //!
@@ -47,10 +47,10 @@ impl Gateway {
     fn capacity_for(&self, class: ResponseClass) -> Capacity {
         let pools = &self.pools;
         let (proven, others) = match class {
-            ResponseClass::Fetch => (pools.fetches.has_room(), pools.fetches.spare() > 0),
-            ResponseClass::Small => (pools.replies.has_room(), pools.replies.has_room()),
+            ResponseClass::Fetch => (pools.fetches.has_space(), pools.fetches.spare() > 0),
+            ResponseClass::Small => (pools.replies.has_space(), pools.replies.has_space()),
             ResponseClass::Large => {
-                let capacity = pools.large_replies.room() > self.work.response_reserved;
+                let capacity = pools.large_replies.available() > self.work.response_reserved;
                 (capacity, capacity)
             }
         };

@@ -5,9 +5,9 @@
 
 use super::state::{is_produce, Connection, Pace};
 use crate::api::{Request, Response};
-use crate::contract::{Appetite, CloseReason};
+use crate::contract::{CloseReason, ReadBudget};
 use crate::gateway::Gateway;
-use crate::ids::{CallId, ConnId};
+use crate::ids::{ConnId, RequestId};
 use crate::pools::{Pool, Pools, LANES};
 use crate::turn::Turn;
 
@@ -22,11 +22,11 @@ impl Gateway {
     }
 
     /// How many more bytes of requests the shard accepts now.
-    pub fn appetite(&self) -> Appetite {
-        Appetite {
-            frame_bytes: self.pools.frames.room(),
-            produce_bytes: self.pools.produces.room(),
-            request_bytes: self.pools.requests.room(),
+    pub fn read_budget(&self) -> ReadBudget {
+        ReadBudget {
+            frame_bytes: self.pools.frames.available(),
+            produce_bytes: self.pools.produces.available(),
+            request_bytes: self.pools.requests.available(),
             large_bytes: [self.pools.produces.spare(), self.pools.requests.spare()],
         }
     }
@@ -51,7 +51,7 @@ impl Gateway {
         &mut self,
         turn: &mut Turn,
         conn: ConnId,
-        id: CallId,
+        id: RequestId,
         request: Request,
         held: u64,
     ) {
@@ -124,7 +124,7 @@ impl Gateway {
             let taken = left.min(connection.unsent[lane]);
             connection.unsent[lane] -= taken;
             left -= taken;
-            self.pools.answers(lane).give(taken);
+            self.pools.responses(lane).give(taken);
         }
         planted!(turn, UnblockedConnectionNotScheduled => return);
         self.schedule(conn);
@@ -135,7 +135,7 @@ impl Gateway {
         &mut self,
         turn: &mut Turn,
         conn: ConnId,
-        id: CallId,
+        id: RequestId,
         mut response: Response,
     ) {
         self.addresses(turn, conn).rewrite(&mut response);
@@ -159,7 +159,7 @@ impl Gateway {
             _ => 2,
         };
         connection.unsent[lane] += held;
-        self.pools.answers(lane).take(held);
+        self.pools.responses(lane).take(held);
         turn.out.replies.push((conn, id, response));
         self.watch(turn, conn);
     }
@@ -207,7 +207,7 @@ impl Gateway {
         let check_at = connection.check_at;
         self.pools.frames.give(receiving);
         for (lane, bytes) in unsent.into_iter().enumerate() {
-            self.pools.answers(lane).give(bytes);
+            self.pools.responses(lane).give(bytes);
         }
         self.timeouts.deadlines.cancel(check_at, conn);
         if open.is_empty() && planted!(turn, IdleClosedConnectionLeaks) {

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use super::work_list::ResponseClass;
 use crate::api::Request;
 use crate::contract::CloseReason;
-use crate::ids::CallId;
+use crate::ids::RequestId;
 use crate::limits::Limits;
 use crate::pools::LANES;
 use crate::time::Instant;
@@ -44,7 +44,7 @@ pub struct Connection {
     /// The index of the listener that accepted it.
     pub(in crate::gateway) listener: usize,
     /// Requests that have not started, each with the bytes that it holds in a pool.
-    waiting: VecDeque<(CallId, Request, u64)>,
+    waiting: VecDeque<(RequestId, Request, u64)>,
     /// The number of Produce requests in `waiting`, and the bytes of all of them.
     waiting_produces: usize,
     waiting_held: u64,
@@ -165,17 +165,17 @@ impl Connection {
     }
 
     /// The queued requests, the next one first.
-    pub fn waiting(&self) -> &VecDeque<(CallId, Request, u64)> {
+    pub fn waiting(&self) -> &VecDeque<(RequestId, Request, u64)> {
         &self.waiting
     }
 
-    pub fn push(&mut self, id: CallId, request: Request, held: u64) {
+    pub fn push(&mut self, id: RequestId, request: Request, held: u64) {
         self.waiting_produces += usize::from(is_produce(&request));
         self.waiting_held += held;
         self.waiting.push_back((id, request, held));
     }
 
-    pub fn pop(&mut self) -> Option<(CallId, Request, u64)> {
+    pub fn pop(&mut self) -> Option<(RequestId, Request, u64)> {
         let first = self.waiting.pop_front()?;
         self.waiting_produces -= usize::from(is_produce(&first.1));
         self.waiting_held -= first.2;

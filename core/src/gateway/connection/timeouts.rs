@@ -143,22 +143,22 @@ impl Gateway {
         let pool = self.pool_of(held);
         match held {
             // Reservations of running fetches do not count: they are large but brief.
-            Held::Response(0) if pool.is_pressed() => {
+            Held::Response(0) if pool.is_nearly_full() => {
                 let unread = self
                     .conns
                     .values()
                     .map(|connection| connection.unsent[0])
                     .sum();
-                pool.holding(unread).is_pressed()
+                pool.holding(unread).is_nearly_full()
             }
             // A complete request that waits to be decoded is not its client's fault, and closing would not help.
-            Held::Request if pool.is_pressed() => {
+            Held::Request if pool.is_nearly_full() => {
                 let stalls = |connection: &&Connection| connection.stalled_with(held).is_some();
                 let connections = self.conns.values().filter(stalls);
                 pool.holding(connections.map(|connection| connection.receiving).sum())
-                    .is_pressed()
+                    .is_nearly_full()
             }
-            _ => pool.is_pressed(),
+            _ => pool.is_nearly_full(),
         }
     }
 
@@ -176,7 +176,7 @@ impl Gateway {
     /// The connection that has stalled longest with this memory, and since when. When no more bytes may arrive, most
     /// requests stall through no fault of their own, so the largest holder is chosen.
     fn stalled_longest(&self, held: Held) -> Option<(Instant, ConnId)> {
-        let closed = matches!(held, Held::Request) && !self.pools.frames.has_room();
+        let closed = matches!(held, Held::Request) && !self.pools.frames.has_space();
         let stalled = self.conns.iter().filter_map(|(conn, connection)| {
             let most = if closed { connection.receiving } else { 0 };
             Some((Reverse(most), connection.stalled_with(held)?, *conn))

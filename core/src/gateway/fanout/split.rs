@@ -8,7 +8,7 @@ use crate::api::*;
 use crate::contract::PartitionRequest;
 use crate::error_code::ErrorCode;
 use crate::ids::PartitionId;
-use crate::metadata::Image;
+use crate::image::Image;
 
 fn resolve(
     image: &Image,

@@ -30,7 +30,7 @@ pub struct RequestOptions {
 
 /// Topics that only the broker writes (Kafka's `Topic.INTERNAL_TOPICS`). Clients hide them from listings.
 const INTERNAL_TOPICS: [&str; 3] = [
-    crate::metadata::OFFSETS_TOPIC,
+    crate::image::OFFSETS_TOPIC,
     "__transaction_state",
     "__share_group_state",
 ];

@@ -145,13 +145,13 @@ fn cut_at_batch(pieces: &mut Vec<Bytes>, max_bytes: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{build_batch, BatchSpec, HEAD_LEN};
+    use crate::batch::{build_batch, BatchSpec, HEADER_LEN};
 
     #[test]
     pub fn what_is_too_much_is_cut_at_a_batch() {
         let batch = build_batch(BatchSpec::plain(7), &[(None, b"some value")]);
         let size = batch.len();
-        let halves = [batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)];
+        let halves = [batch.slice(..HEADER_LEN), batch.slice(HEADER_LEN..)];
         let pieces = [batch.clone(), halves[0].clone(), halves[1].clone(), batch];
         for (max_bytes, count) in [
             (0, 0),

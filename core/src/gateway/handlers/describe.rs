@@ -8,7 +8,8 @@ use crate::error_code::ErrorCode;
 use crate::gateway::fanout::validation::is_internal;
 use crate::group::partition_of;
 use crate::ids::{NodeId, PartitionId};
-use crate::metadata::{decide_name, PartitionState, OFFSETS_TOPIC};
+use crate::image::{PartitionState, OFFSETS_TOPIC};
+use crate::metadata::decide_name;
 
 /// `max.request.partition.size.limit`: partitions on one page of DescribeTopicPartitions at most.
 const PAGE_MAX: usize = 2_000;

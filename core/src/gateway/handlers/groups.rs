@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use super::metadata::Cluster;
 use crate::api::{FindCoordinatorRequest, Request, Response};
-use crate::contract::{Ask, NeighbourMessage};
+use crate::contract::{ShardMessage, ShardRequest};
 use crate::error_code::ErrorCode;
 use crate::gateway::request::in_flight::{Awaited, GroupRequest, InFlight};
 use crate::gateway::Gateway;
 use crate::group::{join, refusal, split};
 use crate::ids::{PartitionId, ShardId};
-use crate::metadata::{shard_of, OFFSETS_TOPIC};
+use crate::image::OFFSETS_TOPIC;
+use crate::metadata::shard_of;
 use crate::turn::Turn;
 
 impl GroupRequest {
@@ -96,7 +97,7 @@ impl Gateway {
                 turn,
                 ShardId(shard_of(id, turn.config.shards)),
                 token,
-                Ask::Groups(id, request),
+                ShardRequest::Groups(id, request),
             );
         }
     }
@@ -104,11 +105,11 @@ impl Gateway {
     /// Tells all shards whether this one lacks the memory to pass heartbeats. That time must not count against a
     /// member's session.
     pub fn report_congestion(&mut self, turn: &mut Turn) {
-        let is_unanswered = !self.work.replies.is_empty() && !self.pools.replies.has_room();
-        let is_congested = (is_unanswered || !self.pools.requests.has_room())
+        let is_unanswered = !self.work.replies.is_empty() && !self.pools.replies.has_space();
+        let is_congested = (is_unanswered || !self.pools.requests.has_space())
             && turn.image.named(OFFSETS_TOPIC).is_some();
         if std::mem::replace(&mut self.work.is_congested, is_congested) != is_congested {
-            turn.tell_all(&NeighbourMessage::Congested(is_congested));
+            turn.broadcast(&ShardMessage::Congested(is_congested));
         }
     }
 

@@ -8,7 +8,7 @@ use crate::config::{ClientListener, DEFAULT_LISTENER, LISTENERS_SINCE};
 use crate::error_code::ErrorCode;
 use crate::gateway::Gateway;
 use crate::ids::{ConnId, NodeId};
-use crate::metadata::Image;
+use crate::image::Image;
 use crate::turn::Turn;
 
 /// Where the clients of one listener reach a broker.

@@ -8,9 +8,8 @@ use crate::config::Config;
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::validation::is_internal;
 use crate::ids::NodeId;
-use crate::metadata::{
-    decide_name, Image, ADDED_MAX, DESCRIBED_BYTES, LISTED_CONFIGS, OFFSETS_TOPIC,
-};
+use crate::image::{Image, LISTED_CONFIGS, OFFSETS_TOPIC};
+use crate::metadata::{decide_name, ADDED_MAX, DESCRIBED_BYTES};
 use crate::turn::Turn;
 
 /// The authorized operations on a topic and on the cluster without an authorizer: every bit that Kafka 4.3 has for them

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::api::{FindCoordinatorRequest, MetadataRequest, Request, Response};
 use crate::gateway::fanout::partial::PartialResponse;
 use crate::gateway::fetch::state::FetchState;
-use crate::ids::{CallId, ConnId};
+use crate::ids::{ConnId, RequestId};
 use crate::time::Instant;
 
 /// What an in-flight request waits for.
@@ -49,7 +49,7 @@ pub struct GroupRequest {
 #[derive(Clone, Debug)]
 pub struct InFlight {
     pub conn: ConnId,
-    pub id: CallId,
+    pub id: RequestId,
     /// The bytes that the request holds. `produce` says in which pool.
     pub held: u64,
     pub produce: bool,

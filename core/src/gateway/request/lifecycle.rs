@@ -7,14 +7,14 @@ use super::in_flight::{Awaited, InFlight};
 use super::timed_out::timed_out;
 use crate::api::*;
 use crate::batch::producer_of;
-use crate::contract::{Answer, Ask, CloseReason, NeighbourMessage};
+use crate::contract::{CloseReason, ShardMessage, ShardRequest, ShardResponse};
 use crate::error_code::ErrorCode;
 use crate::gateway::fanout::partial::Parts;
 use crate::gateway::fanout::split::split;
 use crate::gateway::handlers::describe::{no_acls, no_users};
 use crate::gateway::handlers::metadata::Cluster;
 use crate::gateway::Gateway;
-use crate::ids::{CallId, ConnId, ShardId};
+use crate::ids::{ConnId, RequestId, ShardId};
 use crate::metadata::{describe_configs, list_config_resources, shard_of};
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -41,7 +41,7 @@ impl Gateway {
         &mut self,
         turn: &mut Turn,
         conn: ConnId,
-        id: CallId,
+        id: RequestId,
         request: Request,
         held: u64,
     ) {
@@ -148,7 +148,7 @@ impl Gateway {
         let produced = producer_and_batches(&request).filter(|_| !turn.config.is_alone());
         let (partial, parts) = split(turn.image, request);
         if let Some((producer_id, _)) = produced.filter(|(_, batches)| parts.len() < *batches) {
-            turn.tell_all(&NeighbourMessage::Misdirected(producer_id));
+            turn.broadcast(&ShardMessage::Misdirected(producer_id));
         }
         let conn = in_flight.conn;
         let token =
@@ -198,7 +198,7 @@ impl Gateway {
             let shards = self.shards_of(turn, &fetch.parts);
             if !planted!(turn, FinishedFetchStaysRegistered) {
                 for shard in shards.into_iter().map(ShardId) {
-                    turn.tell(shard, NeighbourMessage::Cancel { token });
+                    turn.send_to_shard(shard, ShardMessage::Cancel { token });
                 }
             }
         }
@@ -301,7 +301,7 @@ impl Gateway {
             turn,
             turn.config.quorum(),
             token,
-            Ask::Admin(request.into()),
+            ShardRequest::Admin(request.into()),
         );
     }
 
@@ -373,7 +373,7 @@ impl Gateway {
         }
         for (shard, parts) in by_shard {
             let (max_bytes, interest) = budget(shard, &parts);
-            let part = Ask::Partitions {
+            let part = ShardRequest::Partitions {
                 max_bytes,
                 parts,
                 interest,
@@ -382,30 +382,30 @@ impl Gateway {
         }
     }
 
-    pub fn send_request(&mut self, turn: &mut Turn, to: ShardId, token: u64, part: Ask) {
+    pub fn send_request(&mut self, turn: &mut Turn, to: ShardId, token: u64, part: ShardRequest) {
         let Some(conn) = self.in_flight.get(&token).map(|in_flight| in_flight.conn) else {
             return;
         };
-        let message = NeighbourMessage::Ask {
+        let message = ShardMessage::Ask {
             token,
             conn,
             metadata: turn.image.offset(),
             ask: part,
         };
-        turn.tell(to, message);
+        turn.send_to_shard(to, message);
     }
 
-    pub fn shard_responded(&mut self, turn: &mut Turn, token: u64, answer: Answer) {
+    pub fn shard_responded(&mut self, turn: &mut Turn, token: u64, answer: ShardResponse) {
         let Some(in_flight) = self.in_flight.get_mut(&token) else {
             return;
         };
         in_flight.pending -= 1;
         match answer {
-            Answer::Admin(response) => self.controller_responded(turn, token, response),
-            Answer::Groups(index, outcome) => {
+            ShardResponse::Admin(response) => self.controller_responded(turn, token, response),
+            ShardResponse::Groups(index, outcome) => {
                 self.coordinator_responded(turn, token, index, outcome)
             }
-            Answer::Partitions(parts) => {
+            ShardResponse::Partitions(parts) => {
                 let partial = match &mut in_flight.awaits {
                     Awaited::Partitions { partial, .. } => Some(partial),
                     Awaited::Fetch(fetch) => Some(&mut fetch.partial),

@@ -50,7 +50,7 @@ impl Gateway {
             self.pools.requests.give(held);
             self.pools.parked.take(held);
         }
-        while !self.pools.parked.has_room() && self.purgatory.waiting.len() > 1 {
+        while !self.pools.parked.has_space() && self.purgatory.waiting.len() > 1 {
             if let Some(first) = self.purgatory.waiting.first().copied() {
                 self.evict(turn, first);
             }
@@ -81,7 +81,7 @@ impl Gateway {
             &self.pools.produces,
             &self.pools.frames,
         ];
-        if !pools.iter().any(|pool| pool.is_pressed()) {
+        if !pools.iter().any(|pool| pool.is_nearly_full()) {
             return;
         }
         let blocking = self.purgatory.blocking.iter().copied();
@@ -99,9 +99,9 @@ impl Gateway {
         let in_flight = self.in_flight.get(&token);
         let connection = in_flight.and_then(|in_flight| self.conns.get(&in_flight.conn));
         connection.is_some_and(|connection| {
-            pools.requests.is_pressed() && connection.has_waiting(false)
-                || pools.produces.is_pressed() && connection.has_waiting(true)
-                || pools.frames.is_pressed() && connection.has_whole_request()
+            pools.requests.is_nearly_full() && connection.has_waiting(false)
+                || pools.produces.is_nearly_full() && connection.has_waiting(true)
+                || pools.frames.is_nearly_full() && connection.has_whole_request()
         })
     }
 

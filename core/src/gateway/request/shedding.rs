@@ -6,14 +6,14 @@
 //! and are not shed.
 
 use super::in_flight::Awaited;
-use crate::contract::NeighbourMessage;
+use crate::contract::ShardMessage;
 use crate::gateway::Gateway;
 use crate::turn::Turn;
 
 impl Gateway {
     /// Cancels the request's queued jobs on all shards.
     pub fn cancel_queued_jobs(&mut self, turn: &mut Turn, token: u64) {
-        turn.tell_all(&NeighbourMessage::Cancel { token });
+        turn.broadcast(&ShardMessage::Cancel { token });
     }
 
     /// Sheds the requests that have waited too long, if their pool is nearly full or the shard is stopping.
@@ -21,7 +21,7 @@ impl Gateway {
         self.shedding.again_at = None;
         let pools = [self.pools.requests, self.pools.produces];
         for (nth, pool) in pools.into_iter().enumerate() {
-            if !pool.is_pressed() && !stopping {
+            if !pool.is_nearly_full() && !stopping {
                 continue;
             }
             let mut late = Vec::new();
@@ -42,7 +42,7 @@ impl Gateway {
                 }
             }
             for token in late {
-                turn.tell_all(&NeighbourMessage::Hurry { token });
+                turn.broadcast(&ShardMessage::Hurry { token });
             }
             self.shed_blocking(turn, nth == 1);
         }
@@ -67,7 +67,7 @@ impl Gateway {
             let blocking = blocked.flat_map(|connection| &connection.open).filter(late);
             let blocking: Vec<u64> = blocking.copied().collect();
             for token in blocking {
-                turn.tell_all(&NeighbourMessage::Hurry { token });
+                turn.broadcast(&ShardMessage::Hurry { token });
             }
             self.shedding.blocking_at = turn.now.mono.plus_millis(most_ms);
         }

@@ -12,7 +12,7 @@ use crate::group::deadlines::Due;
 use crate::group::record::{Change, EpochValue, MemberValue, TargetEpochValue, TargetValue};
 use crate::group::state::{ConsumerGroup, KEY_BYTES};
 use crate::group::step::{millis, Step};
-use crate::metadata::GroupConfig;
+use crate::image::GroupConfig;
 
 /// The epoch of the empty assignment that a group begins with: a member that is told 0 would take itself for new.
 pub(super) const FIRST_EPOCH: i32 = 1;

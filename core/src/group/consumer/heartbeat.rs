@@ -9,7 +9,7 @@ use crate::group::assignment::{by_topic, partitions_of, Current, Held, Partition
 use crate::group::deadlines::Due;
 use crate::group::record::{Change, MemberValue};
 use crate::group::step::Step;
-use crate::metadata::GroupConfig;
+use crate::image::GroupConfig;
 
 /// An error, and why.
 pub type Refusal = (ErrorCode, &'static str);

@@ -15,7 +15,7 @@ use crate::group::record::MemberValue;
 use crate::group::state::{ConsumerGroup, KEY_BYTES};
 use crate::group::step::Step;
 use crate::ids::Uuid;
-use crate::metadata::Image;
+use crate::image::Image;
 use crate::time::Instant;
 
 /// Sizes that a compiled expression may have: matching a byte takes as long as it is large, at worst.

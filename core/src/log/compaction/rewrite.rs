@@ -6,10 +6,10 @@
 
 use bytes::{Bytes, BytesMut};
 
-use crate::batch::{build_batch, header_alone, place, with_records, BatchHeader, BatchSpec};
+use crate::batch::{build_batch, parse_bare_header, place, with_records, BatchHeader, BatchSpec};
 use crate::disk::{DiskRequest, Path};
-use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
-use crate::log::format::frame::identity_checksum;
+use crate::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
+use crate::format::frame::identity_checksum;
 use crate::log::{Log, Segment, SegmentName};
 
 impl Log {
@@ -80,7 +80,7 @@ impl Log {
         for batch in &batches {
             self.add_compacted(
                 segment,
-                &header_alone(batch).ok()?,
+                &parse_bare_header(batch).ok()?,
                 &mut index,
                 rows_per_page,
             );

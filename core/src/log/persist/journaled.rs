@@ -3,9 +3,9 @@
 use bytes::Bytes;
 
 use super::Position;
-use crate::log::format::frame::{batch_pieces, Frame, JournalRecord};
+use crate::format::frame::{batch_pieces, Frame, JournalRecord};
+use crate::image::TopicConfig;
 use crate::log::{Log, OffsetRange, TailBatch};
-use crate::metadata::TopicConfig;
 use crate::planted::Knobs;
 
 impl Log {

@@ -4,7 +4,7 @@
 //! It holds only committed, durable state. It is therefore true whichever staged frames a crash loses, and no
 //! truncation reaches into it.
 
-use crate::log::format::checkpoint::Manifest;
+use crate::format::checkpoint::Manifest;
 use crate::log::{Log, OffsetRange};
 
 impl Log {

@@ -7,8 +7,8 @@
 
 use bytes::Bytes;
 
-use crate::batch::{crc_holds, header_alone, parse_header, HEAD_LEN};
-use crate::log::format::frame::{identity_checksum, JournalRecord, OFFSET_MAX};
+use crate::batch::{crc_holds, parse_bare_header, parse_header, HEADER_LEN};
+use crate::format::frame::{identity_checksum, JournalRecord, OFFSET_MAX};
 use crate::log::{Log, OffsetRange};
 
 impl Log {
@@ -92,7 +92,11 @@ impl Log {
         batch: &[u8],
         is_whole: bool,
     ) -> Result<(), String> {
-        let parse = if is_whole { parse_header } else { header_alone };
+        let parse = if is_whole {
+            parse_header
+        } else {
+            parse_bare_header
+        };
         let header = parse(batch).map_err(|error| format!("a batch is bad: {error:?}"))?;
         if header.next_offset() > OFFSET_MAX || header.base_offset < after {
             return Err(format!("a batch stands at offset {}", header.base_offset));
@@ -121,7 +125,7 @@ impl Log {
             &header,
             generation,
             identity,
-            [batch.split_to(HEAD_LEN), batch],
+            [batch.split_to(HEADER_LEN), batch],
             seq,
         );
         Ok(())

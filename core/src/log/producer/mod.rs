@@ -5,8 +5,9 @@ mod planted;
 mod refused;
 mod table;
 
+pub use crate::format::producer::{Producer, PRODUCER_WINDOW};
 pub use refused::Refused;
-pub use table::{Producer, Producers, SequenceCheck, PRODUCER_WINDOW};
+pub use table::{Producers, SequenceCheck};
 
 use planted::planted_check;
 

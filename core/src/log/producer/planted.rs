@@ -45,7 +45,7 @@ impl Producers {
     fn last_sequences(&self, header: &BatchHeader) -> Option<(i32, i32)> {
         let producer = self
             .get(header.producer_id)
-            .filter(|it| it.epoch == header.producer_epoch)?;
+            .filter(|it| it.epoch() == header.producer_epoch)?;
         producer
             .sequences()
             .last()

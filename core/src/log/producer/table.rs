@@ -6,107 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::ActiveProducer;
 use crate::batch::{sequence_after, BatchHeader};
-use crate::codec::{Malformed, Reader, Type, Wire, Writer};
 use crate::error_code::ErrorCode;
+use crate::format::producer::{Producer, RememberedBatch};
 use crate::limits::PRODUCERS_MAX;
-use crate::schema;
-
-/// The batches remembered per producer: as many as a client keeps in flight.
-pub const PRODUCER_WINDOW: usize = 5;
-
-schema! {
-    /// A batch that is remembered.
-    #[derive(Copy)]
-    struct Appended {
-        first_sequence: i32;
-        last_offset_delta: i32;
-        base_offset: i64;
-    }
-}
-
-impl Appended {
-    fn last_sequence(&self) -> i32 {
-        sequence_after(self.first_sequence, self.last_offset_delta)
-    }
-
-    fn next_offset(&self) -> i64 {
-        self.base_offset
-            .saturating_add(i64::from(self.last_offset_delta) + 1)
-    }
-}
-
-/// The state of one producer: between one and [`PRODUCER_WINDOW`] batches of its newest epoch.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Producer {
-    pub(super) epoch: i16,
-    last_seen_ms: i64,
-    window: Vec<Appended>,
-}
-
-/// The window's length is stored in one byte.
-impl Wire for Producer {
-    const TYPE: Type = Type::Other(27);
-
-    fn read(reader: &mut Reader) -> Result<Self, Malformed> {
-        let (epoch, last_seen_ms) = (i16::read(reader)?, i64::read(reader)?);
-        let count @ 1..=PRODUCER_WINDOW = usize::from(u8::read(reader)?) else {
-            return Err(Malformed("a producer has no batch, or too many"));
-        };
-        let mut window = Vec::with_capacity(count);
-        for _ in 0..count {
-            window.push(Appended::read(reader)?);
-        }
-        Ok(Producer {
-            epoch,
-            last_seen_ms,
-            window,
-        })
-    }
-
-    fn write(&self, writer: &mut Writer) {
-        self.epoch.write(writer);
-        self.last_seen_ms.write(writer);
-        (self.window.len() as u8).write(writer);
-        self.window.iter().for_each(|batch| batch.write(writer));
-    }
-}
-
-impl Producer {
-    /// Records a batch that was appended at this wall time.
-    pub fn record(&mut self, header: &BatchHeader, now_ms: i64) {
-        if self.epoch != header.producer_epoch {
-            self.window.clear();
-        }
-        (self.epoch, self.last_seen_ms) = (header.producer_epoch, now_ms);
-        if self.window.len() == PRODUCER_WINDOW {
-            self.window.remove(0);
-        }
-        // There may be a million producers, and a capacity of eight would take 48 MB more.
-        self.window.reserve_exact(1);
-        self.window.push(Appended {
-            first_sequence: header.base_sequence,
-            last_offset_delta: header.last_offset_delta,
-            base_offset: header.base_offset,
-        });
-    }
-
-    /// The first sequence, last sequence, base offset and next offset of each remembered batch, oldest first.
-    pub(super) fn sequences(&self) -> impl Iterator<Item = (i32, i32, i64, i64)> + '_ {
-        self.window.iter().map(|it| {
-            (
-                it.first_sequence,
-                it.last_sequence(),
-                it.base_offset,
-                it.next_offset(),
-            )
-        })
-    }
-
-    /// The offset after its last batch.
-    fn end(&self) -> i64 {
-        self.window.last().map_or(0, |batch| batch.next_offset())
-    }
-}
 
 /// The result of checking a batch's producer epoch and sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -142,17 +44,17 @@ impl Producers {
             return SequenceCheck::Next;
         };
         let first = header.base_sequence;
-        let fits = match header.producer_epoch.cmp(&producer.epoch) {
+        let fits = match header.producer_epoch.cmp(&producer.epoch()) {
             Ordering::Less => return SequenceCheck::Refused(ErrorCode::InvalidProducerEpoch),
             Ordering::Greater => first == 0,
             Ordering::Equal => {
-                let same = |batch: &&Appended| {
+                let same = |batch: &&RememberedBatch| {
                     batch.first_sequence == first && batch.last_sequence() == header.last_sequence()
                 };
-                if let Some(batch) = producer.window.iter().find(same) {
+                if let Some(batch) = producer.window().iter().find(same) {
                     return SequenceCheck::Duplicate(batch.base_offset, batch.next_offset());
                 }
-                let last = producer.window.last();
+                let last = producer.window().last();
                 last.is_none_or(|batch| sequence_after(batch.last_sequence(), 1) == first)
             }
         };
@@ -167,9 +69,9 @@ impl Producers {
     /// Whether all known batches of the producer lie below `start`, and this batch is a later one.
     pub fn is_beyond_deleted(&self, header: &BatchHeader, start: i64) -> bool {
         self.get(header.producer_id).is_some_and(|it| {
-            let last = it.window.last().map_or(0, Appended::last_sequence);
+            let last = it.window().last().map_or(0, RememberedBatch::last_sequence);
             let is_later = header.base_sequence.wrapping_sub(last).wrapping_shl(1) > 0;
-            it.end() <= start && (is_later || header.producer_epoch > it.epoch)
+            it.end() <= start && (is_later || header.producer_epoch > it.epoch())
         })
     }
 
@@ -191,12 +93,17 @@ impl Producers {
             .table
             .iter()
             .filter(|(id, _)| !self.recent.contains_key(id));
-        let mut all = Vec::from_iter(older.chain(&self.recent).map(|(id, it)| ActiveProducer {
-            producer_id: *id,
-            producer_epoch: it.epoch.into(),
-            last_sequence: it.window.last().map_or(-1, Appended::last_sequence),
-            last_timestamp: it.last_seen_ms,
-            ..ActiveProducer::default()
+        let mut all = Vec::from_iter(older.chain(&self.recent).map(|(id, it)| {
+            ActiveProducer {
+                producer_id: *id,
+                producer_epoch: it.epoch().into(),
+                last_sequence: it
+                    .window()
+                    .last()
+                    .map_or(-1, RememberedBatch::last_sequence),
+                last_timestamp: it.last_seen_ms(),
+                ..ActiveProducer::default()
+            }
         }));
         all.sort_by_key(|it| it.producer_id);
         all
@@ -244,7 +151,7 @@ impl Producers {
                 self.table
                     .entry(header.producer_id)
                     .or_default()
-                    .record(&header, recent.last_seen_ms);
+                    .record(&header, recent.last_seen_ms());
             }
         }
         // Ascending ids leave the B-tree's nodes half empty. A rebuild fills them.
@@ -283,17 +190,17 @@ impl Producers {
         if self.oldest_ms.is_some_and(|oldest| oldest >= before_ms) {
             return self.oldest_ms;
         }
-        let stays = |producer: &Producer| producer.last_seen_ms >= before_ms;
+        let stays = |producer: &Producer| producer.last_seen_ms() >= before_ms;
         // Both parts of a producer's state expire together.
         for (id, recent) in &self.recent {
             if let Some(older) = self.table.get_mut(id) {
-                older.last_seen_ms = recent.last_seen_ms;
+                older.set_last_seen_ms(recent.last_seen_ms());
             }
         }
         self.recent.retain(|_, producer| stays(producer));
         self.keep(stays);
         let all = self.table.values().chain(self.recent.values());
-        self.oldest_ms = all.map(|it| it.last_seen_ms).min();
+        self.oldest_ms = all.map(|it| it.last_seen_ms()).min();
         self.oldest_ms
     }
 
@@ -341,7 +248,7 @@ impl Producers {
             .filter(|(id, _)| !self.recent.contains_key(id));
         older
             .chain(&self.recent)
-            .map(|(id, producer)| (*id, producer.epoch, producer.sequences()))
+            .map(|(id, producer)| (*id, producer.epoch(), producer.sequences()))
     }
 }
 
@@ -350,6 +257,7 @@ mod tests {
     use super::*;
     use crate::batch::{build_batch, parse_header, BatchSpec};
     use crate::codec::Form;
+    use crate::codec::{Reader, Wire};
     use bytes::{BufMut, Bytes, BytesMut};
 
     fn decode(bytes: Bytes) -> Option<BTreeMap<i64, Producer>> {

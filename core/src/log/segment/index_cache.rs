@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 
-use super::{holds, OffsetRange};
-use crate::log::format::batch_index::BatchEntry;
+use super::OffsetRange;
+use crate::format::batch_index::BatchEntry;
+use crate::format::segment::holds;
 use crate::time::Instant;
 
 /// The pages that one log caches, so that this many readers at different offsets do not evict each other's.

@@ -19,8 +19,8 @@ use bytes::{Bytes, BytesMut};
 
 use super::writer::Writing;
 use crate::disk::DiskRequest;
-use crate::log::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
-use crate::log::format::checkpoint::CheckpointPosition;
+use crate::format::batch_index::{BatchEntry, Owner, ENTRY_LEN};
+use crate::format::checkpoint::CheckpointPosition;
 use crate::log::{ColdRead, Log, SegmentName, TailBatch};
 
 /// Batches that the journal already holds are written along only up to this multiple of the staged bytes. Otherwise one

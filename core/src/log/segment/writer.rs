@@ -4,7 +4,7 @@
 use super::orphans::OrphanScan;
 use super::Segment;
 use crate::disk::Path;
-use crate::log::format::checkpoint::CheckpointPosition;
+use crate::format::checkpoint::CheckpointPosition;
 use crate::time::Instant;
 
 /// The stage of a log's background job. A write-behind passes through these in order.

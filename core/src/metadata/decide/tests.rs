@@ -370,7 +370,7 @@ fn no_partition_is_assigned_to_fenced_brokers_only() {
     };
     let mut image = image(&[("a", 1)]);
     let members = [(1, -1), (2, 0)].map(|(node, fenced_at)| {
-        Record::Member(crate::metadata::MemberRecord {
+        Record::Member(crate::image::MemberRecord {
             node: NodeId(node),
             fenced_at,
             ..Default::default()
@@ -399,10 +399,7 @@ fn a_config_that_older_builds_refuse_waits_for_their_upgrade() {
     let (mut image, mut topic) = (Image::default(), new("a", 1));
     topic.configs.push(NewConfig::new("preallocate", "true"));
     assert!(check_configs(&image, &config, &topic).is_err());
-    image.apply(
-        &[Record::Level(crate::metadata::LevelRecord { level: 4 })],
-        1,
-    );
+    image.apply(&[Record::Level(crate::image::LevelRecord { level: 4 })], 1);
     let configs = check_configs(&image, &config, &topic).expect("taken");
     assert_eq!(topic_record(&config, &topic, id(1), configs).level(), 4);
 }

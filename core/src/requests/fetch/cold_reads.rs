@@ -4,7 +4,7 @@
 
 use super::records::fetched;
 use crate::api::PartitionFetched;
-use crate::contract::{Note, PartitionResult};
+use crate::contract::{PartitionResult, ShardEvent};
 use crate::disk::{DiskDone, DiskResult};
 use crate::error_code::ErrorCode;
 use crate::ids::{OpId, PartitionId};
@@ -63,7 +63,7 @@ impl Requests {
             }
             ReadFor::Fetch { .. } | ReadFor::Time(_) => {
                 let file = file.to_string();
-                turn.out.notes.push(Note::FaultyRange { file });
+                turn.out.notes.push(ShardEvent::FaultyRange { file });
                 self.read_failed(turn, pending, ErrorCode::KafkaStorageError);
                 return Some((range, true));
             }

@@ -9,7 +9,7 @@
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::batch::{BatchHeader, Compression, RecordRules, HEAD_LEN};
+use crate::batch::{BatchHeader, Compression, RecordRules, HEADER_LEN};
 use crate::contract::Effects;
 use crate::error_code::ErrorCode;
 use crate::ids::{ConnId, PartitionId, WorkId};
@@ -220,7 +220,7 @@ impl Validator {
             },
             None => WorkRequest::CheckBatch {
                 head: header,
-                records: batch.slice(HEAD_LEN..),
+                records: batch.slice(HEADER_LEN..),
                 bounds,
                 plain_max,
             },

@@ -2,13 +2,13 @@
 //!
 //! Kafka answers that API only for the metadata log. Here the voters are the replicas that a commit waits for, with
 //! their durable ends. The only observer is the responding replica, with its log end. Without a leader, the epoch is
-//! that of the replica's last batch. The error message has one line per reason, after a line that starts with [`UNFIT`]
+//! that of the replica's last batch. The error message has one line per reason, after a line that starts with [`UNHEALTHY_PREFIX`]
 //! if the replica is unhealthy.
 
-use crate::api::{DescribedQuorum, QuorumReplica, UNFIT};
+use crate::api::{DescribedQuorum, QuorumReplica, UNHEALTHY_PREFIX};
 use crate::contract::{PartitionRequest, PartitionResult};
 use crate::ids::{NodeId, PartId};
-use crate::metadata::PartitionState;
+use crate::image::PartitionState;
 use crate::partition::Replica;
 use crate::requests::Requests;
 use crate::storage::Storage;
@@ -39,12 +39,16 @@ impl Requests {
         let problem = storage
             .is_unhealthy(log.id())
             .then(|| match log.faulty().first() {
-                Some(it) => format!("{UNFIT}cannot read offsets {} to {}", it.from, it.to - 1),
+                Some(it) => format!(
+                    "{UNHEALTHY_PREFIX}cannot read offsets {} to {}",
+                    it.from,
+                    it.to - 1
+                ),
                 // The journal had no space to record the damaged range.
                 None if storage.is_faulty(log.id()) => {
-                    format!("{UNFIT}cannot read offsets that it holds")
+                    format!("{UNHEALTHY_PREFIX}cannot read offsets that it holds")
                 }
-                None => format!("{UNFIT}cannot write: its disk is full, or fails"),
+                None => format!("{UNHEALTHY_PREFIX}cannot write: its disk is full, or fails"),
             });
         let reasons = (replica.leader_epoch() >= 0)
             .then(|| held_back_by(replica, state, topic.min_isr(state), &ends).join("\n"));

@@ -1,4 +1,4 @@
-//! The write side of a shard's checkpoint log (`log/format/checkpoint.rs`). Entries are staged, written with one sync,
+//! The write side of a shard's checkpoint log (`format/checkpoint.rs`). Entries are staged, written with one sync,
 //! and then *proved*: the journal's next block records the log's length and checksum, and only then does recovery read
 //! them.
 //!
@@ -12,9 +12,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::config::Config;
 use crate::disk::{DiskRequest, Path};
+use crate::format::checkpoint::{CheckpointPosition, Entry, CHECKPOINT_HEADER};
+use crate::format::ring::{Extent, Proof, PAGE};
 use crate::ids::PartitionId;
-use crate::log::format::checkpoint::{CheckpointPosition, Entry, CHECKPOINT_HEADER};
-use crate::log::format::ring::{Extent, Proof, PAGE};
 
 /// The most bytes of non-urgent entries that are staged at once. Encoding them takes a few milliseconds.
 const STAGED_MAX: u64 = 1 << 20;

@@ -12,9 +12,9 @@ pub use self::log::checkpoint_path;
 use std::collections::BTreeSet;
 
 use self::log::CheckpointLog;
+use crate::format::checkpoint::Entry;
+use crate::format::ring::Proof;
 use crate::ids::PartitionId;
-use crate::log::format::checkpoint::Entry;
-use crate::log::format::ring::Proof;
 use crate::log::Log;
 
 /// The checkpoint log of one shard, and the manifests that it still needs.

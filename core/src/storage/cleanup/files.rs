@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::disk::{DiskRequest, DiskResult, Path};
 use crate::ids::PartitionId;
 use crate::log::{Log, SegmentName};
@@ -146,7 +146,7 @@ impl Unlinker {
                 .unwrap_or(SegmentName::at(i64::MAX));
             if self.failing.insert(id, last).is_none() {
                 let dir = log.dir().to_string();
-                turn.out.notes.push(Note::CannotRemove { dir });
+                turn.out.notes.push(ShardEvent::CannotRemove { dir });
             }
         } else if !active.syncing && !planted!(turn, ForgetSegmentBeforeUnlinkSync) {
             (active.left, active.syncing) = (1, true);

@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::disk::{DiskDone, DiskRequest, DiskResult, Path};
+use crate::format::checkpoint::{Entry, Tombstone};
+use crate::format::frame::{Frame, JournalRecord, TOPICS};
 use crate::ids::PartitionId;
-use crate::log::format::checkpoint::{Entry, Tombstone};
-use crate::log::format::frame::{Frame, JournalRecord, TOPICS};
 use crate::storage::disk_ops::{DiskOps, DiskTask};
 use crate::time::Instant;
 use crate::timers::Timers;
@@ -341,7 +341,7 @@ impl Removals {
             dropped.step = Step::Waiting;
             if !std::mem::replace(&mut dropped.reported, true) {
                 let dir = dropped.tombstone().dir;
-                turn.out.notes.push(Note::CannotRemove { dir });
+                turn.out.notes.push(ShardEvent::CannotRemove { dir });
             }
         }
         self.postpone(turn, id);

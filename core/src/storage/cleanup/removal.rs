@@ -1,10 +1,10 @@
 //! Records dropped partitions in the journal and the checkpoint log, and drives the removal of files and directories.
 
 use super::planted::planted_halt;
-use crate::contract::NeighbourMessage;
+use crate::contract::ShardMessage;
 use crate::disk::{DiskRequest, DiskResult};
+use crate::format::checkpoint::{Entry, Tombstone};
 use crate::ids::PartitionId;
-use crate::log::format::checkpoint::{Entry, Tombstone};
 use crate::log::Log;
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::journal::Change;
@@ -18,9 +18,9 @@ impl Storage {
             return;
         }
         let (offset, removing) = (turn.image.offset(), self.cleanup.removals.count());
-        turn.tell(
+        turn.send_to_shard(
             turn.config.quorum(),
-            NeighbourMessage::Applied { offset, removing },
+            ShardMessage::Applied { offset, removing },
         );
     }
 
@@ -61,7 +61,7 @@ impl Storage {
         self.cleanup.removals.insert(id, tombstone.clone(), false);
         let needed_seq = needed_seq.unwrap_or(u64::MAX).min(self.journal.open_seq());
         let entry = Entry::Tombstone(tombstone);
-        let entry = if planted!(turn, RemovalNotJournaled) {
+        let entry = if planted!(turn, TombstoneNotCheckpointed) {
             Entry::Removed
         } else {
             entry

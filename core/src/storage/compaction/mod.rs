@@ -15,10 +15,10 @@ use pass::{Next, Pass};
 use super::clock::GuardedClock;
 use super::disk_ops::{CleanerOp, DiskOps, DiskTask};
 use super::replicas::Replicas;
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::disk::{DiskDone, DiskRequest, DiskResult};
+use crate::format::checkpoint::CheckpointPosition;
 use crate::ids::{PartitionId, WorkId};
-use crate::log::format::checkpoint::CheckpointPosition;
 use crate::log::{ColdRead, Log, SegmentName};
 use crate::time::Instant;
 use crate::turn::Turn;
@@ -182,7 +182,7 @@ impl Cleaner {
         if let Some(why) = failure {
             if count == 0 {
                 let dir = log.dir().into();
-                turn.out.notes.push(Note::CannotCompact { dir, why });
+                turn.out.notes.push(ShardEvent::CannotCompact { dir, why });
             }
             let retry_at = turn.now.mono.plus_millis(RETRY_AFTER_MS << count.min(7));
             self.failures.insert(
@@ -287,7 +287,7 @@ impl Cleaner {
                 };
                 log.record_segment_time(turn.now.mono.millis_since(running.segment_begun));
                 (running.waits, running.segment_begun) = (false, turn.now.mono);
-                turn.out.notes.push(Note::Compacted);
+                turn.out.notes.push(ShardEvent::Compacted);
                 Progress::Swapped(running.id, old)
             }
         }

@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 
-use crate::batch::header_alone;
+use crate::batch::parse_bare_header;
 use crate::config::Config;
 use crate::disk::DiskRequest;
 use crate::log::{ColdRead, Log, ReadPlan, Segment, SegmentName};
@@ -183,7 +183,7 @@ impl Pass {
             };
         };
         let batches = batches.into_iter().filter_map(|batch| {
-            let header = header_alone(&batch).ok()?;
+            let header = parse_bare_header(&batch).ok()?;
             self.next = header.next_offset();
             // A segment keeps its last batch even if that is empty, so that segments stay contiguous and lead a reader
             // on to the next.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::{Change, Frames};
-use crate::contract::{DiskAction, Note};
+use crate::contract::{DiskAction, ShardEvent};
 use crate::disk::{DiskError, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::Position;
@@ -171,7 +171,7 @@ impl Storage {
                     let retained = requester.is_none() && segments > 0;
                     turn.out
                         .notes
-                        .extend(retained.then_some(Note::Retained { segments }));
+                        .extend(retained.then_some(ShardEvent::Retained { segments }));
                 }
                 if !planted!(turn, LogStartReleasesNothing) {
                     self.release_dropped(id);

@@ -11,7 +11,7 @@
 use bytes::Bytes;
 
 use super::Change;
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::ids::PartitionId;
 use crate::storage::replicas::ByBlock;
 use crate::storage::Storage;
@@ -100,7 +100,7 @@ impl Storage {
         if let Some(log) = self.replicas.log_mut(&id) {
             log.set_carrying(true);
         }
-        turn.out.notes.push(Note::Carried);
+        turn.out.notes.push(ShardEvent::Carried);
         true
     }
 }

@@ -4,7 +4,7 @@ use super::RETRY_AFTER_MS;
 use crate::config::Config;
 use crate::contract::DiskAction;
 use crate::disk::{DiskError, DiskRequest, DiskResult, Path};
-use crate::log::format::ring::{file_header, Owner, Ring, FIRST_PAGE, PAGE};
+use crate::format::ring::{file_header, Owner, Ring, FIRST_PAGE, PAGE};
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::lifecycle::Stage;
 use crate::storage::Storage;

@@ -21,9 +21,9 @@ use bytes::Bytes;
 
 use crate::config::Config;
 use crate::disk::{DiskRequest, Path};
+use crate::format::frame::may_be_extent;
+use crate::format::ring::{pages_for, BlockSpec, Proof, Ring, BLOCK_HEADER, PAGE};
 use crate::ids::PartitionId;
-use crate::log::format::frame::may_be_extent;
-use crate::log::format::ring::{pages_for, BlockSpec, Proof, Ring, BLOCK_HEADER, PAGE};
 use crate::log::Position;
 use crate::storage::replicas::Requester;
 use crate::time::Instant;

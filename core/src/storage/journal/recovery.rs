@@ -10,16 +10,16 @@ use bytes::Bytes;
 
 use super::file::owner;
 use crate::codec::{Form, Malformed, Reader};
-use crate::contract::{DiskAction, HaltCause, NeighbourMessage, Note};
+use crate::contract::{DiskAction, HaltCause, ShardEvent, ShardMessage};
 use crate::disk::{DiskDone, DiskRequest, DiskResult};
+use crate::format::checkpoint::{Entry, Tombstone, CHECKPOINT_HEADER};
+use crate::format::frame::{Frame, JournalRecord};
+use crate::format::pieces::Pieces;
+use crate::format::ring::{Extent, Proof, PAGE};
+use crate::format::ring_scan::{is_foreign, scan_journal, Recovered};
 use crate::ids::PartitionId;
-use crate::log::format::checkpoint::{Entry, Tombstone, CHECKPOINT_HEADER};
-use crate::log::format::frame::{Frame, JournalRecord};
-use crate::log::format::pieces::Pieces;
-use crate::log::format::ring::{Extent, Proof, PAGE};
-use crate::log::format::ring_scan::{is_foreign, scan_journal, Recovered};
+use crate::image::TopicConfig;
 use crate::log::Log;
-use crate::metadata::TopicConfig;
 use crate::storage::checkpoint::checkpoint_path;
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::lifecycle::Stage;
@@ -210,10 +210,10 @@ impl Storage {
         let blocks = recovered.torn;
         turn.out
             .notes
-            .extend(recovered.unsynced_acks.then_some(Note::LossyRestart));
+            .extend(recovered.unsynced_acks.then_some(ShardEvent::LossyRestart));
         turn.out
             .notes
-            .extend((blocks > 0).then_some(Note::TornTail { blocks }));
+            .extend((blocks > 0).then_some(ShardEvent::TornTail { blocks }));
         self.journal.attach(recovered.ring, self.draws.number());
         self.checkpoints.resume(recovered.proof);
         // Partitions that have frames but neither a manifest nor a `Create` frame. Each must have been dropped.
@@ -345,9 +345,9 @@ impl Storage {
         let holds = !self.replicas.is_empty();
         let known = self.replicas.logs().map(Log::topic_seen_at);
         let seen = known.filter(|seen| *seen < i64::MAX).max().unwrap_or(-1);
-        turn.tell(
+        turn.send_to_shard(
             turn.config.quorum(),
-            NeighbourMessage::Opened { fresh, holds, seen },
+            ShardMessage::Opened { fresh, holds, seen },
         );
     }
 }

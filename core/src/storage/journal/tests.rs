@@ -1,7 +1,7 @@
 //! Tests of the journal's space accounting.
 
 use super::*;
-use crate::log::format::ring::FIRST_PAGE;
+use crate::format::ring::FIRST_PAGE;
 
 /// A journal of 64 pages whose needed blocks begin at a page, the next one to be written at another.
 fn journal(oldest: u64, next_page: u64) -> Journal {

@@ -8,10 +8,10 @@
 //! `Limits::through_bytes` on.
 
 use super::Change;
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::disk::DiskResult;
+use crate::format::ring::PAGE;
 use crate::ids::PartitionId;
-use crate::log::format::ring::PAGE;
 use crate::storage::disk_ops::DiskTask;
 use crate::storage::Storage;
 use crate::turn::Turn;
@@ -114,7 +114,7 @@ impl Storage {
         let bytes = self.journal.shrink(id, |to| log.extent_of(to));
         turn.out
             .notes
-            .extend((bytes > 0).then_some(Note::WrittenThrough { bytes }));
+            .extend((bytes > 0).then_some(ShardEvent::WrittenThrough { bytes }));
         self.consider_through(id);
         self.release_dropped(id);
     }

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::batch::{header_alone, verify};
+use crate::batch::{parse_bare_header, verify};
 use crate::config::Config;
 use crate::contract::peer::Copied;
 use crate::disk::{DiskRequest, DiskResult};
@@ -156,7 +156,8 @@ impl Repair {
         else {
             return;
         };
-        let end_of = |batch: &Bytes| header_alone(batch).map_or(i64::MAX, |it| it.next_offset());
+        let end_of =
+            |batch: &Bytes| parse_bare_header(batch).map_or(i64::MAX, |it| it.next_offset());
         let beyond = batches.split_off(batches.partition_point(|it| end_of(it) <= *end));
         if !beyond.is_empty() && batches.last().map(end_of) != Some(*end) {
             batches.push(log.closing_batch(*end));

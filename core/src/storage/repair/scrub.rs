@@ -3,7 +3,7 @@
 use super::rewrite::{Need, Repair};
 use super::{Cause, Check, Task, PAUSE_MS};
 use crate::contract::peer::{Copied, CopyWanted};
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::disk::{DiskRequest, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::{OffsetRange, Verified};
@@ -70,7 +70,7 @@ impl Storage {
         let faulty = self.replicas.faulty();
         let before = std::mem::take(&mut self.scrubber.faulty);
         turn.out.notes.extend(
-            (before.len() != faulty.len()).then_some(Note::FaultyLogs(faulty.len() as u64)),
+            (before.len() != faulty.len()).then_some(ShardEvent::FaultyLogs(faulty.len() as u64)),
         );
         for id in before
             .into_iter()
@@ -177,7 +177,7 @@ impl Storage {
             }
             Verified::Whole(_, batches) if cause == Cause::Round => {
                 let bytes = batches.iter().map(|it| it.len() as u64).sum();
-                turn.out.notes.push(Note::Scrubbed { bytes });
+                turn.out.notes.push(ShardEvent::Scrubbed { bytes });
             }
             Verified::Faulty(range) if range.to > start => {
                 self.mark_range(id, range, true);
@@ -190,7 +190,7 @@ impl Storage {
                     .log(&id)
                     .is_some_and(|it| it.faulty() != marks)
                 {
-                    turn.out.notes.push(Note::FaultyRange {
+                    turn.out.notes.push(ShardEvent::FaultyRange {
                         file: read.file().to_string(),
                     });
                     self.scrubber.sweep_soon(turn.now.mono);
@@ -230,9 +230,11 @@ impl Storage {
             Need::Disk(request) => self.scrub_disk(turn, id, request),
             Need::Overtaken => return self.end_repair(turn, id, &repair, None),
             Need::Swapped(old) => {
-                turn.out.notes.extend(old.iter().map(|it| Note::Repaired {
-                    file: log.segment_path(*it).to_string(),
-                }));
+                turn.out
+                    .notes
+                    .extend(old.iter().map(|it| ShardEvent::Repaired {
+                        file: log.segment_path(*it).to_string(),
+                    }));
                 self.scrubber.reported.remove(&id);
                 self.scrubber.sweep_soon(turn.now.mono);
                 return self.stage_swap(id, old);
@@ -255,7 +257,7 @@ impl Storage {
         if let Some(why) = failure.filter(|_| {
             self.scrubber.reported.insert(id) && !planted!(turn, UnrepairableNotReported)
         }) {
-            turn.out.notes.push(Note::CannotRepair {
+            turn.out.notes.push(ShardEvent::CannotRepair {
                 dir: log.dir().into(),
                 why,
             });

@@ -2,13 +2,12 @@
 
 use super::planted::{dir_without_topic_id, last_epoch_or, with_whole_name};
 use super::Released;
-use crate::contract::Note;
+use crate::contract::ShardEvent;
+use crate::format::frame::{JournalRecord, METADATA_DIR, TOPICS};
 use crate::ids::{NodeId, PartitionId};
-use crate::log::format::frame::{JournalRecord, METADATA_DIR, TOPICS};
+use crate::image::{Image, PartitionState, Record, RemoveTopicRecord, Topic, TopicConfig};
 use crate::log::Log;
-use crate::metadata::{
-    shard_of, Image, PartitionState, Record, RemoveTopicRecord, Topic, TopicConfig, METADATA,
-};
+use crate::metadata::{shard_of, METADATA};
 use crate::partition::{CommitRule, Leadership};
 use crate::storage::journal::Change;
 use crate::storage::Storage;
@@ -217,7 +216,7 @@ impl Storage {
         }) {
             turn.out
                 .notes
-                .extend(loss_since(log).map(|_| Note::DataLoss {
+                .extend(loss_since(log).map(|_| ShardEvent::DataLoss {
                     dir: log.dir().into(),
                     end: log.end(),
                 }));
@@ -323,7 +322,7 @@ impl Storage {
         }
         replica.quarantine();
         let dir = replica.log().dir().to_string();
-        turn.out.notes.push(Note::Quarantined { dir });
+        turn.out.notes.push(ShardEvent::Quarantined { dir });
     }
 
     fn drop_replica(&mut self, turn: &Turn, id: PartitionId) {

@@ -14,9 +14,9 @@ use std::ops::Bound;
 
 use index::{shift, Index, Summary};
 
-use crate::contract::Note;
+use crate::contract::ShardEvent;
+use crate::format::batch_index::BatchEntry;
 use crate::ids::PartitionId;
-use crate::log::format::batch_index::BatchEntry;
 use crate::log::Log;
 use crate::partition::{Replica, Watermark};
 use crate::turn::Turn;
@@ -266,7 +266,7 @@ impl Replicas {
         let entries = limits.row_bytes as usize / size_of::<BatchEntry>();
         let forgot = self.bound(entries, limits.producers as usize);
         if forgot && !std::mem::replace(&mut self.forgot_producers, true) {
-            turn.out.notes.push(Note::ProducersForgotten);
+            turn.out.notes.push(ShardEvent::ProducersForgotten);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Code that exists only for planted bugs.
 
+use crate::format::frame::TOPICS;
 use crate::ids::PartitionId;
-use crate::log::format::frame::TOPICS;
 use crate::log::Log;
 
 /// For `DirectoryNameWithoutTopicId`.

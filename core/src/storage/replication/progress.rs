@@ -4,8 +4,8 @@
 use crate::batch::{build_batch, place, BatchSpec};
 use crate::contract::peer::{AppendAge, Continuation};
 use crate::error_code::ErrorCode;
+use crate::format::frame::JournalRecord;
 use crate::ids::{NodeId, PartitionId};
-use crate::log::format::frame::JournalRecord;
 use crate::metadata::METADATA;
 use crate::partition::Watermark;
 use crate::storage::journal::Change;
@@ -117,7 +117,7 @@ impl Storage {
         let replica = self.replicas.get_mut(&id).filter(|it| it.is_follower());
         let log = replica.ok_or(ErrorCode::NotLeaderOrFollower)?.log_mut();
         let (kept, now_ms) = (log.committed_end(), turn.now.wall_ms);
-        if !(kept + 1..crate::log::format::frame::OFFSET_MAX).contains(&offset) {
+        if !(kept + 1..crate::format::frame::OFFSET_MAX).contains(&offset) {
             return Err(ErrorCode::OffsetOutOfRange);
         }
         let cut = log

@@ -10,8 +10,8 @@ mod moves;
 
 use std::collections::BTreeSet;
 
+use crate::format::checkpoint::Manifest;
 use crate::ids::{PartitionId, ShardId};
-use crate::log::format::checkpoint::Manifest;
 
 /// How many shards must run if `wanted` are configured and the journal directory holds these files. Every journal needs
 /// a shard, if only to be emptied. The quorum's shard is not counted.

@@ -1,10 +1,10 @@
 //! Sends partitions to their new shard, adopts those that arrive, and ends the shard for the reboot.
 
 use super::{Incoming, Outgoing, Reboot};
-use crate::contract::{DiskAction, Halt, HaltCause, NeighbourMessage};
+use crate::contract::{DiskAction, Halt, HaltCause, ShardMessage};
 use crate::disk::{DiskRequest, DiskResult, Path};
+use crate::format::checkpoint::Manifest;
 use crate::ids::{PartitionId, ShardId};
-use crate::log::format::checkpoint::Manifest;
 use crate::log::Log;
 use crate::metadata::shard_of;
 use crate::storage::disk_ops::DiskTask;
@@ -58,7 +58,7 @@ impl Storage {
         let awaits_removals = (is_unwanted || planted!(turn, FailedRemovalBlocksReshard))
             && self.cleanup.removals().count() > 0;
         if !awaits_removals && self.reshard.take_finished() {
-            turn.tell(turn.config.quorum(), NeighbourMessage::Rehomed);
+            turn.send_to_shard(turn.config.quorum(), ShardMessage::Rehomed);
         }
     }
 
@@ -72,9 +72,9 @@ impl Storage {
         outgoing.sent.insert(partition);
         let manifest = Box::new(log.manifest(true));
         let to = ShardId(shard_of(partition, turn.config.shards));
-        turn.tell(
+        turn.send_to_shard(
             to,
-            NeighbourMessage::Move {
+            ShardMessage::Move {
                 partition,
                 manifest,
             },
@@ -84,7 +84,7 @@ impl Storage {
     fn send_removals(&mut self, turn: &mut Turn) {
         for (partition, dir) in self.cleanup.removals_mut().hand_over() {
             let to = ShardId(shard_of(partition, turn.config.shards));
-            turn.tell(to, NeighbourMessage::MoveRemoval { partition, dir });
+            turn.send_to_shard(to, ShardMessage::MoveRemoval { partition, dir });
         }
     }
 
@@ -129,7 +129,7 @@ impl Storage {
         }
         if self.checkpoints.log().is_proved() || planted!(turn, ReshardDropsBeforeSync) {
             for (sender, partition) in std::mem::take(&mut self.reshard.unconfirmed) {
-                turn.tell(sender, NeighbourMessage::Moved { partition });
+                turn.send_to_shard(sender, ShardMessage::Moved { partition });
             }
         }
     }

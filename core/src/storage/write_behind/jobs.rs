@@ -1,6 +1,6 @@
 //! Starts write-behind jobs and orphan scans, and handles their completions and failures.
 
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::disk::{DiskError, DiskResult};
 use crate::ids::PartitionId;
 use crate::log::{Job, Log, OrphanScanStep};
@@ -40,7 +40,7 @@ impl Storage {
         }
         log.job_began(turn.now.mono);
         self.write_behind.jobs += 1;
-        (0..rolled).for_each(|_| turn.out.notes.push(Note::SegmentRolled));
+        (0..rolled).for_each(|_| turn.out.notes.push(ShardEvent::SegmentRolled));
         let job = JobId::of(log);
         for request in requests {
             self.ops.submit(turn, request, DiskTask::WriteBehind(job));
@@ -99,7 +99,7 @@ impl Storage {
         if error == DiskError::NoSpace {
             self.set_disk_full(turn, true);
         } else if self.set_failing(id, true) {
-            turn.out.notes.push(Note::CannotWrite { dir });
+            turn.out.notes.push(ShardEvent::CannotWrite { dir });
         }
     }
 
@@ -137,9 +137,9 @@ impl Storage {
         let full = full || self.checkpoints.log().is_refused();
         if std::mem::replace(&mut self.write_behind.is_disk_full, full) != full {
             turn.out.notes.push(if full {
-                Note::DiskFull
+                ShardEvent::DiskFull
             } else {
-                Note::DiskFullOver
+                ShardEvent::DiskFullOver
             });
         }
     }
@@ -201,7 +201,7 @@ impl Storage {
                 let dir = log.dir().to_string();
                 self.write_behind.jobs -= 1;
                 if aside.files > 0 {
-                    turn.out.notes.push(Note::SetAside { dir, aside });
+                    turn.out.notes.push(ShardEvent::SetAside { dir, aside });
                 }
                 self.release_dropped(job.partition);
                 // The round has waited for this job, so it joins even if others are already written.

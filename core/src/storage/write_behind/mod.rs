@@ -13,7 +13,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use super::disk_ops::{DiskOps, DiskTask, JobId};
 use super::journal::RETRY_AFTER_MS;
 use super::replicas::Replicas;
-use crate::contract::Note;
+use crate::contract::ShardEvent;
 use crate::disk::{DiskRequest, Path};
 use crate::ids::PartitionId;
 use crate::log::Log;
@@ -177,7 +177,7 @@ impl WriteBehind {
             .segments
             .saturating_sub(replicas.closed_segments());
         if !std::mem::replace(&mut self.is_at_segment_limit, left == 0) && left == 0 {
-            turn.out.notes.push(Note::SegmentsGrow);
+            turn.out.notes.push(ShardEvent::SegmentsGrow);
         }
         left
     }

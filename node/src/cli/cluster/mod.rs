@@ -9,7 +9,7 @@ mod why;
 use clap::{Args, Subcommand};
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
-use seedlog_core::metadata::{FEATURE, LEVEL};
+use seedlog_core::image::{FEATURE, LEVEL};
 use serde_json::json;
 
 use crate::cli::error::CommandError;

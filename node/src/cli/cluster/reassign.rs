@@ -10,7 +10,7 @@ use clap::{ArgGroup, Args};
 use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::NodeId;
-use seedlog_core::metadata::ThrottleKeys;
+use seedlog_core::image::ThrottleKeys;
 use serde_json::json;
 
 use super::plan::Plan;

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use seedlog_core::api::*;
 use seedlog_core::ids::NodeId;
-use seedlog_core::metadata::{DATA_LOSS, FEATURE};
+use seedlog_core::image::FEATURE;
+use seedlog_core::metadata::DATA_LOSS;
 use serde_json::{json, Value};
 
 use crate::cli::error::CommandError;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use clap::Args;
 use rustix::event::PollFlags;
 use seedlog_core::api::*;
-use seedlog_core::batch::{ATTRIBUTE_CONTROL, HEAD_LEN};
+use seedlog_core::batch::{ATTRIBUTE_CONTROL, HEADER_LEN};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
@@ -373,7 +373,7 @@ fn decoded(topic: &str, from: i64, part: &PartitionFetched) -> Result<Fetched, C
             // Skip transaction markers, and batches that compaction has emptied.
             continue;
         }
-        let inside = batch.slice(HEAD_LEN..);
+        let inside = batch.slice(HEADER_LEN..);
         let plain = plain(header.attributes, &inside, DECOMPRESSED_BYTES_MAX).map_err(|_| {
             let at = header.base_offset;
             ClientErrorKind::Malformed(format!(

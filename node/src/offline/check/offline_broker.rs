@@ -7,8 +7,8 @@ use std::mem;
 
 use seedlog_core::api::{Request, Response};
 use seedlog_core::config::Config;
-use seedlog_core::contract::{Effects, Halt, HaltCause, Input, Note};
-use seedlog_core::ids::{CallId, ConnId, ShardId};
+use seedlog_core::contract::{Effects, Halt, HaltCause, Input, ShardEvent};
+use seedlog_core::ids::{ConnId, RequestId, ShardId};
 use seedlog_core::shard::{shards_to_run, Shard};
 use seedlog_core::time::{Instant, Now};
 use seedlog_core::work;
@@ -106,7 +106,7 @@ impl OfflineBroker {
         self.calls += 1;
         let input = Input::Client {
             conn: CLIENT,
-            call: CallId(self.calls),
+            call: RequestId(self.calls),
             request,
             held: 0,
         };
@@ -222,7 +222,7 @@ impl OfflineBroker {
             self.response = Some(response);
         }
         for note in out.notes {
-            self.ready += usize::from(note == Note::Ready);
+            self.ready += usize::from(note == ShardEvent::Ready);
             self.log_lines
                 .extend(events::text(self.shards[usize::from(me.0)].config(), &note));
         }

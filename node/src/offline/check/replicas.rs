@@ -4,7 +4,7 @@
 //! already verified the batches in the journals.
 
 use bytes::Bytes;
-use seedlog_core::batch::header_alone;
+use seedlog_core::batch::parse_bare_header;
 use seedlog_core::log::{Found, Log, Walk};
 
 use super::overlay::Overlay;
@@ -14,7 +14,7 @@ use super::partitions::{Contents, Fault, READ_BYTES};
 pub fn read(log: &Log, disk: &mut Overlay) -> Contents {
     let (mut records, mut bytes) = (0, 0);
     let mut count = |batch: &Bytes| {
-        if let Ok(header) = header_alone(batch) {
+        if let Ok(header) = parse_bare_header(batch) {
             records += header.record_count as u64;
             bytes += header.size as u64;
         }

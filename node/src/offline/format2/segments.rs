@@ -8,7 +8,7 @@ use std::path::Path;
 
 use bytes::Buf;
 use rustix::fs::OFlags;
-use seedlog_core::batch::{crc_holds, header_alone, BatchHeader, HEAD_LEN};
+use seedlog_core::batch::{crc_holds, parse_bare_header, BatchHeader, HEADER_LEN};
 use seedlog_core::log::SegmentName;
 
 use super::error::ReadError;
@@ -151,14 +151,14 @@ impl<'a> SegmentReader<'a> {
             == crc32c::crc32c_append(self.owner, &entry[..ENTRY_LEN - 4])
             && (base, position) == (self.next, self.position)
             && (base + 1..=segment.end).contains(&next)
-            && (HEAD_LEN as u64..=segment.size - position).contains(&size.into());
+            && (HEADER_LEN as u64..=segment.size - position).contains(&size.into());
         if !is_valid {
             return Err(self.bad_entry());
         }
         self.buffer.resize(size as usize, 0);
         self.batches.fill(&mut self.buffer)?;
         (self.next, self.position, self.entry) = (next, position + u64::from(size), self.entry + 1);
-        let header = header_alone(&self.buffer).ok().filter(|header| {
+        let header = parse_bare_header(&self.buffer).ok().filter(|header| {
             (header.base_offset, header.next_offset(), header.size) == (base, next, size as usize)
                 && self.log.identity_checksum(header) == identity_checksum
         });

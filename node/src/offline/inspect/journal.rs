@@ -128,7 +128,7 @@ fn show_frames(out: &mut impl Write, payload: Vec<u8>) -> io::Result<bool> {
                 committed,
                 head: header,
                 ..
-            } => match batch::header_alone(&header) {
+            } => match batch::parse_bare_header(&header) {
                 Ok(header) => format!("Extent {} committed={committed}", describe_batch(&header)),
                 Err(why) => return writeln!(out, "  DAMAGED extent: {why:?}").map(|()| false),
             },

@@ -6,9 +6,9 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use bytes::Bytes;
-use seedlog_core::batch::{self, BatchHeader, HEAD_LEN};
+use seedlog_core::batch::{self, BatchHeader, HEADER_LEN};
 use seedlog_core::group;
-use seedlog_core::metadata::OFFSETS_TOPIC;
+use seedlog_core::image::OFFSETS_TOPIC;
 use seedlog_core::work::plain;
 use seedlog_net::records::{self, Record};
 
@@ -48,7 +48,7 @@ pub fn show(file: &File, path: &Path, with_records: bool) -> io::Result<u64> {
         if holds && with_records && header.record_count > 0 {
             let inside = plain(
                 header.attributes,
-                &bytes.slice(HEAD_LEN..),
+                &bytes.slice(HEADER_LEN..),
                 DECOMPRESSED_BYTES_MAX,
             )
             .ok();
@@ -83,9 +83,9 @@ fn batch_at(
     at: u64,
     left: u64,
 ) -> io::Result<Result<(BatchHeader, Bytes), batch::BatchError>> {
-    let mut bytes = vec![0; left.min(HEAD_LEN as u64) as usize];
+    let mut bytes = vec![0; left.min(HEADER_LEN as u64) as usize];
     file.read_exact_at(&mut bytes, at)?;
-    let header = match batch::header_alone(&bytes) {
+    let header = match batch::parse_bare_header(&bytes) {
         Ok(header) if header.size as u64 <= left => header,
         Ok(_) => return Ok(Err(batch::BatchError::Truncated)),
         Err(why) => return Ok(Err(why)),

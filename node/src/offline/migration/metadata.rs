@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use seedlog_core::batch::{build_batch, place, BatchHeader, BatchSpec};
-use seedlog_core::metadata::{
+use seedlog_core::image::{
     encode_records, ConfigEntry, Image, PartitionState, PartitionsRecord, ProducerIdsRecord,
     Record, RegisterBrokerRecord, TopicRecord,
 };

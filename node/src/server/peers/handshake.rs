@@ -12,7 +12,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use rustix::net::sockopt;
 use seedlog_core::codec::Malformed;
 use seedlog_core::ids::{NodeId, Uuid};
-use seedlog_net::peer::{frame_len, Hello, HEAD_LEN, HELLO_BYTES_MAX};
+use seedlog_net::peer::{frame_len, Hello, HEADER_LEN, HELLO_BYTES_MAX};
 use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -71,7 +71,7 @@ pub async fn read_frame(
     stream: &mut (impl AsyncRead + Unpin),
     max_bytes: usize,
 ) -> io::Result<Bytes> {
-    let mut header = [0; HEAD_LEN];
+    let mut header = [0; HEADER_LEN];
     stream.read_exact(&mut header).await?;
     let len = frame_len(&header, max_bytes).map_err(malformed)?;
     let mut frame = Vec::with_capacity(len).limit(len);

@@ -2,7 +2,7 @@
 
 /// An event for logs, metrics and the simulator's coverage counters.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Note {
+pub enum ShardEvent {
     /// Recovery is over; the shard serves.
     Ready,
     /// Another number of shards is wanted than before: partitions move to their new homes.

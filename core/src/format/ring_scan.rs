@@ -12,8 +12,8 @@ use super::ring::{
     BlockHeader, Owner, Proof, Ring, BLOCK_HEADER, FILE_HEADER, FILE_MAGIC, FILE_PRELUDE,
     FIRST_PAGE, FORMAT_VERSION, PAGE,
 };
+use super::JournalFault;
 use crate::codec::{Form, Malformed, Reader};
-use crate::contract::JournalFault;
 use crate::ids::Uuid;
 use crate::planted::Knobs;
 
@@ -439,9 +439,9 @@ fn assemble(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::frame::JournalRecord;
+    use crate::format::ring::{file_header, BlockSpec};
     use crate::ids::PartitionId;
-    use crate::log::format::frame::JournalRecord;
-    use crate::log::format::ring::{file_header, BlockSpec};
     use crate::planted::Bug;
 
     fn recover(file: &Pieces, owner: Owner, knobs: Knobs) -> Recovery {

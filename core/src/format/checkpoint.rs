@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::frame::{is_log_dir, OFFSET_MAX};
+use super::producer::Producer;
 use super::ring::PAGE;
+use super::segment::{OffsetRange, Segment, SegmentName};
 use crate::codec::{Form, Malformed, Reader, Wire, Writer};
 use crate::ids::{PartitionId, Uuid};
-use crate::log::producer::Producer;
-use crate::log::segment::{OffsetRange, Segment, SegmentName};
 use crate::schema;
 
 /// The magic number and the version of the file.

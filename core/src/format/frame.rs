@@ -6,15 +6,15 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::batch_index::BatchEntry;
-use crate::batch::{crc_over_records, BatchHeader, HEAD_LEN};
+use crate::batch::{crc_over_records, BatchHeader, HEADER_LEN};
 use crate::codec::{Form, Malformed, Reader, Wire};
 use crate::ids::{PartitionId, Uuid};
 
 /// The size of a frame header: kind, version, topic id, partition index, generation and body length.
-const HEADER_LEN: usize = 30;
+const FRAME_HEADER_LEN: usize = 30;
 /// The size of the first of [`batch_pieces`]: the frame header, two offsets, the identity checksum and the batch
 /// header.
-const BATCH_FRONT_LEN: usize = HEADER_LEN + 20 + HEAD_LEN;
+const BATCH_FRONT_LEN: usize = FRAME_HEADER_LEN + 20 + HEADER_LEN;
 /// Below this size, checksumming the records is faster than combining their batch's CRC.
 const COMBINED_FROM: usize = 4 << 10;
 /// A frame of another version, or of an unknown kind, refuses the start.
@@ -69,7 +69,7 @@ pub enum JournalRecord {
         committed: i64,
         /// As in `Batch`.
         seal: u32,
-        /// The batch header, of [`HEAD_LEN`] bytes.
+        /// The batch header, of [`HEADER_LEN`] bytes.
         head: Bytes,
     },
     /// The log starts at this offset.
@@ -115,7 +115,7 @@ pub fn identity_checksum(
 /// Encodes a frame header and these parts of the body. `more` bytes of the body follow in another piece.
 fn framed(kind: u8, partition: PartitionId, generation: u32, body: &[&[u8]], more: usize) -> Bytes {
     let len: usize = body.iter().map(|part| part.len()).sum();
-    let mut out = BytesMut::with_capacity(HEADER_LEN + len);
+    let mut out = BytesMut::with_capacity(FRAME_HEADER_LEN + len);
     out.put_slice(&[kind, VERSION]);
     out.put_slice(&partition.topic.0);
     out.put_u32(partition.index);
@@ -169,11 +169,11 @@ pub fn checksum(frames: &[Bytes]) -> u32 {
 }
 
 /// The batch header, if this piece begins a frame whose records are in the next piece.
-fn header_of_front(piece: &[u8]) -> Option<&[u8; HEAD_LEN]> {
-    let without_records = ((BATCH_FRONT_LEN - HEADER_LEN) as u32).to_be_bytes();
+fn header_of_front(piece: &[u8]) -> Option<&[u8; HEADER_LEN]> {
+    let without_records = ((BATCH_FRONT_LEN - FRAME_HEADER_LEN) as u32).to_be_bytes();
     let goes_on = piece.len() == BATCH_FRONT_LEN
         && piece[..2] == [2, VERSION]
-        && !piece[..HEADER_LEN].ends_with(&without_records);
+        && !piece[..FRAME_HEADER_LEN].ends_with(&without_records);
     piece.last_chunk().filter(|_| goes_on)
 }
 
@@ -272,7 +272,7 @@ impl Frame {
                 after: offset(body)?,
                 committed: offset(body)?,
                 seal: u32::read(body)?,
-                head: body.raw(HEAD_LEN)?,
+                head: body.raw(HEADER_LEN)?,
             },
             _ => return Err(Malformed("its kind is unknown")),
         };
@@ -384,7 +384,7 @@ mod tests {
                 ID,
                 &entry,
                 1,
-                &[batch.slice(..HEAD_LEN), batch.slice(HEAD_LEN..)],
+                &[batch.slice(..HEADER_LEN), batch.slice(HEADER_LEN..)],
             )
         };
         let [small, large] =
@@ -399,8 +399,8 @@ mod tests {
             .encode()]
         };
         // A client may send records that look like the front of a frame.
-        let disguised = [&small[..HEAD_LEN], &of(&large)[0]].concat().into();
-        let emptied = small.slice(..HEAD_LEN);
+        let disguised = [&small[..HEADER_LEN], &of(&large)[0]].concat().into();
+        let emptied = small.slice(..HEADER_LEN);
         let mut kinds =
             Vec::from_iter([&small, &large, &disguised, &emptied].map(|it| of(it).to_vec()));
         kinds.extend([
