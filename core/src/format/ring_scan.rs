@@ -416,11 +416,7 @@ fn assemble(
             slices: payload(file, header, *page).collect(),
         });
         let written_ms = header.written_ms;
-        let written_ms = if planted!(knobs, RecoveredBlocksLoseTime) {
-            0
-        } else {
-            written_ms
-        };
+        let written_ms = planted!(knobs, RecoveredBlocksLoseTime => 0, else written_ms);
         out.hold(header, *page, written_ms);
     }
     out.synced(chain.attested);

@@ -24,11 +24,7 @@ impl Log {
             return (requested, self.log_end);
         }
         let last = requested;
-        let last = if planted!(self, OldEpochLooksEmpty) {
-            last.saturating_sub(1)
-        } else {
-            last
-        };
+        let last = planted!(self, OldEpochLooksEmpty => last.saturating_sub(1), else last);
         let later = self.epochs.partition_point(|(epoch, _)| *epoch <= last);
         let end = self.epochs.get(later);
         let end = end.map_or(self.log_end, |(_, start)| *start);

@@ -121,11 +121,7 @@ impl Log {
             return 0;
         }
         let start = self.log_start;
-        let start = if planted!(self, KeepBatchEndingAtLogStart) {
-            start - 1
-        } else {
-            start
-        };
+        let start = planted!(self, KeepBatchEndingAtLogStart => start - 1, else start);
         self.tail.count_up_to(start)
     }
 

@@ -221,11 +221,7 @@ impl Log {
     ) -> bool {
         let owner = Owner::of(self.cluster, self.id);
         let read = decode_entries(owner, bytes);
-        let read = if planted!(self, IgnoreIndexChecksum) {
-            decode_unchecked(bytes)
-        } else {
-            read
-        };
+        let read = planted!(self, IgnoreIndexChecksum => decode_unchecked(bytes), else read);
         let Some(entries) = page
             .valid_entries(&read, wanted)
             .filter(|_| self.is_listed(page.segment) || planted!(self, KeepIndexOfReplacedSegment))
@@ -325,11 +321,7 @@ impl Prefix<'_> {
     fn read_tail(&self, offset: i64, max_bytes: usize, whole: bool) -> Vec<Bytes> {
         let from = self.log.tail.count_up_to(offset);
         let end = self.end;
-        let end = if planted!(self.log, FetchAboveHighWatermark) {
-            i64::MAX
-        } else {
-            end
-        };
+        let end = planted!(self.log, FetchAboveHighWatermark => i64::MAX, else end);
         let mut takes = self.log.below(end).takes(max_bytes, whole);
         let batches = self.log.tail.range(from..).take_while(|it| takes(&it.row));
         batches.flat_map(|it| it.pieces.clone()).collect()
@@ -385,11 +377,7 @@ impl Prefix<'_> {
     pub fn locate_time(&self, timestamp: i64, from: &mut i64) -> TimeLookup {
         *from = self.log.log_start.max(*from);
         let at_least = timestamp;
-        let at_least = if planted!(self.log, TimestampLookupSkipsEqualSegment) {
-            at_least.saturating_add(1)
-        } else {
-            at_least
-        };
+        let at_least = planted!(self.log, TimestampLookupSkipsEqualSegment => at_least.saturating_add(1), else at_least);
         if planted!(self.log, TimestampLookupBelowLogStart)
             && self.log.job().is_some()
             && *from == self.log.log_start

@@ -165,15 +165,9 @@ impl Log {
     /// and all later ones.
     fn is_due(&self, footprint: &Footprint, bytes: u64, ages: &Ages) -> bool {
         let (_, mut limit) = self.config.retention();
-        if planted!(self, RetentionBytesDoubled) {
-            limit = limit.saturating_mul(2);
-        }
+        planted!(self, RetentionBytesDoubled => limit = limit.saturating_mul(2));
         let left = bytes.saturating_sub(footprint.size);
-        let left = if planted!(self, RetentionBytesDeletesTooMuch) {
-            bytes
-        } else {
-            left
-        };
+        let left = planted!(self, RetentionBytesDeletesTooMuch => bytes, else left);
         let old = self
             .expires_ms(footprint, ages)
             .is_some_and(|at| ages.now_ms > at);
@@ -184,9 +178,7 @@ impl Log {
     fn expires_ms(&self, footprint: &Footprint, ages: &Ages) -> Option<i64> {
         let now_ms = ages.now_ms;
         let (mut most_ms, _) = self.config.retention();
-        if planted!(self, RetentionMsTenfold) {
-            most_ms = most_ms.saturating_mul(10);
-        }
+        planted!(self, RetentionMsTenfold => most_ms = most_ms.saturating_mul(10));
         let time = match ages.trust {
             true => footprint.max_timestamp.max(0),
             false => {
@@ -197,11 +189,7 @@ impl Log {
                 let first = last.saturating_sub(self.config.segment_ms.max(0));
                 let begun = footprint.begun_ms.max(first);
                 let begun = begun.min(last);
-                let last = if planted!(self, RetentionFromSegmentStart) {
-                    begun
-                } else {
-                    last
-                };
+                let last = planted!(self, RetentionFromSegmentStart => begun, else last);
                 footprint.max_timestamp.clamp(begun, last)
             }
         };

@@ -270,9 +270,7 @@ fn unwritable() -> AppendError {
 /// Refuses a batch that can never fit into the journal or into a segment.
 fn check_size(turn: &Turn, log: &Log, bytes: usize) -> Result<(), AppendError> {
     if bytes as u64 > turn.config.batch_bytes_max() {
-        if planted!(turn, OversizedBatchIsRetriable) {
-            return Err(no_space());
-        }
+        planted!(turn, OversizedBatchIsRetriable => return Err(no_space()));
         let text =
             "the batch is larger than the journal can hold: an eighth of --journal-max-bytes";
         return Err(AppendError::of_request(ErrorCode::MessageTooLarge, text));

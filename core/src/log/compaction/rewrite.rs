@@ -108,12 +108,8 @@ impl Log {
     pub(crate) fn sync_rewritten(&self, name: SegmentName) -> DiskRequest {
         let mut files = vec![self.segment_path(name), self.index_path(name)];
         let mut dirs = vec![Path::from(self.dir())];
-        if planted!(self, CompactedSegmentNotSynced) {
-            files.remove(0);
-        }
-        if planted!(self, CompactedSegmentNameNotSynced) {
-            dirs.clear();
-        }
+        planted!(self, CompactedSegmentNotSynced => files.remove(0));
+        planted!(self, CompactedSegmentNameNotSynced => dirs.clear());
         DiskRequest::SyncMany { files, dirs }
     }
 
@@ -154,11 +150,7 @@ impl Log {
             self.persisted.segments_changed_from(new.base);
         }
         let cleaned_to = new.end.min(keys_to);
-        let cleaned_to = if planted!(self, UnmappedRangeCountsAsClean) {
-            new.end
-        } else {
-            cleaned_to
-        };
+        let cleaned_to = planted!(self, UnmappedRangeCountsAsClean => new.end, else cleaned_to);
         self.cleaner.cleaned_to = self.cleaner.cleaned_to.max(cleaned_to);
         self.segments.splice(from..from + old.len(), [new]);
         self.dropped.add_replaced(old);

@@ -43,11 +43,7 @@ impl Log {
     /// The frame of a tail batch: an extent if it was written through, and otherwise the whole batch.
     pub(in crate::log) fn frame_of(&self, batch: &TailBatch) -> [Bytes; 2] {
         let committed = self.committed.min(batch.row.next);
-        let committed = if planted!(self, RecoveredTailIsCommitted) {
-            batch.row.next
-        } else {
-            committed
-        };
+        let committed = planted!(self, RecoveredTailIsCommitted => batch.row.next, else committed);
         if batch.row.next > self.through_end() {
             return batch_pieces(self.id, &batch.row, committed, &batch.pieces);
         }
@@ -123,11 +119,8 @@ impl Log {
     /// Records that the tail up to `to` was carried into block `seq`.
     pub(crate) fn place_carried(&mut self, seq: u64, to: Position) {
         let carried = 0..self.tail.count_up_to(self.end_of(to));
-        let carried = if planted!(self, CarriedBatchInOldBlock) {
-            carried.end.min(1)..carried.end
-        } else {
-            carried
-        };
+        let carried =
+            planted!(self, CarriedBatchInOldBlock => carried.end.min(1)..carried.end, else carried);
         self.tail
             .range_mut(carried)
             .for_each(|batch| batch.seq = seq);
@@ -137,9 +130,7 @@ impl Log {
     /// Advances the durable end.
     pub fn made_durable(&mut self, to: Position) {
         self.durable_end = self.durable_end.max(self.end_of(to));
-        if planted!(self, DurableEndGoesBack) {
-            self.durable_end = to.end;
-        }
+        planted!(self, DurableEndGoesBack => self.durable_end = to.end);
     }
 
     /// Advances the end of the batches that count without a sync.

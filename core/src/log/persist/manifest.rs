@@ -18,11 +18,7 @@ impl Log {
             self.persisted.unchanged_below
         };
         let epochs_to = end.max(self.log_start);
-        let epochs_to = if planted!(self, ManifestOmitsEpochAtEnd) {
-            epochs_to - 1
-        } else {
-            epochs_to
-        };
+        let epochs_to = planted!(self, ManifestOmitsEpochAtEnd => epochs_to - 1, else epochs_to);
         let begun = |(_, start): &(i32, i64)| *start <= epochs_to;
         let (forgotten, producers) = self
             .producers
@@ -50,12 +46,8 @@ impl Log {
             forgotten,
             producers,
         };
-        if planted!(self, ManifestWrongGeneration) {
-            manifest.end_generation = self.generation;
-        }
-        if planted!(self, ManifestOmitsLogStart) {
-            manifest.log_start = from.min(self.log_start);
-        }
+        planted!(self, ManifestWrongGeneration => manifest.end_generation = self.generation);
+        planted!(self, ManifestOmitsLogStart => manifest.log_start = from.min(self.log_start));
         manifest
     }
 
@@ -71,11 +63,7 @@ impl Log {
         // The last segment may still grow.
         let last = self.synced_segments_from(0).next_back();
         let unchanged_below = last.map_or(0, |it| it.base);
-        let unchanged_below = if planted!(self, ManifestOmitsSegmentGrowth) {
-            last.map_or(0, |it| it.end)
-        } else {
-            unchanged_below
-        };
+        let unchanged_below = planted!(self, ManifestOmitsSegmentGrowth => last.map_or(0, |it| it.end), else unchanged_below);
         (
             self.persisted.checkpoint_file,
             self.persisted.unchanged_below,

@@ -136,9 +136,7 @@ impl Log {
         if !planted!(self, ReplaySkipsProducerTable) {
             self.rebuild_producers(now_ms);
         }
-        if planted!(self, StartForgetsProducers) {
-            *self.producers.table_mut() = Default::default();
-        }
+        planted!(self, StartForgetsProducers => *self.producers.table_mut() = Default::default());
         self.open_through();
         self.advance_committed(self.log_start.max(self.tail_start()));
         self.forget_reusable_names();

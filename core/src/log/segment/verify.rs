@@ -96,11 +96,7 @@ impl SegmentVerifier {
             }
             ColdRead::Data { rows: entries, .. } => {
                 let good = log.verify_batches(entries, &bytes);
-                let good = if planted!(log, ScrubberIgnoresIdentityChecksum) {
-                    batches_ignoring_identity(entries, &bytes)
-                } else {
-                    good
-                };
+                let good = planted!(log, ScrubberIgnoresIdentityChecksum => batches_ignoring_identity(entries, &bytes), else good);
                 let to = read.range(good.len().max(1)).to;
                 if !good.is_empty() {
                     (self.offset, self.failures) = (to, 0);

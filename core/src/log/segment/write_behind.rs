@@ -81,9 +81,7 @@ impl Log {
             entry.encode(owner, &mut gathered.index);
             gathered.data.extend(self.tail[at].pieces.iter().cloned());
             segment.add(&entry, at_ms, rows_per_page);
-            if planted!(self.knobs, SegmentMaxTimestampFromLastBatch) {
-                segment.max_timestamp = entry.max_timestamp;
-            }
+            planted!(self.knobs, SegmentMaxTimestampFromLastBatch => segment.max_timestamp = entry.max_timestamp);
             end = entry.next;
         }
         self.write_gathered(gathered, &mut requests, &mut files);
@@ -217,11 +215,7 @@ impl Log {
     /// The batches below `end` are synced in their segment, and leave the tail. A manifest must follow.
     pub fn job_done(&mut self, end: i64) {
         (self.writer.job, self.writer.before_job) = (None, None);
-        let end = if planted!(self, ManifestTakesOneOffsetMore) {
-            end + 1
-        } else {
-            end
-        };
+        let end = planted!(self, ManifestTakesOneOffsetMore => end + 1, else end);
         let count = self.tail.count_up_to(end);
         // Most readers are near the end, so the last index page stays cached.
         if let Some(base) = self
@@ -264,11 +258,7 @@ impl Log {
             .range(..count)
             .filter_map(TailBatch::producer_header);
         let end = last.next;
-        let end = if planted!(self, ManifestProducersAtLogEnd) {
-            self.log_end
-        } else {
-            end
-        };
+        let end = planted!(self, ManifestProducersAtLogEnd => self.log_end, else end);
         self.producers.table_mut().advance(headers, end);
         self.end_generation = last.generation;
         self.tail.remove_front(count);
@@ -294,9 +284,7 @@ impl Log {
     /// batches are still in the journal, and go to a new segment next time.
     pub fn job_failed(&mut self) {
         self.writer.job = None;
-        if planted!(self, FailedWriteBehindKeepsSegments) {
-            return;
-        }
+        planted!(self, FailedWriteBehindKeepsSegments => return);
         self.roll_back_job();
         // The log start may have passed the segment that the job kept: a manifest that lists it would
         // leave a gap before the tail.
@@ -352,9 +340,7 @@ impl Log {
     /// After recovery, leaves the dropped names from the tail's start on to the orphan scan. A later write-behind may
     /// have used such a name again, which cannot happen below the tail.
     pub(in crate::log) fn forget_reusable_names(&mut self) {
-        if planted!(self, SkipOrphanScanWithoutTail) {
-            self.writer.orphans_scanned = self.tail.is_empty();
-        }
+        planted!(self, SkipOrphanScanWithoutTail => self.writer.orphans_scanned = self.tail.is_empty());
         if !planted!(self, UnlinkReusedSegmentName) {
             self.dropped.spare_from(self.tail_start());
         }

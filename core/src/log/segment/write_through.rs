@@ -233,9 +233,7 @@ impl Log {
             position += u64::from(batch.row.size);
         }
         self.writer.through.cold_end = self.writer.through.end;
-        if planted!(self, ExtentHeaderTakenForBatch) {
-            self.writer.through.cold_end = 0;
-        }
+        planted!(self, ExtentHeaderTakenForBatch => self.writer.through.cold_end = 0);
     }
 
     /// Whether the first tail batch is written through and ends at or before `end`.

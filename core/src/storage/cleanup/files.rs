@@ -100,9 +100,7 @@ impl Unlinker {
         }
         let paths = |name: &SegmentName| [log.segment_path(*name), log.index_path(*name)];
         let mut files: Vec<Path> = names.iter().flat_map(paths).collect();
-        if planted!(turn, IndexOfDeletedSegmentStays) {
-            files.retain(|file| !file.ends_with(".seal"));
-        }
+        planted!(turn, IndexOfDeletedSegmentStays => files.retain(|file| !file.ends_with(".seal")));
         let active = Active {
             names,
             left: files.len(),

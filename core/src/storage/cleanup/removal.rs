@@ -61,11 +61,7 @@ impl Storage {
         self.cleanup.removals.insert(id, tombstone.clone(), false);
         let needed_seq = needed_seq.unwrap_or(u64::MAX).min(self.journal.open_seq());
         let entry = Entry::Tombstone(tombstone);
-        let entry = if planted!(turn, TombstoneNotCheckpointed) {
-            Entry::Removed
-        } else {
-            entry
-        };
+        let entry = planted!(turn, TombstoneNotCheckpointed => Entry::Removed, else entry);
         self.checkpoints.stage(id, &entry, Some(needed_seq));
     }
 

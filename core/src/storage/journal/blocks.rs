@@ -79,9 +79,7 @@ impl Storage {
             match (self.replicas.log_mut(id), *change) {
                 (Some(log), Change::Batches(to) | Change::Restarted(to)) => {
                     log.place_batches(seq, to);
-                    if planted!(turn, AckBeforeSync) {
-                        self.batches_durable(*id, to);
-                    }
+                    planted!(turn, AckBeforeSync => self.batches_durable(*id, to));
                 }
                 (Some(log), Change::Carried(to)) => log.place_carried(seq, to),
                 _ => {}
@@ -119,9 +117,7 @@ impl Storage {
         let Some(mut block) = self.journal.block_done() else {
             return;
         };
-        if planted!(turn, DurableEndGoesBack) {
-            block.changes.reverse();
-        }
+        planted!(turn, DurableEndGoesBack => block.changes.reverse());
         let error = result
             .err()
             .filter(|_| !planted!(turn, IgnoreJournalWriteError));
@@ -132,9 +128,7 @@ impl Storage {
         if !block.synced && !planted!(turn, UnsyncedBlockIsDurable) {
             return self.written_unsynced(turn, block.changes);
         }
-        if planted!(turn, JournalNeverReusesBlocks) {
-            block.tail = 0;
-        }
+        planted!(turn, JournalNeverReusesBlocks => block.tail = 0);
         self.journal.block_durable(block.seq, block.tail);
         self.checkpoints.proved(block.proof);
         self.journal.attest_at = Some(turn.now.mono.plus_millis(ATTEST_AFTER_MS));

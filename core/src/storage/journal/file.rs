@@ -119,9 +119,7 @@ impl Storage {
             .max(journal.ring().next_page() + journal.wanted_pages() + 1)
             .min(max);
         journal.growth.is_running = true;
-        if planted!(turn, RingGrowsBeforeFile) {
-            journal.ring.grown(wanted);
-        }
+        planted!(turn, RingGrowsBeforeFile => journal.ring.grown(wanted));
         let request = DiskRequest::Allocate {
             file: journal.path().clone(),
             len: wanted * PAGE,

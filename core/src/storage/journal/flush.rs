@@ -22,11 +22,7 @@ impl Storage {
                 Change::Batches(to) => self.replicas.log(id).map(|log| (log, to.end)),
                 _ => None,
             };
-            let log = if planted!(turn, FlushOneRecordLate) {
-                log.map(|(log, end)| (log, end - 1))
-            } else {
-                log
-            };
+            let log = planted!(turn, FlushOneRecordLate => log.map(|(log, end)| (log, end - 1)), else log);
             sync |= log.is_none_or(|(log, end)| log.must_sync(end));
             unsynced_acks |= log.is_some_and(|(log, _)| log.config().opts_out_of_syncing());
         }

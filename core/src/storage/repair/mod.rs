@@ -205,9 +205,7 @@ impl Scrubber {
             {
                 let bytes = read.index_bytes() + read.expected_bytes(0) as u64;
                 self.round_at = throttled_until(config, now, bytes.max(READ_BYTES_MIN));
-                if planted!(config, ScrubberUnthrottled) {
-                    self.round_at = now;
-                }
+                planted!(config, ScrubberUnthrottled => self.round_at = now);
                 self.round.0 = log.id();
                 return Some((
                     log.id(),

@@ -318,8 +318,6 @@ impl Storage {
             let why = format!("no other replica that answers can read offset {offset}");
             self.end_repair(turn, id, &repair, is_needed.then_some(why));
         }
-        if planted!(turn, DeleteUnrepairable) {
-            self.delete_segment_at(id, offset);
-        }
+        planted!(turn, DeleteUnrepairable => self.delete_segment_at(id, offset));
     }
 }

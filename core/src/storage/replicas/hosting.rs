@@ -146,16 +146,9 @@ impl Storage {
         }
         let name = topic.name();
         let dir = log_dir_of(name, id);
-        let dir = if planted!(turn, DirectoryNameWithoutTopicId) {
-            dir_without_topic_id(name, id)
-        } else {
-            dir
-        };
-        let dir = if planted!(turn, DirectoryNameNotShortened) {
-            with_whole_name(&log_dir_of("", id), name)
-        } else {
-            dir
-        };
+        let dir =
+            planted!(turn, DirectoryNameWithoutTopicId => dir_without_topic_id(name, id), else dir);
+        let dir = planted!(turn, DirectoryNameNotShortened => with_whole_name(&log_dir_of("", id), name), else dir);
         self.host(turn, id, dir, config);
         let Some(log) = self.replicas.log_mut(&id) else {
             return;
@@ -164,11 +157,8 @@ impl Storage {
             self.checkpoints.owe_manifest(id);
         }
         let epoch = state.leader_epoch;
-        let epoch = if planted!(turn, LeaderKeepsEpochAfterRestart) {
-            last_epoch_or(log, epoch)
-        } else {
-            epoch
-        };
+        let epoch =
+            planted!(turn, LeaderKeepsEpochAfterRestart => last_epoch_or(log, epoch), else epoch);
         if state.leader != me || (self.lifecycle.is_stopping() && !only) {
             return self.resign(id, epoch);
         }

@@ -86,11 +86,7 @@ impl FetchedBatches {
                 )));
             }
             let to = log.shared_end(diverging_epoch, diverging_end);
-            let to = if planted!(turn, TruncateToHighWatermark) {
-                committed
-            } else {
-                to
-            };
+            let to = planted!(turn, TruncateToHighWatermark => committed, else to);
             return self.truncate(turn, storage, to.max(committed));
         }
         if restart_at >= 0 {

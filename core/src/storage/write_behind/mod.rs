@@ -197,9 +197,7 @@ impl WriteBehind {
             let Some((mut files, dir)) = log.begin_sync() else {
                 continue;
             };
-            if planted!(turn, IndexNotSynced) {
-                files.retain(|file| !file.ends_with(".seal"));
-            }
+            planted!(turn, IndexNotSynced => files.retain(|file| !file.ends_with(".seal")));
             let mut separate = SyncGroup::default();
             let group = if self.is_failing(id) {
                 &mut separate
