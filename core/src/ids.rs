@@ -4,15 +4,15 @@
 pub use crate::legacy::ids::*;
 use std::fmt;
 
-/// A shard of one broker: the last one hosts the metadata quorum, and all before it partitions.
+/// A shard of one broker. The last one hosts the metadata log, and the others host partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardId(pub u16);
 
-/// A client connection, unique for the life of the broker process.
+/// A client connection, unique within one run of the broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId(pub u64);
 
-/// A request of one connection, in arrival order.
+/// A request's position on its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
@@ -29,7 +29,7 @@ pub struct WorkId(pub u64);
 pub struct NodeId(pub i32);
 
 impl NodeId {
-    /// Nobody.
+    /// No broker.
     pub const NONE: NodeId = NodeId(-1);
 }
 
@@ -71,7 +71,7 @@ impl fmt::Debug for Uuid {
     }
 }
 
-/// A partition by identity: names become this once, at the gateway.
+/// A partition, identified by its topic's id. The gateway resolves names to these.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionId {
     /// The topic's id.

@@ -8,15 +8,15 @@
 //! do not read can fill the rest. Large requests may fill only three quarters of a request pool, which leaves space for
 //! small ones.
 
-/// Bytes held of one kind.
+/// Counts the bytes of one kind of memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pool {
     max: u64,
     held: u64,
     kept_back: u64,
-    /// Takings of more than this are large, if there is a bound on what those hold.
+    /// In a request pool, a request above this size is large.
     large_from: Option<u64>,
-    /// Bytes that they hold.
+    /// The bytes that large requests hold.
     large: u64,
 }
 
@@ -32,7 +32,7 @@ impl Pool {
         }
     }
 
-    /// An empty pool of which a quarter is kept back.
+    /// An empty pool that reserves a quarter.
     pub fn of_responses(max: u64) -> Pool {
         Pool {
             kept_back: max / 4,
@@ -40,7 +40,7 @@ impl Pool {
         }
     }
 
-    /// An empty pool of which takings of more than so many bytes get three quarters.
+    /// An empty pool in which requests above `small` bytes get three quarters.
     pub fn of_requests(max: u64, small: u64) -> Pool {
         Pool {
             large_from: Some(small),
@@ -53,19 +53,18 @@ impl Pool {
         self.held
     }
 
-    /// Bytes that are still to be had. A large request that is larger than its part leaves the rest all the
-    /// same.
+    /// The free bytes. An oversized large request counts only with the large requests' share.
     pub fn available(&self) -> u64 {
         let large = self.large.min(self.max - self.kept_back);
         self.max.saturating_sub(self.held - self.large + large)
     }
 
-    /// True if there is any room.
+    /// Whether any byte is free.
     pub fn has_space(&self) -> bool {
         self.available() > 0
     }
 
-    /// Bytes that are still to be had without what is kept back; of requests, by large ones.
+    /// The free bytes outside the reserve. In a request pool, those that large requests may take.
     pub fn spare(&self) -> u64 {
         match self.large_from {
             Some(_) => (self.max - self.kept_back)
@@ -75,13 +74,12 @@ impl Pool {
         }
     }
 
-    /// True if less than a sixteenth is left, or only what is kept back or for small ones: who holds some of
-    /// it without moving must let go.
+    /// Whether at most a sixteenth is spare. Connections that hold some of it and stall are then closed.
     pub fn is_nearly_full(&self) -> bool {
         self.spare() <= self.max / 16
     }
 
-    /// This pool if it held so much, none of it large.
+    /// A copy of this pool that holds `held` bytes, none of them large.
     pub fn holding(&self, held: u64) -> Pool {
         Pool {
             held,
@@ -90,14 +88,13 @@ impl Pool {
         }
     }
 
-    /// Hold so much more.
+    /// Charges bytes to the pool.
     pub fn take(&mut self, bytes: u64) {
         self.held += bytes;
         self.large += self.as_large(bytes);
     }
 
-    /// Hold so much less. Panics if that was not held: a charge given back twice is one that is
-    /// missing elsewhere.
+    /// Releases bytes. Panics if they were not held, because a double release would hide a leak.
     pub fn give(&mut self, bytes: u64) {
         assert!(bytes <= self.held, "{bytes} given back of {}", self.held);
         self.held -= bytes;
@@ -115,23 +112,23 @@ impl Pool {
 /// A shard's pools.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pools {
-    /// Requests that arrived and are not decoded yet.
+    /// Requests that have arrived and are not decoded.
     pub frames: Pool,
     /// Produce requests.
     pub produces: Pool,
     /// All other requests.
     pub requests: Pool,
-    /// Fetches that wait for records.
+    /// Parked requests.
     pub parked: Pool,
     /// Records on their way to consumers.
     pub fetches: Pool,
-    /// All other answers on their way to clients: small ones.
+    /// Other responses on their way to clients, if they are small.
     pub replies: Pool,
-    /// Large ones, so that one of them, larger than the whole pool perhaps, keeps no small one waiting.
+    /// Large responses. One can exceed the whole pool, and must not hold up small ones.
     pub large_replies: Pool,
 }
 
-/// Kinds of answers, each with a pool: fetched records, small ones, large ones.
+/// The number of response classes, each with a pool: fetches, small responses and large responses.
 pub const LANES: usize = 3;
 
 impl Pools {

@@ -12,30 +12,29 @@ use crate::image::Image;
 use crate::planted::Knobs;
 use crate::time::{Instant, Now};
 
-/// No metadata.
+/// The image of a shard that has received no metadata yet.
 pub(crate) static NO_IMAGE: Image = Image::NONE;
 
-/// One call into a room. What it changes besides itself is what it says here.
+/// The context of one call into a component. Everything that the component does to others goes through it.
 pub struct Turn<'a> {
     /// The time of this turn.
     pub now: Now,
-    /// The shard's.
+    /// The shard's config.
     pub config: &'a Config,
-    /// Committed metadata in force on this shard; [`Image::NONE`] until the quorum has told.
+    /// The committed metadata; [`Image::NONE`] until the metadata shard has published it.
     pub image: &'a Image,
-    /// In a cluster, that counts as current until then (`quorum/lease.rs`).
+    /// In a cluster, the time until which the image counts as current (`quorum/lease.rs`).
     pub lease: Instant,
-    /// What the driver is asked for.
+    /// The effects for the driver.
     pub out: &'a mut Effects,
-    /// What this shard says to itself.
+    /// Messages from this shard to itself.
     pub mailbox: &'a mut VecDeque<ShardMessage>,
-    /// Number of the shard's next disk operation.
+    /// The number of the shard's next disk operation.
     pub next_op: &'a mut u64,
 }
 
 impl Turn<'_> {
-    /// Speak to a shard of this broker. What it says to itself is heard in order, and not from within
-    /// what it is doing.
+    /// Sends a message to a shard of this broker. One to this shard is queued, and handled after the current call.
     pub fn send_to_shard(&mut self, to: ShardId, message: ShardMessage) {
         match to == self.config.shard {
             true if planted!(self, OwnMessagesReversed) => self.mailbox.push_front(message),
@@ -47,7 +46,7 @@ impl Turn<'_> {
         }
     }
 
-    /// What a client is told of a partition that has no replica on this shard.
+    /// The error for a partition that has no replica on this shard.
     pub fn not_hosted(&self, id: PartitionId) -> ErrorCode {
         match self.image.partition(id) {
             Some(_) if !self.config.is_alone() => ErrorCode::NotLeaderOrFollower,
@@ -55,19 +54,19 @@ impl Turn<'_> {
         }
     }
 
-    /// Tell all shards the same, in order.
+    /// Sends a message to every shard of this broker, including this one.
     pub fn broadcast(&mut self, message: &ShardMessage) {
         for shard in 0..=self.config.running {
             self.send_to_shard(ShardId(shard), message.clone());
         }
     }
 
-    /// Send a datagram to a broker.
+    /// Sends a datagram to another broker.
     pub fn send(&mut self, from: Address, to: Address, message: PeerMessage) {
         self.out.peers.push(Datagram { from, to, message });
     }
 
-    /// Ask the disk for something.
+    /// Requests a disk operation.
     pub fn disk(&mut self, request: DiskRequest) -> OpId {
         let op = OpId(*self.next_op);
         *self.next_op += 1;
@@ -75,12 +74,12 @@ impl Turn<'_> {
         op
     }
 
-    /// There is metadata in force here.
+    /// Whether the shard has received the metadata.
     pub fn has_metadata(&self) -> bool {
         self.image.offset() >= 0
     }
 
-    /// Without one, another broker may lead what this one takes itself to, and configs may have changed.
+    /// Whether the shard holds a read lease. Without one, its leaderships and configs may be out of date.
     pub fn has_lease(&self) -> bool {
         self.config.is_alone() || self.now.mono < self.lease || planted!(self, NoReadLease)
     }

@@ -3,77 +3,76 @@
 /// An event for logs, metrics and the simulator's coverage counters.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ShardEvent {
-    /// Recovery is over; the shard serves.
+    /// Recovery is complete, and the shard serves clients.
     Ready,
-    /// Another number of shards is wanted than before: partitions move to their new homes.
+    /// The number of shards has changed, so partitions are moving between them.
     Resharding,
-    /// A segment was closed and a new one begun.
+    /// A log has closed a segment and started a new one.
     SegmentRolled,
-    /// A partition's files cannot be written; it is tried again, and told once.
+    /// A partition's files cannot be written. The shard retries, and reports this once.
     CannotWrite {
-        /// Its folder.
+        /// The partition's directory.
         dir: String,
     },
-    /// Files or the folder of a partition that are not needed any more cannot be removed; it is tried
-    /// again, and told once.
+    /// Obsolete files, or the directory of a deleted partition, cannot be removed. The shard retries, and reports this
+    /// once.
     CannotRemove {
-        /// The folder.
+        /// The directory.
         dir: String,
     },
-    /// No committed metadata knows this partition, and none says that its topic was deleted: it is kept
-    /// as it is, and not served.
+    /// The committed metadata neither lists this partition nor proves its deletion. The shard keeps it and does not
+    /// serve it.
     Quarantined {
-        /// Its folder.
+        /// The partition's directory.
         dir: String,
     },
-    /// A partition's folder holds files of segments that the journal does not list and has no copy of, as
-    /// if it were older than they are: they have other names and are kept. Told once in a life.
+    /// The shard has renamed and kept orphan segment files whose records it cannot account for. The journal may be
+    /// older than they are. Reported once per incarnation.
     SetAside {
-        /// The folder.
+        /// The partition's directory.
         dir: String,
-        /// Which, and how many stand there from before.
+        /// The files.
         aside: Aside,
     },
-    /// A partition's tail was carried forward in the journal.
+    /// The journal has carried a partition's tail forward.
     Carried,
     /// Batches were written through to their segment.
     WrittenThrough {
-        /// Of their records, which the journal is spared.
+        /// The bytes of records that bypassed the journal.
         bytes: u64,
     },
     /// Retention removed segments.
     Retained {
-        /// How many.
+        /// Their number.
         segments: u64,
     },
-    /// Compaction has replaced some segments by one.
+    /// Compaction has replaced some segments with one.
     Compacted,
-    /// A compaction has failed, and changed nothing; it is tried again, and told once.
+    /// A compaction has failed without changing anything. The shard retries, and reports this once.
     CannotCompact {
-        /// The partition's folder.
+        /// The partition's directory.
         dir: String,
-        /// Why, for people.
+        /// The reason, for the operator.
         why: String,
     },
-    /// A partition of `__consumer_offsets` cannot be loaded, and its groups are not served; it is tried again, and told
-    /// once.
+    /// A partition of `__consumer_offsets` cannot be loaded, so its groups are not served. The shard retries, and
+    /// reports this once.
     CannotLoad {
         /// The file and the reason.
         why: String,
     },
-    /// A duplicate batch was recognised and answered with its first offset.
+    /// The log has recognised a duplicate batch, and answered with the original's offset.
     DuplicateSequence,
     /// Recovery cut a torn tail off the journal.
     TornTail {
-        /// Blocks cut.
+        /// The number of blocks that were cut.
         blocks: u64,
     },
-    /// The last stop was not a clean one, and a topic had opted out of syncing: it may have lost
-    /// records that were acknowledged.
+    /// The last stop was unclean and a topic had opted out of syncing, so it may have lost acknowledged records.
     LossyRestart,
-    /// A stored range cannot be read and is marked faulty.
+    /// A stored range cannot be read, and is marked as damaged.
     FaultyRange {
-        /// File.
+        /// The file.
         file: String,
     },
     /// The scrubber has verified batches.
@@ -81,61 +80,62 @@ pub enum ShardEvent {
         /// Their bytes.
         bytes: u64,
     },
-    /// So many logs of a cluster's shard have a faulty range now.
+    /// The number of this shard's logs that have a damaged range, in a cluster.
     FaultyLogs(u64),
-    /// A faulty segment was replaced, with the help of peers.
+    /// A damaged segment was rebuilt from other replicas.
     Repaired {
         /// Its former file.
         file: String,
     },
-    /// A repair has failed, and changed nothing; it is tried again, and told once.
+    /// A repair has failed without changing anything. The shard retries, and reports this once.
     CannotRepair {
-        /// The partition's folder.
+        /// The partition's directory.
         dir: String,
-        /// Why, for people.
+        /// The reason, for the operator.
         why: String,
     },
-    /// There are so many segments that none are begun any more until some are removed: they grow beyond
-    /// `segment.bytes` and `segment.ms`, so that the list of them stays within `max.segments`.
+    /// The shard has reached `max.segments`. Segments now grow beyond `segment.bytes` and `segment.ms` instead of
+    /// rolling.
     SegmentsGrow,
-    /// More idempotent producers than `max.producers` have written here: the oldest are forgotten before they expire.
-    /// Told once in a life.
+    /// The shard has reached `max.producers`, and forgets the oldest producers before they expire. Reported once per
+    /// incarnation.
     ProducersForgotten,
-    /// This log is from before an unclean election, and is deleted.
+    /// The shard deletes a log that predates an unclean election.
     DataLoss {
-        /// Its folder.
+        /// The log's directory.
         dir: String,
-        /// Where it ended.
+        /// The log's end offset.
         end: i64,
     },
-    /// The disk is full: writes are refused.
+    /// The disk is full, and the shard refuses writes.
     DiskFull,
-    /// Space is back: writes are accepted again.
+    /// The disk has space again, and the shard accepts writes.
     DiskFullOver,
-    /// The metadata quorum has this leader now, as far as this broker knows.
+    /// The leader of the metadata quorum has changed, as far as this node knows.
     Controller {
-        /// `None` while it hears none.
+        /// `None` while no leader is known.
         leader: Option<crate::ids::NodeId>,
         /// The quorum's epoch.
         epoch: i32,
     },
-    /// This node listens for peers there, as far as this one knows.
+    /// This node has learned another node's peer address.
     PeerAddress {
         /// The node.
         node: crate::ids::NodeId,
         /// `HOST:PORT`.
         address: String,
     },
-    /// This node is of a cluster that was founded apart, under the same id. It is not listened to. Told once.
+    /// That node belongs to another cluster with the same id, and is ignored. Reported once.
     Foreign(crate::ids::NodeId),
-    /// These are the voters of the metadata quorum now.
+    /// The voters of the metadata quorum have changed to these.
     Voters(Vec<crate::ids::NodeId>),
-    /// The cluster knows a later start of this node than its folder does: it is a new replica, without a vote until it
-    /// is admitted again.
+    /// The data directory was restored from an older copy. The node is now a new replica, and has no vote until it is
+    /// admitted again.
     Restored,
-    /// This shard, or its disk, stands still, and the broker asks to be fenced; `None` once all go on again.
+    /// This shard or its disk has stalled, and the broker asks to be fenced. `None` once all shards make progress
+    /// again.
     Stalled(Option<crate::ids::ShardId>),
-    /// After [`super::Input::HandOver`]: it leads nothing any more, or there is nobody to see to that.
+    /// The reply to [`super::Input::HandOver`]: the broker leads nothing, or no controller can move its leaderships.
     HandedOver,
     /// This broker was started with a default for topics that differs from the cluster's value, which stays in force.
     SettingOverridden {
@@ -146,9 +146,9 @@ pub enum ShardEvent {
         /// The cluster's value.
         in_force: String,
     },
-    /// A follower cannot go on with its leader's log, or a leader cannot read what a follower lacks.
+    /// A follower cannot continue from its leader's log, or a leader cannot read the batches that a follower lacks.
     CannotReplicate {
-        /// The partition's folder, and the reason.
+        /// The partition's directory, and the reason.
         why: String,
     },
     /// The cluster's feature level is too low for named listeners: other brokers know only this broker's first.
@@ -158,12 +158,12 @@ pub enum ShardEvent {
     Unrepairable,
 }
 
-/// Files that stand aside in a folder.
+/// The orphan files that are set aside in a directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Aside {
-    /// The names of those that were set aside now.
+    /// The names of the files that this scan has set aside.
     pub now: Vec<String>,
-    /// How many there are in all.
+    /// The number of all such files in the directory.
     pub files: u64,
     /// Their bytes.
     pub bytes: u64,

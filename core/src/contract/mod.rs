@@ -21,7 +21,7 @@ use crate::disk::{DiskOp, DiskResult};
 use crate::ids::{ConnId, NodeId, OpId, RequestId, ShardId, WorkId};
 use crate::work::{WorkJob, WorkResult};
 
-/// Everything that can make a shard work. Closed: no wildcard match on it.
+/// Everything that a driver can pass to a shard. The core matches on it without a wildcard.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum Input {
     /// A client connected.
@@ -29,76 +29,75 @@ pub enum Input {
         /// The connection.
         conn: ConnId,
     },
-    /// So many bytes of this connection have arrived and are not decoded: 0 when none is left. Told
-    /// when that or the other changes.
+    /// Reports the bytes of a connection that have arrived and are not decoded. The driver sends it whenever `bytes` or
+    /// `whole` changes.
     Receiving {
         /// The connection.
         conn: ConnId,
-        /// Bytes.
+        /// The undecoded bytes; 0 when none are left.
         bytes: u64,
-        /// A whole request stands first among them. It waits for room, not for its client.
+        /// They start with a complete request, which waits for memory and not for its client.
         whole: bool,
     },
     /// A client's request.
     Client {
         /// The connection.
         conn: ConnId,
-        /// The request's place on its connection.
+        /// The request's position on its connection.
         call: RequestId,
-        /// What it asks.
+        /// The decoded request.
         request: Request,
-        /// Bytes that it takes in memory: its frame and what was made of it.
+        /// The memory that it holds: its frame and its decoded form.
         held: u64,
     },
-    /// The socket took so much of what was answered, counted as [`Response::held_bytes`]: all of an
-    /// answer once its last byte is gone.
+    /// The socket has taken responses. A response counts with its [`Response::held_bytes`] once its last byte has left.
     Sent {
         /// The connection.
         conn: ConnId,
-        /// Bytes.
+        /// The bytes to release.
         bytes: u64,
     },
-    /// The client has closed its side: what it sent before is still done, but no Fetch of it parks.
+    /// The client has closed its side. Its earlier requests still run, but its fetches do not park.
     Leaving {
         /// The connection.
         conn: ConnId,
     },
-    /// The connection is gone: its parked calls are cancelled. What it sent before and was not begun
-    /// yet is dropped, but for records: a producer that waits for no answer may leave after the last.
+    /// The connection is closed. Its parked requests are cancelled, and its queued ones dropped. Queued Produce
+    /// requests still run, because a producer with acks=0 may close after its last batch.
     Hangup {
         /// The connection.
         conn: ConnId,
     },
-    /// Another shard of this broker speaks: lossless, in order per pair.
+    /// A message from another shard of this broker. Messages between two shards are never lost or reordered.
     Neighbour {
         /// The sender.
         from: ShardId,
-        /// What it says.
+        /// The message.
         message: ShardMessage,
     },
-    /// A disk operation ended.
+    /// A disk operation has completed.
     Disk {
-        /// Which.
+        /// The operation.
         op: OpId,
-        /// How.
+        /// Its result.
         result: DiskResult,
     },
     /// A CPU job is done.
     Work {
-        /// Which.
+        /// The job.
         id: WorkId,
-        /// What came out.
+        /// Its result.
         result: WorkResult,
     },
-    /// The operator asked for a clean stop: flush, answer parked calls, then halt cleanly.
+    /// Starts a clean stop: the shard responds to parked requests, flushes, and halts.
     Shutdown,
-    /// For the quorum's shard in a cluster: a controlled shutdown. Other brokers are to lead what this one does, which
-    /// goes on answering. [`ShardEvent::HandedOver`] follows, and [`Input::Shutdown`] is to follow that.
+    /// Starts a controlled shutdown, on the metadata shard of a cluster. The broker keeps serving while its leaderships
+    /// move away. [`ShardEvent::HandedOver`] follows, and the driver then sends [`Input::Shutdown`].
     HandOver,
-    /// Another broker speaks, or seems to: see [`peer::Datagram::receiver`].
+    /// A datagram from another broker. [`peer::Datagram::receiver`] names its shard.
     Peer(Box<peer::Datagram>),
-    /// For the quorum's shard: this broker's host refuses connections, so its process is most likely gone. It is only
-    /// a hint that saves waiting for its silence: it may be wrong, late, or never come.
+    /// A hint for the metadata shard that this node refuses connections, so its process is probably gone. It saves
+    /// waiting for a timeout, and may be wrong, late or missing.
     PeerLost(NodeId),
     /// A client connected to one of the listeners of [`crate::shard::Shard::boot_with_listeners`].
     /// [`Input::Connect`] is the same for the first.
@@ -110,29 +109,29 @@ pub enum Input {
     },
 }
 
-/// What a turn asks of the driver, one list per lane. There is no order between lanes.
+/// The outputs of a shard, which the driver must carry out. There is no order between the lists.
 #[derive(Clone, Debug, Default, PartialEq, Hash)]
 pub struct Effects {
     /// Disk operations, in issue order.
     pub disk: Vec<DiskOp>,
-    /// CPU jobs, to be done in any order.
+    /// CPU jobs, which may run in any order.
     pub work: Vec<WorkJob>,
-    /// Answers to clients.
+    /// Responses to clients.
     pub replies: Vec<(ConnId, RequestId, Response)>,
-    /// Connections to close. The core has forgotten them; their Hangup may still come.
+    /// Connections to close. The core has forgotten them, and ignores a later [`Input::Hangup`].
     pub closes: Vec<(ConnId, CloseReason)>,
     /// Messages to other shards of this broker, in order per receiver.
     pub neighbours: Vec<(ShardId, ShardMessage)>,
-    /// Datagrams for brokers. A driver that has no room for one drops it.
+    /// Datagrams for other brokers. The driver may drop one that it cannot buffer.
     pub peers: Vec<peer::Datagram>,
-    /// Things worth telling an operator or a test.
+    /// Events for the operator's log, for metrics and for tests.
     pub notes: Vec<ShardEvent>,
-    /// This shard is over; one shard's halt is the broker's.
+    /// Set when the shard has stopped. One shard's halt ends the broker.
     pub halt: Option<Halt>,
 }
 
 impl Effects {
-    /// Forget everything, keeping the room.
+    /// Empties all lists, and keeps their capacity.
     pub fn clear(&mut self) {
         self.disk.clear();
         self.work.clear();
@@ -148,19 +147,19 @@ impl Effects {
 /// Why a connection is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CloseReason {
-    /// A Produce with acks=0 failed: closing is all that tells its client (`KafkaApis.java`). Answers
-    /// that were given before go out first.
+    /// A request without a response has failed, such as a Produce with acks=0. Closing is the only way to tell the
+    /// client (`KafkaApis.java`). Earlier responses go out first.
     UnansweredFailure,
-    /// Nothing was heard or sent for `connections.max.idle.ms`.
+    /// Nothing was received or sent for `connections.max.idle.ms`.
     Idle,
-    /// A request that has begun does not go on.
+    /// A request has partly arrived, and the rest does not come.
     StalledRequest,
-    /// The client does not take its answers.
+    /// The client does not read its responses.
     StalledReader,
 }
 
 impl CloseReason {
-    /// Answers that wait for the socket still go out.
+    /// Whether the driver must send the waiting responses before it closes.
     pub fn is_graceful(self) -> bool {
         self == CloseReason::UnansweredFailure
     }
@@ -169,31 +168,30 @@ impl CloseReason {
 /// Why a shard stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Halt {
-    /// A clean stop that was asked for.
+    /// The shard has stopped cleanly, after [`Input::Shutdown`].
     Clean,
-    /// The partitions have moved to as many journals as there are to be shards: once every shard has
-    /// said so, boot them again, as many as are wanted.
+    /// Resharding is complete. Once every shard has halted so, the driver boots the wanted number of shards.
     Again,
     /// The shard cannot go on. The text is that of a [`HaltCause`], which `Shard::halt_cause` returns.
     Fatal(String),
 }
 
-/// How much more a shard will take, by what it is of, so that the driver stops reading and decoding in
-/// time. What is 0 waits; one piece more is taken while there is any.
+/// Backpressure for the driver: how many more bytes the shard accepts, by kind. While a budget is above 0, the driver
+/// may pass one more request of any size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadBudget {
-    /// Bytes that may arrive: with 0, only enough of a connection for a small request.
+    /// Bytes that the driver may read from sockets. At 0 it reads only enough for a small request per connection.
     pub frame_bytes: u64,
     /// Bytes of Produce requests.
     pub produce_bytes: u64,
     /// Bytes of other requests.
     pub request_bytes: u64,
-    /// The same two for requests that are not small ([`Limits::small_request_bytes`]).
+    /// The same two budgets for requests larger than [`crate::limits::Limits::small_request_bytes`].
     pub large_bytes: [u64; 2],
 }
 
 impl ReadBudget {
-    /// Room for such a request: a Produce or another, a small one or not.
+    /// The budget for a request of this kind and size.
     pub fn of(&self, produce: bool, small: bool) -> u64 {
         match (small, produce) {
             (false, _) => self.large_bytes[usize::from(!produce)],

@@ -11,194 +11,193 @@ use crate::format::checkpoint::Manifest;
 use crate::ids::{ConnId, PartitionId};
 use crate::image::Record;
 
-/// One shard to another: lossless, in order per pair.
+/// A message from one shard to another. It is never lost, and messages between two shards keep their order.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum ShardMessage {
-    /// Work on partitions of the receiver, or for the ledger. `token` is the asker's.
+    /// A request from a gateway, for the receiver's partitions, its controller or its group coordinator.
     Ask {
-        /// The asker's name for it.
+        /// The sender's token for the client's request.
         token: u64,
-        /// The client's connection: what it asks is done in order, and connections take turns.
+        /// The client's connection. Its requests run in order, and connections take turns.
         conn: ConnId,
-        /// Offset of the metadata that the asker acts on; the receiver catches up with it first.
+        /// The metadata offset that routed the request. The receiver waits until it has applied that.
         metadata: i64,
-        /// What is asked.
+        /// The request.
         ask: ShardRequest,
     },
-    /// The outcome of an [`ShardMessage::Ask`].
+    /// The response to a [`ShardMessage::Ask`].
     Answer {
-        /// The asker's name for it.
+        /// The token of the request.
         token: u64,
-        /// The outcome.
+        /// The response.
         answer: ShardResponse,
     },
-    /// A request about a group waits for other members, maybe for minutes.
+    /// A group request waits for other members, possibly for minutes.
     Parked {
-        /// The asker's name for it.
+        /// The token of the request.
         token: u64,
     },
-    /// A partition of a parked fetch moved.
+    /// A parked fetch may now have enough records.
     Wake {
-        /// The fetch.
+        /// The token of the fetch.
         token: u64,
     },
-    /// Nobody waits for this call any more: forget a fetch's interest, and begin no job for others.
+    /// The client no longer waits for this request. The receiver forgets it if it is a fetch, and starts no job for it.
     Cancel {
-        /// The call.
+        /// The token of the request.
         token: u64,
     },
-    /// This call has waited long enough, and others need its room: begin no heavy job for it.
+    /// Sheds a request that holds scarce memory: the receiver starts no heavy job for it.
     Hurry {
-        /// The call.
+        /// The token of the request.
         token: u64,
     },
-    /// From the quorum: the broker is new, so that a journal without a block may begin.
+    /// From the metadata shard: the broker is new, so an empty journal is no loss and may start.
     BeginJournal,
-    /// To the quorum: this shard's journal is open.
+    /// To the metadata shard: the sender has recovered its journal.
     Opened {
-        /// It has no block yet: it was just made, or its first start did not get further.
+        /// The journal has no block: it is new, or its first start ended early.
         fresh: bool,
-        /// It holds partitions.
+        /// The journal holds partitions.
         holds: bool,
-        /// The furthest metadata offset at which one of them was seen; -1 if none was.
+        /// The highest metadata offset at which one of their topics was seen, or -1.
         seen: i64,
     },
-    /// From the quorum: the metadata has gone back to this offset, so it cannot tell that a topic which was seen later
-    /// was deleted. [`ShardMessage::Opened`] answers once that is durable.
+    /// From the metadata shard: the metadata has gone back to this offset, so the absence of a topic that was seen
+    /// later does not prove its deletion. The receiver makes that durable, and replies with [`ShardMessage::Opened`].
     MetadataEnds {
-        /// The end of its log.
+        /// The end of the metadata log.
         offset: i64,
     },
-    /// From the quorum: committed metadata records; `first` resets the image.
+    /// From the metadata shard: newly committed metadata records.
     Published {
-        /// Start from nothing.
+        /// The records replace the whole image.
         first: bool,
-        /// Offset after these records.
+        /// The offset after these records.
         offset: i64,
         /// The records.
         records: Vec<Record>,
     },
-    /// From the quorum: partitions that are not at home move there.
+    /// From the metadata shard: reshard, by moving each partition to the shard that should host it.
     Rehome,
-    /// To the quorum: none is left here that is not at home.
+    /// To the metadata shard: the sender has no partition left to move.
     Rehomed,
     /// A partition moves to the receiver.
     Move {
-        /// Which.
+        /// The partition.
         partition: PartitionId,
-        /// All there is to know of it.
+        /// Its complete state.
         manifest: Box<Manifest>,
     },
-    /// The folder of a partition that is gone is the receiver's to remove.
+    /// The receiver takes over the removal of a deleted partition's directory.
     MoveRemoval {
-        /// Which.
+        /// The partition.
         partition: PartitionId,
-        /// The folder.
+        /// Its directory.
         dir: Path,
     },
-    /// The partition, or the removal, is durable in the other's journal.
+    /// The moved partition, or removal, is durable in the sender's journal.
     Moved {
-        /// Which.
+        /// The partition.
         partition: PartitionId,
     },
-    /// From the quorum: the metadata that was published is fresh enough to serve reads by until then. All shards of a
-    /// broker have one monotonic clock.
+    /// From the metadata shard: the read lease lasts until this time. All shards of a broker share one monotonic clock.
     Lease(crate::time::Instant),
-    /// To the quorum, for each of those: the journal block that is being written, if one is.
+    /// The reply to a lease: the journal block that the sender is writing, if any. It reveals a stalled disk.
     Attested(Option<u64>),
-    /// From the quorum: all are rehomed; the broker is booted again.
+    /// From the metadata shard: all shards have finished resharding, and the broker boots again.
     Reboot,
-    /// The broker stops, and this shard owes its clients no answer any more.
+    /// The broker is stopping, and the sender owes its clients no more responses.
     Drained,
-    /// To the quorum: metadata up to this offset is in force here.
+    /// To the metadata shard: the sender has applied the metadata up to an offset.
     Applied {
         /// The offset.
         offset: i64,
-        /// Partitions that are gone and whose folders wait here to be removed.
+        /// The number of its deleted partitions whose directories are not removed yet.
         removing: u64,
     },
-    /// This shard has no room to hear or answer a heartbeat, or has some again.
+    /// Whether the sender lacks the memory to receive or answer group heartbeats.
     Congested(bool),
-    /// A batch of the producer with this id was refused before any shard saw it, as for a topic that is not known yet.
+    /// A gateway refused a batch of this producer id before it reached a partition, for example for an unknown topic.
     Misdirected(i64),
 }
 
-/// What is asked.
+/// A request from a gateway to a shard.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum ShardRequest {
-    /// Things to do to partitions; `slot` names each in the asker's answer.
+    /// Operations on partitions of the receiver.
     Partitions {
-        /// (slot, partition, what).
+        /// Each operation with its slot in the client's response, and its partition.
         parts: Vec<(u32, PartitionId, PartitionRequest)>,
-        /// For a fetch: bytes in all.
+        /// The byte limit of a fetch.
         max_bytes: usize,
-        /// For a fetch that will wait: wake the asker once there are so many bytes for it, or nearly.
+        /// For a fetch that may park: the receiver wakes it once about so many bytes are available.
         interest: Option<u64>,
     },
-    /// For the metadata ledger.
+    /// An admin request for the controller.
     Admin(Box<Request>),
-    /// For the groups of this partition of `__consumer_offsets`. The asker keeps the request too.
+    /// A request for the coordinator of this partition of `__consumer_offsets`. The sender keeps a reference.
     Groups(PartitionId, Arc<Request>),
 }
 
-/// What to do to one partition.
+/// An operation on one partition.
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum PartitionRequest {
-    /// Append a batch.
+    /// Appends a batch.
     Produce(Bytes),
-    /// Read.
+    /// Reads batches.
     Fetch(PartitionFetch),
-    /// Find an offset.
+    /// Looks up an offset (ListOffsets).
     Offset(PartitionOffsetQuery),
-    /// Where an epoch ends: (current leader epoch, asked epoch).
+    /// Finds the end of an epoch: the client's current leader epoch, and the epoch that it asks about.
     Epoch(i32, i32),
-    /// Move the log start; -1 for the high watermark.
+    /// Moves the log start to this offset, or to the high watermark for -1 (DeleteRecords).
     Delete(i64),
-    /// Tell its size.
+    /// Reports the size of the log.
     Size,
-    /// Tell its producers.
+    /// Reports the active producers.
     Producers,
-    /// Tell how far it is, and what it waits for.
+    /// Reports the replica's status: its offsets, and what holds back its high watermark.
     Standing,
 }
 
-/// The outcome for one partition.
+/// The result of a [`PartitionRequest`].
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum PartitionResult {
-    /// Of a produce.
+    /// The result of an append.
     Produced(PartitionProduced),
-    /// Of a fetch.
+    /// The result of a read.
     Fetched(PartitionFetched),
-    /// Of an offset query.
+    /// The offset that was looked up.
     Offset(PartitionOffset),
-    /// Of an epoch query.
+    /// The end of an epoch.
     Epoch(EpochEnd),
-    /// Of a delete: (index, low watermark, outcome).
+    /// The result of DeleteRecords: the partition index, the low watermark and the error.
     Deleted(i32, i64, ErrorCode),
-    /// Of a question about its size.
+    /// The size of the log.
     Size(Result<PartitionSize, ErrorCode>),
-    /// Of one about its producers.
+    /// The active producers.
     Producers(PartitionProducers),
-    /// Of one about how far it is.
+    /// The replica's status.
     Standing(Box<DescribedQuorum>),
 }
 
-// One request may have 100,000 of them, in several places at once: 24 bytes more cost 13 MiB.
+// One request can have 100,000 results, in several places at once: 24 bytes more would cost 13 MiB.
 const _: () = assert!(size_of::<PartitionResult>() <= 104);
 
-/// The outcome of an [`ShardRequest`].
+/// The response to a [`ShardRequest`].
 #[derive(Clone, Debug, PartialEq, Hash)]
 pub enum ShardResponse {
-    /// Per slot.
+    /// The result for each slot.
     Partitions(Vec<(u32, PartitionResult)>),
-    /// From the ledger.
+    /// The controller's response.
     Admin(Response),
-    /// From the groups of the partition with this index: their answer, or the error that is all of it.
+    /// The index of the coordinator's partition, and its response or the error for the whole request.
     Groups(u32, Result<Response, ErrorCode>),
 }
 
 impl PartitionResult {
-    /// Bytes that count towards what a fetch waits for.
+    /// The bytes that count towards a fetch's `min_bytes`.
     pub(crate) fn counted_bytes(&self) -> u64 {
         match self {
             PartitionResult::Fetched(part) => part.bytes() as u64 + u64::from(part.unread),
@@ -206,7 +205,7 @@ impl PartitionResult {
         }
     }
 
-    /// The outcome.
+    /// The partition's error code.
     pub fn error(&self) -> ErrorCode {
         match self {
             PartitionResult::Produced(part) => part.error,
@@ -222,7 +221,7 @@ impl PartitionResult {
 }
 
 impl PartitionRequest {
-    /// This broker answers it only if it leads.
+    /// Whether only the leader may serve this operation.
     pub fn needs_leader(&self, me: crate::ids::NodeId) -> bool {
         match self {
             PartitionRequest::Fetch(it) => it.follower != Some(me),
@@ -233,7 +232,7 @@ impl PartitionRequest {
         }
     }
 
-    /// The outcome that is this error and nothing else.
+    /// Builds the result of this operation for an error.
     pub fn failed(&self, index: i32, error: ErrorCode, text: Option<&str>) -> PartitionResult {
         match self {
             PartitionRequest::Produce(_) => PartitionResult::Produced(PartitionProduced {

@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seal_names_its_place() {
+    fn an_identity_checksum_depends_on_the_position() {
         let head =
             parse_header(&build_batch(BatchSpec::plain(1), &[(None, b"a")])).expect("a head");
         let cluster = Uuid([1; 16]);

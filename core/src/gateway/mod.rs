@@ -52,7 +52,7 @@ struct Timeouts {
     /// When each connection is next checked.
     deadlines: Timers<ConnId>,
     /// When the next stalled holder of a nearly full pool is closed.
-    pressed_until: Option<Instant>,
+    pressure_check_at: Option<Instant>,
     /// When the next turn is due, but no earlier than the last one.
     awaited: Option<Instant>,
     /// The end of the grace period after a long pause.
@@ -88,7 +88,7 @@ impl Gateway {
             work: WorkList::default(),
             timeouts: Timeouts {
                 deadlines: Timers::default(),
-                pressed_until: None,
+                pressure_check_at: None,
                 awaited: None,
                 sparing_until: Instant(0),
                 turned_at: Instant(0),
@@ -144,7 +144,7 @@ impl Gateway {
         let in_flight = self.request_deadlines.next();
         let conn = self.timeouts.deadlines.next();
         let [conn, pressed] =
-            [conn, self.timeouts.pressed_until].map(|at| at.map(|at| self.turn_for(at)));
+            [conn, self.timeouts.pressure_check_at].map(|at| at.map(|at| self.turn_for(at)));
         // A socket whose wait has passed needs no further turn.
         let to_come = |until: &Instant| *until > self.timeouts.turned_at;
         let sockets = drains.then(|| self.sockets_waited_for(limits).filter(to_come).min());

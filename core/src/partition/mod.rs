@@ -17,7 +17,7 @@ use crate::ids::NodeId;
 use crate::log::{Ages, AppendError, Appended, Log, Position, Prefix, Retention, ValidatedBatch};
 use role::Role;
 
-/// One replica. Log start <= high watermark <= log end, once it is open.
+/// One replica. Once it is open, log start <= high watermark <= log end.
 #[derive(Clone, Debug)]
 pub struct Replica {
     log: Log,
@@ -25,13 +25,13 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// A replica that is offline, and of whose log nothing counts as committed yet.
+    /// An offline replica, with nothing committed yet.
     pub fn new(log: Log) -> Replica {
         let role = Role::default();
         Replica { log, role }
     }
 
-    /// Its log, with what is not committed.
+    /// The whole log, including uncommitted batches.
     pub fn log(&self) -> &Log {
         &self.log
     }
@@ -40,7 +40,7 @@ impl Replica {
         &mut self.log
     }
 
-    /// What consumers may see of the log.
+    /// The part of the log that consumers may see.
     pub fn committed(&self) -> Prefix<'_> {
         self.log.below(self.high_watermark())
     }
@@ -50,12 +50,12 @@ impl Replica {
         self.role.high_watermark()
     }
 
-    /// The epoch in which this broker leads; -1 if it does not.
+    /// The epoch in which this broker leads, or -1.
     pub fn leader_epoch(&self) -> i32 {
         self.role.leads().map_or(-1, |(epoch, _)| epoch)
     }
 
-    /// Both.
+    /// The leader epoch and the high watermark.
     pub fn watermark(&self) -> Watermark {
         Watermark {
             epoch: self.leader_epoch(),
@@ -63,7 +63,7 @@ impl Replica {
         }
     }
 
-    /// It leads, and is not the only replica.
+    /// Whether it leads and the partition has other replicas.
     pub fn leads_others(&self) -> bool {
         self.role.leads().is_some_and(|(_, only)| !only)
     }
@@ -73,12 +73,12 @@ impl Replica {
         self.role.is_under_min_isr()
     }
 
-    /// Where its log ended when it began to lead; 0 if it does not.
+    /// The log end when this leadership began, or 0 on a follower.
     pub fn epoch_start(&self) -> i64 {
         self.role.progress().map_or(0, |it| it.0)
     }
 
-    /// The leader before this one may have told of a higher high watermark (KIP-207).
+    /// Whether the previous leader may have reported a higher high watermark (KIP-207).
     pub fn may_be_behind(&self) -> bool {
         self.leads_others() && self.high_watermark() < self.epoch_start()
     }
@@ -88,39 +88,44 @@ impl Replica {
         self.role.progress().map_or(&[], |it| it.1)
     }
 
-    /// This one is about to join the ISR, and counts until there is another partition epoch (Kafka's maximal ISR).
+    /// Counts a replica that is proposed for the ISR, until the partition epoch changes (Kafka's maximal ISR).
     pub(crate) fn count_in(&mut self, node: NodeId) {
         self.role.count_in(node);
     }
 
-    /// Another broker leads.
+    /// Whether another broker leads.
     pub fn is_follower(&self) -> bool {
         self.role.is_follower()
     }
 
-    /// No committed metadata knows it, and none says that it was deleted: it is kept and not served.
+    /// Whether the metadata neither lists the partition nor proves its deletion. It is then kept and not served.
     pub fn is_quarantined(&self) -> bool {
         self.role.is_quarantined()
     }
 
-    /// This broker leads from now on. True if the high watermark moved.
+    /// Makes this broker the leader. Returns whether the high watermark moved.
     pub(crate) fn lead(&mut self, leadership: Leadership) -> bool {
         self.log.set_cleaned_by_all((!leadership.only).then_some(0));
         self.role = std::mem::take(&mut self.role).lead(leadership, self.log.end());
         self.commit()
     }
 
-    /// Another broker leads in `epoch`.
+    /// Makes this broker a follower in `epoch`.
     pub(crate) fn follow(&mut self, epoch: i32) {
         self.log.set_cleaned_by_all(Some(0));
         self.role = std::mem::take(&mut self.role).follow(epoch);
     }
 
-    /// A follower tells its leader its durable end, or a leader its follower the high watermark; either only as far as
-    /// both logs are known to be the same. What is of another epoch is dropped. True if the high watermark moved.
-    pub(crate) fn heard(&mut self, from: NodeId, Watermark { epoch, offset }: Watermark) -> bool {
+    /// Takes a follower's durable end on a leader, or the leader's high watermark on a follower. Both count only as far
+    /// as the logs are verified to match, and only in the current epoch. Returns whether the high watermark moved.
+    pub(crate) fn receive_watermark(
+        &mut self,
+        from: NodeId,
+        Watermark { epoch, offset }: Watermark,
+    ) -> bool {
         let epoch = planted!(self.log, CountProgressOfOldEpoch => epoch.max(self.leader_epoch()), else epoch);
-        self.role.heard(from, epoch, offset.min(self.log.end()));
+        self.role
+            .receive_watermark(from, epoch, offset.min(self.log.end()));
         self.commit()
     }
 
@@ -135,13 +140,13 @@ impl Replica {
         self.role = std::mem::take(&mut self.role).quarantine();
     }
 
-    /// Everything below `end` is durable here. True if the high watermark moved.
+    /// Records that the log is durable below `end`. Returns whether the high watermark moved.
     pub(crate) fn made_durable(&mut self, end: Position) -> bool {
         self.log.made_durable(end);
         self.commit()
     }
 
-    /// Everything below `end` is written, and its topic opted out of waiting for a sync. True if the high
+    /// Records that the log is written below `end`, for a topic that opts out of syncing. Returns whether the high
     /// watermark moved.
     pub(crate) fn made_written(&mut self, end: Position) -> bool {
         self.log.made_written(end);
@@ -199,7 +204,7 @@ impl Replica {
         }
     }
 
-    /// What retention asks for now. The configs of a quarantined replica are not known, so all of it stays.
+    /// The deletions that retention wants now. A quarantined replica keeps everything, because its configs are unknown.
     pub(crate) fn retention(&self, ages: &Ages) -> Retention {
         match self.is_quarantined() {
             true => Retention::default(),
@@ -214,11 +219,11 @@ impl Replica {
             log.start() <= high_watermark,
             "{id:?}: log start above watermark"
         );
-        // What opted out of syncing may be seen before it is durable, up to `flush.messages` of it.
+        // A topic that opts out of syncing may expose up to `flush.messages` records that are not durable.
         let unsynced = high_watermark - log.durable_end();
         let allowed = match log.config().opts_out_of_syncing() {
             true => log.config().flush_messages - 1,
-            // Other voters may be a majority without this one.
+            // The other voters can form a majority without this one.
             false if self.role.rule() == CommitRule::Majority => log.end() - log.durable_end(),
             false => 0,
         };

@@ -13,35 +13,35 @@
 use crate::ids::NodeId;
 use crate::log::Log;
 
-/// Who must hold a record for it to be committed.
+/// The replicas that must hold a record before it is committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CommitRule {
-    /// Every in-sync replica: Kafka's partitions.
+    /// Every in-sync replica, as for Kafka's partitions.
     #[default]
     InSync,
-    /// Most voters, and a record of the leader's own epoch with it (Raft, section 5.4.2).
+    /// A majority of the voters, including a record of the leader's own epoch (Raft, section 5.4.2).
     Majority,
 }
 
-/// What a leader is told.
+/// The terms on which a replica leads.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
-    /// Its epoch.
+    /// The leader epoch.
     pub epoch: i32,
-    /// How it commits.
+    /// The commit rule.
     pub rule: CommitRule,
     /// The other in-sync replicas, or voters.
     pub others: Vec<NodeId>,
-    /// There is no other replica, in sync or not: nobody can have it cut off what it holds.
+    /// The partition has no other replica, in sync or not, so nothing can make this one truncate.
     pub only: bool,
-    /// Of the metadata that says so.
+    /// The partition epoch of the metadata that set these terms.
     pub partition_epoch: i32,
-    /// Nothing is committed: too few are in sync, or some that are not may be elected (KIP-966).
+    /// Nothing is committed, because too few replicas are in sync or the ELR is not empty (KIP-966).
     pub is_under_min_isr: bool,
 }
 
 impl Leadership {
-    /// Of the metadata of a broker that is alone.
+    /// The leadership of a standalone broker's metadata log.
     pub fn of_one_voter(epoch: i32) -> Leadership {
         Leadership {
             epoch,
@@ -59,7 +59,7 @@ enum State {
     Quarantined,
     Follower {
         epoch: i32,
-        /// The leader's high watermark, as far as this log is known to be the leader's.
+        /// The leader's high watermark, up to where this log is verified to match the leader's.
         verified: i64,
     },
     Leader {
@@ -67,9 +67,9 @@ enum State {
         only: bool,
         partition_epoch: i32,
         is_under_min_isr: bool,
-        /// The log's end when it began to lead.
+        /// The log end when this leadership began.
         start: i64,
-        /// Durable ends of the others who count.
+        /// The durable ends of the other replicas that count for a commit.
         progress: Vec<(NodeId, i64)>,
     },
 }
@@ -102,7 +102,7 @@ impl Role {
             } if same == epoch => (start, progress, Some(partition_epoch)),
             _ => (end, Vec::new(), None),
         };
-        // Else a proposal may yet be granted, and its replica counts on.
+        // In the same partition epoch, a pending proposal may still be granted, so its replica keeps counting.
         if was != Some(partition_epoch) {
             let known = |node| {
                 progress
@@ -141,7 +141,7 @@ impl Role {
         }
     }
 
-    /// Of a leader: where its epoch began, and the others who count.
+    /// For a leader: the start of its epoch, and the other replicas that count.
     pub fn progress(&self) -> Option<(i64, &[(NodeId, i64)])> {
         match &self.state {
             State::Leader {
@@ -166,7 +166,7 @@ impl Role {
         Role { state, ..self }
     }
 
-    /// The epoch in which it leads, and whether it is the only replica.
+    /// For a leader: its epoch, and whether it is the only replica.
     pub fn leads(&self) -> Option<(i32, bool)> {
         match self.state {
             State::Leader { epoch, only, .. } => Some((epoch, only)),
@@ -190,8 +190,8 @@ impl Role {
         self.high_watermark
     }
 
-    /// See [`Replica::heard`](super::Replica::heard).
-    pub fn heard(&mut self, from: NodeId, in_epoch: i32, offset: i64) {
+    /// See [`Replica::receive_watermark`](super::Replica::heard).
+    pub fn receive_watermark(&mut self, from: NodeId, in_epoch: i32, offset: i64) {
         match &mut self.state {
             State::Leader {
                 epoch, progress, ..
@@ -208,12 +208,12 @@ impl Role {
         }
     }
 
-    /// The commit rule: nothing else moves a high watermark. In every role it is at least where the log knows that it
-    /// was, so a start begins there. True if it moved; it never goes back.
+    /// The commit rule, and the only code that moves a high watermark. Returns whether it moved. It never goes back.
     ///
-    /// The only replica of a partition notes each batch as committed when it appends it ([`Leadership::only`],
-    /// `log/append.rs`), so that a start shows all that was acknowledged. For it that floor decides, and not the arms below.
-    /// The simulator's model states the rule once more (`sim/src/replicas/model.rs`).
+    /// In every role, the high watermark is at least the log's stored commit point, where a start begins. A partition's
+    /// only replica marks each batch as committed when it appends it ([`Leadership::only`]), so that a start shows
+    /// everything that was acknowledged. For that replica this floor decides, and not the arms below. The simulator's
+    /// model restates the rule (`sim/src/replicas/model.rs`).
     pub fn commit(&mut self, own: &Log) -> bool {
         let held = own.counted_end();
         let by_role = match (&self.state, self.rule) {

@@ -186,7 +186,7 @@ impl Controlling {
                     continue;
                 }
                 // What the journal still takes is needed for fences, and for what makes room.
-                None if view.is_unfit && moves_in_vain(view.image, &request) => refusal(
+                None if view.is_unhealthy && moves_in_vain(view.image, &request) => refusal(
                     ErrorCode::KafkaStorageError,
                     "the controller's disk is full or damaged",
                 ),

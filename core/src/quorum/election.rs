@@ -76,7 +76,7 @@ pub struct Stance {
     pub leader: NodeId,
     pub voted_for: NodeId,
     pub is_voter: bool,
-    pub is_unfit: bool,
+    pub is_unhealthy: bool,
     pub would_vote: bool,
 }
 
@@ -87,7 +87,7 @@ impl From<Stance> for Status {
             leader: it.leader,
             voted_for: it.voted_for,
             is_voter: it.is_voter,
-            is_unfit: it.is_unfit,
+            is_unfit: it.is_unhealthy,
             would_vote: it.would_vote,
             ..Status::default()
         }
@@ -197,11 +197,11 @@ impl Election {
 
     /// Its log has a faulty range, or its disk is full. It votes as before, as what it cannot read it still holds; but it
     /// stands after the others, and gives way to them.
-    pub fn set_unhealthy(&mut self, turn: &Turn, is_unfit: bool) {
+    pub fn set_unhealthy(&mut self, turn: &Turn, is_unhealthy: bool) {
         self.unhealthy_since = self
             .unhealthy_since
             .or(Some(turn.now.mono))
-            .filter(|_| is_unfit && !planted!(turn, UnhealthyControllerKeepsLeading));
+            .filter(|_| is_unhealthy && !planted!(turn, UnhealthyControllerKeepsLeading));
     }
 
     /// For a leader: another had better lead. Most repairs are over sooner than an election would be.
@@ -486,7 +486,7 @@ impl Election {
             leader: self.leader().map_or(NodeId::NONE, |it| it.node),
             voted_for: self.vote.voted_for,
             is_voter: self.vote.is_voter,
-            is_unfit: self.unhealthy_since.is_some(),
+            is_unhealthy: self.unhealthy_since.is_some(),
             would_vote: matches!(self.role, Role::Prospective { .. })
                 && self.peers.get(&to).is_some_and(may_lead),
         }

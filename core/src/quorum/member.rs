@@ -91,7 +91,7 @@ pub struct Member {
     foreigners: BTreeSet<NodeId>,
     stage: Stage,
     /// Its disk is full, or its log has a faulty range.
-    is_unfit: bool,
+    is_unhealthy: bool,
     /// While it is: a committed offset that it has not applied, and since when.
     lacks: Option<(i64, Instant)>,
     /// What each node was last told of the election, and when all are told again.
@@ -152,7 +152,7 @@ impl Member {
             addresses: BTreeMap::new(),
             foreigners: BTreeSet::new(),
             stage: Stage::Serving,
-            is_unfit: false,
+            is_unhealthy: false,
             lacks: None,
             sent: BTreeMap::new(),
             send_at: turn.now.mono,
@@ -294,11 +294,12 @@ impl Member {
     }
 
     /// See [`Election::set_unhealthy`].
-    pub fn set_unhealthy(&mut self, turn: &Turn, is_unfit: bool) {
-        self.is_unfit = is_unfit;
+    pub fn set_unhealthy(&mut self, turn: &Turn, is_unhealthy: bool) {
+        self.is_unhealthy = is_unhealthy;
         // A controller whose disk stands still cannot read for a voter that lags, and may need that one to commit.
         let is_stalled = self.lease.is_stalled() && !planted!(turn, StalledControllerKeepsLeading);
-        self.election.set_unhealthy(turn, is_unfit || is_stalled);
+        self.election
+            .set_unhealthy(turn, is_unhealthy || is_stalled);
         let leader = self
             .state
             .leader
@@ -307,7 +308,7 @@ impl Member {
         self.lacks = marks
             .into_iter()
             .flatten()
-            .find(|it| is_unfit && self.applied < it.0);
+            .find(|it| is_unhealthy && self.applied < it.0);
     }
 
     /// It cannot store or read the metadata, so its leaders know no partition epoch by which they could give way.
@@ -619,7 +620,7 @@ impl Member {
                 applied: self.applied,
             },
             committed: self.committed,
-            is_unfit: self.is_unfit,
+            is_unhealthy: self.is_unhealthy,
         };
         self.leads()
             .then(|| self.controlling.next_command(&view, space))?

@@ -29,7 +29,7 @@ pub struct View<'a> {
     /// The high watermark of the metadata log.
     pub committed: i64,
     /// The disk of that log is full or damaged.
-    pub is_unfit: bool,
+    pub is_unhealthy: bool,
 }
 
 impl View<'_> {

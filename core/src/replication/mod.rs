@@ -214,7 +214,7 @@ impl Replication {
     }
 
     /// Batches of a leader wait for room in the journal.
-    pub fn waits_for_room(&self) -> bool {
+    pub fn waits_for_journal_space(&self) -> bool {
         self.fetcher.unfinished() > 0
     }
 

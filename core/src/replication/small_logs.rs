@@ -93,7 +93,7 @@ impl SmallLogs {
         replica.lead(leadership);
         for (node, follower) in followers {
             if let Some(offset) = self.verified(follower, log, epoch) {
-                replica.heard(node, Watermark { epoch, offset });
+                replica.receive_watermark(node, Watermark { epoch, offset });
             }
         }
         replica

@@ -229,7 +229,7 @@ impl Shard {
         self.requests.first_blocked().next().is_some()
             || self.requests.first_batches().any(lacks)
             || self.groups_wait()
-            || self.replication.waits_for_room()
+            || self.replication.waits_for_journal_space()
     }
 
     /// Returns the admin queue and the class of batches whose first write now fits in the journal, if any.

@@ -75,7 +75,7 @@ impl Storage {
     /// Takes a follower's durable end or the leader's high watermark, each limited to the prefix that both logs are
     /// known to share. A watermark of another epoch is ignored.
     pub fn receive_watermark(&mut self, id: PartitionId, from: NodeId, watermark: Watermark) {
-        self.change_replica(id, |replica| replica.heard(from, watermark));
+        self.change_replica(id, |replica| replica.receive_watermark(from, watermark));
     }
 
     /// Records the start of the current leader epoch in the journal.

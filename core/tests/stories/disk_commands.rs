@@ -1,7 +1,7 @@
 //! The story commands that list, damage, save and restore the broker's files.
 
 use bytes::BytesMut;
-use seedlog_core::log::rows::{Owner, Row};
+use seedlog_core::format::batch_index::{BatchEntry, Owner};
 use seedlog_core::log::SegmentName;
 
 use super::Broker;
@@ -93,7 +93,7 @@ impl Broker {
         {
             let position = log.len() as u64;
             let owner = Owner::of(replica.log().cluster(), replica.log().id());
-            let row = Row {
+            let row = BatchEntry {
                 position,
                 ..batch.row
             };
@@ -103,7 +103,7 @@ impl Broker {
         let mut files = [
             (replica.log().segment_path(SegmentName::at(base)), log),
             (
-                replica.log().rows_path(SegmentName::at(base)),
+                replica.log().index_path(SegmentName::at(base)),
                 rows.to_vec(),
             ),
         ];

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{flock, FlockOperation};
 use rustix::io::Errno;
+use seedlog_core::format::frame::METADATA_DIR;
 use seedlog_core::ids::{NodeId, Uuid};
-use seedlog_core::log::frame::METADATA_DIR;
 use seedlog_core::shard::{shards_to_run, LOCAL_STORE};
 use tracing::Level;
 

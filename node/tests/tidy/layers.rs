@@ -49,7 +49,9 @@ fn circle(package: &str) -> Option<String> {
     let prefix = format!("{package}/src/");
     let files = sources(&prefix).into_iter();
     let modules = files.map(|(path, text)| (imports::module_of(&path[prefix.len()..]), text));
-    let modules = BTreeMap::from_iter(modules.filter(|(it, _)| !it.ends_with(&["tests".into()])));
+    // The old names point everywhere, and are re-exported everywhere.
+    let counts = |module: &[String]| !module.iter().any(|it| it == "tests" || it == "legacy");
+    let modules = BTreeMap::from_iter(modules.filter(|(it, _)| counts(it)));
     let names = Vec::from_iter(imports::circle(&modules)?.iter().map(|it| it.join("::")));
     Some(format!(
         "{package}: a circle of imports: {}",

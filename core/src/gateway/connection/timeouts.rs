@@ -112,26 +112,26 @@ impl Gateway {
         self.evict_blocking(turn);
         if self
             .timeouts
-            .pressed_until
+            .pressure_check_at
             .is_some_and(|at| at > turn.now.mono)
         {
             return;
         }
-        self.timeouts.pressed_until = None;
+        self.timeouts.pressure_check_at = None;
         let mut decodes = true;
         for held in Held::ALL {
             if matches!(held, Held::Request) && !decodes {
                 // The requests that waited for that memory are decoded first.
                 let most_ms = turn.config.limits.pressed_stall_ms;
                 let again = turn.now.mono.plus_millis(most_ms);
-                self.timeouts.pressed_until.get_or_insert(again);
+                self.timeouts.pressure_check_at.get_or_insert(again);
                 continue;
             }
-            while self.is_pressed(held) && self.close_stalled(turn, held) {
+            while self.is_scarce(held) && self.close_stalled(turn, held) {
                 if matches!(held, Held::Waiting { .. }) {
                     // Its requests release their memory before the next turn, which may be enough.
                     decodes = false;
-                    self.timeouts.pressed_until = Some(turn.now.mono);
+                    self.timeouts.pressure_check_at = Some(turn.now.mono);
                     break;
                 }
             }
@@ -139,7 +139,7 @@ impl Gateway {
     }
 
     /// Whether clients hold so much of this memory that a stalled one must be closed.
-    fn is_pressed(&self, held: Held) -> bool {
+    fn is_scarce(&self, held: Held) -> bool {
         let pool = self.pool_of(held);
         match held {
             // Reservations of running fetches do not count: they are large but brief.
@@ -203,9 +203,12 @@ impl Gateway {
             self.close(turn, conn, why);
             return true;
         }
-        let sooner = self.timeouts.pressed_until.is_none_or(|before| at < before);
+        let sooner = self
+            .timeouts
+            .pressure_check_at
+            .is_none_or(|before| at < before);
         if sooner {
-            self.timeouts.pressed_until = Some(at);
+            self.timeouts.pressure_check_at = Some(at);
         }
         false
     }

@@ -123,7 +123,7 @@ mod tests {
     use crate::ids::Uuid;
 
     #[test]
-    fn who_asked_take_turns() {
+    fn requests_take_turns() {
         let mut lookups = Lookups::default();
         let topic = Uuid([1; 16]);
         for (request, count) in [(3, 4), (5, 1), (9, 2)] {

@@ -135,13 +135,13 @@ impl OfflineBroker {
                     .log()
                     .to_drop()
                     .iter()
-                    .chain(replica.log().gone())
+                    .chain(replica.log().to_unlink())
                     .copied(),
             );
             let known = names.flat_map(|name| {
                 [
                     replica.log().segment_path(name),
-                    replica.log().rows_path(name),
+                    replica.log().index_path(name),
                 ]
             });
             let known: BTreeSet<_> = known.collect();

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use seedlog_core::batch::parse_bare_header;
-use seedlog_core::log::{Found, Log, Walk};
+use seedlog_core::log::{Log, SegmentVerifier, Verified};
 
 use super::overlay::Overlay;
 use super::partitions::{Contents, Fault, READ_BYTES};
@@ -20,12 +20,12 @@ pub fn read(log: &Log, disk: &mut Overlay) -> Contents {
         }
     };
     let mut faults: Vec<Fault> = Vec::new();
-    let mut walk = Walk::new(log.start(), READ_BYTES as u64);
+    let mut walk = SegmentVerifier::new(log.start(), READ_BYTES as u64);
     while let Some(read) = walk.next_read(log) {
         match walk.read_done(log, &read, disk.execute(&read.request())) {
-            Found::Nothing => {}
-            Found::Whole(_, batches) => batches.iter().for_each(&mut count),
-            Found::Faulty(range) => {
+            Verified::Nothing => {}
+            Verified::Whole(_, batches) => batches.iter().for_each(&mut count),
+            Verified::Faulty(range) => {
                 walk.skip_to(range.to);
                 match faults.last_mut() {
                     Some(last) if last.to == range.from && *last.reason == **read.file() => {
@@ -42,7 +42,7 @@ pub fn read(log: &Log, disk: &mut Overlay) -> Contents {
     }
     log.tail()
         .iter()
-        .skip(log.passed())
+        .skip(log.batches_below_start())
         .filter(|it| !log.is_cold(it))
         .for_each(|it| count(&it.pieces[0]));
     Contents {

@@ -1,8 +1,8 @@
 //! Decodes the primitive fields of format 2. It does not use the core's codec, so that the core is free to change.
 
 use bytes::{Buf, Bytes, TryGetError};
+use seedlog_core::format::frame::{is_log_dir, METADATA_DIR, OFFSET_MAX};
 use seedlog_core::ids::Uuid;
-use seedlog_core::log::frame::{is_folder, METADATA_DIR, OFFSET_MAX};
 
 /// Bytes that do not follow format 2.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ pub fn text(bytes: &mut Bytes) -> Result<String, Malformed> {
 /// Reads a partition's directory name. The migration writes there, so it must be inside `topics/`.
 pub fn dir(bytes: Bytes) -> Result<String, Malformed> {
     let dir = String::from_utf8(bytes.into()).ok();
-    dir.filter(|it| is_folder(it) && it != METADATA_DIR)
+    dir.filter(|it| is_log_dir(it) && it != METADATA_DIR)
         .ok_or(Malformed)
 }
 

@@ -20,8 +20,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use seedlog_core::format::frame::TOPICS;
 use seedlog_core::ids::PartitionId;
-use seedlog_core::log::frame::TOPICS;
 use seedlog_core::shard::shards_to_run;
 
 use crate::disk::data_dir::{Stamp, SHARDS_MAX};

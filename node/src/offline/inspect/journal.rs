@@ -10,8 +10,8 @@ use std::os::unix::fs::FileExt;
 use bytes::Buf;
 use seedlog_core::batch;
 use seedlog_core::codec::{Form, Malformed, Reader};
-use seedlog_core::log::frame::{Fact, Frame};
-use seedlog_core::log::journal::{
+use seedlog_core::format::frame::{Frame, JournalRecord};
+use seedlog_core::format::ring::{
     BlockHeader, BLOCK_HEADER, FILE_MAGIC, FILE_PRELUDE, FIRST_PAGE, FORMAT_VERSION, PAGE,
 };
 
@@ -118,13 +118,13 @@ fn show_frames(out: &mut impl Write, payload: Vec<u8>) -> io::Result<bool> {
             Err(Malformed(why)) => return writeln!(out, "  DAMAGED frame: {why}").map(|()| false),
         };
         let fact = match fact {
-            Fact::Batch {
+            JournalRecord::Batch {
                 committed, batch, ..
             } => match batch::verify(&batch) {
                 Ok(header) => format!("Batch {} committed={committed}", describe_batch(&header)),
                 Err(why) => return writeln!(out, "  DAMAGED batch: {why:?}").map(|()| false),
             },
-            Fact::Extent {
+            JournalRecord::Extent {
                 committed,
                 head: header,
                 ..

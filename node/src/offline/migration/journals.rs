@@ -1,11 +1,11 @@
 //! Builds each shard's new checkpoint log, and a journal whose only block holds that log's checksum.
 
 use seedlog_core::codec::{Form, Reader};
-use seedlog_core::ids::PartitionId;
-use seedlog_core::log::checkpoint::{Entry, Manifest, Tombstone, CHECKPOINT_HEADER};
-use seedlog_core::log::journal::{
+use seedlog_core::format::checkpoint::{Entry, Manifest, Tombstone, CHECKPOINT_HEADER};
+use seedlog_core::format::ring::{
     file_header, BlockSpec, Extent, Owner, Proof, Ring, FIRST_PAGE, PAGE,
 };
+use seedlog_core::ids::PartitionId;
 use seedlog_core::log::Log;
 use seedlog_core::metadata::{shard_of, METADATA};
 
@@ -43,7 +43,11 @@ impl Journals {
         log.adopt_manifest(manifest.clone(), CHECKPOINT_FILE);
         let entry = Entry::Manifest(Box::new(manifest)).encode(id);
         let read = Entry::read(&mut Reader::new(entry.clone(), 0, Form::Stored));
-        if let Some(fault) = read.err().map(|it| it.0.to_string()).or(log.fault()) {
+        if let Some(fault) = read
+            .err()
+            .map(|it| it.0.to_string())
+            .or(log.find_inconsistency())
+        {
             return Err(MigrationError::Invalid {
                 path: dir.to_string(),
                 fault,

@@ -6,14 +6,14 @@ use std::path::Path;
 use bytes::{Bytes, BytesMut};
 use seedlog_core::batch::BatchHeader;
 use seedlog_core::disk::{DiskRequest, Path as DiskPath};
+use seedlog_core::format::batch_index::{BatchEntry, Owner};
+use seedlog_core::format::checkpoint::Manifest;
+use seedlog_core::format::frame::{identity_checksum, METADATA_DIR};
 use seedlog_core::ids::{PartitionId, Uuid};
 use seedlog_core::limits::Limits;
-use seedlog_core::log::checkpoint::Manifest;
-use seedlog_core::log::frame::{seal, METADATA_DIR};
-use seedlog_core::log::rows::{Owner, Row};
 use seedlog_core::log::{Segment, SegmentName, SET_ASIDE};
 use seedlog_core::metadata::METADATA;
-use seedlog_core::shard::{lone_local_store, LOCAL_STORE};
+use seedlog_core::shard::{standalone_local_store, LOCAL_STORE};
 use tracing::Level;
 
 use super::error::MigrationError;
@@ -103,7 +103,7 @@ impl<'a, 'b> Stage<'a, 'b> {
         starts: i32,
     ) -> Result<(), MigrationError> {
         let file = self.create(LOCAL_STORE)?;
-        let bytes = lone_local_store(stamp.node, stamp.directory, shards, starts);
+        let bytes = standalone_local_store(stamp.node, stamp.directory, shards, starts);
         self.write(&file, 0, vec![bytes])
     }
 
@@ -243,8 +243,10 @@ impl<'a, 'b> Stage<'a, 'b> {
         batch: &StoredBatch,
     ) -> Result<(), MigrationError> {
         // A header that failed its old identity checksum must not get a valid new one.
-        let checksum = batch.header.map(|it| seal(self.cluster, index.id, 0, &it));
-        let entry = Row {
+        let checksum = batch
+            .header
+            .map(|it| identity_checksum(self.cluster, index.id, 0, &it));
+        let entry = BatchEntry {
             base: batch.base,
             next: batch.next,
             position: index.segment.size,
