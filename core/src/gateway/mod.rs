@@ -10,13 +10,12 @@ mod fetch;
 mod handlers;
 mod request;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use connection::state::{is_produce, Connection};
 use connection::work_list::WorkList;
 use fetch::sessions::Sessions;
 use request::in_flight::InFlight;
-use request::purgatory::Purgatory;
 
 use crate::config::ClientListener;
 use crate::ids::ConnId;
@@ -44,6 +43,14 @@ pub(crate) struct Gateway {
     producer_ids: (i64, i64),
     /// Empty if the driver names none.
     listeners: Vec<ClientListener>,
+}
+
+/// The tokens of the parked requests. The lowest is the oldest.
+#[derive(Clone, Debug, Default)]
+struct Purgatory {
+    waiting: BTreeSet<u64>,
+    /// The parked requests that have other requests queued behind them.
+    blocking: BTreeSet<u64>,
 }
 
 /// The timers that close idle and stalled connections.

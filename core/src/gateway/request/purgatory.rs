@@ -7,16 +7,8 @@ use std::collections::BTreeSet;
 
 use super::in_flight::Awaited;
 use crate::gateway::connection::state::Connection;
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, Purgatory};
 use crate::turn::Turn;
-
-/// The tokens of the parked requests. The lowest is the oldest.
-#[derive(Clone, Debug, Default)]
-pub struct Purgatory {
-    waiting: BTreeSet<u64>,
-    /// The parked requests that have other requests queued behind them.
-    blocking: BTreeSet<u64>,
-}
 
 impl Purgatory {
     pub fn len(&self) -> usize {
