@@ -93,7 +93,7 @@ def counts(client, stat):
 
 
 def table(client, stat):
-    """What the module docs of core/src/storage/blocks.rs show: 1 KiB a batch, 8 requests in flight."""
+    """Batches per flush by the number of partitions: 1 KiB a batch, 8 requests in flight."""
     print("   partitions  batches/s    MB/s  batches per flush")
     for shape in SHAPES:
         requests = max(40, 20_000 // shape)
