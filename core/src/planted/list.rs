@@ -5,8 +5,8 @@
 bugs! {
     // Journal, checkpoints and recovery of a standalone broker.
     AckBeforeSync = 1, [Seeds, SeedClients], "The broker acknowledges a batch before the journal has synced it.";
-    DurableEndGoesBack = 10, [Seeds], "Journal completions that arrive out of order move the durable end back.";
-    TrustRetriedSync = 39, [Seeds, SeedClients], "The journal retries a failed sync and trusts the second result.";
+    DurableEndGoesBack = 10, [Seeds], "The changes of a journal block are applied in reverse, and the durable end and the high watermark are set instead of raised.";
+    TrustRetriedSync = 39, [Seeds, SeedClients], "A journal block whose write or sync failed with EIO counts as durable.";
     IgnoreJournalWriteError = 40, [Seeds, SeedClients], "The shard continues after a failed or short write of a journal block.";
     IgnoreSegmentWriteError = 1040, [Seeds, SeedClients], "The shard continues after a failed or short write of a segment file.";
     ManifestBeforeSegmentSync = 41, [Seeds, SeedClients], "A checkpoint stages a manifest before its segment files are synced.";
@@ -15,7 +15,7 @@ bugs! {
     DamageTakenForTornTail = 44, [Seeds, SeedClients], "Recovery cuts a damaged block below the durable point as a torn tail.";
     CopySkipsUnreadableBatch = 45, [ClusterSeeds], "A peer that cannot read a batch for a repair sends the batches after it.";
     UnreadableJournalIsNew = 46, [Seeds], "A start replaces an unreadable journal with a new one.";
-    LostJournalIsNew = 1046, [Seeds, SeedClients], "A start replaces a missing journal with a new one.";
+    LostJournalIsNew = 1046, [Seeds, SeedClients], "A start replaces a missing journal with a new one, and ignores a missing or outdated local store.";
     IgnoreIdentityChecksum = 47, [Seeds], "A read accepts a batch whose identity checksum is wrong.";
     NextOffsetFromSegments = 48, [Seeds, SeedClients], "A start derives the next offset from the segments that retention has left.";
     CompactActiveSegment = 51, [Seeds], "Compaction rewrites the active segment.";
@@ -96,11 +96,11 @@ bugs! {
     LatestOffsetIsLogEnd = 158, [Seeds], "ListOffsets returns the log end, not the high watermark.";
     ResponseDelayedByIdleTime = 159, [Seeds], "A response is delayed by the time since its connection's last one.";
     StartForgetsPendingUnlinks = 160, [Test("a_start_removes_the_segments_that_retention_could_not")], "A start does not remove the files that were due for removal.";
-    RefusalBeforeCommit = 161, [Seeds], "A ledger refuses a request before the records behind the refusal are committed.";
+    RefusalBeforeCommit = 161, [Test("a_topic_is_not_reported_to_exist_before_its_creation_is_durable")], "The controller refuses a request before the records behind the refusal are committed.";
     TimestampLookupBelowLogStart = 162, [Seeds], "A lookup by timestamp goes below the log start during a write-behind.";
     AcceptBatchAfterRefusedOne = 163, [Test("what_follows_a_batch_that_was_left_is_not_taken_before_it")], "The log accepts a producer's next batch although it refused the one before.";
     OldEpochLooksEmpty = 201, [Seeds], "An old leader epoch is answered as if it had no records.";
-    RetentionUsesStaleWriteTime = 202, [ManySeeds], "Retention dates new records by an earlier write to their segment.";
+    RetentionUsesStaleWriteTime = 202, [Test("a_record_in_the_tail_does_not_expire_with_the_written_part_of_its_segment")], "Retention dates new records by an earlier write to their segment.";
     TimestampLookupSkipsEqualSegment = 203, [Seeds], "A lookup by timestamp skips a segment whose max timestamp equals the target.";
     InFlightBatchDoesNotWakeFetch = 204, [ManySeeds], "Batches that were being synced when a fetch arrived do not wake it.";
     IndexNotSynced = 205, [Seeds], "A write-behind does not sync the segment's batch index.";
@@ -118,14 +118,14 @@ bugs! {
     OtherShardsFetchNotWoken = 217, [Seeds], "New records do not wake the fetches of other shards.";
     RefuseGzip = 218, [Seeds], "The broker refuses batches compressed with gzip.";
     RetentionMsTenfold = 219, [Seeds], "Retention by time keeps records ten times as long.";
-    IgnoreClockSetBack = 220, [Seeds], "The shard ignores a wall clock that was set back, so new records seem old.";
+    IgnoreClockSetBack = 220, [Test("a_record_produced_after_the_clock_was_set_back_does_not_expire_early")], "The shard ignores a wall clock that was set back, so new records seem old.";
     RetentionFromSegmentStart = 221, [Seeds], "Retention by time counts from the start of a segment.";
     ProducerIdBlocksOverlap = 222, [Seeds], "The shards' blocks of producer ids overlap.";
     TrustTimestampsWhenClockIsSure = 223, [Seeds], "Retention trusts producers' timestamps once the wall clock is certain.";
     IgnoreRetentionBytes = 224, [Seeds], "The controller accepts retention.bytes and drops it.";
     HaltOnFailedRemoval = 225, [Seeds], "A deleted topic's directory that cannot be removed stops the broker.";
     MetadataAlwaysCreatesTopics = 226, [Seeds], "A Metadata request that forbids creation creates the topic.";
-    FailedRemovalBlocksReshard = 227, [ManySeeds], "A directory that cannot be removed keeps resharding from finishing.";
+    FailedRemovalBlocksReshard = 227, [Test("resharding_finishes_although_a_deleted_partition_cannot_be_removed")], "A directory that cannot be removed keeps resharding from finishing.";
     DropAcksZeroOfClosedConnection = 228, [Seeds], "The broker drops batches with acks=0 when their client closes.";
     DeleteToEndDoesNothing = 229, [Seeds], "DeleteRecords up to the log end reports success and deletes nothing.";
     RefuseWellCompressedLz4 = 230, [Seeds], "The broker refuses lz4 batches that expand more than fourfold.";
@@ -193,16 +193,16 @@ bugs! {
     SessionsRunDuringStall = 500, [Seeds], "Members' sessions expire while the broker is stalled.";
     LedgerAnswersBeforeCommit = 501, [Seeds], "A ledger responds before its records are committed.";
     LoadForgetsGeneration = 502, [Seeds], "A classic group is loaded without its generation.";
-    LoadedMembersHaveNoSession = 503, [ManySeeds], "Members that were loaded from the log have no session timeout.";
+    LoadedMembersHaveNoSession = 503, [Test("a_silent_member_is_removed_one_session_timeout_after_a_restart")], "Members of a classic group that were loaded from the log have no session timeout until they send a request.";
     RebalanceEndsAtTwoMembers = 504, [Seeds], "A rebalance ends as soon as two members have joined.";
-    StaticMemberIdNotStored = 505, [ManySeeds], "The new id of a static member is not stored.";
+    StaticMemberIdNotStored = 505, [Test("a_static_member_that_was_removed_and_is_back_is_not_fenced_by_a_restart")], "The id that a static member gets in a rebalance is not stored until the leader syncs.";
     SessionExpiresDuringJoin = 506, [Seeds], "A member's session expires while it waits in JoinGroup.";
     ReturningStaticMemberGetsNothing = 507, [Seeds], "A static member that returns gets an empty assignment.";
     AssignmentNotStored = 508, [Seeds], "The assignment of a classic group is not stored.";
     HeartbeatDoesNotRenewSession = 509, [Seeds], "A heartbeat does not renew the member's session.";
     LeaveStartsNoRebalance = 510, [Seeds], "A member that leaves does not start a rebalance.";
     RegexMatchedOnce = 511, [Seeds], "A subscription by regular expression is matched only once.";
-    NoRevokeTimeoutAfterLoad = 512, [ManySeeds], "After a load, the coordinator waits forever for a member that does not revoke.";
+    NoRevokeTimeoutAfterLoad = 512, [Test("a_member_that_gives_up_nothing_is_removed_in_its_time_also_after_a_restart")], "After a load, the coordinator waits forever for a member that does not revoke.";
     SubscriptionKeepsGroupEpoch = 513, [Seeds], "A new subscription does not raise the group epoch.";
     NewPartitionsKeepGroupEpoch = 514, [Seeds], "New partitions of a subscribed topic do not raise the group epoch.";
     RevokedWithoutConfirmation = 515, [Seeds], "A partition counts as revoked before its member confirms it.";
@@ -214,7 +214,7 @@ bugs! {
     OffsetsExpireFromCommitTime = 521, [Test("offsets_of_what_a_member_reads_stay_until_the_group_has_been_empty_for_the_retention")], "Offsets expire by their commit time, however recently the group became empty.";
     OffsetFetchSeesUncommitted = 522, [Seeds], "OffsetFetch returns a commit that is not durable.";
     OffsetsExpireOnClockJump = 523, [Test("no_offset_goes_because_the_wall_clock_was_ahead_for_one_sweep")], "Offsets expire when the wall clock jumps forward.";
-    GroupNotRebuiltAfterRefusal = 524, [Seeds], "The coordinator does not rebuild a group after the log refuses its batch.";
+    GroupNotRebuiltAfterRefusal = 524, [Test("a_static_member_is_not_fenced_by_a_join_that_the_log_refused")], "The coordinator does not rebuild a group after the log refuses its batch.";
     RefusedBatchNotUndone = 525, [Seeds], "A ledger does not undo a batch that the log refuses.";
     WaitingMemberNeverReleased = 526, [Seeds], "The coordinator never releases a member that waits for a response.";
 
@@ -232,7 +232,7 @@ bugs! {
     IgnoreCompactionWriteError = 540, [Seeds], "A compaction pass treats a failed write as done.";
     AcceptNullKeyWhenCompacted = 541, [Seeds], "A compacted topic accepts a record without a key.";
     AnswerReadOfReplacedSegment = 542, [Seeds], "A disk read is answered although compaction replaced its segment meanwhile.";
-    KeepIndexOfReplacedSegment = 543, [ManySeeds], "An index page is kept although compaction replaced its segment meanwhile.";
+    KeepIndexOfReplacedSegment = 543, [Test("a_fetch_succeeds_if_compaction_replaces_the_segment_during_its_index_read")], "An index page is kept although compaction replaced its segment meanwhile.";
     ConfigChangeNotApplied = 544, [Seeds], "A log does not receive its topic's changed config.";
     LastKeysNotLookedUp = 545, [Seeds], "A compaction pass does not look up the keys that it gathered last.";
     SessionOmitsLogStart = 550, [Seeds], "A fetch session does not report a new log start.";

@@ -49,7 +49,7 @@ fn produce_until_blocked(world: &mut World) -> (RequestId, i64) {
 }
 
 /// A topic of one partition.
-fn create(name: &str, configs: &[(&str, &str)]) -> Request {
+pub(super) fn create(name: &str, configs: &[(&str, &str)]) -> Request {
     let configs = configs.iter();
     let configs = configs.map(|(name, value)| NewConfig::new(name, value));
     Request::CreateTopics(CreateTopicsRequest {
@@ -65,7 +65,7 @@ fn create(name: &str, configs: &[(&str, &str)]) -> Request {
     })
 }
 
-fn created(response: Option<Response>) -> Option<ErrorCode> {
+pub(super) fn created(response: Option<Response>) -> Option<ErrorCode> {
     match response {
         Some(Response::CreateTopics(told)) => Some(told.topics[0].error),
         None => None,

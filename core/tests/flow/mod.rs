@@ -1,6 +1,7 @@
 //! Tests flow control: floods, slow readers and a stalled disk must not exceed the memory bounds or stop other clients.
 //! The bounds are small here, so that the tests reach them.
 
+mod controller;
 mod fetch_rounds;
 mod jobs;
 mod journal_space;

@@ -90,3 +90,10 @@ fn a_start_sets_aside_a_segment_whose_name_an_older_manifest_marks_for_removal()
         assert_story("segment_name_reused.txt")
     });
 }
+
+#[test]
+fn resharding_finishes_although_a_deleted_partition_cannot_be_removed() {
+    assert_finds(Bug::FailedRemovalBlocksReshard, || {
+        assert_story("removal_moves.txt")
+    });
+}

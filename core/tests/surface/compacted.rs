@@ -3,11 +3,15 @@
 use bytes::Bytes;
 use seedlog_core::api::*;
 use seedlog_core::batch::*;
+use seedlog_core::contract::Input;
 use seedlog_core::disk::DiskRequest;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::limits::Limits;
+use seedlog_core::planted::Bug;
 
 use super::broker::{ask, fetch_of, Broker};
+use super::configs::set;
+use crate::driver::assert_finds;
 
 /// The offset and the count of records of the first batch that a fetch from here gets.
 fn first_batch(broker: &mut Broker, from: i64) -> (i64, i32) {
@@ -188,4 +192,63 @@ fn the_last_reader_of_a_value_has_its_tombstones_whole_time_however_slow_the_swa
     assert_eq!(first_batch(&mut broker, 0), (1, 1));
     broker.pass(120_000);
     assert_eq!(first_batch(&mut broker, 0), (2, 1));
+}
+
+/// The old index page has positions in the old file. In the new file they would make intact batches look damaged.
+#[test]
+fn a_fetch_succeeds_if_compaction_replaces_the_segment_during_its_index_read() {
+    assert_finds(Bug::KeepIndexOfReplacedSegment, || {
+        // The log has more index pages than its cache holds, so the first one must be read from the disk.
+        let limits = Limits {
+            rows_per_page: 4,
+            ..Limits::DEFAULT
+        };
+        let mut broker = Broker::with(&[], limits);
+        broker.create(
+            "t",
+            1,
+            &[("segment.ms", "2000"), ("max.compaction.lag.ms", "1000")],
+        );
+        // Each odd offset replaces the record before it.
+        for offset in 0..100 {
+            let batch = batch_of(&[offset / 2], Some(b"v"));
+            assert_eq!(broker.produce("t", 0, &batch).error, ErrorCode::None);
+        }
+        broker.pass(10_000);
+
+        // The disk reads the index page now, but the shard gets the result only after the compaction.
+        broker.stall_disk(
+            |it| matches!(it, DiskRequest::Read { file, .. } if file.ends_with(".seal")),
+        );
+        let fetch = broker.send(1, Request::Fetch(fetch_of("t", &[(0, 0)])));
+        let (shard, read) = broker.held_disk_ops.pop().expect("an index read");
+        let result = broker.disk.run(read.request);
+        broker.resume_disk();
+        set(
+            &mut broker,
+            (RESOURCE_TOPIC, "t"),
+            "cleanup.policy",
+            "compact",
+        );
+        let is_compacted = (0..120).any(|_| {
+            broker.pass(1_000);
+            first_batch(&mut broker, 50) == (51, 1)
+        });
+        assert!(is_compacted && !broker.is_answered(fetch));
+        broker.inputs.push_back((
+            shard,
+            Input::Disk {
+                op: read.op,
+                result,
+            },
+        ));
+
+        let Response::Fetch(response) = broker.wait(fetch) else {
+            panic!("not a Fetch response");
+        };
+        let partition = &response.topics[0].partitions[0];
+        assert_eq!(partition.error, ErrorCode::None);
+        let first = parse_header(&partition.records.concat()).expect("a batch");
+        assert_eq!(first.base_offset, 1);
+    });
 }

@@ -194,3 +194,18 @@ fn old_offsets_of_what_a_member_reads_stay_while_its_group_rebalances() {
     assert_eq!(listed(&mut broker), "classic PreparingRebalance");
     assert_eq!(committed(&mut broker), ["t"]);
 }
+
+/// A consumer that died while the broker was down would otherwise keep its partitions.
+#[test]
+fn a_silent_member_is_removed_one_session_timeout_after_a_restart() {
+    assert_finds(Bug::LoadedMembersHaveNoSession, || {
+        let mut broker = coordinator(&[]);
+        Classic::default().join(&mut broker);
+        broker.pass(20_000);
+        broker.restart();
+        broker.pass(29_000);
+        assert_eq!(listed(&mut broker), "classic Stable");
+        broker.pass(2_000);
+        assert_eq!(listed(&mut broker), "classic Empty");
+    });
+}

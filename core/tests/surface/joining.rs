@@ -4,10 +4,12 @@ use seedlog_core::api::*;
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded::{self, Subscription};
 use seedlog_core::limits::Limits;
+use seedlog_core::planted::Bug;
 
 use super::broker::ask;
 use super::expiry::commit_of;
 use super::members::{coordinator, coordinator_within, listed, Classic};
+use crate::driver::assert_finds;
 
 /// A new member that reads `t` and offers so many protocols.
 pub fn join_of(group: &str, protocols: usize) -> JoinGroupRequest {
@@ -113,59 +115,62 @@ fn a_member_that_never_syncs_is_removed_after_the_rebalance_timeout() {
 
 #[test]
 fn a_static_member_that_was_removed_and_is_back_is_not_fenced_by_a_restart() {
-    let mut broker = coordinator(&[]);
-    let join = |instance: &str, member_id: &str| JoinGroupRequest {
-        member_id: member_id.into(),
-        group_instance_id: Some(instance.into()),
-        ..join_of("g", 1)
-    };
-    let calls = [(1, "stays"), (2, "goes")]
-        .map(|(conn, instance)| broker.send(conn, Request::JoinGroup(join(instance, ""))));
-    broker.pass(6_000);
-    let [Response::JoinGroup(stays), Response::JoinGroup(goes)] = calls.map(|it| broker.wait(it))
-    else {
-        panic!("an answer to something else");
-    };
-    let sync = SyncGroupRequest {
-        group_id: "g".into(),
-        generation_id: stays.generation_id,
-        member_id: stays.leader.clone(),
-        ..Default::default()
-    };
-    assert_eq!(ask!(broker, SyncGroup, sync).error, ErrorCode::None);
-    let leave = LeaveGroupRequest {
-        group_id: "g".into(),
-        members: vec![LeavingMember {
-            member_id: goes.member_id,
+    assert_finds(Bug::StaticMemberIdNotStored, || {
+        let mut broker = coordinator(&[]);
+        let join = |instance: &str, member_id: &str| JoinGroupRequest {
+            member_id: member_id.into(),
+            group_instance_id: Some(instance.into()),
+            ..join_of("g", 1)
+        };
+        let calls = [(1, "stays"), (2, "goes")]
+            .map(|(conn, instance)| broker.send(conn, Request::JoinGroup(join(instance, ""))));
+        broker.pass(6_000);
+        let [Response::JoinGroup(stays), Response::JoinGroup(goes)] =
+            calls.map(|it| broker.wait(it))
+        else {
+            panic!("an answer to something else");
+        };
+        let sync = SyncGroupRequest {
+            group_id: "g".into(),
+            generation_id: stays.generation_id,
+            member_id: stays.leader.clone(),
+            ..Default::default()
+        };
+        assert_eq!(ask!(broker, SyncGroup, sync).error, ErrorCode::None);
+        let leave = LeaveGroupRequest {
+            group_id: "g".into(),
+            members: vec![LeavingMember {
+                member_id: goes.member_id,
+                group_instance_id: Some("goes".into()),
+            }],
+            ..Default::default()
+        };
+        assert_eq!(
+            ask!(broker, LeaveGroup, leave).members[0].error,
+            ErrorCode::None
+        );
+        let call = broker.send(2, Request::JoinGroup(join("goes", "")));
+        broker.send(1, Request::JoinGroup(join("stays", &stays.member_id)));
+        let Response::JoinGroup(back) = broker.wait(call) else {
+            panic!("an answer to something else");
+        };
+        broker.restart();
+        broker.pass(500);
+        let beat = HeartbeatRequest {
+            group_id: "g".into(),
+            generation_id: back.generation_id,
+            member_id: back.member_id,
             group_instance_id: Some("goes".into()),
-        }],
-        ..Default::default()
-    };
-    assert_eq!(
-        ask!(broker, LeaveGroup, leave).members[0].error,
-        ErrorCode::None
-    );
-    let call = broker.send(2, Request::JoinGroup(join("goes", "")));
-    broker.send(1, Request::JoinGroup(join("stays", &stays.member_id)));
-    let Response::JoinGroup(back) = broker.wait(call) else {
-        panic!("an answer to something else");
-    };
-    broker.restart();
-    broker.pass(500);
-    let beat = HeartbeatRequest {
-        group_id: "g".into(),
-        generation_id: back.generation_id,
-        member_id: back.member_id,
-        group_instance_id: Some("goes".into()),
-    };
-    let error = ask!(broker, Heartbeat, beat).error;
-    assert!(
-        matches!(
-            error,
-            ErrorCode::RebalanceInProgress | ErrorCode::UnknownMemberId
-        ),
-        "{error:?}"
-    );
+        };
+        let error = ask!(broker, Heartbeat, beat).error;
+        assert!(
+            matches!(
+                error,
+                ErrorCode::RebalanceInProgress | ErrorCode::UnknownMemberId
+            ),
+            "{error:?}"
+        );
+    });
 }
 
 #[test]
@@ -216,4 +221,32 @@ fn only_members_commit_while_a_group_rebalances() {
             ErrorCode::UnknownMemberId
         );
     }
+}
+
+/// The coordinator replaces the member in memory before it appends the record, so it must undo that.
+#[test]
+fn a_static_member_is_not_fenced_by_a_join_that_the_log_refused() {
+    assert_finds(Bug::GroupNotRebuiltAfterRefusal, || {
+        let mut broker = coordinator(&[]);
+        let mut old = Classic::of_instance("i");
+        old.join(&mut broker);
+        // A log whose directory is unwritable accepts only as much as the journal can carry forward.
+        broker.disk.broken = Some("topics/__consumer_offsets".into());
+        for metadata_bytes in [4_000, 0] {
+            let mut commit = commit_of("t", Some(&old));
+            commit.topics[0].partitions[0].metadata = Some("x".repeat(metadata_bytes));
+            let refusal = (0..1_000)
+                .map(|_| ask!(broker, OffsetCommit, commit.clone()).topics[0].partitions[0].error)
+                .find(|error| *error != ErrorCode::None);
+            assert_eq!(refusal, Some(ErrorCode::CoordinatorNotAvailable));
+        }
+        let mut join = join_of("g", 1);
+        join.group_instance_id = old.instance.clone();
+        join.protocols[0].name = "range".into();
+        assert_eq!(
+            ask!(broker, JoinGroup, join).error,
+            ErrorCode::CoordinatorNotAvailable
+        );
+        assert_eq!(old.beat(&mut broker), ErrorCode::None);
+    });
 }

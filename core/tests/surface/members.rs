@@ -5,10 +5,12 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::group::embedded::{self, Assignment, PartitionsByName, Subscription};
 use seedlog_core::ids::Uuid;
 use seedlog_core::limits::Limits;
+use seedlog_core::planted::Bug;
 
 use super::broker::{ask, Broker};
 use super::configs::set;
 use super::expiry::commit_of;
+use crate::driver::assert_finds;
 
 /// A broker with these settings that has the topic of groups, and a topic `t` of four partitions.
 pub fn coordinator(settings: &[(&str, &str)]) -> Broker {
@@ -277,21 +279,23 @@ fn a_member_that_says_all_of_itself_is_told_its_assignment_again() {
 
 #[test]
 fn a_member_that_gives_up_nothing_is_removed_in_its_time_also_after_a_restart() {
-    let mut broker = coordinator(&[]);
-    let (mut slow, mut other) = (Consumer::new("slow", None), Consumer::new("other", None));
-    slow.request.rebalance_timeout_ms = 5_000;
-    assert_eq!(slow.settle(&mut broker).len(), 4);
-    assert_eq!(other.settle(&mut broker), []);
-    let told = ask!(broker, ConsumerGroupHeartbeat, slow.request.clone());
-    assert_eq!(
-        told.assignment.map(|it| it.topics[0].partitions.len()),
-        Some(2)
-    );
-    broker.restart();
-    assert_eq!(other.settle(&mut broker), []);
-    broker.pass(3_000);
-    assert_eq!(other.settle(&mut broker).len(), 4);
-    assert_eq!(slow.beat(&mut broker), ErrorCode::UnknownMemberId);
+    assert_finds(Bug::NoRevokeTimeoutAfterLoad, || {
+        let mut broker = coordinator(&[]);
+        let (mut slow, mut other) = (Consumer::new("slow", None), Consumer::new("other", None));
+        slow.request.rebalance_timeout_ms = 5_000;
+        assert_eq!(slow.settle(&mut broker).len(), 4);
+        assert_eq!(other.settle(&mut broker), []);
+        let told = ask!(broker, ConsumerGroupHeartbeat, slow.request.clone());
+        assert_eq!(
+            told.assignment.map(|it| it.topics[0].partitions.len()),
+            Some(2)
+        );
+        broker.restart();
+        assert_eq!(other.settle(&mut broker), []);
+        broker.pass(3_000);
+        assert_eq!(other.settle(&mut broker).len(), 4);
+        assert_eq!(slow.beat(&mut broker), ErrorCode::UnknownMemberId);
+    });
 }
 
 #[test]

@@ -11,4 +11,5 @@ mod groups;
 mod joining;
 mod members;
 mod operating;
+mod retention;
 mod sessions;
