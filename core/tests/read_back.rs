@@ -327,7 +327,7 @@ fn a_batch_that_is_not_in_its_place_is_refused_at_the_start() {
     foreign.generation = 1;
     let foreign = journal(0, &[vec![create(PARTITION, "topics/a-0"), foreign]], 1).into();
     for (image, reason) in [
-        (foreign, "another place's seal"),
+        (foreign, "a batch has the wrong identity checksum"),
         (records(&[0, 2]), "offsets 1 to 2 are missing"),
         (records(&[0, 1, 1]), "offset 1 follows 2"),
     ] {

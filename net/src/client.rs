@@ -82,7 +82,7 @@ impl Connection {
             .map_err(|_| Malformed("a response has no header"))?;
         let served = ApiVersionsResponse::read(&mut Reader::new(frame, 0, Form::Classic))?;
         if served.error != ErrorCode::None {
-            return Err(Malformed("the versions are not told").into());
+            return Err(Malformed("the broker did not return its API versions").into());
         }
         for api in &APIS {
             let theirs = served.apis.iter().find(|it| it.key == api.key);
@@ -202,7 +202,7 @@ impl Connection {
         let (api, version) = self
             .pending
             .remove(&correlation)
-            .ok_or(Malformed("a response to nothing that was asked"))?;
+            .ok_or(Malformed("a response matches no request"))?;
         let mut reader = Reader::new(frame, version, api.form(version));
         reader.skip_tagged()?;
         let mut response = Response::read(api.key, &mut reader)?;

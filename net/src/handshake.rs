@@ -121,7 +121,7 @@ fn sasl_authenticate(
     SaslAuthenticateRequest::read(reader)?;
     let response = SaslAuthenticateResponse {
         error: ErrorCode::IllegalSaslState,
-        error_message: Some("this listener takes clients without SASL".into()),
+        error_message: Some("this listener does not use SASL".into()),
         ..SaslAuthenticateResponse::default()
     };
     response.write(writer);

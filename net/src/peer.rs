@@ -43,8 +43,8 @@ pub fn frame_len(head: &[u8; HEADER_LEN], most: usize) -> Result<usize, Malforme
         _ if head.get_i16() != VERSION => Err(Malformed(
             "it speaks another protocol, or another version of it",
         )),
-        ..HEADER_LEN => Err(Malformed("a frame is shorter than its head")),
-        _ if len > most => Err(Malformed("a frame is larger than this broker takes")),
+        ..HEADER_LEN => Err(Malformed("a frame is shorter than its header")),
+        _ if len > most => Err(Malformed("a frame exceeds this broker's size limit")),
         _ => Ok(len),
     }
 }
@@ -80,7 +80,7 @@ fn unframed<T>(
     mut frame: Bytes,
     read: impl FnOnce(&mut Reader) -> Result<T, Malformed>,
 ) -> Result<T, Malformed> {
-    const UNEVEN: Malformed = Malformed("a frame is not as long as it says");
+    const UNEVEN: Malformed = Malformed("a frame's length is wrong");
     if frame_len(frame.first_chunk().ok_or(UNEVEN)?, usize::MAX)? != frame.len() {
         return Err(UNEVEN);
     }

@@ -108,7 +108,7 @@ fn lengths_are_not_believed() {
     ];
     assert_eq!(
         decode(sealed(&billions.concat())),
-        Err(Malformed("the message is shorter than it says"))
+        Err(Malformed("the message is truncated"))
     );
 }
 

@@ -103,7 +103,7 @@ fn a_fault_that_does_not_strike_as_written_is_reported() {
 #[test]
 fn an_unknown_bug_or_kind_of_event_is_refused() {
     for (flags, cause) in [
-        (["--bug", "9999"], "no bug has this number"),
+        (["--bug", "9999"], "no bug is called 9999"),
         (["--trace", "life,faults"], "'faults' is no kind of event"),
     ] {
         let (code, told) = run("cluster", CLUSTER.as_bytes(), &flags);

@@ -146,7 +146,8 @@ fn field<'a>(bytes: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
     match narrow_varint(bytes)? {
         -1 => Ok(None),
         length => {
-            let length = usize::try_from(length).map_err(|_| Malformed("a field's length"))?;
+            let length =
+                usize::try_from(length).map_err(|_| Malformed("a field has an invalid length"))?;
             split(bytes, length).map(Some)
         }
     }
@@ -266,7 +267,7 @@ impl Tally {
         has_key: bool,
     ) -> Result<(), Malformed> {
         if offset_delta != i64::from(self.next) {
-            return Err(Malformed("offsets do not go up by one"));
+            return Err(Malformed("record offsets do not increase by one"));
         }
         let time = self.base_timestamp.checked_add(time_delta);
         let time = time.ok_or(Malformed("a timestamp is too far from the first"))?;

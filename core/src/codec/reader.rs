@@ -24,7 +24,7 @@ const RESERVE_AT_ONCE: usize = 16;
 /// Bytes by which mended text may grow for the charge of one element.
 const GROWTH_PER_ITEM: usize = 64;
 
-const SHORT: Malformed = Malformed("the message is shorter than it says");
+const SHORT: Malformed = Malformed("the message is truncated");
 
 impl Reader {
     /// Read `bytes` at this version.
@@ -111,7 +111,7 @@ impl Reader {
     pub(super) fn check_canonical(&self, is_canonical: bool) -> Result<(), Malformed> {
         match is_canonical || self.form != Form::Stored {
             true => Ok(()),
-            false => Err(Malformed("a value that no broker wrote")),
+            false => Err(Malformed("a value is invalid")),
         }
     }
 

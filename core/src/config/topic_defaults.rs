@@ -67,7 +67,7 @@ impl TopicDefaults {
             "default.replication.factor" => self.replication_factor = positive(i16::MAX.into())?,
             _ => {
                 return Err(format!(
-                    "{} is no setting of this broker",
+                    "{} is not a setting of this broker",
                     name.escape_debug()
                 ))
             }

@@ -68,7 +68,7 @@ pub enum HaltCause {
         path: Path,
     },
     /// A checkpoint file does not have the length and checksum that its journal records.
-    #[error("{path}: it is damaged, or of another time than {journal}")]
+    #[error("{path}: it is damaged, or does not match {journal}")]
     CheckpointDamaged {
         /// The checkpoint file.
         path: Path,
@@ -84,7 +84,7 @@ pub enum HaltCause {
         detail: &'static str,
     },
     /// Resharding found different copies of one partition in two journals.
-    #[error("{path}: {partition:?} also stands in journal/shard-{}.ring, and they differ", other.0)]
+    #[error("{path}: {partition:?} is also in journal/shard-{}.ring, with different content", other.0)]
     ConflictingCopies {
         /// The journal of this shard.
         path: Path,
@@ -97,13 +97,13 @@ pub enum HaltCause {
     #[error("{LOCAL_STORE}: neither of its two copies can be read")]
     LocalStoreDamaged,
     /// The local store is missing although a journal holds partitions.
-    #[error("{LOCAL_STORE}: it is missing, and journal/ says that there was one")]
+    #[error("{LOCAL_STORE}: it is missing, although journal/ shows that it existed")]
     LocalStoreLost,
     /// The local store has this unknown format version.
     #[error("{LOCAL_STORE}: format version {0} is unknown")]
     LocalStoreVersion(u8),
     /// The local store belongs to the data directory with this id.
-    #[error("{LOCAL_STORE}: it belongs to data folder {0:?}")]
+    #[error("{LOCAL_STORE}: it belongs to data directory {0:?}")]
     LocalStoreForeign(Uuid),
     /// The metadata log has a later epoch than the last vote in the local store.
     #[error(
@@ -118,18 +118,17 @@ pub enum HaltCause {
     },
     /// The data directory of a standalone broker was started with other voters than itself.
     #[error(
-        "{LOCAL_STORE}: this folder is that of a broker that is alone: it can become a cluster's first voter, with \
-         no other in --voters"
+        "{LOCAL_STORE}: this data directory belongs to a standalone broker: it can only start a new cluster, with no other node in --voters"
     )]
     StandaloneDirectory,
     /// The data directory of a cluster's broker was started as a standalone broker.
-    #[error("{LOCAL_STORE}: this folder is of a cluster")]
+    #[error("{LOCAL_STORE}: this data directory belongs to a cluster")]
     ClusterDirectory,
     /// The configured voters differ from those that the data directory was bootstrapped with.
-    #[error("{LOCAL_STORE}: this folder {OTHER_VOTERS}")]
+    #[error("{LOCAL_STORE}: this data directory {OTHER_VOTERS}")]
     OtherVoters,
     /// A cluster's broker was started with another shard count than this stored one.
-    #[error("{LOCAL_STORE}: this folder is of a cluster, and keeps its number of shards: start with --shards {0}")]
+    #[error("{LOCAL_STORE}: this data directory belongs to a cluster, and cannot change its number of shards: start with --shards {0}")]
     ShardCountFixed(u16),
     /// The requested shard count is too small for the existing partitions.
     #[error(
@@ -149,8 +148,7 @@ pub enum HaltCause {
     Metadata(String),
     /// This broker bootstrapped its own cluster, and the given node belongs to an older cluster with the same id.
     #[error(
-        "this folder has founded a cluster of its own, and node {} is of an older one with that id: start with an \
-         empty folder, and name its voters in --voters",
+        "this data directory has bootstrapped a cluster of its own, but node {} belongs to an older cluster with the same id: start with an empty data directory, and name that cluster's voters in --voters",
         .0.0
     )]
     RivalCluster(NodeId),

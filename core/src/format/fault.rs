@@ -26,7 +26,7 @@ pub enum JournalFault {
     #[error("it belongs to cluster {0:?}")]
     OtherCluster(Uuid),
     /// The journal belongs to the data directory with this id.
-    #[error("it belongs to data folder {0:?}")]
+    #[error("it belongs to data directory {0:?}")]
     OtherDirectory(Uuid),
     /// The journal belongs to this shard.
     #[error("it belongs to shard {0}")]
@@ -52,9 +52,9 @@ pub enum JournalFault {
         attested: u64,
     },
     /// A block header names this sequence number, which no journal can reach.
-    #[error("a block speaks of block {0}: no journal has as many")]
+    #[error("a block refers to block {0}, which no journal can have")]
     ImpossibleSequence(u64),
     /// Live blocks overlap.
-    #[error("its blocks lie over each other")]
+    #[error("its blocks overlap")]
     OverlappingBlocks,
 }

@@ -188,14 +188,14 @@ pub fn is_log_dir(dir: &str) -> bool {
 fn offset(body: &mut Reader) -> Result<i64, Malformed> {
     match i64::read(body)? {
         offset @ 0..=OFFSET_MAX => Ok(offset),
-        _ => Err(Malformed("no log has this offset")),
+        _ => Err(Malformed("an offset is out of range")),
     }
 }
 
 fn log_dir(body: &mut Reader) -> Result<String, Malformed> {
     let name = String::from_utf8(body.raw(body.remaining())?.to_vec()).ok();
     name.filter(|it| is_log_dir(it))
-        .ok_or(Malformed("no partition's folder"))
+        .ok_or(Malformed("a partition's directory name is invalid"))
 }
 
 impl Frame {

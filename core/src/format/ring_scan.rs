@@ -674,7 +674,9 @@ mod tests {
             match (damaged == twin, read(&file)) {
                 (true, Recovery::Journal(found)) => assert_eq!(found.frames().len(), 5),
                 // Whole, but not where a ring would have put it.
-                (false, Recovery::Unusable(reason)) => assert!(reason.contains("over each other")),
+                (false, Recovery::Unusable(reason)) => {
+                    assert!(reason.contains("its blocks overlap"))
+                }
                 (_, found) => panic!("{found:?}"),
             }
         }
@@ -735,7 +737,7 @@ mod tests {
             let at = (page * PAGE) as usize;
             file[at..at + bytes.len()].copy_from_slice(&bytes);
             match (page, read(&file)) {
-                (5, Recovery::Unusable(reason)) => assert!(reason.contains("over each other")),
+                (5, Recovery::Unusable(reason)) => assert!(reason.contains("its blocks overlap")),
                 (10 | 20 | 21, Recovery::Journal(_)) => {}
                 (_, found) => panic!("{page}: {found:?}"),
             }

@@ -40,7 +40,7 @@ macro_rules! keys {
     };
 }
 
-const ONLY_DEFAULT: &str = "Not served yet: only the default is taken.";
+const ONLY_DEFAULT: &str = "Not supported: only the default value is accepted.";
 const IGNORED: &str =
     "No effect: the broker has no tiered storage, and neither preallocates nor staggers segments.";
 /// Builds of a lower feature level refuse metadata in which one of those configs differs from its default.
@@ -48,53 +48,53 @@ pub(crate) const IGNORED_SINCE: i16 = 4;
 
 keys! {
     "cleanup.policy" List "delete" "log.cleanup.policy"
-        "delete: old segments go. compact: of each key the last record stays. Both, or empty for neither.";
+        "delete removes old segments, and compact keeps the last record of each key. Give both, or an empty value for neither.";
     "compression.gzip.level" Int "-1" "compression.gzip.level" "The level at which the broker itself writes gzip.";
     "compression.lz4.level" Int "9" "compression.lz4.level" "No effect: the broker writes lz4 at one level.";
     "compression.type" Text "producer" "compression.type"
-        "producer keeps batches as they come; uncompressed, gzip, snappy, lz4 or zstd has them written anew so.";
+        "producer stores batches as they arrive. uncompressed, gzip, snappy, lz4 and zstd make the broker recompress them.";
     "compression.zstd.level" Int "3" "compression.zstd.level" "The level at which the broker itself writes zstd.";
     "delete.retention.ms" Long "86400000" "log.cleaner.delete.retention.ms"
-        "How long a tombstone stays after compaction has first come to it.";
+        "How long a tombstone stays after the first compaction that reaches it.";
     "file.delete.delay.ms" Long "60000" "log.segment.delete.delay.ms"
-        "No effect: files go as soon as no start would need them.";
+        "No effect: the broker removes files as soon as recovery no longer needs them.";
     "flush.messages" Long "1" "log.flush.interval.messages"
         "1 syncs before every acknowledgement. With more, a crash of the machine may lose so many records.";
     "flush.ms" Long NEVER "log.flush.interval.ms"
         "How long an acknowledged record may wait for its sync, where flush.messages lets it wait.";
     "follower.replication.throttled.replicas" List "" ""
-        "In a cluster: * or partition:broker, which catch up at follower.replication.throttled.rate.";
+        "The followers, as * or a list of partition:broker, that catch up at no more than follower.replication.throttled.rate.";
     "index.interval.bytes" Int "4096" "log.index.interval.bytes" "No effect: every batch is in the index.";
     "leader.replication.throttled.replicas" List "" ""
-        "In a cluster: * or partition:broker, which let others catch up at leader.replication.throttled.rate.";
+        "The leaders, as * or a list of partition:broker, that serve lagging followers at no more than leader.replication.throttled.rate.";
     "local.retention.bytes" Long "-2" "log.local.retention.bytes" IGNORED;
     "local.retention.ms" Long "-2" "log.local.retention.ms" IGNORED;
     "max.compaction.lag.ms" Long NEVER "log.cleaner.max.compaction.lag.ms"
-        "So long after its append a record is compacted at the latest, also where nothing more is produced.";
-    "max.message.bytes" Int "1048588" "message.max.bytes" "The largest batch, as it is compressed.";
+        "The longest time from a record's append to its compaction, even in an idle partition.";
+    "max.message.bytes" Int "1048588" "message.max.bytes" "The largest batch, after compression.";
     "message.timestamp.after.max.ms" Long "3600000" "log.message.timestamp.after.max.ms"
         "How far a producer's timestamp may be ahead of the broker's clock.";
     "message.timestamp.before.max.ms" Long NEVER "log.message.timestamp.before.max.ms"
         "How far a producer's timestamp may be behind the broker's clock.";
     "message.timestamp.type" Text "CreateTime" "log.message.timestamp.type"
-        "Whose time records bear: CreateTime their producer's, LogAppendTime the broker's.";
+        "CreateTime keeps the producer's timestamps, and LogAppendTime replaces them with the broker's.";
     "min.cleanable.dirty.ratio" Double "0.5" "log.cleaner.min.cleanable.ratio"
-        "Compaction begins when this share of the closed segments is new since the last.";
+        "Compaction starts when this share of the closed segments has not been compacted yet.";
     "min.compaction.lag.ms" Long "0" "log.cleaner.min.compaction.lag.ms"
-        "For so long after its append a record is not compacted.";
+        "The shortest time from a record's append to its compaction.";
     "min.insync.replicas" Int "1" "min.insync.replicas"
-        "Replicas that must be in sync for a write, whatever its acks; all, where a partition has fewer.";
+        "The number of in-sync replicas that a write needs, whatever its acks. It never exceeds the replication factor.";
     "preallocate" Boolean "false" "log.preallocate" IGNORED;
     "remote.log.copy.disable" Boolean "false" "" IGNORED;
     "remote.log.delete.on.disable" Boolean "false" "" IGNORED;
     "remote.storage.enable" Boolean "false" "" ONLY_DEFAULT;
     "retention.bytes" Long "-1" "log.retention.bytes"
-        "Old segments go while a partition is this large without them; -1 for no bound.";
-    "retention.ms" Long "604800000" "log.retention.ms" "Segments go when their records are this old; -1 for never.";
-    "segment.bytes" Int "1073741824" "log.segment.bytes" "The size at which a new segment is begun.";
+        "Retention deletes old segments while the partition is at least this large without them; -1 for no limit.";
+    "retention.ms" Long "604800000" "log.retention.ms" "Retention deletes a segment when its records are this old; -1 for never.";
+    "segment.bytes" Int "1073741824" "log.segment.bytes" "The size at which a partition starts a new segment.";
     "segment.index.bytes" Int "10485760" "log.index.size.max.bytes" "No effect: an index is as large as it needs.";
     "segment.jitter.ms" Long "0" "log.roll.jitter.ms" IGNORED;
-    "segment.ms" Long "604800000" "log.roll.ms" "The age at which a new segment is begun.";
+    "segment.ms" Long "604800000" "log.roll.ms" "The age at which a partition starts a new segment.";
     "unclean.leader.election.enable" Boolean "false" "unclean.leader.election.enable" ONLY_DEFAULT;
 }
 

@@ -66,7 +66,7 @@ impl GroupConfig {
                     settings.consumer_min_heartbeat_ms,
                     settings.consumer_max_heartbeat_ms,
                 ),
-                _ => return Err(format!("{} is no group config", Quote(name))),
+                _ => return Err(format!("{} is not a group config", Quote(name))),
             };
             if !value
                 .trim()

@@ -228,7 +228,7 @@ const SMALLEST_SEGMENT: i64 = 1 << 20;
 /// Another value would ask for something that this broker does not do yet.
 fn only_default(name: &str, value: &str) -> Result<(), String> {
     let default = Key::of_topic(name)
-        .ok_or_else(|| format!("{} is no topic config", Quote(name)))?
+        .ok_or_else(|| format!("{} is not a topic config", Quote(name)))?
         .default;
     match value.trim().eq_ignore_ascii_case(default) {
         true => Ok(()),

@@ -37,7 +37,10 @@ impl Log {
         match self.check_sequence(validated) {
             SequenceCheck::Next => {}
             SequenceCheck::Refused(code) => {
-                return refused_by_log(code, "the producer's sequence does not fit");
+                return refused_by_log(
+                    code,
+                    "the batch's producer epoch or sequence is out of order",
+                );
             }
             SequenceCheck::Duplicate(base_offset, next_offset) => {
                 return Ok(Appended {

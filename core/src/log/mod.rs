@@ -218,7 +218,7 @@ impl Log {
             .fold(0, u64::saturating_add)
             > BYTES_MAX
         {
-            return Some("no disk holds its segments".into());
+            return Some("its segment sizes are impossibly large".into());
         }
         if self.log_start > self.log_end {
             let (start, end) = (self.log_start, self.log_end);

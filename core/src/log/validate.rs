@@ -136,15 +136,18 @@ impl Log {
         if header.record_count < 1 || header.last_offset_delta != header.record_count - 1 {
             return refused_by_log(
                 ErrorCode::InvalidRecord,
-                "the record count does not fit the offsets",
+                "the record count does not match the last offset delta",
             );
         }
         let codec = header.attributes & ATTRIBUTE_COMPRESSION;
         if codec > CODEC_ZSTD || (codec == 1 && planted!(self, RefuseGzip)) {
-            return refused_by_log(ErrorCode::InvalidRecord, "no such compression");
+            return refused_by_log(ErrorCode::InvalidRecord, "the compression type is unknown");
         }
         if header.attributes & (ATTRIBUTE_CONTROL | ATTRIBUTE_TRANSACTIONAL) != 0 {
-            return refused_by_log(ErrorCode::InvalidRecord, "transactions are not served yet");
+            return refused_by_log(
+                ErrorCode::InvalidRecord,
+                "this broker does not support transactions",
+            );
         }
         if header.has_producer() && (header.base_sequence < 0 || header.producer_epoch < 0) {
             return refused_by_log(
@@ -218,7 +221,7 @@ pub fn validate_checked(
     let never = bounds == RecordRules::NEVER;
     let named = checked.outside.iter().map(|(index, time)| {
         let text = match never {
-            true => "a producer does not mark records as of LogAppendTime".to_string(),
+            true => "a producer may not mark records as LogAppendTime".to_string(),
             false => format!("timestamp {time} is not within {oldest} to {youngest}"),
         };
         (*index, text)
@@ -226,7 +229,7 @@ pub fn validate_checked(
     Err(AppendError {
         code: ErrorCode::InvalidTimestamp,
         text: match never {
-            true => "a producer does not mark a batch as of LogAppendTime".into(),
+            true => "a producer may not mark a batch as LogAppendTime".into(),
             false => "timestamps of records are outside the topic's bounds".into(),
         },
         records: named.collect(),
@@ -248,12 +251,18 @@ pub fn precheck_batch(records: &[u8]) -> Option<ErrorCode> {
 pub(super) fn invalid(error: BatchError, records: &[u8]) -> AppendError {
     use ErrorCode::{CorruptMessage, InvalidRecord};
     let (code, text) = match error {
-        BatchError::Truncated => (InvalidRecord, "there is no whole batch"),
-        BatchError::OldMagic => (InvalidRecord, "only record batches of magic 2"),
-        BatchError::UnknownMagic => (CorruptMessage, "only record batches of magic 2"),
-        BatchError::Malformed => (CorruptMessage, "the batch's length cannot be"),
+        BatchError::Truncated => (InvalidRecord, "the batch is truncated"),
+        BatchError::OldMagic => (
+            InvalidRecord,
+            "only record batches of magic 2 are supported",
+        ),
+        BatchError::UnknownMagic => (
+            CorruptMessage,
+            "only record batches of magic 2 are supported",
+        ),
+        BatchError::Malformed => (CorruptMessage, "the batch's length is invalid"),
         BatchError::BadCounts if crc_holds(records, records.len()) => {
-            return AppendError::of_log(InvalidRecord, "the batch's counts or offsets cannot be")
+            return AppendError::of_log(InvalidRecord, "the batch's counts or offsets are invalid")
         }
         BatchError::BadCounts | BatchError::BadCrc => (CorruptMessage, "the CRC does not match"),
     };

@@ -22,7 +22,7 @@ use crate::image::topic_config::{TopicConfig, OFFSETS_TOPIC};
 /// What is set, by name.
 pub(super) type Set<'a> = BTreeMap<&'a str, &'a str>;
 
-const FOR_ALL: &str = "configs are changed for all brokers, under an empty name (--entity-default)";
+const FOR_ALL: &str = "this config can only be changed for all brokers: use an empty resource name (--entity-default)";
 
 fn invalid(text: String) -> Refusal {
     (ErrorCode::InvalidConfig, text)
@@ -44,7 +44,7 @@ pub(super) fn check_topic(config: &Config, name: &str, set: &mut Set) -> Result<
         let policy = *set.entry("cleanup.policy").or_insert("compact");
         if policy.trim() != "compact" || set.contains_key("flush.messages") {
             return Err(invalid(format!(
-                "{name} is compacted, and synced before a commit is answered"
+                "{name} must stay compacted, and synced before every acknowledgement"
             )));
         }
     }
@@ -68,20 +68,20 @@ pub(super) fn check_level(image: &Image, config: &Config, set: &Set) -> Result<(
     if let Some((name, _)) = ignored.filter(|_| !config.is_alone() && image.level() < IGNORED_SINCE)
     {
         return Err(invalid(format!(
-            "{name} takes `seedlog cluster upgrade` first"
+            "{name} needs a higher feature level: run `seedlog cluster upgrade` first"
         )));
     }
     let mut throttles = set.iter().filter(|(name, value)| is_throttle(name, value));
     throttles.try_for_each(|(name, value)| match image.level() {
         _ if config.is_alone() => Err(invalid(format!(
-            "{name} can only be '' on a broker that is alone"
+            "{name} can only be '' on a standalone broker"
         ))),
         ..2 => Err((
             ErrorCode::UnsupportedVersion,
-            format!("{name} takes `seedlog cluster upgrade` first"),
+            format!("{name} needs a higher feature level: run `seedlog cluster upgrade` first"),
         )),
         _ if is_rate(name) && rate_of(value).is_none() => {
-            Err(invalid(format!("{name} is a number above 0")))
+            Err(invalid(format!("{name} must be a number above 0")))
         }
         _ => Ok(()),
     })
@@ -96,10 +96,7 @@ fn check_cluster(config: &Config, set: &Set) -> Result<(), Refusal> {
             Some(key) => Ok((key.name, *value)),
             None => Err((
                 ErrorCode::InvalidRequest,
-                format!(
-                    "{} is no config that changes while a broker runs",
-                    Quote(name)
-                ),
+                format!("{} cannot be changed while the broker runs", Quote(name)),
             )),
         });
     check_topic(config, "", &mut of_topics.collect::<Result<_, _>>()?)
@@ -133,7 +130,7 @@ fn changed(
                 let key = Key::of_topic(name)
                     .or(Key::of_broker(name))
                     .filter(|it| it.kind == Kind::List);
-                let key = key.ok_or_else(|| invalid(format!("{} is no list", Quote(name))))?;
+                let key = key.ok_or_else(|| invalid(format!("{} is not a list", Quote(name))))?;
                 let list =
                     value_of(before, name).or(value_of(image.cluster_configs(), key.on_broker));
                 let list = edited(
@@ -182,9 +179,7 @@ pub(super) fn configs_of<'a>(
         RESOURCE_GROUP if !name.is_empty() => {
             Ok(image.group_configs().get(name).map_or(&[][..], |it| it))
         }
-        _ => refused(
-            "topics, groups with a name, and all brokers together have configs that can be changed",
-        ),
+        _ => refused("only the configs of topics, of named groups and of brokers can be changed"),
     }
 }
 
@@ -265,7 +260,10 @@ pub(super) fn alter(
     let mut records = Vec::new();
     let results = resources.iter().map(|asked| {
         let outcome = match twice.contains(&(asked.resource_type, &asked.resource_name)) {
-            true => Err((ErrorCode::InvalidRequest, "it is named twice".into())),
+            true => Err((
+                ErrorCode::InvalidRequest,
+                "the resource is named twice".into(),
+            )),
             false => alter_one(&mut budget, image, config, asked, replaces),
         };
         let (error, error_message) = outcome.map(|record| records.extend(record)).err().unzip();

@@ -375,7 +375,9 @@ fn check_assignments(image: &Image, config: &Config, topic: &NewTopic) -> Result
         .iter()
         .any(|it| !is_assignment(image, config, &it.brokers, factor_of(image, config, topic)))
     {
-        return bad("every partition must have as many brokers of this cluster, each once");
+        return bad(
+            "every partition must have the same number of distinct brokers of this cluster",
+        );
     }
     if !topic
         .assignments
@@ -568,7 +570,9 @@ fn check_growth(
     };
     // Kafka lets it grow, and finds no offsets after its next start.
     if name == OFFSETS_TOPIC {
-        let text = "the number of its partitions says where each group is kept".to_string();
+        let text =
+            "this topic cannot grow, because its partition count assigns groups to coordinators"
+                .to_string();
         return Err((ErrorCode::InvalidPartitions, text));
     }
     let now = topic.partitions();
@@ -584,8 +588,8 @@ fn check_growth(
                 .all(|row| is_assignment(image, config, &row.brokers, factor_in(image, id)))
     };
     if assignment.is_some_and(|rows| !fits(rows)) {
-        let text =
-            "every added partition must have as many brokers as the others, each once".to_string();
+        let text = "every added partition must have as many distinct brokers as the existing ones"
+            .to_string();
         return Err((ErrorCode::InvalidReplicaAssignment, text));
     }
     if !assignment

@@ -103,7 +103,7 @@ fn rates<'a>(image: &'a Image, id: &str) -> impl Iterator<Item = DescribedConfig
             &it.key,
             Kind::Long,
             (it.value.clone(), source),
-            "Bytes a second of throttled replicas.",
+            "The rate of throttled replication, in bytes per second.",
         )
     })
 }
@@ -231,7 +231,7 @@ fn of_start(config: &Config) -> [Fixed; 8] {
             "auto.create.topics.enable",
             Kind::Boolean,
             from(&config.auto_create_topics, "true"),
-            "Topics are made when they are first named.",
+            "Whether a Metadata request creates a topic that does not exist.",
         ),
         (
             "num.partitions",
@@ -255,7 +255,7 @@ fn of_start(config: &Config) -> [Fixed; 8] {
             "log.dirs",
             Kind::List,
             from(&config.data_dir, ""),
-            "The data folder.",
+            "The data directory.",
         ),
         (
             "socket.request.max.bytes",
@@ -267,7 +267,7 @@ fn of_start(config: &Config) -> [Fixed; 8] {
             "fetch.max.bytes",
             Kind::Int,
             from(&limits.fetch_max_bytes, "57671680"),
-            "The largest answer to a Fetch.",
+            "The largest Fetch response.",
         ),
         (
             "connections.max.idle.ms",
@@ -456,7 +456,10 @@ pub fn describe_configs(
     let results = request.resources.into_iter().map(|query| {
         let inherits = heirs > 0 && query.resource_type == RESOURCE_TOPIC && asks_for_all(&query);
         let all = match budget {
-            0 => Err((ErrorCode::PolicyViolation, "ask for fewer at once".into())),
+            0 => Err((
+                ErrorCode::PolicyViolation,
+                "the request is too large: split it into smaller ones".into(),
+            )),
             _ => of_resource(image, config, listeners, &query, inherits),
         };
         let inherited = (inherits && all.is_ok()).then(|| defaults.clone());

@@ -101,7 +101,7 @@ impl Changes<'_> {
             Ok(_) if self.states.len() >= self.most => {
                 return (
                     ErrorCode::ThrottlingQuotaExceeded,
-                    Some("ask for fewer at once".into()),
+                    Some("the request is too large: split it into smaller ones".into()),
                 )
             }
             Ok(state) => drop(self.states.insert(id, brokers::next_state(before, state))),
@@ -114,7 +114,7 @@ impl Changes<'_> {
             2.. => Ok(()),
             _ => refuse(
                 ErrorCode::UnsupportedVersion,
-                "it takes `seedlog cluster upgrade` first",
+                "this needs a higher feature level: run `seedlog cluster upgrade` first",
             ),
         }
     }
@@ -135,13 +135,13 @@ impl Changes<'_> {
             Some(it) if !is_assignment(self.image, self.config, it, it.len()) => {
                 return refuse(
                     ErrorCode::InvalidReplicaAssignment,
-                    "replicas are brokers of this cluster, each once",
+                    "the replicas must be distinct brokers of this cluster",
                 )
             }
             Some(it) if !may_resize && it.len() != before.final_replicas().len() => {
                 return refuse(
                     ErrorCode::InvalidReplicationFactor,
-                    "the number of replicas is not to change",
+                    "the request does not allow the replication factor to change",
                 )
             }
             Some(it) => it,
@@ -167,7 +167,7 @@ impl Changes<'_> {
         {
             return refuse(
                 ErrorCode::InvalidReplicaAssignment,
-                "without the replicas that were being added too few are in sync",
+                "too few replicas would be in sync without the ones that are being added",
             );
         }
         if !state.replicas.contains(&state.leader) {
@@ -231,7 +231,7 @@ impl Changes<'_> {
         else {
             return refuse(
                 ErrorCode::EligibleLeadersNotAvailable,
-                "none of its replicas is up",
+                "no replica of the partition is up",
             );
         };
         let loss = DataLoss {

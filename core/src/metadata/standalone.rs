@@ -30,17 +30,18 @@ pub(super) fn answer(image: &Image, config: &Config, request: &Request) -> Optio
         // As Kafka with a static quorum.
         Request::AddRaftVoter(_) | Request::RemoveRaftVoter(_) => (
             ErrorCode::UnsupportedVersion,
-            "this broker is alone: start it with --voters first",
+            "this is a standalone broker: start it with --voters first",
         ),
-        Request::UnregisterBroker(it) if it.node == config.node => {
-            (ErrorCode::InvalidRequest, "it is the only broker")
-        }
+        Request::UnregisterBroker(it) if it.node == config.node => (
+            ErrorCode::InvalidRequest,
+            "the only broker cannot be removed",
+        ),
         Request::UnregisterBroker(_) => {
             (ErrorCode::BrokerIdNotRegistered, "there is no such broker")
         }
         Request::UpdateFeatures(_) => (
             ErrorCode::InvalidUpdateVersion,
-            "a broker that is alone has no feature levels",
+            "a standalone broker has no feature levels",
         ),
         _ => return None,
     };

@@ -113,7 +113,7 @@ fn unregister(view: &View, node: NodeId, next_voters: &[NodeId]) -> Outcome {
         ));
     }
     if view.voters().contains(&node) || next_voters.contains(&node) {
-        return refuse("it is a voter: remove it from those first");
+        return refuse("the node is a voter: remove it from the voters first");
     }
     let mut topics = image.topics().values();
     if let Some(topic) = topics.find(|it| {
@@ -122,12 +122,12 @@ fn unregister(view: &View, node: NodeId, next_voters: &[NodeId]) -> Outcome {
             .any(|it| it.state.replicas.contains(&node))
     }) {
         return refuse(&format!(
-            "it has replicas of topic '{}': reassign them first",
+            "the broker has replicas of topic '{}': reassign them first",
             topic.name()
         ));
     }
     match image.unfenced(node) {
-        Some(_) => refuse("it runs: stop it first"),
+        Some(_) => refuse("the broker is running: stop it first"),
         None => Ok(vec![Record::Unregister(UnregisterRecord { node })]),
     }
 }

@@ -134,13 +134,16 @@ pub fn wanted(
                 "voters are fixed below level 2 of seedlog.version",
             )
         } else if adds && is_voter {
-            (ErrorCode::DuplicateVoter, "it is a voter")
+            (ErrorCode::DuplicateVoter, "the node is already a voter")
         } else if !(adds || is_voter && is_named) {
-            (ErrorCode::VoterNotFound, "no voter has that id and folder")
+            (
+                ErrorCode::VoterNotFound,
+                "no voter has that node id and directory id",
+            )
         } else if adds && !(is_named && image.unfenced(node).is_some() && can_vote(&&node)) {
             (
                 ErrorCode::RequestTimedOut,
-                "no node with that id and folder follows the controller: start it first",
+                "no node with that id and directory id follows the controller: start it first",
             )
         } else if !(1..=VOTERS_MAX).contains(&nodes.len()) {
             (ErrorCode::InvalidRequest, "a cluster has 1 to 15 voters")

@@ -253,7 +253,7 @@ fn cannot_commit(replica: &Replica) -> Option<AppendError> {
 
 /// Every client retries after this code, and knows that nothing was appended.
 fn send_again() -> AppendError {
-    let text = "the producer's batch before this one is not known here: send again";
+    let text = "the leader has not seen the producer's previous batch: retry";
     AppendError::of_request(ErrorCode::NotEnoughReplicas, text)
 }
 

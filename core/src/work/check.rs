@@ -238,7 +238,8 @@ impl<R: Read> Large<'_, R> {
         match self.narrow_varint()? {
             -1 => Ok(false),
             length => {
-                let length = u64::try_from(length).map_err(|_| Malformed("a field's length"))?;
+                let length = u64::try_from(length)
+                    .map_err(|_| Malformed("a field has an invalid length"))?;
                 self.skip(length)?;
                 Ok(true)
             }

@@ -58,7 +58,7 @@ fn a_standalone_broker_grows_to_three_and_then_leaves() {
     assert_eq!(consumed(&standalone, " -g g"), Vec::from_iter(0..100));
     let status = wait_for_output(&standalone, "cluster status", "5 of 5");
     let cluster = status.split_whitespace().nth(1).expect("an id");
-    assert!(client_refused(&standalone, &words("cluster add-voter 0")).contains("is alone"));
+    assert!(client_refused(&standalone, &words("cluster add-voter 0")).contains("standalone"));
     assert_eq!(stop(&mut standalone, "-TERM"), Some(0));
     let [mut first, second, third] = [0, 1, 2].map(|id| {
         let (own, voter) = (address(7600 + id), address(7600));

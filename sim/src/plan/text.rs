@@ -321,7 +321,7 @@ mod tests {
             ("skew-ms -10001", (2, 9), "from -10000 to 10000"),
             ("skew-ms +1", (2, 9), "is a number"),
             ("drift-ppm -1\ndrift-ppm 1", (3, 1), "twice"),
-            ("topic retension.ms=1", (2, 7), "is no topic config"),
+            ("topic retension.ms=1", (2, 7), "is not a topic config"),
             ("topic retention.ms=soon", (2, 7), "is a number"),
             ("with burst", (2, 6), "did you mean 'bursts'?"),
             ("with bursts\nwith bursts", (3, 6), "twice"),

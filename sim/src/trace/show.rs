@@ -405,7 +405,7 @@ mod tests {
         assert!(text.lines().all(narrow), "{text}");
         for wanted in [
             "seed 4",
-            "M1, acknowledge once appended",
+            "M1, The broker acknowledges a batch before",
             "     0.020  | |  shard 0: serves",
             "     0.040  | !      seen: torn-prefix x2",
             "FAULT crash 0: the process dies",

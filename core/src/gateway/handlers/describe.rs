@@ -51,12 +51,12 @@ impl Cluster<'_> {
                 ),
                 0 => (
                     ErrorCode::CoordinatorNotAvailable,
-                    "the topic of groups is not there yet",
+                    "__consumer_offsets does not exist yet",
                 ),
                 // Clients retry most other errors until they time out.
                 1 => (
                     ErrorCode::TransactionalIdAuthorizationFailed,
-                    "this broker serves no transactions yet",
+                    "this broker does not support transactions",
                 ),
                 _ => (
                     ErrorCode::InvalidRequest,

@@ -30,22 +30,22 @@ pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Re
             is_blank(&request.instance_id) || is_blank(&request.rack_id),
             "the instance id or the rack is empty",
         ),
-        (epoch < LEAVES_FOR_NOW, "no member has such an epoch"),
+        (epoch < LEAVES_FOR_NOW, "the member epoch is invalid"),
         (
             epoch == LEAVES_FOR_NOW && request.instance_id.is_none(),
-            "only a static member leaves for a while",
+            "only a static member can leave temporarily",
         ),
         (
             joins && request.rebalance_timeout_ms < 0,
-            "who joins names a rebalance timeout",
+            "a joining member must set a rebalance timeout",
         ),
         (
             joins && request.owned.as_ref().is_none_or(|it| !it.is_empty()),
-            "who joins has an empty list of partitions",
+            "a joining member must send an empty list of partitions",
         ),
         (
             joins && request.topic_names.is_none() && request.topic_regex.is_none(),
-            "who joins names what it reads",
+            "a joining member must subscribe to topics or to a regular expression",
         ),
     ];
     if let Some((_, why)) = faults.into_iter().find(|(is_so, _)| *is_so) {
@@ -58,7 +58,7 @@ pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Re
     {
         return Err((
             ErrorCode::UnsupportedAssignor,
-            "the assignors are uniform and range",
+            "the server assignor must be uniform or range",
         ));
     }
     match request
@@ -68,7 +68,7 @@ pub fn check_heartbeat(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Re
     {
         true => Err((
             ErrorCode::InvalidRegularExpression,
-            "it is no regular expression, or too large a one",
+            "the regular expression is invalid or too large",
         )),
         false => Ok(()),
     }
@@ -130,7 +130,7 @@ fn check_epoch(current: &Current, epoch: i32, owned: Option<&Partitions>) -> Res
         true => Ok(()),
         false => Err((
             ErrorCode::FencedMemberEpoch,
-            "the member is to give up its partitions and join again",
+            "the member must give up its partitions and rejoin",
         )),
     }
 }
@@ -204,7 +204,7 @@ impl Draft<'_> {
         {
             return Err((
                 ErrorCode::GroupMaxSizeReached,
-                "the group, or the memory for groups, is full",
+                "the group is full, or the broker has no more memory for groups",
             ));
         }
         old.iter().for_each(|old| self.replace(step, old, &id));

@@ -56,7 +56,7 @@ impl Draft<'_> {
     pub fn upgrade(&mut self, step: &mut Step, classic: &ClassicGroup) -> Result<(), Refusal> {
         let unfit = (
             ErrorCode::GroupIdNotFound,
-            "this is a classic group whose assignment the broker cannot take over",
+            "the broker cannot parse this classic group's assignment, so it cannot convert the group",
         );
         let keys = classic.members.keys().map(|id| key_bytes(step, id));
         if !step.has_capacity(step.stored, keys.sum()) {

@@ -102,7 +102,7 @@ impl Log {
             return Err(format!("a batch stands at offset {}", header.base_offset));
         }
         if identity_checksum(self.cluster, self.id, generation, &header) != identity {
-            return Err("a batch carries another place's seal".into());
+            return Err("a batch has the wrong identity checksum".into());
         }
         if self.persisted.hole.is_some() || header.next_offset() <= self.tail_start() {
             return Ok(());

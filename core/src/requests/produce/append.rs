@@ -108,7 +108,7 @@ impl Requests {
                     Some(Err(AppendError::of_log(ErrorCode::InvalidRecord, text)))
                 }
                 _ => {
-                    let text = "the records are not what their compression says";
+                    let text = "the records cannot be decompressed with the batch's codec";
                     Some(Err(AppendError::of_log(ErrorCode::InvalidRecord, text)))
                 }
             })

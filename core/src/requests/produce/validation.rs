@@ -368,13 +368,13 @@ impl Validator {
 }
 
 fn too_large() -> AppendError {
-    let text = "the batch holds too much once it is decompressed";
+    let text = "the batch is too large after decompression";
     AppendError::of_request(ErrorCode::MessageTooLarge, text)
 }
 
 /// The retriable error for a batch that was shed before its validation.
 pub fn shed_error() -> AppendError {
-    let text = "the batch has waited too long to be looked into";
+    let text = "the batch waited too long for validation";
     AppendError::of_request(ErrorCode::RequestTimedOut, text)
 }
 

@@ -308,7 +308,7 @@ impl Cleaner {
         let log = replicas.log(&running.id);
         let Some(writes) = log.and_then(|log| running.pass.worked(log, turn.config, result)) else {
             let why =
-                "a batch is not what its head says, or grows too much when it is compressed again";
+                "a batch does not match its header, or grows too much when it is recompressed";
             return self.end_pass(turn, replicas, Some(why.into()));
         };
         (running.waits, running.work) = (false, None);

@@ -220,7 +220,7 @@ impl Storage {
                     turn,
                     id,
                     &repair,
-                    Some("its folder cannot be used".into()),
+                    Some("its directory cannot be used".into()),
                 );
             }
             Need::Quiet => {

@@ -150,7 +150,7 @@ impl FetchedBatches {
         let cut = storage.truncate(turn, self.response.position.id, offset);
         cut.map_err(|it| {
             Stall::Refused(format!(
-                "it has committed up to {}, and is to be cut at {offset}",
+                "it has committed up to {}, but its leader asks to truncate at {offset}",
                 it.0
             ))
         })
@@ -162,7 +162,7 @@ fn refusal(code: ErrorCode, of_storage: Stall) -> Stall {
     match code {
         ErrorCode::KafkaStorageError => of_storage,
         _ => Stall::Refused(format!(
-            "what its leader sends is refused with {}",
+            "its leader's batches are refused with {}",
             code.name()
         )),
     }
