@@ -25,7 +25,7 @@ pub(crate) use defaults::{overridden_settings, store_settings};
 pub use describe::DATA_LOSS;
 pub(crate) use describe::{describe_configs, list_config_resources, DESCRIBED_BYTES};
 pub(crate) use publisher::Publisher;
-pub(crate) use resend::{Fate, Subjects};
+pub(crate) use resend::{Changes, Fate, Subjects};
 pub(crate) use space::NAME_MAX;
 pub use space::{check_name as decide_name, partitions_max, Space};
 

@@ -3,8 +3,11 @@
 //! Once the metadata holds a record of a later controller, the request has either taken effect or never will. If
 //! nothing that it is about has changed since it was sent, it is safe to send again. Kafka sends it again in any case,
 //! and may then apply it twice.
+//!
+//! Equal states before and after do not prove that: another client may have undone the request, for example by deleting
+//! the topic that it created. So the sender also watches the records in between for [`Changes`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
 use siphasher::sip::SipHasher13;
@@ -15,8 +18,8 @@ use super::Space;
 use crate::api::*;
 use crate::config::Config;
 use crate::error_code::ErrorCode;
-use crate::ids::{PartitionId, Uuid};
-use crate::image::Image;
+use crate::ids::{NodeId, PartitionId, Uuid};
+use crate::image::{Image, PartitionsRecord, Record};
 
 /// The state of one thing that a request would change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,6 +41,96 @@ pub(crate) enum Fate {
     /// The metadata has changed to what the request asked for, and this is its answer.
     Applied(Response),
     Unknown,
+}
+
+/// The changes in a run of records that a later record can undo without a trace.
+#[derive(Debug, Default)]
+pub(crate) struct Changes<'a> {
+    created_names: BTreeSet<&'a str>,
+    created_ids: BTreeSet<Uuid>,
+    /// Resources with other configs, by type and name.
+    configured: BTreeSet<(i8, &'a str)>,
+    /// Topics in which a partition has other replicas.
+    reassigned: BTreeSet<&'a str>,
+    unregistered: BTreeSet<NodeId>,
+    has_other_level: bool,
+}
+
+fn moves_replicas(image: &Image, range: &PartitionsRecord) -> bool {
+    let (topic, new) = (range.topic, &range.state);
+    let mut states =
+        (range.first..range.end()).map_while(|index| image.partition(PartitionId { topic, index }));
+    states.any(|old| old.replicas != new.replicas || old.target != new.target)
+}
+
+impl<'a> Changes<'a> {
+    /// `image` is the state before `records`. A snapshot restates it, and so changes nothing.
+    pub fn of(image: &'a Image, records: &'a [Record]) -> Changes<'a> {
+        let mut changes = Changes::default();
+        for record in records {
+            match record {
+                Record::Topic(it) => match image.topics().get(&it.id) {
+                    Some(old) if old.configs() == it.configs => {}
+                    Some(_) => changes.configured.extend([(RESOURCE_TOPIC, &*it.name)]),
+                    None => {
+                        changes.created_names.insert(&it.name);
+                        changes.created_ids.insert(it.id);
+                    }
+                },
+                Record::Configs(it) => {
+                    let old = match it.resource_type {
+                        RESOURCE_GROUP => {
+                            image.group_configs().get(&it.name).map_or(&[][..], |it| it)
+                        }
+                        _ if it.name.is_empty() => image.cluster_configs(),
+                        _ => image.broker_configs(&it.name),
+                    };
+                    let resource = (it.resource_type, &*it.name);
+                    changes
+                        .configured
+                        .extend((old != it.configs).then_some(resource));
+                }
+                Record::Partitions(it) if moves_replicas(image, it) => {
+                    let topic = image.topics().get(&it.topic);
+                    changes.reassigned.extend(topic.map(|it| it.name()));
+                }
+                Record::Unregister(it) => changes.unregistered.extend([it.node]),
+                Record::Level(it) => changes.has_other_level |= it.level != image.level(),
+                _ => {}
+            }
+        }
+        changes
+    }
+
+    /// Whether one of the changes may be the effect of `request`.
+    pub fn may_stem_from(&self, request: &Request) -> bool {
+        let created = |name: &str| self.created_names.contains(name);
+        let configured = |kind: i8, name: &str| {
+            self.configured.contains(&(kind, name)) || (kind == RESOURCE_TOPIC && created(name))
+        };
+        match request {
+            Request::CreateTopics(it) => it.topics.iter().any(|it| created(&it.name)),
+            Request::CreatePartitions(it) => it.topics.iter().any(|it| created(&it.name)),
+            Request::DeleteTopics(it) => it.topics.iter().any(|it| {
+                it.name.as_deref().is_some_and(created) || self.created_ids.contains(&it.id)
+            }),
+            Request::AlterConfigs(it) => {
+                let mut resources = it.resources.iter();
+                resources.any(|it| configured(it.resource_type, &it.resource_name))
+            }
+            Request::IncrementalAlterConfigs(it) => {
+                let mut resources = it.resources.iter();
+                resources.any(|it| configured(it.resource_type, &it.resource_name))
+            }
+            Request::AlterPartitionReassignments(it) => {
+                let mut names = it.topics.iter().map(|it| &*it.name);
+                names.any(|name| self.reassigned.contains(name) || created(name))
+            }
+            Request::UpdateFeatures(_) => self.has_other_level,
+            Request::UnregisterBroker(it) => self.unregistered.contains(&it.node),
+            _ => false,
+        }
+    }
 }
 
 fn id_of(image: &Image, name: &str) -> Uuid {
@@ -128,6 +221,11 @@ impl Subjects {
             }
             _ => return None,
         }))
+    }
+
+    /// Whether the request changes nothing, or is harmless to repeat.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// The fate of the request that was sent when these were taken. `image` must be of a later controller.
@@ -263,6 +361,26 @@ mod tests {
         assert!(!decision.records.is_empty(), "{decision:?}");
         image.apply(&decision.records, 1);
         (before.fate(&image, &config, sent), decision.response)
+    }
+
+    #[test]
+    fn an_effect_is_seen_although_it_is_undone_and_a_snapshot_is_none() {
+        let (mut image, config) = (Image::default(), Config::of_tests());
+        image.add_topic(Uuid([1; 16]), "a", 1);
+        let snapshot = image.records();
+        let requests = [create("b", 2), retain("5")];
+        for request in &requests {
+            let decision = decide(&image, SPACE, &config, request, &mut || Uuid([2; 16]));
+            let mut records = decision.expect("decided").records;
+            let id = Uuid([2; 16]);
+            records.push(Record::RemoveTopic(crate::image::RemoveTopicRecord { id }));
+            records.extend(snapshot.clone());
+            let changes = Changes::of(&image, &records);
+            for other in &requests {
+                assert_eq!(changes.may_stem_from(other), other == request, "{other:?}");
+            }
+            assert!(!Changes::of(&image, &snapshot).may_stem_from(request));
+        }
     }
 
     #[test]

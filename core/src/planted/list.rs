@@ -354,4 +354,5 @@ bugs! {
     RepairPinnedSegment = 743, [ClusterSeeds], "A repair rewrites a segment whose file holds batches of the tail.";
     ExtentsBelowFeatureLevel = 744, [Test("below_level_3_journals_give_up_their_extents_and_take_no_more")], "A broker journals extents below the feature level that allows them.";
     DamagedTailKeepsLeading = 745, [Test("a_leader_that_cannot_read_what_only_it_has_gives_way_and_cuts_that_off")], "A leader under min ISR with a damaged uncommitted tail does not resign.";
+    ResendUndoneRequest = 746, [Test("a_creation_that_was_undone_is_not_sent_again")], "A broker sends an admin request again after another client has undone its effect.";
 }

@@ -11,7 +11,8 @@ use crate::api::*;
 use crate::codec::{Reader, Writer};
 use crate::contract::peer::{Address, Forwarded, PeerMessage};
 use crate::ids::Caller;
-use crate::metadata::{Fate, Subjects};
+use crate::image::{Image, Record};
+use crate::metadata::{Changes, Fate, Subjects};
 use crate::time::Instant;
 use crate::turn::Turn;
 
@@ -118,6 +119,8 @@ enum Stage {
         at: Instant,
         /// What the request is about, as it was then; `None` if the request is never sent again.
         before: Option<Subjects>,
+        /// Records since then may be its effect, even if later ones have undone that.
+        may_be_applied: bool,
     },
     /// It goes out once the metadata is published here up to this offset.
     Answered(i64, Response),
@@ -186,7 +189,30 @@ impl Outgoing {
             };
             turn.send(me, controller, PeerMessage::Request(message));
             let (at, before) = (turn.now.mono, Subjects::of(turn.image, &forward.request));
-            forward.stage = Stage::Sent { epoch, at, before };
+            forward.stage = Stage::Sent {
+                epoch,
+                at,
+                before,
+                may_be_applied: false,
+            };
+        }
+    }
+
+    /// Notes which sent requests may have caused these newly committed records, which follow offset `from`.
+    pub fn observe(&mut self, image: &Image, from: i64, records: &[Record]) {
+        // This node has skipped to a snapshot, and will never see the records before it.
+        let has_gap = from != image.offset();
+        let mut changes = None;
+        for forward in self.forwards.values_mut() {
+            if let Stage::Sent {
+                before: Some(before),
+                may_be_applied: flag @ false,
+                ..
+            } = &mut forward.stage
+            {
+                let changes = changes.get_or_insert_with(|| Changes::of(image, records));
+                *flag = !before.is_empty() && (has_gap || changes.may_stem_from(&forward.request));
+            }
         }
     }
 
@@ -201,8 +227,18 @@ impl Outgoing {
                 Stage::Sent {
                     epoch,
                     before: Some(before),
+                    may_be_applied,
                     ..
-                } if *epoch < newest => before.fate(turn.image, turn.config, &forward.request),
+                } if *epoch < newest => {
+                    match before.fate(turn.image, turn.config, &forward.request) {
+                        Fate::NotApplied
+                            if *may_be_applied && !planted!(turn, ResendUndoneRequest) =>
+                        {
+                            Fate::Unknown
+                        }
+                        fate => fate,
+                    }
+                }
                 _ => continue,
             };
             forward.stage = match fate {

@@ -14,7 +14,7 @@ use crate::config::LISTENERS_SINCE;
 use crate::contract::peer::*;
 use crate::contract::{HaltCause, ShardEvent};
 use crate::ids::{Caller, NodeId, ShardId, Uuid};
-use crate::image::{Image, LEVEL};
+use crate::image::{Image, Record, LEVEL};
 use crate::metadata::{Command, Space};
 use crate::partition::{CommitRule, Leadership, Replica};
 use crate::replication::QuorumState;
@@ -576,6 +576,12 @@ impl Member {
             (true, false) => Err(HaltCause::Superseded(node)),
             (_, is_registered) => Ok(is_registered),
         }
+    }
+
+    /// Shows newly committed records, which follow offset `from`, to the forwarded requests. Call it before they are
+    /// published.
+    pub fn observe(&mut self, turn: &Turn, from: i64, records: &[Record]) {
+        self.outgoing.observe(turn.image, from, records);
     }
 
     /// A client of this broker asks the controller.

@@ -95,7 +95,11 @@ impl Shard {
             .step(turn, replica, read)
             .map_err(HaltCause::Metadata)
             .and_then(|(from, records)| {
-                if !records.is_empty() && member.applied(turn, self.committed.hard())? {
+                if records.is_empty() {
+                    return Ok(());
+                }
+                member.observe(turn, from, &records);
+                if member.applied(turn, self.committed.hard())? {
                     self.publisher
                         .follow(turn, from, records, self.committed.hard());
                 }

@@ -4,6 +4,7 @@
 //! There are no other clients, and the white box watches. A verb is a request, `start`, `heal`, `wait`, or a fault that lasts until
 //! `heal`; half a second passes after each, and six after `wait`.
 
+mod forwarding;
 mod full_disks;
 mod retention;
 mod write_through;
@@ -98,6 +99,13 @@ fn of_operator(verb: &str, nodes: &[NodeId]) -> Request {
                 ..Default::default()
             })
         }
+        "delete" => Request::DeleteTopics(DeleteTopicsRequest {
+            topics: vec![TopicToDelete {
+                name: Some(TOPIC.into()),
+                ..Default::default()
+            }],
+            ..Default::default()
+        }),
         "elect-unclean" => Request::ElectLeaders(ElectLeadersRequest {
             election_type: ELECTION_UNCLEAN,
             topics: None,
@@ -169,6 +177,7 @@ fn answer(response: &Response) -> String {
             told => told.error,
         },
         Response::CreateTopics(it) => it.topics[0].error,
+        Response::DeleteTopics(it) => it.topics[0].error,
         Response::AlterPartitionReassignments(it) => it.topics[0].partitions[0].error,
         Response::ElectLeaders(it) => it.topics[0].partitions[0].error,
         Response::IncrementalAlterConfigs(it) => it.results[0].error,
