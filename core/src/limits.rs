@@ -8,121 +8,112 @@ use crate::api::table::ApiRequest;
 use crate::api::{DescribeConfigsRequest, ListPartitionReassignmentsRequest};
 use crate::work::PLAIN_BATCH_MAX;
 
-/// Producers remembered per partition, or fewer while all partitions' together are too many
-/// ([`Limits::producers`]). Each costs its client one batch and us some 200 bytes in memory
-/// and up to 99 in the checkpoint log; Kafka has no bound but time. One that is forgotten is taken back at any
-/// sequence, so a batch that it sends again is written twice. That takes so many other producers in between, or, at the
-/// broker's bound, as many as a partition then keeps: seven where there are 100,000 partitions.
+/// The most producers that a partition remembers, or fewer while the broker exceeds [`Limits::producers`]. Kafka bounds
+/// them only by time.
+///
+/// A producer costs its client one batch, and the broker about 200 bytes of memory and up to 99 in the checkpoint log.
+/// A forgotten producer is accepted at any sequence, so a batch that it retries is stored twice. That takes this many
+/// other producers in between, or at the broker's bound as many as a partition then keeps: seven with 100,000
+/// partitions.
 pub const PRODUCERS_MAX: usize = 5_000;
 
-/// What clients may hold is shared out among so many shards at most. Of less a shard could not serve a fetch that
-/// asks many others, or a request of the largest size, beside anything else.
+/// The pools are divided among at most so many shards. With a smaller share, a shard could not serve a fetch across
+/// many shards, or a request of the largest size, beside other work.
 const SHARES_MAX: u16 = 8;
 
-/// Bounds on what clients may ask for.
+/// The bounds of a broker, or of one shard after [`Limits::for_shards`]. [`Limits::DEFAULT`] has the values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// `socket.request.max.bytes`: the largest request, its four bytes of length not counted. A larger
-    /// one closes its connection. 100 MiB, as in Kafka.
+    /// `socket.request.max.bytes`: the largest request, without its length prefix. A larger one closes its connection.
     pub request_max_bytes: usize,
-    /// `queued.max.request.bytes`: Produce requests that wait or are being worked on, in bytes. One
-    /// more is taken while there is any room, as Kafka's `SimpleMemoryPool` does. Kafka's default is no
-    /// bound; here 128 MiB for the broker.
+    /// `queued.max.request.bytes`: the bytes of queued and running Produce requests. Kafka's default is unbounded.
     pub produce_bytes: u64,
-    /// The same for all other requests, so that they go on while produces wait. 32 MiB for the broker.
+    /// The same for all other requests, so that they proceed while Produce requests wait.
     pub request_bytes: u64,
-    /// A request of no more than this is small: larger ones have three quarters of the two pools above at
-    /// most. 64 KiB.
+    /// The largest small request. Larger ones may fill only three quarters of the two pools above.
     pub small_request_bytes: u64,
-    /// Fetches that wait for records, as requests in memory, in bytes: apart from requests that are
-    /// worked on, which would wait for room until somebody else's records come. Beyond this the one that
-    /// has waited longest is answered with what there is. 128 MiB for the broker. Kafka's purgatory has no
-    /// such bound.
+    /// The bytes of parked requests. They have their own pool, because running requests would otherwise wait for
+    /// somebody else's records. Beyond it, the oldest fetch responds with what there is.
     pub parked_bytes: u64,
-    /// Bytes of requests that have arrived and are not decoded yet, unfinished ones among them.
-    /// 128 MiB for the broker. Kafka counts these in `queued.max.request.bytes`.
+    /// The bytes of requests that have arrived, wholly or partly, and are not decoded. Kafka counts them in
+    /// `queued.max.request.bytes`.
     pub frame_bytes: u64,
-    /// Bytes of records on their way to consumers: being read, or waiting for their sockets. 128 MiB
-    /// for the broker. Kafka has no such bound, as its sockets read from the page cache.
+    /// The bytes of records on their way to consumers: being read, or waiting for a socket. Kafka needs no such bound,
+    /// because its sockets read from the page cache.
     pub fetch_bytes: u64,
-    /// Bytes of all other answers that wait for their sockets. 32 MiB for the broker.
+    /// The bytes of all other responses that wait for their sockets.
     pub reply_bytes: u64,
-    /// An answer of no more than this is small. Small ones have a quarter of [`Limits::reply_bytes`] to
-    /// themselves, and a part of it is kept for clients that have read all that was answered before.
-    /// Larger ones begin one in a turn. 64 KiB: a socket takes that at once.
+    /// The largest small response, which a socket takes at once. Small ones have a quarter of [`Limits::reply_bytes`]
+    /// to themselves, partly reserved for clients that have read all earlier responses. Only one large response starts
+    /// per turn.
     pub small_answer_bytes: u64,
-    /// `fetch.max.bytes` of the broker: no answer to a Fetch holds more, its first batch excepted.
-    /// 55 MiB, as in Kafka.
+    /// The broker's `fetch.max.bytes`: the largest Fetch response, apart from its first batch.
     pub fetch_max_bytes: usize,
-    /// Calls of one connection that are not answered yet; the next is not read before. Kafka reads one
-    /// at a time.
+    /// The unanswered requests of one connection, beyond which the broker stops reading it. Kafka reads one at a time.
     pub calls_per_connection: usize,
-    /// Produce requests among them. Kafka has one at a time; more than some would only fill the queues
-    /// that others' batches stand in, too.
+    /// The Produce requests among those. More would only lengthen the queues that other clients' batches wait in.
     pub produces_per_connection: usize,
-    /// One more is taken while they hold less than this, in bytes: what is under way while a block of the journal
-    /// is written becomes the next, and with 4 MiB, blocks were so small that a producer got 11 % less through.
+    /// The broker takes another Produce request of a connection while its unanswered ones hold less than this. They
+    /// become the next journal block, and a bound of 4 MiB costs a producer 11 % of its throughput.
     pub produce_bytes_per_connection: u64,
-    /// Bytes of answers that one connection has not taken; its next call is not begun before.
+    /// The unread response bytes of one connection, beyond which its next request does not start.
     pub unsent_per_connection: u64,
-    /// Rows of segments that are kept in memory, and as many again while they are read: 48 bytes for each batch of a
-    /// page that is being filled or read. Without them a reader has to read them first. 64 MiB for the broker.
+    /// The cache of batch index pages, at 48 bytes per batch. As many bytes again may be in running reads.
     pub row_bytes: u64,
-    /// Rows that are read together, and have one entry in the index that is always in memory. With 4,096, 100 GB in
-    /// batches of 70 bytes, the smallest there are, have an index of 11 MB.
+    /// The entries of one batch index page. Each page has one entry in the sparse index that is always in memory, so
+    /// 100 GB of the smallest batches need 11 MB.
     pub rows_per_page: u64,
-    /// Segments beside the last of each partition; beyond that they grow instead of rolling, unless they are their
-    /// partition's only one. 300,000 for the broker.
+    /// The segments apart from each partition's last. Beyond this, segments grow instead of rolling, unless their
+    /// partition has only one.
     pub segments: u64,
-    /// Producers remembered over all partitions, beside those with a batch in the journal. Beyond that the partitions
-    /// with most forget their oldest. 750,000 for the broker: 160 MB at most. As many again may owe a refused batch.
+    /// The producers that all partitions remember, apart from those with a batch in the journal; at most 160 MB. Beyond
+    /// this, the partitions with the most forget their oldest. As many again can be remembered as owing a refused
+    /// batch.
     pub producers: u64,
-    /// Batches that are not in segments yet; beyond that the oldest are written behind though the ring has room, and its
-    /// growth is put off. Each takes some 300 bytes beside its own, and a microsecond of a start. 200,000 for the broker.
+    /// The batches in all tails. Beyond this, the oldest are written behind even if the journal has space, and its
+    /// growth waits. Each costs about 300 bytes of memory beside its own, and a microsecond of a start.
     pub tail_batches: u64,
-    /// Their bytes. From half as many on they are written behind. While that goes on, large requests wait from so many on, and
-    /// all from twice as many. Small tails, and those that cannot be written, do not count. 48 MiB for the broker.
+    /// The bytes in all tails. Write-behind starts at half of this. While it runs, large requests wait from this size
+    /// on, and all requests from twice as much. Small tails and unwritable ones do not count.
     pub tail_bytes: u64,
-    /// Once so many bytes of one partition wait for the journal they are written through to its segment, and the journal takes only
-    /// their heads; 0 for never.
+    /// When so many bytes of one partition wait for the journal, they are written through to its segment, and the
+    /// journal takes only their headers. 0 turns that off.
     pub through_bytes: u64,
-    /// Groups, their members and their offsets, in bytes; beyond that nothing is added to them. 512 MiB for the broker:
-    /// 2.5 million offsets. Kafka has no such bound.
+    /// The bytes of groups, members and offsets, beyond which nothing is added. The default holds 2.5 million offsets.
     pub group_bytes: u64,
-    /// Partitions in fetch sessions, some 100 bytes each; beyond that a session is granted only in place of one that
-    /// is not used. 400,000 for the broker. Kafka counts sessions, however large they are.
+    /// The partitions in all fetch sessions, at about 100 bytes each. Beyond this, a new session must evict an unused
+    /// one. Kafka counts sessions instead, whatever their size.
     pub session_partitions: u64,
-    /// `log.cleaner.dedupe.buffer.size`: bytes for the keys of a compaction, 16 for each. With more keys than that a
-    /// log takes several passes. 256 MiB for the broker, of which only what is needed is taken.
+    /// `log.cleaner.dedupe.buffer.size`: the memory for the keys of a compaction, at 16 bytes each, allocated as
+    /// needed. A log with more keys takes several passes.
     pub key_bytes: u64,
-    /// Compressed batches that a shard has looked into at once, and lookups by time; heavy ones one at a
-    /// time. Each holds a batch in memory, and others wait.
+    /// The light validation jobs, and the light timestamp lookups, that a shard runs at once. Each holds a batch in
+    /// memory. Heavy ones run one at a time.
     pub jobs_per_shard: usize,
-    /// A compressed batch may hold so many times its size to be light work: text and JSON of many records are
-    /// packed ten to twenty times. 250 KB out of each of many batches of 350 bytes kept others waiting for
-    /// seconds.
+    /// A job is light while its batch expands at most so many times. Text and JSON compress ten to twenty times. With a
+    /// fixed bound instead, many tiny batches that each expand to it would delay others for seconds.
     pub light_growth: u64,
-    /// Elements of all arrays of one request together: an empty string takes a byte on the wire and
-    /// 24 in memory. More of them close the connection.
+    /// The elements of all arrays of one request. An empty string takes one byte on the wire and 24 in memory. A
+    /// request with more closes its connection.
     pub items_per_request: u32,
-    /// `connections.max.idle.ms`: a connection without a byte either way for so long is closed, a
-    /// parked Fetch notwithstanding. 10 minutes, as in Kafka.
+    /// `connections.max.idle.ms`: a connection without a byte in either direction for so long is closed, even with a
+    /// parked Fetch.
     pub idle_ms: u64,
-    /// A request that has begun and gets no byte more for so long closes its connection.
+    /// A connection is closed if a partly received request gets no further byte for so long.
     pub stalled_request_ms: u64,
-    /// A client that takes no byte of an answer for so long loses its connection.
+    /// A connection is closed if its client reads no byte of a response for so long.
     pub stalled_reader_ms: u64,
-    /// Where a pool is used up, whoever holds some of it and has not moved for so long loses its
-    /// connection, the longest stalled first: it must not hold up those that move.
+    /// When a pool is nearly full, a connection that holds some of it and has stalled for so long is closed, the
+    /// longest stalled first.
     pub pressed_stall_ms: u64,
-    /// There, to take or to send less than this in that time is to stand still: a byte now and then
-    /// would keep the room of many. 16 KiB.
+    /// Moving fewer bytes than this in that time counts as stalling. Otherwise a trickle could hold the memory of many
+    /// clients.
     pub pressed_pace_bytes: u64,
-    /// A Produce, and what changes topics, is answered REQUEST_TIMED_OUT after its own `timeout_ms`,
-    /// but not sooner than this: Kafka's clock starts after its write, which waits for no disk.
+    /// The least time before a Produce or an admin request gets REQUEST_TIMED_OUT, whatever its `timeout_ms`. Kafka's
+    /// clock starts after its write, which waits for no sync.
     pub timeout_min_ms: u64,
-    /// Producer ids are handed to shards in blocks of this many: 1,000, as in Kafka (`ProducerIdsBlock.java`).
-    /// No bound that an operator reads, so it is not in [`Limits::list`].
+    /// The producer ids that a shard takes at once, as in Kafka (`ProducerIdsBlock.java`). It is not in
+    /// [`Limits::list`].
     pub producer_id_block: i64,
 }
 
@@ -133,7 +124,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// A broker's bounds if nobody says otherwise.
+    /// The default bounds of a broker.
     pub const DEFAULT: Limits = Limits {
         request_max_bytes: 100 << 20,
         produce_bytes: 128 << 20,
@@ -182,7 +173,7 @@ impl Limits {
         self.items_per_request.saturating_mul(times)
     }
 
-    /// Every bound by name, as an operator reads it: Kafka's name where Kafka has it, and the value.
+    /// Every bound with its value, under the name that the manual uses. That is Kafka's name where Kafka has one.
     pub fn list(&self) -> [(&'static str, u64); 34] {
         [
             ("socket.request.max.bytes", self.request_max_bytes as u64),
@@ -231,8 +222,8 @@ impl Limits {
         ]
     }
 
-    /// One shard's part of a broker's bounds. They are shared out among `SHARES_MAX` at most, so that more shards
-    /// hold more in all.
+    /// One shard's part of a broker's bounds. Beyond `SHARES_MAX` shards the parts stop shrinking, so the broker holds
+    /// more in all.
     pub fn for_shards(self, shards: u16) -> Limits {
         let shards = u64::from(shards.clamp(1, SHARES_MAX));
         Limits {

@@ -1,7 +1,8 @@
 //! Kafka's record batch (magic 2), accessed through its 61-byte header.
 //!
-//! The base offset and the partition leader epoch lie outside the CRC. An append therefore patches 12 bytes of the
-//! header, and touches the records only if the topic's config requires it.
+//! The base offset and the partition leader epoch lie outside the CRC, so an append usually patches only those 12
+//! bytes. If the timestamp type or the max timestamp must change, it patches them too, and updates the CRC without
+//! reading the records again.
 
 mod attributes;
 mod build;

@@ -107,7 +107,7 @@ pub enum ShardEvent {
         /// The log's end offset.
         end: i64,
     },
-    /// The disk is full, and the shard refuses writes.
+    /// The disk is full. The shard refuses writes once its journal is full too.
     DiskFull,
     /// The disk has space again, and the shard accepts writes.
     DiskFullOver,

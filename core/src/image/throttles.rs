@@ -3,22 +3,22 @@
 use super::record::{value_of, ConfigEntry};
 use crate::ids::NodeId;
 
-/// The names of the configs for one direction.
+/// The names of the throttle configs for one direction.
 #[derive(Clone, Copy, Debug)]
 pub struct ThrottleKeys {
-    /// Of a broker, or of all: bytes a second.
+    /// The broker config for the rate, in bytes per second.
     pub rate: &'static str,
-    /// Of a topic: `*`, or a list of `partition:broker`.
+    /// The topic config for the throttled replicas: `*`, or a list of `partition:broker`.
     pub replicas: &'static str,
 }
 
 impl ThrottleKeys {
-    /// What a broker sends.
+    /// The throttle on what a leader sends.
     pub const LEADER: ThrottleKeys = ThrottleKeys {
         rate: "leader.replication.throttled.rate",
         replicas: "leader.replication.throttled.replicas",
     };
-    /// What it fetches.
+    /// The throttle on what a follower fetches.
     pub const FOLLOWER: ThrottleKeys = ThrottleKeys {
         rate: "follower.replication.throttled.rate",
         replicas: "follower.replication.throttled.replicas",
@@ -31,7 +31,7 @@ impl ThrottleKeys {
         rate_of(value_of(configs, self.rate)?)
     }
 
-    /// These configs of a topic name the replica of this partition on this broker.
+    /// Whether these topic configs throttle this broker's replica of the partition.
     pub(crate) fn names(&self, configs: &[ConfigEntry], index: u32, node: NodeId) -> bool {
         value_of(configs, self.replicas)
             .is_some_and(|it| it.trim() == "*" || listed(it).any(|it| it == Some((index, node))))
@@ -48,23 +48,23 @@ fn listed(list: &str) -> impl Iterator<Item = Option<(u32, NodeId)>> + '_ {
         })
 }
 
-/// Bytes a second, if this is a valid rate.
+/// Parses a rate in bytes per second.
 pub(crate) fn rate_of(value: &str) -> Option<u64> {
     value.trim().parse().ok().filter(|it| *it > 0)
 }
 
-/// It is the name of a rate.
+/// Whether `key` is the name of a rate.
 pub(crate) fn is_rate(key: &str) -> bool {
     ThrottleKeys::BOTH.iter().any(|it| it.rate == key)
 }
 
-/// This is a valid list of throttled replicas.
+/// Whether this is a valid list of throttled replicas.
 pub(crate) fn is_list(key: &str, value: &str) -> bool {
     ThrottleKeys::BOTH.iter().any(|it| it.replicas == key)
         && (value.trim() == "*" || listed(value).all(|it| it.is_some()))
 }
 
-/// A build of feature level 1 does not know this config.
+/// Whether this is a throttle rate or a non-empty list of throttled replicas. Both need feature level 2.
 pub(crate) fn is_throttle(key: &str, value: &str) -> bool {
     is_rate(key) || (is_list(key, value) && !value.trim().is_empty())
 }

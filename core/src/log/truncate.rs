@@ -1,9 +1,9 @@
 //! Truncates a follower's log to the prefix that it shares with its leader (KIP-101).
 //!
-//! Only committed batches are written behind, so a truncation removes only tail batches and changes no file. Bytes that
-//! were written through stay where no manifest will list them. Epochs and producers are rebuilt from the last
-//! checkpoint and the rest of the tail. The price is that an uncommitted tail stays in the journal. Otherwise a
-//! truncation would have to read segments, and to cut and rename files in crash-safe steps.
+//! Uncommitted batches stay in the tail, in memory and in the journal, so a truncation changes no segment file. That
+//! avoids reading segments, and cutting files in crash-safe steps. A large batch that was synced directly in its
+//! segment leaves dead bytes there, which no manifest will list. Epochs and producers are rebuilt from the last
+//! checkpoint and the remaining tail.
 
 use super::{Log, OffsetRange};
 use crate::format::frame::JournalRecord;

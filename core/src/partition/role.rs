@@ -190,7 +190,7 @@ impl Role {
         self.high_watermark
     }
 
-    /// See [`Replica::receive_watermark`](super::Replica::heard).
+    /// See [`Replica::receive_watermark`](super::Replica::receive_watermark).
     pub fn receive_watermark(&mut self, from: NodeId, in_epoch: i32, offset: i64) {
         match &mut self.state {
             State::Leader {

@@ -51,7 +51,7 @@ bugs! {
     AnswerReadBelowLogStart = 99, [Test("records_that_are_deleted_during_their_disk_read_are_not_returned")], "A disk read is answered although the log start has passed it.";
     JournalReserveSpent = 100, [Seeds], "The journal gives its last pages to blocks that free nothing.";
     TombstoneNotCheckpointed = 101, [Test("a_start_removes_a_deleted_partition_that_the_journal_no_longer_names")], "The checkpoint log gets no tombstone for a directory that is to be removed.";
-    IdleShardDoesNotAttest = 102, [ManySeeds], "An idle shard does not attest its last block.";
+    IdleShardDoesNotAttest = 102, [Seeds], "An idle shard does not attest its last block.";
     ProducersExpireAfterSecond = 103, [Seeds], "Producers expire after one second.";
     JournalNeverReusesBlocks = 104, [Seeds], "The journal never reuses freed blocks.";
     ManifestTakesOneOffsetMore = 105, [Seeds], "A manifest releases one offset too many from the tail.";
@@ -102,7 +102,7 @@ bugs! {
     OldEpochLooksEmpty = 201, [Seeds], "An old leader epoch is answered as if it had no records.";
     RetentionUsesStaleWriteTime = 202, [Test("a_record_in_the_tail_does_not_expire_with_the_written_part_of_its_segment")], "Retention dates new records by an earlier write to their segment.";
     TimestampLookupSkipsEqualSegment = 203, [Seeds], "A lookup by timestamp skips a segment whose max timestamp equals the target.";
-    InFlightBatchDoesNotWakeFetch = 204, [ManySeeds], "Batches that were being synced when a fetch arrived do not wake it.";
+    InFlightBatchDoesNotWakeFetch = 204, [Seeds], "Batches that were being synced when a fetch arrived do not wake it.";
     IndexNotSynced = 205, [Seeds], "A write-behind does not sync the segment's batch index.";
     LogStartsInsideSnapshot = 206, [Seeds], "The metadata log starts after the first record of its snapshot.";
     AnsweredRequestsLeak = 207, [Seeds], "A shard keeps every request that it has answered.";

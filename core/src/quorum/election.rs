@@ -7,17 +7,18 @@
 //! | from | when | to |
 //! |---|---|---|
 //! | | the node starts | prospective |
-//! | any | it sees a higher epoch, or grants its vote | waiting |
+//! | any | it sees a higher epoch | waiting, the only role that grants a vote |
 //! | any | it hears the leader of its epoch | follower |
 //! | follower | the leader is silent, gone or has resigned | prospective |
 //! | prospective | a majority would vote for it | candidate, in the next epoch |
 //! | candidate | a majority has voted for it | leader |
 //! | candidate, waiting | the election times out | prospective |
-//! | leader | no majority follows it, or it is no longer a voter | prospective |
+//! | leader | no majority follows it, it is no voter, or it is unhealthy and another can lead | prospective |
 //!
 //! An empty data directory may have voted before it was wiped. So it votes only once every other voter reports that it
-//! has never seen an epoch, or once the others have committed its registration without it ([`Election::admit`]). The
-//! same holds for a directory of which another node knows a later start.
+//! has never seen an epoch, or once the others have committed its registration without it ([`Election::admit`]). A
+//! directory that was restored from an older copy loses its vote in the same way. A node detects that when a peer knows
+//! of a later start than its own.
 //!
 //! The voter set is stored with the vote, not in the log, and a node adopts any newer set that it hears (Schultz et
 //! al., "Design and Analysis of a Logless Dynamic Reconfiguration Protocol", 2021). A vote carries its voter's set, so
@@ -31,29 +32,30 @@ use crate::seed::Stream;
 use crate::time::Instant;
 use crate::turn::Turn;
 
-/// A status is told so often at least, but between followers of one leader, ms.
+/// The longest interval between two statuses. Followers of one leader send them to each other less often.
 pub const STATUS_MS: u64 = 100;
-/// One that is older says little about now, ms.
+/// The age up to which a status counts as current.
 const FRESH_MS: u64 = 3 * STATUS_MS;
-/// A leader may be silent, and an election take, so long, ms.
+/// How long a leader may be silent, and how long an election may take.
 const ELECTION_MS: u64 = 1_000;
-/// A broker that has not followed the controller for so long is fenced, ms.
+/// A broker that has not followed the controller for so long is fenced.
 pub const SESSION_MS: u64 = 1_500;
-/// Voters stand so long after each other, in the order of their ids, ms: time enough for a vote to become durable.
+/// Voters become candidates this far apart, in the order of their ids. It is long enough for a vote to become durable.
 const STAGGER_MS: u64 = 60;
 
-/// What must be durable before anybody hears of it.
+/// The election state that must be durable before another node learns of it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Vote {
     pub epoch: i32,
     pub voted_for: NodeId,
-    /// Its votes and its copy of the log count, if it is among the voters.
+    /// This node's votes and its copy of the log count, if it is among the voters.
     pub is_voter: bool,
     pub voters: VoterSet,
 }
 
 impl Vote {
-    /// It may be told, where that is `durable`. The voters that are told are the durable ones, so nothing waits for them.
+    /// Whether this vote may be sent, given that `durable` is on disk. A status names the durable voters, so it does
+    /// not wait for a newer set.
     pub fn rests_on(&self, durable: &Vote) -> bool {
         (self.epoch, self.voted_for, self.is_voter)
             == (durable.epoch, durable.voted_for, durable.is_voter)
@@ -98,15 +100,15 @@ impl From<Stance> for Status {
 struct Peer {
     address: Address,
     status: Status,
-    /// When that came; `None` once the process is said to be gone.
+    /// When the status arrived; `None` once the process is reported gone.
     heard_at: Option<Instant>,
-    /// It was sent to this process, and so after its start.
+    /// The status was addressed to this incarnation, so it was sent after this node started.
     knows_us: bool,
-    /// When it last named this one as its leader.
+    /// When the peer last named this node as its leader.
     followed_at: Option<Instant>,
 }
 
-/// That was less than so many ms ago.
+/// Whether `at` was less than `millis` ago.
 pub fn within(at: Option<Instant>, millis: u64, turn: &Turn) -> bool {
     at.is_some_and(|at| turn.now.mono < at.plus_millis(millis))
 }
@@ -118,7 +120,7 @@ pub struct Election {
     vote: Vote,
     role: Role,
     peers: BTreeMap<NodeId, Peer>,
-    /// When it last looked, and since when it has without a pause.
+    /// When the election last ran, and since when it has run without a pause.
     checked_at: Instant,
     awake_since: Instant,
     /// See [`Election::set_unhealthy`].
@@ -127,7 +129,7 @@ pub struct Election {
 }
 
 impl Election {
-    /// After a start: nobody resumes an epoch that it led.
+    /// The state after a start. A node never resumes an epoch that it led.
     pub fn new(turn: &Turn, me: Address, vote: Vote, draws: Stream) -> Election {
         let now = turn.now.mono;
         let mut election = Election {
@@ -153,7 +155,7 @@ impl Election {
         &self.vote
     }
 
-    /// The leader of its epoch, while it hears one.
+    /// The leader of the current epoch, while this node hears one.
     pub fn leader(&self) -> Option<Address> {
         match self.role {
             Role::Leader { .. } => Some(self.me),
@@ -162,7 +164,7 @@ impl Election {
         }
     }
 
-    /// The process of this voter that was heard last.
+    /// The address of the incarnation of `node` that was heard last.
     pub fn address_of(&self, node: NodeId) -> Address {
         let unknown = Address {
             node,
@@ -172,31 +174,31 @@ impl Election {
         self.peers.get(&node).map_or(unknown, |it| it.address)
     }
 
-    /// Its registration is committed, and the log up to there is durable here. Whatever its former folder has promised
-    /// is in that log, or can win no election any more.
+    /// Restores this node's vote, now that its registration is committed and durable here. Whatever its former data
+    /// directory promised is in that log, or can no longer win an election.
     pub fn admit(&mut self) {
         self.vote.is_voter = true;
     }
 
-    /// Its folder is an older copy, and has forgotten promises.
+    /// Takes this node's vote away, because its data directory is an older copy that has forgotten promises.
     pub fn expel(&mut self) {
         self.vote.is_voter = false;
     }
 
-    /// For a leader: these are the voters from now on.
+    /// On the leader: replaces the voter set.
     pub fn change_voters(&mut self, nodes: Vec<NodeId>) {
         self.vote.voters.version += 1;
         self.vote.voters.nodes = nodes;
     }
 
-    /// For a leader: most of its voters have that set durably and in its epoch, so no older one elects anybody any more.
+    /// On the leader: whether a majority has the current set durably and in this epoch, so that no older set can elect.
     pub fn are_voters_committed(&self, turn: &Turn, durable: &Vote) -> bool {
         *durable == self.vote
             && self.most(turn, SESSION_MS, |it| it.status.voters == self.vote.voters)
     }
 
-    /// Its log has a faulty range, or its disk is full. It votes as before, as what it cannot read it still holds; but it
-    /// stands after the others, and gives way to them.
+    /// Records whether the metadata log is damaged or its disk is full. An unhealthy node still votes, because it holds
+    /// even what it cannot read. But it becomes a candidate after the others, and resigns for a healthy one.
     pub fn set_unhealthy(&mut self, turn: &Turn, is_unhealthy: bool) {
         self.unhealthy_since = self
             .unhealthy_since
@@ -204,7 +206,8 @@ impl Election {
             .filter(|_| is_unhealthy && !planted!(turn, UnhealthyControllerKeepsLeading));
     }
 
-    /// For a leader: another had better lead. Most repairs are over sooner than an election would be.
+    /// On the leader: whether it should resign for a healthy voter. It waits first, because most repairs are quicker
+    /// than an election.
     fn has_fit_successor(&self, turn: &Turn, leads_since: Instant) -> bool {
         let can_lead = |it: &Peer| {
             it.status.is_voter
@@ -220,7 +223,7 @@ impl Election {
         self.vote.is_voter && self.vote.voters.nodes.contains(&self.me.node)
     }
 
-    /// Keep this status, unless a newer one is known. [`Election::advance`] acts on it.
+    /// Stores a status unless a newer one is known. [`Election::advance`] acts on it.
     pub fn receive(&mut self, turn: &Turn, from: Address, to: Address, status: Status) {
         let known = self.peers.get(&from.node);
         let is_late = known.is_some_and(|it| match it.address == from {
@@ -251,7 +254,7 @@ impl Election {
         );
     }
 
-    /// This process is gone, and what it has sent up to `sequence` does not say otherwise.
+    /// Marks an incarnation as gone. Its statuses up to `sequence` do not revive it.
     pub fn lose(&mut self, address: Address, sequence: u64) {
         if let Some(peer) = self
             .peers
@@ -288,7 +291,7 @@ impl Election {
             .plus_millis(ELECTION_MS + self.draws.number() % (ELECTION_MS / 2))
     }
 
-    /// Those of its own epoch that were heard within so many ms.
+    /// The peers of the current epoch that were heard within `millis`.
     fn heard<'a>(&'a self, turn: &'a Turn, millis: u64) -> impl Iterator<Item = &'a Peer> {
         let is_of_epoch = move |it: &&Peer| it.knows_us && it.status.epoch == self.vote.epoch;
         self.peers
@@ -297,7 +300,7 @@ impl Election {
             .filter(move |it| within(it.heard_at, millis, turn))
     }
 
-    /// Those of whom this holds are, with this one, most voters.
+    /// Whether this node and the peers that satisfy `agrees` are a majority of the voters.
     fn most(&self, turn: &Turn, millis: u64, agrees: impl Fn(&Peer) -> bool) -> bool {
         let voters = &self.vote.voters.nodes;
         let counts = |it: &Peer| {
@@ -313,12 +316,12 @@ impl Election {
         2 * count > voters.len()
     }
 
-    /// The pre-vote.
+    /// The pre-vote: whether a majority would vote for this node.
     fn would_win(&self, turn: &Turn) -> bool {
         self.most(turn, FRESH_MS, |it| it.status.would_vote) || planted!(turn, NoPreVote)
     }
 
-    /// Its log is at least as far as this one's (Raft, 5.4.1).
+    /// Whether this node may vote for the sender, whose log must be at least as up to date (Raft, 5.4.1).
     fn may_lead(&self, turn: &Turn, status: &Status, log: (i32, i64)) -> bool {
         let is_as_far = (status.last_epoch, status.end) >= log || planted!(turn, VoteIgnoresLog);
         let is_as_far =
@@ -326,8 +329,8 @@ impl Election {
         self.vote.is_voter && is_as_far
     }
 
-    /// Act on what was heard and on the time. `log` is the last epoch and the end of its own; `durable` what the local
-    /// store holds for sure.
+    /// Acts on the received statuses and on the time. `log` is this node's last epoch and log end, and `durable` is the
+    /// vote on disk.
     pub fn advance(&mut self, turn: &Turn, log: (i32, i64), durable: &Vote) {
         if !within(
             Some(std::mem::replace(&mut self.checked_at, turn.now.mono)),
@@ -370,21 +373,23 @@ impl Election {
         self.found(turn, durable);
     }
 
-    /// Take the newest voters that are heard of, and be one of the founders once all of them are new.
+    /// Adopts the newest voter set that a peer reports. At bootstrap, this node gains its vote once all initial voters
+    /// are new.
     fn learn_voters(&mut self, turn: &Turn) {
         let age = |it: &VoterSet| (it.epoch, it.version, it.is_founded);
         let newest = self
             .peers
             .values()
             .map(|it| &it.status.voters)
-            // Founders come from the config at each start: another node's would never be durable here.
+            // The initial voters come from the config at each start, so another node's list would never become durable
+            // here.
             .filter(|it| it.epoch > 0)
             .max_by_key(|it| age(it));
         let is_deaf = planted!(turn, LeaderlessVoterIgnoresNewVoters) && self.leader().is_none();
         if let Some(newest) = newest.filter(|it| age(it) > age(&self.vote.voters) && !is_deaf) {
             self.vote.voters = newest.clone();
         }
-        // A build of level 1 names no founders, and meets only nodes that have its own.
+        // A build of feature level 1 names no initial voters, and connects only to nodes with the same list.
         let founders = &self.vote.voters.nodes;
         let agrees = |it: &&Peer| {
             founders.contains(&it.address.node)
@@ -396,7 +401,7 @@ impl Election {
         self.vote.is_voter |= all_are_new || planted!(turn, WipedVoterVotes);
     }
 
-    /// A leader names itself as the founder where nobody is, and says when that is committed.
+    /// The first leader records itself as the node that bootstrapped the cluster, and marks that once it is committed.
     fn found(&mut self, turn: &Turn, durable: &Vote) {
         if !self.vote.voters.is_founded && matches!(self.role, Role::Leader { .. }) {
             if self.vote.voters.founder.is_zero() {
@@ -406,26 +411,27 @@ impl Election {
         }
     }
 
-    /// Where no other leader is heard.
+    /// The next role while no other leader is heard.
     fn next_role(&mut self, turn: &Turn, durable: &Vote) -> Role {
         let is_durable = *durable == self.vote;
         let (now, me) = (turn.now.mono, self.me.node);
         match self.role {
-            // The time that its own disk takes is not the election's.
+            // Time spent on this node's own sync does not count against the election.
             Role::Candidate { .. } if !is_durable => Role::Candidate {
                 until: self.timeout(turn),
             },
             Role::Waiting { .. } if !is_durable => Role::Waiting {
                 until: self.timeout(turn),
             },
-            // Voters of its own epoch are those of another leader, who may have made a majority of its supporters.
+            // A voter set of this epoch comes from another leader, who may have turned this node's supporters into a
+            // majority.
             Role::Candidate { .. }
                 if self.counts_itself()
                     && (self.vote.voters.epoch < self.vote.epoch
                         || planted!(turn, WinByVotersOfRival))
                     && self.most(turn, SESSION_MS, |it| it.status.voted_for == me) =>
             {
-                // A change that an earlier leader has begun, and this one does not know, is now the older one.
+                // This outdates any voter change that an earlier leader began and this one does not know.
                 if !planted!(turn, NewLeaderSkipsVoterRecord) || self.vote.voters.epoch == 0 {
                     self.vote.voters.epoch = self.vote.epoch;
                 }
@@ -443,7 +449,8 @@ impl Election {
                     until: self.timeout(turn),
                 }
             }
-            // The stagger counts from when most would vote: else the last of them lets all stand at once.
+            // The stagger counts from when a majority would vote. Otherwise the last vote would start all candidates at
+            // once.
             Role::Prospective { .. } if !self.would_win(turn) => Role::Prospective {
                 from: Instant(u64::MAX),
             },
@@ -470,7 +477,8 @@ impl Election {
         }
     }
 
-    /// When it may stand, if that is yet to come. All else is found at the next [`STATUS_MS`].
+    /// When this node may become a candidate, if that is still ahead. Everything else is noticed at the next
+    /// [`STATUS_MS`].
     pub fn next_deadline(&self) -> Option<Instant> {
         match self.role {
             Role::Prospective { from } if from > self.checked_at => Some(from),
@@ -478,7 +486,7 @@ impl Election {
         }
     }
 
-    /// Its part of what this voter is told.
+    /// The election's part of the status for this peer.
     pub fn stance(&self, turn: &Turn, to: NodeId, log: (i32, i64)) -> Stance {
         let may_lead = |it: &Peer| self.may_lead(turn, &it.status, log);
         Stance {
@@ -492,7 +500,7 @@ impl Election {
         }
     }
 
-    /// Both follow a third node, and that one knows this process.
+    /// Whether this node and `node` follow the same leader, and `node` knows this incarnation.
     pub fn follows_beside(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|it| {
             let Status { epoch, leader, .. } = it.status;
@@ -502,19 +510,19 @@ impl Election {
         })
     }
 
-    /// What each node has said last, and when; no time if it is gone.
+    /// Each node's last status and when it arrived. A node that is gone has no time.
     pub fn statuses(&self) -> impl Iterator<Item = (NodeId, &Status, Option<Instant>)> {
         self.peers
             .iter()
             .map(|(node, it)| (*node, &it.status, it.heard_at))
     }
 
-    /// What this one has.
+    /// The last status from `node`.
     pub fn status_of(&self, node: NodeId) -> Option<&Status> {
         self.peers.get(&node).map(|it| &it.status)
     }
 
-    /// For a leader: the process of this broker that follows it now, and what it says.
+    /// On the leader: the incarnation of `node` that follows it now, and its status.
     pub fn follower(&self, turn: &Turn, node: NodeId) -> Option<(u64, &Status)> {
         let peer = self
             .peers
@@ -523,7 +531,7 @@ impl Election {
         Some((peer.address.incarnation, &peer.status))
     }
 
-    /// When it sent the last status that its leader has answered, or most voters if it leads.
+    /// When this node sent the last status that its leader has answered. On the leader, that a majority has answered.
     pub fn answered_at(&self, turn: &Turn) -> Option<Instant> {
         let of = |it: &Peer| match (it.status.sent_at, it.status.answers) {
             (0, _) => it.heard_at,
@@ -543,8 +551,8 @@ impl Election {
             .max()
     }
 
-    /// For a leader: this broker's session is over. One that was heard has the time to learn of a new leader, and after
-    /// a pause of its own this one first reads what has come meanwhile.
+    /// On the leader: whether the session of `node` has expired. A broker gets time to learn of a new leader, and after
+    /// its own pause the leader first reads what has arrived.
     pub fn has_expired(&self, turn: &Turn, node: NodeId) -> bool {
         let is_new =
             matches!(self.role, Role::Leader { since } if within(Some(since), SESSION_MS, turn));

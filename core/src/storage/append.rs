@@ -1,5 +1,7 @@
-//! Appends a produced batch to its log and stages its frame, or refuses it. Also tells the request queues when a batch
-//! must wait for journal space.
+//! Appends a producer's or a ledger's batch to its log and queues it for the next journal block, or refuses it.
+//!
+//! It also decides when a batch must wait for journal space or for followers, and probes whether a partition's
+//! directory is still writable.
 
 use bytes::Bytes;
 

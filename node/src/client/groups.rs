@@ -1,4 +1,4 @@
-//! Requests about consumer groups: list, describe, fetch offsets and commit.
+//! The requests about consumer groups: list, describe, fetch and commit offsets, and look up end offsets for the lag.
 //!
 //! Groups of the classic and the consumer protocol are returned in one common form.
 

@@ -1,12 +1,11 @@
-//! Direct reads of segments, and read-ahead for them, which the kernel does not provide with direct I/O.
+//! Reads segments with direct I/O, and reads ahead, which the kernel does not do for direct I/O.
 //!
-//! A consumer has one fetch in flight, so disk, broker and client would otherwise work in turns. When a read starts
-//! where another has just ended, the idle thread reads the same amount again into a window. The core verifies those
-//! bytes like any others.
+//! A consumer has one fetch in flight, so without read-ahead the disk would idle while the client works. After a
+//! sequential read, the disk thread reads the next range of the same size into a buffer, called a window. The core
+//! verifies those bytes like any others.
 //!
-//! Invariant: a read that is requested after a change to its file has completed never returns bytes from before that
-//! change. To ensure this, a window is listed before its file is opened, every change unlists it before completing, and
-//! only a listed window keeps its bytes.
+//! A read never returns bytes from before a completed change to its file. A window is registered before its file is
+//! opened, a change removes the file's windows before it completes, and a removed window's bytes are discarded.
 
 use std::collections::BTreeMap;
 use std::fs::File;

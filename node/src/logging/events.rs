@@ -188,7 +188,7 @@ fn storage_text(shard: &str, note: &ShardEvent) -> Option<String> {
         ),
         ShardEvent::Repaired { file } => format!("{file}: repaired from other brokers, into a new file"),
         ShardEvent::CannotRepair { dir, why } => cannot_repair(dir, why),
-        ShardEvent::DiskFull => format!("{shard}: the disk is full; writes are refused"),
+        ShardEvent::DiskFull => format!("{shard}: the disk is full; writes are refused once the journal is full too"),
         ShardEvent::DiskFullOver => {
             format!("{shard}: the disk has free space again; writes are accepted")
         }

@@ -1,6 +1,7 @@
-//! Routes group requests to the shards that host their partitions of `__consumer_offsets`.
+//! Answers FindCoordinator, and routes group requests to the shards that host their partitions of `__consumer_offsets`.
 //!
-//! A request that waits for other members is parked like a fetch, and responds early if it blocks scarce memory.
+//! A request that waits for other members is parked like a fetch. Under memory pressure it ends early with
+//! COORDINATOR_NOT_AVAILABLE, and the client retries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
