@@ -35,9 +35,8 @@ impl From<Bug> for Planted {
 
 /// Every planted bug that the seeds of a standalone broker find.
 pub fn all() -> Vec<Planted> {
-    let by_seeds = |it: &Finder| matches!(it, Finder::Seeds | Finder::ManySeeds);
     let bugs = Bug::ALL.iter().copied();
-    let found = bugs.filter(|bug| bug.finders().iter().any(by_seeds));
+    let found = bugs.filter(|bug| bug.finders().contains(&Finder::Seeds));
     found.map(Planted::from).collect()
 }
 

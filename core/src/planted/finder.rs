@@ -6,8 +6,6 @@
 pub enum Finder {
     /// A seed of a standalone broker: `seedlog-sim mutate`.
     Seeds,
-    /// The same, but the search can take minutes. CI runs it only with `ALL_BUGS`.
-    ManySeeds,
     /// A seed of a standalone broker, judged by its clients' histories alone.
     SeedClients,
     /// A seed of a cluster: `seedlog-sim cluster --planted`.
