@@ -1,5 +1,5 @@
 //! Writes the seed inputs of the fuzz targets, one valid message per API, version and direction: `cargo run -p
-//! seedlog-net --example fuzz_seeds -- FOLDER`.
+//! seedlog-net --example fuzz_requests -- FOLDER`.
 
 #![allow(
     clippy::disallowed_methods,
