@@ -2,13 +2,36 @@
 
 use std::path::Path;
 
+use crate::cluster;
 use crate::plan::Plan;
+use crate::trace::file::is_trace;
 
 /// The plan of a seed, or of a file.
 pub fn plan_of(what: &str) -> Result<Plan, String> {
     match what.parse() {
         Ok(seed) => Ok(Plan::of(seed)),
         Err(_) => read(Path::new(what)).map(|(plan, _)| plan),
+    }
+}
+
+/// The plan in a cluster's scenario. `None` for a trace file, and for a standalone broker's `sim 2`.
+pub fn cluster_plan(file: &Path) -> Result<Option<cluster::Plan>, String> {
+    if std::fs::read(file).is_ok_and(|bytes| is_trace(&bytes)) {
+        return Ok(None);
+    }
+    let text = read_text(file)?;
+    let code = text.lines().filter_map(|it| it.split('#').next());
+    let mut words = code.flat_map(str::split_whitespace);
+    match (words.next(), words.next()) {
+        (None, _) => Err(format!(
+            "{}: it is empty; a scenario begins with `sim 3`",
+            file.display()
+        )),
+        (Some("sim"), Some("2")) => Ok(None),
+        _ => text
+            .parse()
+            .map(Some)
+            .map_err(|why| format!("{}: {why}", file.display())),
     }
 }
 
@@ -34,7 +57,10 @@ fn decode(bytes: &[u8]) -> Result<String, String> {
             "it has zero bytes, as UTF-16 without a byte order mark does; save it as UTF-8".into(),
         );
     }
-    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
+    Ok(text
+        .trim_start_matches('\u{feff}')
+        .replace("\r\n", "\n")
+        .replace('\r', "\n"))
 }
 
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
@@ -52,8 +78,12 @@ fn read(file: &Path) -> Result<(Plan, String), String> {
 
 /// Bring a file into canonical form. True if that changed it.
 pub fn format(file: &Path) -> Result<bool, String> {
-    let (_, text) = read(file)?;
-    let canonical = Plan::format(&text).map_err(|error| format!("{}: {error}", file.display()))?;
+    let text = read_text(file)?;
+    let canonical = match cluster_plan(file)? {
+        Some(_) => cluster::format_scenario(&text),
+        None => Plan::format(&text).map_err(|error| error.to_string()),
+    };
+    let canonical = canonical.map_err(|error| format!("{}: {error}", file.display()))?;
     if std::fs::read(file).is_ok_and(|stored| stored == canonical.as_bytes()) {
         return Ok(false);
     }
@@ -61,10 +91,16 @@ pub fn format(file: &Path) -> Result<bool, String> {
     Ok(true)
 }
 
-/// A file must be a plan, in canonical form but for blank lines, and say what is expected of its run.
+/// A file must be a plan that says what is expected of its run. A `sim 2` file must also be in canonical form.
 pub fn check(file: &Path) -> Result<(), String> {
-    let (plan, text) = read(file)?;
     let place = file.display();
+    if let Some(plan) = cluster_plan(file)? {
+        return plan
+            .has_expectations()
+            .then_some(())
+            .ok_or(format!("{place}: it expects nothing"));
+    }
+    let (plan, text) = read(file)?;
     let lines = text.lines().filter(|line| !line.trim().is_empty());
     if !Plan::format(&text).is_ok_and(|canonical| canonical.lines().eq(lines)) {
         return Err(format!(

@@ -1,5 +1,6 @@
 //! The integration tests of `seedlog-sim`.
 
+mod campaigns;
 mod determinism;
 mod nodes;
 mod released;

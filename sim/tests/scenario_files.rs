@@ -36,6 +36,7 @@ fn a_file_gives_the_same_result_however_it_was_saved() {
             utf16(&windows, u16::to_le_bytes),
             utf16(&windows, u16::to_be_bytes),
             windows.into_bytes(),
+            text.replace('\n', "\r").into_bytes(),
         ] {
             assert_eq!(run(command, &saved, &[]), clean, "{saved:?}");
         }
@@ -121,5 +122,45 @@ fn a_trace_has_names_of_topics_and_requests_in_words() {
     assert!(
         has(" role ", " plain/0 ") && has(" client ", " plain/0 takes "),
         "{told:.9000}"
+    );
+}
+
+const STORY: &str = "sim 3\nbrokers 5\ntopic orders replicas=2 min.insync.replicas=1\n\
+                     at 1s isolate follower for 3s\nat 2s duplicate n0 for 1s\nat 3900ms crash leader for 4s\n";
+
+#[test]
+fn an_expectation_decides_the_exit_code_under_each_seed() {
+    for (expectation, code, text) in [
+        ("expect isr-shrunk >= 1", 0, "3 seeds, 0 failed"),
+        (
+            "expect acknowledged = 0",
+            1,
+            "misses expect acknowledged = 0: it is",
+        ),
+        ("expect holds\nat 0s rot n0", 1, "it found no segment"),
+    ] {
+        let (found, told) = run(
+            "replay",
+            format!("{STORY}{expectation}").as_bytes(),
+            &["--seeds", "0..3"],
+        );
+        assert!(found == code && told.contains(text), "{told}");
+    }
+}
+
+#[test]
+fn a_shrunk_scenario_fails_only_with_its_bug() {
+    let bug = ["--bug", "UncleanElection"];
+    let (code, small) = run("shrink", STORY.as_bytes(), &bug);
+    assert!(
+        code == 1 && small.contains("it holds without the bug"),
+        "{small}"
+    );
+    assert!(!small.contains("duplicate"), "{small}");
+    assert_eq!(run("replay", small.as_bytes(), &[]).0, 0);
+    let (code, told) = run("replay", small.as_bytes(), &bug);
+    assert!(
+        code == 1 && told.contains("FAIL isr-lacks") && told.contains("  earlier  "),
+        "{told}"
     );
 }

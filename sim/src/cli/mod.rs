@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use seedlog_sim::scenario;
 
+mod any_world;
 mod bench;
 mod bugs;
 mod campaign;
@@ -19,7 +20,7 @@ mod say;
 mod which;
 
 use say::say;
-use which::Which;
+use which::{Shape, Which};
 
 /// Deterministic simulation of Seedlog under seeded faults.
 ///
@@ -37,19 +38,31 @@ enum Command {
     /// Run seeds A..B (B excluded) with all checkers.
     Run(campaign::Asked),
     /// Run one seed, or a plan from a file, and print its hash.
-    Replay(Which),
+    Replay {
+        #[command(flatten)]
+        which: Which,
+        /// Run a cluster's scenario under each of the seeds A..B (B excluded).
+        #[arg(long, value_parser = campaign::range, conflicts_with = "seed")]
+        seeds: Option<(u64, u64)>,
+        /// Seeds at a time.
+        #[arg(short, default_value_t = 2, requires = "seeds")]
+        jobs: u64,
+    },
     /// Print the plan of a seed, or of a file, in canonical form.
     Plan {
-        /// A seed or a `.sim` file.
+        /// A seed or a scenario file.
         what: String,
+        /// The world of a bare seed. A file names its own.
+        #[arg(long, value_enum, default_value_t)]
+        shape: Shape,
     },
-    /// Bring scenario files into canonical form.
+    /// Bring scenario files into canonical form, and translate a cluster's `.plan` to `sim 3`.
     Fmt {
         /// The files.
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
-    /// Scenario files must be plans in canonical form that say what is expected of them: 1 if not.
+    /// Check that scenario files are valid and say what is expected of them: 1 if not.
     Check {
         /// The files.
         #[arg(required = true)]
@@ -65,7 +78,7 @@ enum Command {
     },
     /// Name the first event that differs between two runs: 0 none does, 3 one does.
     Diff {
-        /// A trace file, a seed or a `.sim` file.
+        /// A trace file, a seed or a scenario file.
         a: String,
         /// The other.
         b: String,
@@ -74,7 +87,16 @@ enum Command {
         no_madsim: bool,
     },
     /// A run as a timeline: what changed, when, and the check that failed.
-    Show(Which),
+    Show {
+        #[command(flatten)]
+        which: Which,
+        /// Tell about this partition of a cluster, such as orders/0, or this group. The default is that of the failure.
+        #[arg(long)]
+        about: Option<String>,
+        /// Write the run of a cluster to this file, as a page for a browser.
+        #[arg(long, value_name = "FILE")]
+        html: Option<PathBuf>,
+    },
     /// Make a failing plan small while it fails in the same way.
     Shrink {
         #[command(flatten)]
@@ -166,10 +188,10 @@ pub fn main() -> ExitCode {
     };
     let done = match cli.command {
         Command::Run(asked) => campaign::run(&asked),
-        Command::Replay(which) => replay::replay(&which),
-        Command::Plan { what } => scenario::plan_of(&what).map(|plan| {
-            say(&plan.to_text());
-            ExitCode::SUCCESS
+        Command::Replay { which, seeds, jobs } => any_world::replay(&which, seeds, jobs),
+        Command::Plan { what, shape } => any_world::plan(&Which {
+            shape,
+            ..Which::of(&what)
         }),
         Command::Fmt { files } => Ok(each_file(&files, |file| {
             if scenario::format(file)? {
@@ -178,11 +200,13 @@ pub fn main() -> ExitCode {
             Ok(())
         })),
         Command::Check { files } => Ok(each_file(&files, scenario::check)),
-        Command::Trace { which, out } => replay::trace(&which, out.as_deref()),
-        Command::Diff { a, b, no_madsim } => replay::diff(&a, &b, no_madsim),
-        Command::Show(which) => replay::show(&which),
+        Command::Trace { which, out } => any_world::trace(&which, out.as_deref()),
+        Command::Diff { a, b, no_madsim } => any_world::diff(&a, &b, no_madsim),
+        Command::Show { which, about, html } => {
+            any_world::show(&which, about.as_deref(), html.as_deref())
+        }
         Command::Shrink { which, out, budget } => {
-            mutate::shrink(&which, out.as_deref(), Duration::from_secs(budget))
+            any_world::shrink(&which, out.as_deref(), Duration::from_secs(budget))
         }
         Command::Bugs => Ok(bugs::list()),
         Command::Mutate {

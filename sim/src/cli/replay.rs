@@ -106,9 +106,8 @@ pub fn trace(which: &Which, out: Option<&Path>) -> Result<ExitCode, String> {
 
 pub fn diff(a: &str, b: &str, no_madsim: bool) -> Result<ExitCode, String> {
     let which = |what: &str, no_madsim| Which {
-        what: what.to_string(),
-        bug: None,
         no_madsim,
+        ..Which::of(what)
     };
     let one = load(&which(a, false), false)?;
     let other = load(&which(b, no_madsim), false)?;

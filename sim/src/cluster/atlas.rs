@@ -9,7 +9,7 @@ use seedlog_core::metadata::METADATA;
 use super::world::World;
 use super::wounds::{has_recovered, log_of, overlap, Harm, Wound};
 
-impl World<'_> {
+impl World {
     /// Those that a replica of this log would ask.
     pub fn holders(&self, id: PartitionId) -> Vec<NodeId> {
         match id {

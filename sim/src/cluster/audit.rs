@@ -14,7 +14,7 @@ use crate::disk::{is_compacted, SimDisk};
 use crate::world::files::unknown_file;
 use crate::world::paths::{base_of, dir_of};
 
-impl World<'_> {
+impl World {
     pub fn audit(&self) -> Verdict {
         for node in &self.nodes {
             for log in node.replicas().map(|it| it.log()) {

@@ -14,10 +14,10 @@ use crate::trace::words;
 /// A connection's number ends in that of its client.
 const CLIENTS_MAX: u64 = 100;
 
-impl World<'_> {
+impl World {
     fn scene(&mut self, client: usize) -> (&mut Client, Scene<'_>) {
         let scene = Scene {
-            plan: self.plan,
+            plan: &self.plan,
             draw: self.draws.of("client", client as u64),
             monitor: &self.monitor,
             history: &mut self.history,
@@ -54,6 +54,8 @@ impl World<'_> {
                 self.findings
                     .tell("client", format_args!("c{index}>{node:?} {asked}"));
             }
+            let (key, arrival_us) = ((conn, CallId(call)), self.now_us + delay_us);
+            self.observe_request(index, key, node.0 as usize, &request, arrival_us);
             self.after(
                 delay_us,
                 Event::Request(conn, CallId(call), node.0 as usize, request),
@@ -65,7 +67,7 @@ impl World<'_> {
     pub fn request(&mut self, conn: ConnId, call: CallId, node: usize, request: Request) {
         let (index, node) = (conn.0 % CLIENTS_MAX, &self.nodes[node]);
         let client = &mut self.clients[index as usize];
-        if call == CallId(0) {
+        if call == CallId(0) && client.conn == Some(conn) {
             if !(node.serves() || node.is_handing_over) {
                 return self.after(100, Event::Answer(conn, None));
             }
@@ -104,6 +106,7 @@ impl World<'_> {
             self.findings
                 .tell("client", format_args!("c{index}< {told}"));
         }
+        self.observe_response(index, conn, answer.as_ref());
         let (client, mut scene) = self.scene(index);
         if let Some(pause_us) = client.take(answer, &mut scene)? {
             client.conn = None;
@@ -116,6 +119,18 @@ impl World<'_> {
             self.inside(self.monitor.acknowledged(id, end))?;
         }
         Ok(())
+    }
+
+    /// Ends a client's call, so that no answer to it is heard.
+    pub fn hang_up(&mut self, index: usize) {
+        let client = &mut self.clients[index];
+        let Some(conn) = client.conn.take() else {
+            return;
+        };
+        if let Some(place) = client.place.take() {
+            self.deliver(place, Input::Hangup { conn });
+        }
+        self.after(0, Event::Act(index));
     }
 
     pub fn break_connections(&mut self, node: usize) {

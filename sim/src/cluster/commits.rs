@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use seedlog_core::batch::{header_alone, BatchHeader};
+use seedlog_core::batch::{header_alone, BatchHeader, ATTRIBUTE_DELETE_HORIZON};
 use seedlog_core::log::Log;
 use seedlog_core::partition::Replica;
 
@@ -36,6 +36,20 @@ impl Marks {
             end: log.end(),
             last_epoch: log.epochs().last().copied(),
         }
+    }
+}
+
+impl std::fmt::Display for Marks {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (epoch, end, durable) = (
+            self.last_epoch.map_or(-1, |it| it.0),
+            self.end,
+            self.durable,
+        );
+        write!(
+            out,
+            "its log ends at {end} in epoch {epoch}, and is synced up to {durable}"
+        )
     }
 }
 
@@ -124,7 +138,11 @@ impl Commits {
             let known = self.batches.get(&head.base_offset).map(|it| it.0);
             // What compaction has left of a batch is compared record by record, in the audit.
             let is_thinned = |it: BatchHeader| {
-                head.record_count < it.record_count && head.leader_epoch == it.leader_epoch
+                // A batch that keeps all its records is still rewritten to give its tombstones a delete horizon.
+                let has_horizon = head.attributes & !it.attributes & ATTRIBUTE_DELETE_HORIZON != 0;
+                let is_smaller = head.record_count < it.record_count
+                    || (has_horizon && head.record_count == it.record_count);
+                is_smaller && head.leader_epoch == it.leader_epoch
             };
             let is_compacted =
                 compacts && (head.record_count == 0 || known.is_some_and(is_thinned));
@@ -173,7 +191,7 @@ impl Commits {
         require!(
             found >= copies,
             "too-few-copies",
-            "{} is committed with {found} of {copies}",
+            "offsets below {} are committed, and only {found} of the {copies} replicas that this takes have synced them",
             self.end
         );
         Ok(())
@@ -202,7 +220,8 @@ impl Commits {
 
     /// Leaders hold all that is committed, and those that are `eligible` to lead hold it durably.
     pub fn are_complete(&self, eligible: impl Iterator<Item = usize>) -> Verdict {
-        let end = (self.last_epoch, self.end);
+        let (end, epoch) = (self.end, self.last_epoch.unwrap_or(-1));
+        let committed = || format!("the commit up to offset {end} of epoch {epoch}");
         for (node, held) in self
             .held
             .iter()
@@ -211,13 +230,21 @@ impl Commits {
             require!(
                 self.is_in(held, held.marks.end),
                 "leader-lacks",
-                "n{node} lacks {end:?}: {held:?}"
+                "n{node} leads without all of {}: {}",
+                committed(),
+                held.marks
             );
         }
         for node in eligible.filter(|_| self.end > 0) {
             let held = self.held.get(&node);
             let has_all = held.is_some_and(|it| self.is_in(it, it.marks.durable));
-            require!(has_all, "isr-lacks", "n{node} lacks {end:?}: {held:?}");
+            require!(
+                has_all,
+                "isr-lacks",
+                "n{node} may be elected without all of {}: {}",
+                committed(),
+                held.map_or("it has no replica".into(), |it| it.marks.to_string())
+            );
         }
         Ok(())
     }

@@ -10,7 +10,6 @@ use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::METADATA;
 
 use super::findings::{require, Verdict, Violation};
-use super::history::PLAIN;
 use super::node::{replicas_of, Place};
 use super::plan::Kind;
 use super::voters::are_most;
@@ -24,7 +23,7 @@ const SIEGE_WITHIN_US: u64 = 30_000_000;
 /// What a read of the scrubber counts as at least, less a tenth for clocks that drift.
 const READ_BYTES_MIN: u64 = 29_000;
 
-impl World<'_> {
+impl World {
     fn arm_file_error(&mut self, node: usize, mut draw: Choices) {
         use FaultKind::*;
         let of_reads = draw.pick(&[ReadError, ShortRead, MisdirectedRead]);
@@ -85,7 +84,10 @@ impl World<'_> {
             (Kind::FileError, _) => self.arm_file_error(node, draw),
             (Kind::StuckFull, _) if is_free => self.damage.siege = Some(Siege::Full(node)),
             (Kind::StuckFolder, _) if is_free => {
-                let plain = self.monitor.newest().named(PLAIN);
+                let plain = self
+                    .monitor
+                    .newest()
+                    .named(self.plan.workload.first_topic());
                 self.damage.siege =
                     plain.map(|(topic, _)| Siege::Folder(node, PartitionId { topic, index: 0 }));
             }

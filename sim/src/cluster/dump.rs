@@ -5,7 +5,7 @@ use seedlog_core::metadata::{Image, METADATA};
 use super::monitor::min_isr;
 use super::world::World;
 
-impl World<'_> {
+impl World {
     pub fn dump(&self) -> String {
         let image = self.monitor.newest();
         let mut lines = vec![format!(

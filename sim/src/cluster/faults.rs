@@ -3,10 +3,9 @@
 use seedlog_core::ids::PartitionId;
 use seedlog_core::metadata::METADATA;
 
-use super::history::PLAIN;
 use super::links::Trouble;
 use super::node::Node;
-use super::plan::{Fault, Kind, Target};
+use super::plan::{Fault, Kind, Target, UNTIL_END};
 use super::world::{Event, World};
 use crate::choices::Choices;
 use crate::disk::SimDisk;
@@ -19,30 +18,20 @@ const RING: u64 = 1;
 /// Beyond these a broker rightly refuses clients' timestamps (an hour behind) or forgets producers (a day ahead).
 const SKEWS_S: [i64; 7] = [-3_000, -60, -2, 0, 2, 60, 40_000];
 
-impl World<'_> {
+impl World {
     pub fn fault(&mut self, fault: Fault) {
         let end_us = self.plan.chaos_ms * 1_000;
         if self.now_us >= end_us {
             return;
         }
+        match fault.target {
+            Target::Next(_) => return self.lurking.push(fault),
+            Target::Member { group, index } => return self.strike_member(fault, group, index),
+            _ => {}
+        }
         let mut draw = Choices::new(self.plan.seed, "fault", fault.value);
         let any = draw.below(1 << 16) as usize;
-        let image = self.monitor.newest();
-        let first = image
-            .named(PLAIN)
-            .map(|(topic, _)| PartitionId { topic, index: 0 });
-        let leader = first.and_then(|id| self.monitor.last_leader(id));
-        let aimed = match fault.target {
-            Target::Next(_) => return self.lurking.push(fault),
-            Target::Node(node) => Some(node),
-            Target::Same => Some(self.last_struck),
-            Target::Controller => self.monitor.last_leader(METADATA),
-            Target::Leader => leader,
-            Target::Follower => first.and_then(|id| image.partition(id)).and_then(|state| {
-                let replicas = state.replicas.iter().map(|it| it.0 as usize);
-                replicas.filter(|it| Some(*it) != leader).nth(any % 2)
-            }),
-        };
+        let aimed = self.node_of(fault.target, any);
         let node = aimed.unwrap_or(any) % self.nodes.len();
         if fault.kind == Kind::Wipe && !self.can_spare(node) {
             return self.not_as_planned(fault, "the cluster could not spare that folder");
@@ -59,24 +48,81 @@ impl World<'_> {
                 "no folder is restored in a plan that damages segments",
             );
         }
+        let peer = fault
+            .peer
+            .map(|it| self.node_of(it, any).filter(|it| *it != node));
+        if peer == Some(None) {
+            return self.not_as_planned(fault, "no other node was found at the cut's other end");
+        }
         let wounds = self.findings.counters.get("wound").copied();
         self.last_struck = node;
         self.findings.count(fault.kind.name());
-        self.findings
-            .tell("fault", format_args!("n{node}: {fault}"));
-        self.strike(
-            fault.kind,
-            node,
-            end_us.min(self.now_us + fault.for_ms * 1_000),
-            draw,
-        );
+        let text = self.plan.fault_text(&fault);
+        self.findings.tell("fault", format_args!("n{node}: {text}"));
+        let until_us = end_us.min(self.now_us + fault.for_ms * 1_000);
+        match fault.kind {
+            // The oracle strikes a copy of the world, and a cut is told once its other end is drawn.
+            Kind::Oracle | Kind::Cut | Kind::CutOneWay => {}
+            Kind::Blackout => self.observe_blackout(until_us),
+            kind => self.observe_node_fault(node, kind.name(), until_us),
+        }
+        match peer.flatten() {
+            Some(peer) => self.cut_link(fault.kind, node, peer, until_us),
+            None => self.strike(fault.kind, node, until_us, draw),
+        }
         let damages = matches!(fault.kind, Kind::Rot | Kind::StuckRot | Kind::Ruin);
         if damages && self.findings.counters.get("wound").copied() == wounds {
             self.not_as_planned(fault, "it found no segment that it was allowed to damage");
         }
     }
 
+    /// The node that a target means now. `any` chooses among followers.
+    fn node_of(&self, target: Target, any: usize) -> Option<usize> {
+        let image = self.monitor.newest();
+        let partition = |topic: usize, index| {
+            let (topic, _) = image.named(self.plan.workload.topic_names()[topic])?;
+            Some(PartitionId { topic, index })
+        };
+        let leader = |id: Option<PartitionId>| self.monitor.last_leader(id?);
+        let follower = |id: Option<PartitionId>| {
+            let replicas = image
+                .partition(id?)?
+                .replicas
+                .iter()
+                .map(|it| it.0 as usize);
+            let followers = Vec::from_iter(replicas.filter(|it| Some(*it) != leader(id)));
+            followers.get(any % 2).or(followers.first()).copied()
+        };
+        match target {
+            Target::Node(node) => Some(node),
+            Target::Same => Some(self.last_struck),
+            Target::Controller => self.monitor.last_leader(METADATA),
+            Target::Leader => leader(partition(0, 0)),
+            Target::Follower => follower(partition(0, 0)),
+            Target::LeaderOf { topic, index } => leader(partition(topic, index)),
+            Target::FollowerOf { topic, index } => follower(partition(topic, index)),
+            Target::Next(_) | Target::Member { .. } => None,
+        }
+    }
+
+    /// Crashes or stops a consumer. Unlike a node, it stays away after the faults unless the fault has a length.
+    fn strike_member(&mut self, fault: Fault, group: usize, index: usize) {
+        let name = format!("{}/{index}", self.plan.workload.groups[group].name);
+        let until_us = match fault.for_ms {
+            UNTIL_END => u64::MAX,
+            for_ms => (self.plan.chaos_ms * 1_000).min(self.now_us + for_ms * 1_000),
+        };
+        let text = self.plan.fault_text(&fault);
+        self.findings.tell("fault", format_args!("{name}: {text}"));
+        let client = self.clients.iter().position(|it| it.name == name);
+        let client = client.expect("each member has a client");
+        self.clients[client].end_process(fault.kind == Kind::Stop, until_us);
+        self.observe_client_fault(client, fault.kind.name(), until_us);
+        self.hang_up(client);
+    }
+
     pub fn not_as_planned(&mut self, fault: Fault, why: &str) {
+        let fault = self.plan.fault_text(&fault);
         self.findings.not_as_planned.push(format!("{fault}: {why}"));
     }
 
@@ -96,7 +142,7 @@ impl World<'_> {
                 };
                 let delay_us = [0, 0, 1, 5][fault.value as usize % 4] * (fault.value % 10_000);
                 if self.now_us + delay_us >= self.plan.chaos_ms * 1_000 {
-                    self.not_as_planned(planned, "its cue came only after chaos_ms");
+                    self.not_as_planned(planned, "its cue came only after the faults had ended");
                 }
                 self.findings.count(cue.name());
                 self.after(delay_us, Event::Fault(fault));
@@ -237,18 +283,28 @@ impl World<'_> {
             .power_loss(&mut Draws::new(draw.below(u64::MAX)));
     }
 
+    fn cut_link(&mut self, kind: Kind, node: usize, peer: usize, until_us: u64) {
+        self.observe_node_fault(node, &format!("{} to n{peer}", kind.name()), until_us);
+        self.links.troubles.push(Trouble {
+            kind,
+            near: 1 << node,
+            far: 1 << peer,
+            percent: 100,
+            until_us,
+        });
+    }
+
     fn trouble_links(&mut self, kind: Kind, node: u64, until_us: u64, mut draw: Choices) {
         let brokers = self.plan.brokers;
         let mut near: u8 = 1 << node;
         while kind == Kind::Split && u64::from(near.count_ones()) < brokers / 2 {
             near |= 1 << draw.below(brokers);
         }
-        let far = match kind {
-            Kind::Cut | Kind::CutOneWay => {
-                1 << ((node + draw.between(1, brokers.max(2) - 1)) % brokers)
-            }
-            _ => !near,
-        };
+        if matches!(kind, Kind::Cut | Kind::CutOneWay) {
+            let peer = (node + draw.between(1, brokers.max(2) - 1)) % brokers;
+            return self.cut_link(kind, node as usize, peer as usize, until_us);
+        }
+        let far = !near;
         let percent = draw.pick(&[3, 15, 50]);
         self.links.troubles.push(Trouble {
             kind,

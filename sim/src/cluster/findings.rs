@@ -58,7 +58,13 @@ impl Findings {
     }
 
     pub(super) fn count(&mut self, name: &'static str) {
-        *self.counters.entry(name).or_default() += 1;
+        self.count_many(name, 1);
+    }
+
+    pub(super) fn count_many(&mut self, name: &'static str, count: u64) {
+        if count > 0 {
+            *self.counters.entry(name).or_default() += count;
+        }
     }
 
     /// Puts the name of each topic where a partition is named by its id, or by the four letters that [`readable`] leaves.

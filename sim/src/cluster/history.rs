@@ -8,15 +8,10 @@ use seedlog_core::batch::{verify, HEAD_LEN};
 use seedlog_core::ids::{NodeId, PartitionId};
 use seedlog_net::records::{self, Record};
 
+use super::facts::{Contradicted, Fact};
 use super::findings::{require, Verdict, Violation};
+use super::groups::Group;
 use crate::report::Records;
-
-/// A topic of three replicas from which nothing is deleted.
-pub const PLAIN: &str = "plain";
-/// The topic whose log start is moved.
-pub const TRIMMED: &str = "trimmed";
-/// The compacted topic.
-pub const KEYED: &str = "keyed";
 
 /// The phases of a run, in their order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -104,13 +99,16 @@ pub struct History {
     pub unregistered: BTreeSet<NodeId>,
     /// The assignment of each generation of the classic group.
     pub generations: BTreeMap<i32, Bytes>,
+    /// The declared consumer groups, by name.
+    pub groups: BTreeMap<String, Group>,
     /// Brokers whose disk has failed them.
     pub bad_disks: BTreeSet<NodeId>,
     pub logs: BTreeMap<PartitionId, Known>,
     /// Ends of acknowledged batches that the white box has not seen yet.
     pub fresh_acks: Vec<(PartitionId, i64)>,
-    /// For each write to [`PLAIN`] since the faults have ended: was it acknowledged?
+    /// For each write to the first topic since the faults have ended: was it acknowledged?
     pub goodput: Vec<bool>,
+    pub contradicted: Contradicted,
     sent: Vec<Sent>,
     producer_ids: BTreeSet<i64>,
 }
@@ -240,20 +238,27 @@ impl History {
         );
         let known = *log.numbers.entry(offset).or_insert(number);
         require!(
-            known == number,
+            self.contradicted
+                .unless(known == number, || Fact::record(id, offset)),
             "changed",
-            "{id:?}: {offset} held record {known}, and now {number}"
+            "{id:?}: offset {offset} held record {known}, and now holds record {number}"
         );
         require!(
-            offset >= sent.not_before,
+            self.contradicted
+                .unless(offset >= sent.not_before, || Fact::record(
+                    id,
+                    sent.not_before - 1
+                )),
             "reordered",
-            "at {offset}: {sent:?}"
+            "{id:?}: record {number} is at {offset}, and the log ended at {} before it was sent",
+            sent.not_before
         );
         let other = sent.offset.replace(offset).unwrap_or(offset);
         // As in Kafka, a replica that began at the log start knows no producer's batches below it.
         let is_once = other == offset || other.min(offset) < log.start_asked;
         require!(
-            is_once,
+            self.contradicted
+                .unless(is_once, || Fact::record(id, other)),
             "duplicated",
             "{id:?}: record {number} at {other} and {offset}"
         );
@@ -298,8 +303,10 @@ impl History {
             let sent = &mut self.sent[number_of(record).expect("it was sent")];
             sent.is_read_back |= self.phase == Phase::Reading;
         }
+        let missed = skipped.first().copied().unwrap_or(from);
         require!(
-            compacts || skipped.is_empty(),
+            self.contradicted
+                .unless(compacts || skipped.is_empty(), || Fact::record(id, missed)),
             "lost",
             "{id:?}: a reader did not get {skipped:?}"
         );

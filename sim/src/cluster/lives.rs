@@ -12,7 +12,7 @@ use super::world::{Event, World};
 use crate::disk::concerns;
 use crate::draws::Draws;
 
-impl World<'_> {
+impl World {
     pub fn start(&mut self, index: usize) -> Verdict {
         let node = &mut self.nodes[index];
         if node.is_up() || node.down_until > self.now_us {
@@ -25,7 +25,7 @@ impl World<'_> {
             self.monitor.wiped(index, node.directory());
         }
         let (first, now) = (
-            node.config(self.plan, self.options.bug),
+            node.config(&self.plan, self.options.bug),
             node.now(self.now_us),
         );
         self.findings.tell(
@@ -49,6 +49,7 @@ impl World<'_> {
             effects.push((node.place(shard.0.into()), out));
         }
         self.monitor.cues.push(Cue::Starts);
+        self.observe_start(index);
         effects
             .into_iter()
             .try_for_each(|(place, out)| self.carry_out(place, out))
@@ -68,6 +69,7 @@ impl World<'_> {
             return;
         }
         self.findings.tell("life", format_args!("n{index} is gone"));
+        self.observe_death(index);
         let open = self.queue.iter().filter_map(|event| match event {
             Event::Disk(place, op) if place.node == index && self.lives(*place) => {
                 Some(op.request.clone())
@@ -136,6 +138,9 @@ impl World<'_> {
             "life",
             format_args!("n{}.{} halts: {halt:?}", place.node, place.shard),
         );
+        if let Halt::Fatal(reason) = halt {
+            self.observe_halt(place.node, reason);
+        }
         let node = &mut self.nodes[place.node];
         let thread = &mut node.threads[place.shard];
         thread.has_halted = true;

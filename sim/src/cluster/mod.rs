@@ -1,11 +1,13 @@
 //! Whole clusters of real shards under faults: seed -> [`Plan`] -> [`run`] -> [`Findings`].
 //!
-//! - `plan.rs`, `text.rs`, `shape.rs`, `shrink.rs`: a run as data and as text, how a seed draws one, and how it is made small
+//! - `plan.rs`, `workload.rs`, `expect.rs`: a run as data; `language/`: as text
+//! - `shape.rs`, `shrink.rs`: how a seed draws a plan, and how a failing plan is made small
 //! - `world.rs`, `node.rs`, `links.rs`: what there is; `turns.rs`, `lives.rs`, `calls.rs`: how it works
+//! - `driver.rs`, `tasks.rs`: who steps it
 //! - `faults.rs`, `ordeals.rs`: what goes wrong; `phases.rs`: what must come right again, and by when
 //! - `wounds.rs`, `atlas.rs`, `damage.rs`: damaged disks, and their repair; `hostile.rs`: peers that lie
-//! - `monitor.rs`, `commits.rs`, `voters.rs`, `audit.rs`: the white box; `clients/`, `history.rs`, `ndjson.rs`: the black box
-//! - `findings.rs`, `floors.rs`, `dump.rs`: what a run tells; `planted.rs`: the bugs that it must find
+//! - `monitor.rs`, `commits.rs`, `voters.rs`, `audit.rs`: the white box; `clients/`, `history.rs`, `groups.rs`, `ndjson.rs`: the black box
+//! - `findings.rs`, `rules.rs`, `floors.rs`, `dump.rs`, `facts.rs`, `timeline/`: what a run tells; `planted.rs`: the bugs that it must find
 
 mod atlas;
 mod audit;
@@ -13,11 +15,16 @@ mod calls;
 mod clients;
 mod commits;
 mod damage;
+mod driver;
 mod dump;
+mod expect;
+mod facts;
 mod faults;
 mod findings;
 mod floors;
+mod groups;
 mod history;
+mod language;
 mod links;
 mod lives;
 mod monitor;
@@ -27,22 +34,28 @@ mod ordeals;
 mod phases;
 mod plan;
 pub mod planted;
+mod rules;
 mod shape;
 mod shrink;
 #[cfg(test)]
 mod stories;
-mod text;
+mod tasks;
+mod timeline;
 mod turns;
 mod voters;
+mod workload;
 mod world;
 mod wounds;
 
+pub use driver::{run, run_inside_madsim};
 pub use findings::{Findings, TRACE_KINDS};
 pub use floors::too_few;
+pub use language::format_scenario;
 pub use ndjson::judge_history;
 pub use plan::Plan;
-pub use shrink::shrink_failure;
-pub use world::{run, run_inside_madsim, Options};
+pub use shrink::{shrink_failure, shrink_while};
+pub use timeline::{explain, Explanation};
+pub use world::Options;
 
 #[cfg(test)]
 mod hostile;

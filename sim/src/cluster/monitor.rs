@@ -11,6 +11,7 @@ use seedlog_core::shard::Shard;
 use seedlog_net::records;
 
 use super::commits::{Commits, Held, Marks};
+use super::facts::{Contradicted, Fact};
 use super::findings::{require, Findings, Verdict};
 use super::node::{replicas_of, Place};
 use super::plan::Cue;
@@ -31,6 +32,7 @@ pub struct Monitor {
     /// When the newest image came.
     pub changed_us: u64,
     pub voters: Voters,
+    pub contradicted: Contradicted,
     pub images: BTreeMap<i64, Image>,
     /// The name of every topic that there has been.
     pub names: BTreeMap<Uuid, String>,
@@ -255,7 +257,8 @@ impl Monitor {
             .unwrap_or(now);
         let holds = now == before || now.0 > before.0 || (now.0 == before.0 && before.1 .0 < 0);
         require!(
-            holds,
+            self.contradicted
+                .unless(holds, || Fact::Vote(node.0 as usize)),
             "vote-changed",
             "{node:?} told (epoch, vote) {before:?}, and now {now:?}"
         );
@@ -316,6 +319,7 @@ impl Monitor {
             let found =
                 found.map_err(|(rule, text)| (rule, format!("{id:?} on n{}: {text}", place.node)));
             verdict = verdict.and(found).and(self.is_complete(id));
+            self.note_contradiction(&verdict, id, marks.leads);
         }
         if before < image.offset() {
             let committed = self.commits.get(&METADATA).map_or(0, |it| it.end);
@@ -324,12 +328,30 @@ impl Monitor {
                 "image",
                 "{place:?} is beyond the commit at {committed}"
             );
-            verdict = verdict.and(self.judge_moves(newest)).and(
-                self.partitions()
-                    .try_for_each(|(id, _)| self.is_complete(id)),
-            );
+            verdict = verdict.and(self.judge_moves(newest));
+            let lacking = self
+                .partitions()
+                .map(|it| it.0)
+                .find(|id| self.is_complete(*id).is_err());
+            if let Some(id) = lacking {
+                verdict = verdict.and(self.is_complete(id));
+                self.note_contradiction(&verdict, id, None);
+            }
         }
         verdict
+    }
+
+    /// Keeps the commit or the election that this verdict contradicts. `leads` is the epoch of the replica at fault.
+    fn note_contradiction(&mut self, verdict: &Verdict, id: PartitionId, leads: Option<i32>) {
+        let end = self.commits[&id].end;
+        let fact = match verdict {
+            Err(("two-leaders", _)) => leads.map(|epoch| Fact::Leader(id, epoch)),
+            Err(("leader-lacks" | "isr-lacks" | "diverged", _)) => {
+                Some(Fact::Committed(id, end - 1..end))
+            }
+            _ => None,
+        };
+        self.contradicted.0 = self.contradicted.0.take().or(fact);
     }
 
     /// A replica that was reassigned away holds nothing from now on, as if it was wiped.

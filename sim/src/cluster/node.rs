@@ -12,6 +12,7 @@ use seedlog_core::shard::{shards_to_run, Shard};
 use seedlog_core::time::{Instant, Now};
 
 use super::plan::Plan;
+use super::workload::{HEARTBEAT_MS, SESSION_MS};
 use crate::choices::Choices;
 use crate::disk::SimDisk;
 use crate::plan::Clock;
@@ -20,7 +21,7 @@ use crate::plan::Clock;
 pub const OFFSETS_PARTITIONS: u32 = 2;
 
 /// A shard of one process.
-#[derive(Clone, Copy, Debug, Hash)]
+#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     pub node: usize,
     pub life: u64,
@@ -165,13 +166,7 @@ impl Node {
             advertised: Some((format!("n{}", self.id.0), 9092)),
             auto_create_topics: false,
             default_partitions: 1,
-            settings: Settings {
-                offsets_partitions: OFFSETS_PARTITIONS.into(),
-                offsets_segment_bytes: 2_048,
-                initial_rebalance_delay_ms: 0,
-                scrub_interval_ms: if plan.has_rot() { 1_000 } else { 60_000 },
-                ..Settings::DEFAULT
-            },
+            settings: settings(plan),
             data_dir: "/data".into(),
             limits: Limits {
                 rows_per_page: 12,
@@ -189,6 +184,25 @@ impl Node {
             },
         }
     }
+}
+
+fn settings(plan: &Plan) -> Settings {
+    let mut settings = Settings {
+        offsets_partitions: OFFSETS_PARTITIONS.into(),
+        offsets_segment_bytes: 2_048,
+        initial_rebalance_delay_ms: 0,
+        scrub_interval_ms: if plan.has_rot() { 1_000 } else { 60_000 },
+        ..Settings::DEFAULT
+    };
+    if !plan.workload.groups.is_empty() {
+        (
+            settings.consumer_session_ms,
+            settings.consumer_min_session_ms,
+        ) = (SESSION_MS, SESSION_MS);
+        settings.consumer_heartbeat_ms = HEARTBEAT_MS;
+        settings.consumer_min_heartbeat_ms = HEARTBEAT_MS;
+    }
+    settings
 }
 
 /// The replicas of a shard, that of the metadata too.

@@ -23,7 +23,7 @@ const FROZEN: [Kind; 8] = [
 /// No run lasts so long.
 const NEVER_US: u64 = 1 << 50;
 
-impl World<'_> {
+impl World {
     /// A minority breaks, and stays so. The controller is often among it.
     pub fn freeze(&mut self) {
         self.findings.count("minority-dead");
@@ -42,6 +42,7 @@ impl World<'_> {
             self.history.frozen |= 1 << node;
             self.findings
                 .tell("fault", format_args!("n{node}: {} for good", kind.name()));
+            self.observe_node_fault(node, kind.name(), NEVER_US);
             if kind == Kind::Cut {
                 let (near, bridge) = (1 << node, 1 << ((node + dead) % count));
                 self.links.troubles.push(Trouble {
@@ -121,14 +122,16 @@ impl World<'_> {
             chaos_ms: self.now_us / 1_000,
             dead: 0,
             sustained: 0,
-            ..self.plan.clone()
+            ..Plan::clone(&self.plan)
         };
         let mut fork = World {
-            plan: &plan,
+            plan: plan.into(),
+            due_turns: None,
             ..self.clone()
         };
         fork.queue
             .take(|_, it| matches!(it, Event::Datagram(_) | Event::Fork(_)));
+        fork.observe_blackout(self.now_us);
         fork.strike(
             Kind::Blackout,
             0,
@@ -140,9 +143,15 @@ impl World<'_> {
         verdict.map_err(|(rule, text)| {
             fork.findings.dump = readable(&fork.dump());
             self.findings = fork.findings;
+            self.timeline = fork.timeline;
+            self.history.contradicted = fork.history.contradicted;
+            self.monitor.contradicted = fork.monitor.contradicted;
             (
                 rule,
-                format!("after a power cut at {}: {text}", self.now_us),
+                format!(
+                    "after a power cut at {:.6} s: {text}",
+                    self.now_us as f64 / 1e6
+                ),
             )
         })
     }

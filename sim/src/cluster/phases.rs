@@ -5,7 +5,7 @@ use seedlog_core::metadata::{PartitionState, METADATA, OFFSETS_TOPIC};
 use seedlog_core::partition::Replica;
 
 use super::findings::{require, Verdict, Violation};
-use super::history::{Phase, PLAIN};
+use super::history::Phase;
 use super::monitor::min_isr;
 use super::world::{Event, World};
 
@@ -29,7 +29,7 @@ const EVENTS_MAX: u64 = 100_000;
 /// For so long a cluster at rest must stay so, with the same metadata: longer than any timeout of the quorum.
 const CALM_US: u64 = 2_000_000;
 
-impl World<'_> {
+impl World {
     pub fn is_over(&self) -> bool {
         self.history.phase == Phase::Over
     }
@@ -152,7 +152,10 @@ impl World<'_> {
     /// L4: the faults are over and the load is not. True until replicas have caught up with it, and writes succeed.
     fn awaits_goodput(&mut self) -> Result<bool, Violation> {
         self.nodes.iter_mut().for_each(|node| node.disk.heal());
-        let plain = self.monitor.newest().named(PLAIN);
+        let plain = self
+            .monitor
+            .newest()
+            .named(self.plan.workload.first_topic());
         let is_in_sync = plain
             .is_some_and(|(_, it)| it.states().all(|(_, it)| it.isr.len() == it.replicas.len()));
         let last = self.history.goodput.iter().rev().take(GOODPUT_OF);
@@ -171,6 +174,7 @@ impl World<'_> {
 
     fn begin(&mut self, phase: Phase) -> Verdict {
         self.findings.tell("phase", format_args!("{phase:?}"));
+        self.observe_phase(phase);
         let (spent_us, datagrams) = (
             self.now_us - self.history.phase_since_us,
             std::mem::take(&mut self.datagrams),

@@ -1,13 +1,15 @@
-//! A cluster's run as data: a header, and one fault a line.
-//!
-//! ```text
-//! seed 7
-//! brokers 3
-//! at 2500 crash controller for 800 value 12
-//! ```
+//! A cluster's run as data: a header, a workload, faults and expectations. `language/` reads and writes its text.
 
-use std::fmt;
 use std::ops::RangeInclusive;
+
+use super::expect::{unmet, Expectation};
+use super::findings::Findings;
+use super::workload::Workload;
+
+/// The length of a fault that lasts until all faults end.
+pub const UNTIL_END: u64 = u32::MAX as u64;
+/// The latest time at which the faults of a run end.
+pub const DURATION_MAX_MS: u64 = 600_000;
 
 macro_rules! named {
     ($(#[$doc:meta])* $kind:ident { $($(#[$says:meta])* $variant:ident = $name:literal,)* }) => {
@@ -124,6 +126,21 @@ pub enum Target {
     Leader,
     /// Another of its replicas.
     Follower,
+    /// The last leader of a partition. `topic` is its topic's place in [`Workload::topic_names`].
+    LeaderOf {
+        topic: usize,
+        index: u32,
+    },
+    /// Another of that partition's replicas.
+    FollowerOf {
+        topic: usize,
+        index: u32,
+    },
+    /// A consumer in one of the declared groups.
+    Member {
+        group: usize,
+        index: usize,
+    },
     /// Whom the last fault struck.
     Same,
     Next(Cue),
@@ -135,8 +152,23 @@ pub struct Fault {
     pub at_ms: u64,
     pub kind: Kind,
     pub target: Target,
+    /// The other end of a cut. Without it, `value` chooses one.
+    pub peer: Option<Target>,
     pub for_ms: u64,
     pub value: u64,
+}
+
+impl Fault {
+    pub fn new(at_ms: u64, kind: Kind, target: Target, for_ms: u64, value: u64) -> Fault {
+        Fault {
+            at_ms,
+            kind,
+            target,
+            peer: None,
+            for_ms,
+            value,
+        }
+    }
 }
 
 macro_rules! header {
@@ -146,11 +178,21 @@ macro_rules! header {
         pub struct Plan {
             $($(#[$doc])* pub $field: u64,)*
             pub(super) faults: Vec<Fault>,
+            pub(super) workload: Workload,
+            pub(super) expected: Vec<Expectation>,
+            /// Its text begins with `sim 3`.
+            pub(super) is_sim_3: bool,
         }
 
         impl Default for Plan {
             fn default() -> Plan {
-                Plan { $($field: $default,)* faults: Vec::new() }
+                Plan {
+                    $($field: $default,)*
+                    faults: Vec::new(),
+                    workload: Workload::default(),
+                    expected: Vec::new(),
+                    is_sim_3: false,
+                }
             }
         }
 
@@ -165,12 +207,10 @@ macro_rules! header {
                     _ => None,
                 }
             }
-        }
 
-        impl fmt::Display for Plan {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                $(writeln!(f, "{} {}", stringify!($field), self.$field)?;)*
-                self.faults.iter().try_for_each(|fault| writeln!(f, "{fault}"))
+            /// Each key of the header with its value.
+            pub(super) fn header(&self) -> Vec<(&'static str, u64)> {
+                vec![$((stringify!($field), self.$field)),*]
             }
         }
     };
@@ -206,7 +246,7 @@ header! {
     /// Groups with names so long get configs, so that a snapshot of the metadata takes several datagrams.
     ballast_bytes = 0, 0..=2_000;
     /// All faults end then.
-    chaos_ms = 5_000, 0..=600_000;
+    chaos_ms = 5_000, 0..=DURATION_MAX_MS;
     /// So many brokers are broken after that, until the others have taken writes. Never more than a minority.
     dead = 0, 0..=3;
     /// How: crashed, isolated, deaf, mute, linked to one other alone, without bulk links, a stalled disk, a stalled shard.
@@ -225,31 +265,32 @@ header! {
     abuser = 0, 0..=1;
     /// Clients keep their pace when the faults end, until nine writes of ten succeed.
     sustained = 0, 0..=1;
-}
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let target = match self.target {
-            Target::Node(node) => &format!("n{node}"),
-            Target::Controller => "controller",
-            Target::Leader => "leader",
-            Target::Follower => "follower",
-            Target::Same => "same",
-            Target::Next(cue) => cue.name(),
-        };
-        let (at, kind) = (self.at_ms, self.kind.name());
-        write!(
-            f,
-            "at {at} {kind} {target} for {} value {}",
-            self.for_ms, self.value
-        )
-    }
+    /// madsim schedules the shards as its tasks, and kills and starts the processes.
+    tasks = 0, 0..=1;
 }
 
 impl Plan {
     /// How many faults it has.
     pub fn fault_lines(&self) -> usize {
         self.faults.len()
+    }
+
+    /// The same story under the timing of another seed.
+    pub fn with_seed(&self, seed: u64) -> Plan {
+        Plan {
+            seed,
+            ..self.clone()
+        }
+    }
+
+    /// Whether it has an `expect` line.
+    pub fn has_expectations(&self) -> bool {
+        !self.expected.is_empty()
+    }
+
+    /// One line for each way in which a run of this plan falls short. Without expectations, every rule must hold.
+    pub fn unmet(&self, found: &Findings) -> Vec<String> {
+        unmet(&self.expected, found)
     }
 
     /// It damages what only a scrubber may find.

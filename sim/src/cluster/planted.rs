@@ -2,8 +2,9 @@
 
 use seedlog_core::planted::{Bug, Finder};
 
+use super::driver::run;
 use super::plan::Plan;
-use super::world::{run, Options};
+use super::world::Options;
 
 /// A bug that so many seeds do not show is missed.
 const SEEDS_MAX: u64 = 2_000;

@@ -5,8 +5,9 @@ use seedlog_core::contract::{CloseReason, Effects, Input};
 use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::ConnId;
 
-use super::history::{Phase, PLAIN};
+use super::history::Phase;
 use super::plan::Plan;
+use super::workload::PLAIN;
 use super::world::{Event, Options, World};
 
 /// The rule that a run without faults breaks if this is done to it before each step of that phase.
@@ -167,7 +168,7 @@ fn only_a_power_cut_shows_what_was_never_synced() {
             .parse()
             .expect("it is a plan");
         // The local store is not synced.
-        super::world::run(
+        super::run(
             &plan,
             Options {
                 bug: 411,

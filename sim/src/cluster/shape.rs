@@ -4,6 +4,9 @@
 use super::plan::{Cue, Fault, Kind, Plan, Target};
 use crate::choices::Choices;
 
+/// One seed in so many runs its shards as madsim's tasks.
+const TASKS_ONE_IN: u64 = 16;
+
 impl Plan {
     fn without_faults(seed: u64, draw: &mut Choices) -> Plan {
         let brokers = draw.pick(&[1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5, 5, 5, 7]);
@@ -34,7 +37,8 @@ impl Plan {
             sustained: Choices::new(seed, "cluster-sustained", 0)
                 .chance(1, 3)
                 .into(),
-            faults: Vec::new(),
+            tasks: (seed % TASKS_ONE_IN == 5).into(),
+            ..Plan::default()
         }
     }
 
@@ -62,6 +66,7 @@ impl Plan {
                         at_ms,
                         kind,
                         target,
+                        peer: None,
                         for_ms,
                         value,
                     });
@@ -74,6 +79,7 @@ impl Plan {
                     at_ms,
                     kind: draw.pick(&kinds),
                     target: target(&mut draw, brokers),
+                    peer: None,
                     for_ms: up_to_one_of(&mut draw, &[30, 300, 300, 2_000, 3_000, 5_000, 13_000]),
                     value: draw.below(10_000),
                 });
@@ -86,6 +92,7 @@ impl Plan {
             at_ms,
             kind: Kind::Oracle,
             target: target(&mut draw, brokers),
+            peer: None,
             for_ms: 0,
             value,
         };
@@ -144,6 +151,7 @@ impl Plan {
             at_ms,
             kind,
             target,
+            peer: None,
             for_ms,
             value: draw.below(10_000),
         };

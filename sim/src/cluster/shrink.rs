@@ -1,7 +1,9 @@
 //! A failing plan is made small by deleting lines.
 
+use super::driver::{run, run_until};
+use super::expect::Expectation;
 use super::plan::Plan;
-use super::world::{judge, run, Options, World};
+use super::world::{Options, World};
 use crate::choices::Choices;
 use crate::shrink::FAULTS_MAX;
 
@@ -9,19 +11,36 @@ use crate::shrink::FAULTS_MAX;
 const VARIANTS: u64 = 1_500;
 
 /// A small plan that breaks the same rule, if this one breaks any. No attempt runs much longer than the original.
-pub fn shrink_failure(mut plan: Plan, options: Options) -> Option<Plan> {
+pub fn shrink_failure(plan: Plan, options: Options) -> Option<Plan> {
+    shrink_while(plan, options, || true)
+}
+
+/// Like [`shrink_failure`], but returns the smallest plan so far once `has_time` is false.
+///
+/// With a planted bug, it keeps only plans that hold without the bug, if the original does.
+pub fn shrink_while(mut plan: Plan, options: Options, has_time: impl Fn() -> bool) -> Option<Plan> {
     let found = run(&plan, options);
-    let steps = |world: &mut World| {
-        while !world.is_over() && world.now_us < found.now_us + 2_000_000 {
-            world.step()?;
-        }
-        Ok(())
-    };
+    let until_us = found.now_us + 2_000_000;
     let rule = Some(found.rule()?);
-    let fails = |it: &Plan| judge(World::new(it, options), steps).rule() == rule;
+    let holds_without_bug = |it: &Plan| run(it, Options { bug: 0, ..options }).rule().is_none();
+    let needs_bug = options.bug != 0 && holds_without_bug(&plan);
+    let fails = |it: &Plan| {
+        has_time()
+            && run_until(World::new(it, options), until_us).findings.rule() == rule
+            && (!needs_bug || holds_without_bug(it))
+    };
+    plan.expected.clear();
     let whole = plan.clone();
     plan.faults.retain(|it| it.at_ms * 1_000 <= found.now_us);
-    Some(shrink(if fails(&plan) { plan } else { whole }, fails))
+    let mut small = shrink(if fails(&plan) { plan } else { whole }, fails);
+    // An expectation also requires that each fault strikes as written.
+    let is_as_planned = run(&small, Options { bug: 0, ..options })
+        .not_as_planned
+        .is_empty();
+    small
+        .expected
+        .extend(is_as_planned.then_some(Expectation::Holds));
+    Some(small)
 }
 
 /// A plan that still `fails`, from which no single fault can be taken.
@@ -46,9 +65,12 @@ pub fn shrink(mut plan: Plan, fails: impl Fn(&Plan) -> bool) -> Plan {
             (it.pipeliners, it.members, it.classic_members) = (0, 0, 0)
         });
         attempt(&mut plan, &|it| it.shards = 1);
+        attempt(&mut plan, &|it| it.tasks = 0);
         attempt(&mut plan, &|it| {
             it.chaos_ms = it.chaos_ms / 1_500 * 1_000;
             it.faults.retain(|fault| fault.at_ms < it.chaos_ms);
+            let groups = it.workload.groups.iter_mut();
+            groups.for_each(|group| group.start_ms = group.start_ms.min(it.chaos_ms));
         });
         if plan == before && plan.faults.len() > FAULTS_MAX {
             plan = (0..VARIANTS)

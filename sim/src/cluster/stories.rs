@@ -193,7 +193,7 @@ fn answer(response: &Response) -> String {
     format!("answered {}", error.name())
 }
 
-impl World<'_> {
+impl World {
     /// A request goes to the first node that it names. Returns the answers that come within that time.
     fn verb(&mut self, line: &str, for_ms: u64) -> Vec<String> {
         let mut words = line.split(' ');
@@ -290,7 +290,7 @@ fn plan_of(header: &str) -> Plan {
         .expect("it is a plan")
 }
 
-fn without_clients(plan: &Plan, bug: u16) -> World<'_> {
+fn without_clients(plan: &Plan, bug: u16) -> World {
     let mut world = World::new(
         plan,
         Options {
@@ -480,7 +480,7 @@ fn a_repair_takes_nothing_of_a_former_leaders_tail() {
     assert_eq!([0, 722].map(broken_rule), [None, Some("audit")]);
 }
 
-impl World<'_> {
+impl World {
     /// Verbs of which none may break a rule, with so long after each.
     fn verbs(&mut self, lines: &[&str], for_ms: u64) {
         for line in lines {

@@ -8,13 +8,15 @@ use seedlog_core::metadata::{self, PartitionState, PartitionsRecord};
 use seedlog_net::records::{self, Record};
 
 use super::commits::Commits;
+use super::driver::run;
 use super::findings::{Findings, Violation};
 use super::floors::too_few;
-use super::history::{History, Phase, PLAIN, TRIMMED};
+use super::history::{History, Phase};
 use super::links::Trouble;
 use super::plan::{Kind, Plan};
 use super::shrink::shrink;
-use super::world::{run, Options, World};
+use super::workload::{PLAIN, TRIMMED};
+use super::world::{Options, World};
 use super::wounds::{Harm, Wound};
 
 fn rule<T>(verdict: Result<T, Violation>) -> &'static str {
@@ -265,38 +267,4 @@ fn a_plan_has_one_hash_traced_or_not() {
     assert_eq!(holds(&plan).hash, traced.hash);
     plan.faults.clear();
     assert_ne!(holds(&plan).hash, traced.hash);
-}
-
-#[test]
-fn kept_plans_hold_and_fail_with_their_bugs() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/cluster");
-    let files: Vec<_> = std::fs::read_dir(folder)
-        .expect("it is there")
-        .flatten()
-        .collect();
-    assert!(!files.is_empty());
-    for file in files {
-        let text = std::fs::read_to_string(file.path()).expect("it is text");
-        let plan: Plan = text.parse().expect("it is a plan");
-        holds(&plan);
-        if let Some(bug) = text
-            .lines()
-            .find_map(|it| it.strip_prefix("# Fails with --bug "))
-        {
-            let options = Options {
-                bug: bug.parse().expect("it is a number"),
-                ..Options::default()
-            };
-            // Any change of the core's timing deals the draws anew, and the story stays the same.
-            let mut tellings = (plan.seed..plan.seed + 40).map(|seed| Plan {
-                seed,
-                ..plan.clone()
-            });
-            let shown = tellings.find(|it| run(it, options).violation.is_some());
-            let shown = shown.unwrap_or_else(|| panic!("{file:?} does not show its bug"));
-            if shown != plan {
-                holds(&shown);
-            }
-        }
-    }
 }

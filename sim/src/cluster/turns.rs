@@ -20,6 +20,9 @@ use crate::draws::number_of;
 /// A shard's own invariants are asserted every so many turns.
 const CHECK_EVERY: u64 = 8;
 
+/// Shards that are tasks wake only at multiples of this, so that the scheduler often has several to choose from.
+const TASK_TICK_US: u64 = 200;
+
 /// A shard is in a busy loop after so many idle turns in a row, each due within so many microseconds.
 const SPINS_MAX: u32 = 100;
 const SPIN_US: u64 = 1_000;
@@ -28,7 +31,7 @@ const CARRIES_MAX: u32 = 400;
 /// What `docs/cluster.md` promises of a broker that is cut off.
 const LEASE_MS: u64 = 1_500;
 
-impl World<'_> {
+impl World {
     pub fn deliver(&mut self, place: Place, input: Input) {
         if !self.lives(place) {
             return;
@@ -42,6 +45,10 @@ impl World<'_> {
     }
 
     pub fn wake(&mut self, place: Place, at_us: u64) {
+        let at_us = match self.plan.tasks {
+            0 => at_us,
+            _ => at_us.next_multiple_of(TASK_TICK_US),
+        };
         let thread = &mut self.nodes[place.node].threads[place.shard];
         if thread.due_us.is_none_or(|due_us| at_us < due_us) {
             thread.due_us = Some(at_us);
@@ -95,6 +102,7 @@ impl World<'_> {
             "{place:?} takes turns and does nothing"
         );
         let verdict = self.monitor.look(place, shard, &mut self.findings);
+        self.observe_turn(place);
         let verdict = verdict.and(self.leases_are_earned(place, &out));
         self.inside(verdict)?;
         if let Some(at_us) = next_us {
@@ -204,10 +212,11 @@ impl World<'_> {
         require!(is_voter, "datagram", "to nobody: {datagram:?}");
         self.datagrams += 1;
         let verdict = self.monitor.overhear(datagram, &mut self.findings);
-        self.inside(verdict)?;
         let times =
             self.links
                 .arrivals(datagram, self.now_us, self.plan.latency_us, &mut self.draws);
+        self.observe_datagram(datagram, &times);
+        self.inside(verdict)?;
         let kind = match message {
             PeerMessage::Status(_) => "status",
             _ if datagram.is_bulk() => "bulk",
@@ -261,6 +270,7 @@ impl World<'_> {
             "note",
             format_args!("n{}.{} {note:?}", place.node, place.shard),
         );
+        self.observe_note(place, note);
         if self.note_damage(place, note)? {
             return Ok(());
         }

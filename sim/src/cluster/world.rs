@@ -1,7 +1,8 @@
 //! A cluster, its clients and its judges, stepped event by event.
 
+use std::collections::BTreeSet;
 use std::panic::{catch_unwind, AssertUnwindSafe};
-use std::time::Duration;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use seedlog_core::api::{Request, Response};
@@ -16,6 +17,7 @@ use super::links::Links;
 use super::monitor::Monitor;
 use super::node::{Node, Place};
 use super::plan::{Fault, Plan};
+use super::timeline::Timeline;
 use super::wounds::Damage;
 use crate::draws::Draws;
 use crate::trace::Rolling;
@@ -54,14 +56,16 @@ pub enum Event {
 }
 
 #[derive(Clone)]
-pub struct World<'a> {
-    pub plan: &'a Plan,
+pub struct World {
+    pub plan: Arc<Plan>,
     pub options: Options,
     pub now_us: u64,
     pub queue: Queue<Event>,
     pub draws: Draws,
     pub hash: Rolling,
     pub nodes: Vec<Node>,
+    /// While madsim schedules the shards: those whose turn is due.
+    pub due_turns: Option<BTreeSet<Place>>,
     pub links: Links,
     pub clients: Vec<Client>,
     /// Faults that wait for their cue.
@@ -81,59 +85,23 @@ pub struct World<'a> {
     pub monitor: Monitor,
     pub history: History,
     pub findings: Findings,
+    /// Kept only for a run that is to be explained.
+    pub timeline: Option<Timeline>,
 }
 
-/// Run a plan until all has come to rest, or a rule is broken.
-pub fn run(plan: &Plan, options: Options) -> Findings {
-    judge(World::new(plan, options), World::run)
+/// The verdict of these steps. A panic in them is a broken rule.
+pub fn catching_panics(steps: impl FnOnce() -> Verdict) -> Verdict {
+    let ran = catch_unwind(AssertUnwindSafe(steps));
+    ran.unwrap_or_else(|panic| Err(("panic", panic_text(&*panic))))
 }
 
-/// The same inside madsim, whose clock follows the world's: a stray clock, draw or thread would show, or panic.
-pub fn run_inside_madsim(plan: &Plan, options: Options) -> Findings {
-    let steps = |world: &mut World| {
-        while !world.is_over() {
-            let before_us = world.now_us;
-            world.step()?;
-            madsim::time::advance(Duration::from_micros(world.now_us - before_us));
-        }
-        Ok(())
-    };
-    let plan = plan.clone();
-    // madsim seeds the hash maps of a thread only once.
-    let thread = std::thread::spawn(move || {
-        let runtime = madsim::runtime::Runtime::with_seed_and_config(plan.seed, Default::default());
-        runtime.block_on(async move { judge(World::new(&plan, options), steps) })
-    });
-    thread.join().expect("a world catches its own panics")
-}
-
-pub fn judge<'a>(mut world: World<'a>, steps: impl FnOnce(&mut World<'a>) -> Verdict) -> Findings {
-    let ran = catch_unwind(AssertUnwindSafe(|| steps(&mut world)));
-    if let Err((rule, text)) = ran.unwrap_or_else(|panic| Err(("panic", panic_text(&*panic)))) {
-        world.findings.violation = Some((rule, readable(&text)));
-        // A fork has left its own.
-        if world.findings.dump.is_empty() {
-            world.findings.dump = readable(&world.dump());
-        }
-    }
-    if world.history.phase != Phase::Chaos {
-        for fault in std::mem::take(&mut world.lurking) {
-            world.not_as_planned(fault, "its cue never came");
-        }
-    }
-    let image = world.monitor.newest();
-    world.findings.records = world.history.records(|id| image.partition(id).is_some());
-    world.findings.name_topics(&world.monitor.names);
-    world.findings.hash = world.hash.0;
-    world.findings
-}
-
-impl World<'_> {
-    pub fn new(plan: &Plan, options: Options) -> World<'_> {
+impl World {
+    pub fn new(plan: &Plan, options: Options) -> World {
         let nodes: Vec<Node> = (0..plan.brokers).map(|it| Node::new(plan, it)).collect();
         let mut world = World {
-            plan,
+            plan: Arc::new(plan.clone()),
             options,
+            due_turns: None,
             now_us: 0,
             queue: Queue::default(),
             draws: Draws::new(plan.seed),
@@ -151,6 +119,7 @@ impl World<'_> {
             steady_epoch: None,
             damage: Damage::default(),
             history: History::default(),
+            timeline: None,
             findings: Findings {
                 trace: options.trace.then(String::new),
                 ..Findings::default()
@@ -168,6 +137,26 @@ impl World<'_> {
         }
         world.after(0, Event::Look);
         world
+    }
+
+    /// Takes these steps, and completes the findings.
+    pub fn judge(&mut self, steps: impl FnOnce(&mut Self) -> Verdict) {
+        if let Err((rule, text)) = catching_panics(|| steps(self)) {
+            self.findings.violation = Some((rule, readable(&text)));
+            // A fork has left its own.
+            if self.findings.dump.is_empty() {
+                self.findings.dump = readable(&self.dump());
+            }
+        }
+        if self.history.phase != Phase::Chaos {
+            for fault in std::mem::take(&mut self.lurking) {
+                self.not_as_planned(fault, "its cue never came");
+            }
+        }
+        let image = self.monitor.newest();
+        self.findings.records = self.history.records(|id| image.partition(id).is_some());
+        self.findings.name_topics(&self.monitor.names);
+        self.findings.hash = self.hash.0;
     }
 
     pub fn after(&mut self, us: u64, event: Event) {
@@ -188,7 +177,10 @@ impl World<'_> {
         match event {
             Event::Turn(place) | Event::Disk(place, _) if !self.lives(place) => {}
             Event::Start(node) => self.start(node)?,
-            Event::Turn(place) => self.turn(place)?,
+            Event::Turn(place) => match &mut self.due_turns {
+                Some(due) => drop(due.insert(place)),
+                None => self.turn(place)?,
+            },
             Event::Input(place, input) => self.deliver(place, input),
             Event::Disk(place, op) => self.disk_op(place, op),
             Event::Datagram(bytes) => self.receive(bytes)?,

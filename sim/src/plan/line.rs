@@ -61,6 +61,16 @@ impl<'a> Line<'a> {
         (end > begin).then(|| &self.text[begin..end])
     }
 
+    /// The next word, which stays in the line.
+    pub fn peek(&self) -> Option<&'a str> {
+        self.text[self.at..].split_whitespace().next()
+    }
+
+    /// Takes the next word if it is this one.
+    pub fn take(&mut self, word: &str) -> bool {
+        self.peek() == Some(word) && self.next().is_some()
+    }
+
     /// An error at the word that was taken last, or where one is missing.
     pub fn error(&self, what: impl Into<String>) -> TextError {
         TextError {

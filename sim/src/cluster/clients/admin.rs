@@ -14,8 +14,9 @@ use seedlog_core::metadata::Image;
 
 use super::scene::{unasked, Call, Routes, Scene, Script};
 use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::history::{Phase, KEYED, PLAIN, TRIMMED};
+use crate::cluster::history::Phase;
 use crate::cluster::monitor::setting;
+use crate::cluster::workload::{KEYED, PLAIN, TRIMMED};
 
 const LASTING: [&str; 3] = [PLAIN, TRIMMED, KEYED];
 const PASSING: [&str; 2] = ["x", "y"];

@@ -11,7 +11,8 @@ use seedlog_core::ids::NodeId;
 
 use super::scene::{unasked, Call, Routes, Scene, Script, NO_COORDINATOR};
 use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::history::{Phase, PLAIN};
+use crate::cluster::history::Phase;
+use crate::cluster::workload::PLAIN;
 
 const GROUP: &str = "d";
 const JOIN_AGAIN: &[ErrorCode] = &[

@@ -7,11 +7,13 @@ use seedlog_core::api::{
     TopicCommit, TopicIndexes,
 };
 use seedlog_core::error_code::ErrorCode;
-use seedlog_core::ids::NodeId;
+use seedlog_core::ids::{NodeId, PartitionId};
 
 use super::scene::{unasked, Call, Routes, Scene, Script, NO_COORDINATOR};
+use crate::cluster::facts::Fact;
 use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::history::{Phase, PLAIN};
+use crate::cluster::history::Phase;
+use crate::cluster::workload::PLAIN;
 
 #[derive(Clone, Default)]
 pub struct Committer {
@@ -19,6 +21,7 @@ pub struct Committer {
     /// Forgotten with each call, until that is answered well.
     coordinator: Option<NodeId>,
     asked: NodeId,
+    partition: PartitionId,
     must_be_current: bool,
     /// The last offset that was sent.
     sent: i64,
@@ -51,7 +54,10 @@ impl Committer {
         if self.must_be_current {
             let holds = offset == stands || self.maybe.remove(&offset);
             require!(
-                holds,
+                scene
+                    .history
+                    .contradicted
+                    .unless(holds, || Fact::GroupOffset(group.clone(), self.partition)),
                 "commit-lost",
                 "group {group} has {offset}, and had {stands}"
             );
@@ -69,7 +75,12 @@ impl Script for Committer {
         if phase != Phase::Chaos && self.is_done(phase) {
             return None;
         }
-        let topic = routes.values().find(|it| it.name == PLAIN)?.by_name();
+        let route = routes.values().find(|it| it.name == PLAIN)?;
+        let topic = route.by_name();
+        self.partition = PartitionId {
+            index: 0,
+            ..route.id
+        };
         let Some(node) = self.coordinator.take() else {
             self.is_read = false;
             return Some(scene.find_coordinator(&group_id));

@@ -10,14 +10,15 @@ use seedlog_core::error_code::ErrorCode;
 use seedlog_core::ids::{NodeId, PartitionId};
 
 use super::scene::{unasked, Call, Route, Routes, Scene, Script, ELSEWHERE};
+use crate::cluster::facts::Fact;
 use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::history::{Phase, KEYED, PLAIN, TRIMMED};
+use crate::cluster::history::Phase;
 
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
 /// A leader has changed, and somebody has not caught up with that (KIP-320, KIP-207).
-const NEW_LEADER: &[ErrorCode] = &[
+pub const NEW_LEADER: &[ErrorCode] = &[
     ErrorCode::FencedLeaderEpoch,
     ErrorCode::UnknownLeaderEpoch,
     ErrorCode::OffsetNotAvailable,
@@ -43,7 +44,11 @@ impl Consumer {
         let (id, from) = (self.route.id, self.asked);
         if told.error == ErrorCode::OffsetOutOfRange {
             let may_be = from < scene.history.log(id).start_asked || from > self.least_end;
-            require!(may_be, "lost", "{id:?}: {from} is out of range");
+            let may_be = scene
+                .history
+                .contradicted
+                .unless(may_be, || Fact::record(id, (from - 1).max(0)));
+            require!(may_be, "lost", "{id:?}: offset {from} is out of range");
             self.positions.remove(&id);
             return Ok(());
         }
@@ -56,9 +61,8 @@ impl Consumer {
         }
         self.starts_at(told.log_start_offset, scene)?;
         self.sent_on = Some(told.preferred_read_replica).filter(|it| it.0 >= 0);
-        let next = scene
-            .history
-            .read(id, from, &told.records, self.route.name == KEYED)?;
+        let compacts = scene.plan.workload.is_compacted(&self.route.name);
+        let next = scene.history.read(id, from, &told.records, compacts)?;
         if next > from {
             scene.findings.count("read");
             require!(
@@ -114,14 +118,21 @@ impl Consumer {
     fn starts_at(&self, start: i64, scene: &mut Scene) -> Verdict {
         let (id, least) = (self.route.id, self.least_start);
         require!(
-            start >= least,
+            scene
+                .history
+                .contradicted
+                .unless(start >= least, || Fact::LogStart(id)),
             "undeleted",
             "{id:?} starts at {start}, and {least} was acknowledged"
         );
+        let asked = scene.history.log(id).start_asked;
         require!(
-            start <= scene.history.log(id).start_asked,
+            scene
+                .history
+                .contradicted
+                .unless(start <= asked, || Fact::record(id, asked)),
             "lost",
-            "{id:?} starts at {start}"
+            "{id:?} starts at {start}, and nobody has asked to delete beyond {asked}"
         );
         Ok(())
     }
@@ -133,7 +144,10 @@ impl Consumer {
             return self.starts_at(offset, scene);
         }
         require!(
-            offset >= least,
+            scene
+                .history
+                .contradicted
+                .unless(offset >= least, || Fact::record(id, least - 1)),
             "end-back",
             "{id:?} ends at {offset}, and did at {least}"
         );
@@ -162,10 +176,12 @@ impl Script for Consumer {
             ),
             false => (0, 0),
         };
+        let workload = &scene.plan.workload;
+        let is_first = route.name == workload.first_topic();
         self.asked = match self.positions.get(&id) {
-            _ if is_chaos && route.name == PLAIN && scene.draw.chance(1, 3) => LATEST,
+            _ if is_chaos && is_first && scene.draw.chance(1, 3) => LATEST,
             Some(position) if !is_chaos || scene.draw.chance(9, 10) => *position,
-            _ if route.name == TRIMMED => EARLIEST,
+            _ if workload.is_trimmed(&route.name) => EARLIEST,
             _ => 0,
         };
         let current_leader_epoch = scene.draw.pick(&[-1, route.epoch]);

@@ -12,7 +12,8 @@ use seedlog_core::ids::{NodeId, Uuid};
 
 use super::scene::{unasked, Call, Routes, Scene, Script, NO_COORDINATOR};
 use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::history::{Phase, KEYED, PLAIN};
+use crate::cluster::history::Phase;
+use crate::cluster::workload::{KEYED, PLAIN};
 
 const GROUP: &str = "c";
 /// No session ends so soon after a heartbeat was sent, on the fastest clock.

@@ -5,6 +5,8 @@ mod admin;
 mod classic;
 mod committer;
 mod consumer;
+mod creator;
+mod group_consumer;
 mod members;
 mod mover;
 mod operator;
@@ -28,6 +30,8 @@ use scene::{Call, Route, Routes, Script};
 /// A script, what it knows of leaders, and its call.
 #[derive(Clone)]
 pub struct Client {
+    /// What a timeline calls it, such as `producer 1` or `billing/2`.
+    pub name: String,
     script: Box<dyn Script>,
     /// It is so many times slower than the plan's pace.
     slowness: u64,
@@ -41,38 +45,10 @@ pub struct Client {
 }
 
 impl Client {
-    pub fn all(plan: &Plan) -> Vec<Client> {
-        let mut scripts: Vec<(Box<dyn Script>, u64)> = vec![
-            (Box::new(admin::Admin::default()), 2),
-            (Box::new(producer::Producer::new(true)), 1),
-            (Box::new(producer::Producer::new(true)), 1),
-            (Box::new(producer::Producer::new(false)), 1),
-            (Box::new(consumer::Consumer::default()), 1),
-            (Box::new(consumer::Consumer::default()), 1),
-            (Box::new(committer::Committer::new("a")), 2),
-            (Box::new(committer::Committer::new("b")), 2),
-            (Box::new(trimmer::Trimmer::default()), 6),
-        ];
-        for _ in 0..plan.pipeliners {
-            scripts.push((Box::new(pipeliner::Pipeliner::default()), 1));
-        }
-        for _ in 0..plan.classic_members {
-            scripts.push((Box::new(classic::Member::default()), 2));
-        }
-        if plan.operator > 0 {
-            scripts.push((Box::new(operator::Operator::default()), 1));
-        }
-        if plan.members > 0 {
-            scripts.push((Box::new(members::Members::new(plan.members)), 1));
-        }
-        if plan.mover > 0 {
-            scripts.push((Box::new(mover::Mover::default()), plan.mover));
-        }
-        if plan.abuser > 0 {
-            scripts.push((Box::new(abuser::Abuser::default()), 1));
-        }
-        let client = |(script, slowness)| Client {
-            script,
+    fn new(name: String, script: impl Script + 'static, slowness: u64) -> Client {
+        Client {
+            name,
+            script: Box::new(script),
             slowness,
             routes: Routes::new(),
             trusts_routes: false,
@@ -80,8 +56,99 @@ impl Client {
             calls: 0,
             conn: None,
             place: None,
-        };
-        scripts.into_iter().map(client).collect()
+        }
+    }
+
+    /// The clients of a plan. A client's place among them keys its random draws.
+    pub fn all(plan: &Plan) -> Vec<Client> {
+        let (workload, is_standard) = (&plan.workload, plan.workload.is_standard());
+        let mut all = vec![match is_standard {
+            true => Client::new("admin".into(), admin::Admin::default(), 2),
+            false => Client::new("admin".into(), creator::Creator::new(&workload.topics), 1),
+        }];
+        // The standard workload has one more producer, which is not idempotent.
+        for nth in 0..workload.producers + u64::from(is_standard) {
+            let script = producer::Producer::new(nth < workload.producers);
+            all.push(Client::new(format!("producer {nth}"), script, 1));
+        }
+        for nth in 0..workload.consumers {
+            all.push(Client::new(
+                format!("consumer {nth}"),
+                consumer::Consumer::default(),
+                1,
+            ));
+        }
+        if is_standard {
+            for group in ["a", "b"] {
+                all.push(Client::new(
+                    format!("committer {group}"),
+                    committer::Committer::new(group),
+                    2,
+                ));
+            }
+            all.push(Client::new(
+                "trimmer".into(),
+                trimmer::Trimmer::default(),
+                6,
+            ));
+        }
+        all.extend(Client::of_header(plan));
+        for group in &workload.groups {
+            for index in 0..group.members {
+                let script = group_consumer::GroupConsumer::new(group, index);
+                all.push(Client::new(format!("{}/{index}", group.name), script, 1));
+            }
+        }
+        all
+    }
+
+    /// The clients that the plan's header keys add.
+    fn of_header(plan: &Plan) -> Vec<Client> {
+        let mut all = Vec::new();
+        for nth in 0..plan.pipeliners {
+            all.push(Client::new(
+                format!("pipeliner {nth}"),
+                pipeliner::Pipeliner::default(),
+                1,
+            ));
+        }
+        for nth in 0..plan.classic_members {
+            all.push(Client::new(
+                format!("classic {nth}"),
+                classic::Member::default(),
+                2,
+            ));
+        }
+        if plan.operator > 0 {
+            all.push(Client::new(
+                "operator".into(),
+                operator::Operator::default(),
+                1,
+            ));
+        }
+        if plan.members > 0 {
+            all.push(Client::new(
+                "members".into(),
+                members::Members::new(plan.members),
+                1,
+            ));
+        }
+        if plan.mover > 0 {
+            all.push(Client::new(
+                "mover".into(),
+                mover::Mover::default(),
+                plan.mover,
+            ));
+        }
+        if plan.abuser > 0 {
+            all.push(Client::new("abuser".into(), abuser::Abuser::default(), 1));
+        }
+        all
+    }
+
+    /// Ends its process until `until_us`. The caller ends its connection.
+    pub fn end_process(&mut self, is_clean: bool, until_us: u64) {
+        self.script.end_process(is_clean, until_us);
     }
 
     pub fn is_done(&self, phase: Phase) -> bool {
@@ -91,6 +158,9 @@ impl Client {
     pub fn ask(&mut self, scene: &mut Scene) -> Option<Call> {
         if matches!(scene.history.phase, Phase::Healed | Phase::Resting) {
             self.trusts_routes = false;
+            return None;
+        }
+        if !self.script.is_running(scene.findings.now_us) {
             return None;
         }
         if !self.trusts_routes || scene.draw.chance(1, 12) {

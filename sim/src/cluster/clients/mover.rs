@@ -10,7 +10,7 @@ use seedlog_core::metadata::{PartitionState, ThrottleKeys, OFFSETS_TOPIC};
 
 use super::scene::{unasked, Call, Route, Routes, Scene, Script};
 use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::history::{Phase, KEYED, PLAIN, TRIMMED};
+use crate::cluster::history::Phase;
 
 const TIMEOUT_MS: i32 = 1_500;
 /// Bytes a second at which what a run writes is still copied well within a phase.
@@ -84,7 +84,9 @@ impl Mover {
             "reassignment-cancelled"
         });
         // A late request may have been meant for an earlier topic of another one's name.
-        let is_known = *open == 0 && [PLAIN, TRIMMED, KEYED, OFFSETS_TOPIC].contains(&topic.name());
+        let lasting = scene.plan.workload.topic_names();
+        let is_known =
+            *open == 0 && (lasting.contains(&topic.name()) || topic.name() == OFFSETS_TOPIC);
         let is_so = self
             .target
             .as_ref()

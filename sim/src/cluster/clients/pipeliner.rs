@@ -10,7 +10,8 @@ use seedlog_net::records::{self, Record};
 
 use super::scene::{unasked, Call, Route, Routes, Scene, Script, ELSEWHERE, NO_COORDINATOR};
 use crate::cluster::findings::{require, Verdict, Violation};
-use crate::cluster::history::{Phase, PLAIN, TRIMMED};
+use crate::cluster::history::Phase;
+use crate::cluster::workload::{PLAIN, TRIMMED};
 use crate::plan::Clock;
 
 #[derive(Clone, Default)]

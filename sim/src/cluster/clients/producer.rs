@@ -12,7 +12,7 @@ use seedlog_net::records::{self, Record};
 
 use super::scene::{unasked, Call, Route, Routes, Scene, Script, ELSEWHERE};
 use crate::cluster::findings::{Verdict, Violation};
-use crate::cluster::history::{Phase, PLAIN};
+use crate::cluster::history::Phase;
 use crate::plan::Clock;
 
 /// A producer's way to one partition.
@@ -46,7 +46,8 @@ impl Producer {
     fn batch(&mut self, route: &Route, scene: &mut Scene) -> PartitionProduce {
         let (id, lane) = (route.id, self.lanes.entry(route.id).or_default());
         lane.is_misled = !scene.is_last_leader(id, route.leader);
-        let counts = route.name == PLAIN && scene.findings.now_us >= scene.plan.chaos_ms * 1_000;
+        let counts = route.name == scene.plan.workload.first_topic()
+            && scene.findings.now_us >= scene.plan.chaos_ms * 1_000;
         lane.counted = counts.then_some(scene.history.goodput.len());
         scene.history.goodput.extend(counts.then_some(false));
         if lane.records.is_empty() || !self.is_idempotent {

@@ -17,7 +17,7 @@ use crate::cluster::node::OFFSETS_PARTITIONS;
 use crate::cluster::plan::Plan;
 
 /// Two sessions on the slowest clock: a former controller grants leases while its own lasts.
-const LEASE_US: u64 = 3_070_000;
+pub const LEASE_US: u64 = 3_070_000;
 
 /// What a broker says that does not lead a partition, or does not know it yet or any more.
 pub const ELSEWHERE: &[ErrorCode] = &[
@@ -133,7 +133,7 @@ impl Clone for Box<dyn Script> {
 }
 
 /// A kind of client. It has one connection at a time.
-pub trait Script: Boxed {
+pub trait Script: Boxed + Send {
     fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call>;
 
     /// What follows its last call on the same connection, each so many microseconds after the one before.
@@ -148,6 +148,13 @@ pub trait Script: Boxed {
 
     /// The answer to its next open call, if one comes. False if it is to look for leaders anew.
     fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation>;
+
+    /// Its process ends and starts anew at `until_us`. Only the consumers of a declared group are ever struck.
+    fn end_process(&mut self, _is_clean: bool, _until_us: u64) {}
+
+    fn is_running(&self, _now_us: u64) -> bool {
+        true
+    }
 
     /// It has been served as this phase demands.
     fn is_done(&self, _phase: Phase) -> bool {

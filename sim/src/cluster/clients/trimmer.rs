@@ -6,7 +6,8 @@ use seedlog_core::ids::PartitionId;
 
 use super::scene::{unasked, Call, Routes, Scene, Script, ELSEWHERE};
 use crate::cluster::findings::{require, Violation};
-use crate::cluster::history::{Phase, TRIMMED};
+use crate::cluster::history::Phase;
+use crate::cluster::workload::TRIMMED;
 
 #[derive(Clone, Default)]
 pub struct Trimmer {

@@ -6,7 +6,7 @@ use crate::cluster::commits::Commits;
 const PLAN: &str = "journal_kib 256\nthrough_bytes 1";
 
 /// Three replicas, each with a segment that its last batches are written through to.
-fn writing_through(plan: &Plan, bug: u16) -> World<'_> {
+fn writing_through(plan: &Plan, bug: u16) -> World {
     let mut world = without_clients(plan, bug);
     world.verbs(&["wait", "create n0 n1 n2"], 2_000);
     world.verbs(&["produce-much n0"; 30], 50);

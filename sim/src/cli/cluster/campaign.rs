@@ -1,0 +1,336 @@
+//! Runs many seeds of clusters, or one scenario under many seeds, and groups the failures by rule.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Mutex;
+use std::time::{Duration, Instant, SystemTime};
+
+use indicatif::{ProgressBar, ProgressStyle};
+use seedlog_sim::campaign::{cpu_seconds, JUDGED_FROM};
+use seedlog_sim::cluster::{self, Findings, Options, Plan};
+use seedlog_sim::scenario::read_text;
+use serde_json::json;
+
+use super::hashes::{self, Hashes};
+use super::one::{self, outcome, write_file};
+use crate::cli::campaign::range;
+use crate::cli::say::say;
+use crate::cli::which::Which;
+
+/// The time spent on shrinking the first failure of each rule.
+const SHRINK_BUDGET: Duration = Duration::from_secs(120);
+/// What a failure is grouped under if the run has broken no rule.
+const UNMET: &str = "unmet-expectation";
+
+/// The flags of a campaign.
+#[derive(Clone, Debug, Default, clap::Args)]
+#[group(id = "campaign")]
+pub struct Flags {
+    /// Run seeds A..B (B excluded).
+    #[arg(long, value_parser = range, group = "many")]
+    pub seeds: Option<(u64, u64)>,
+    /// Run for so long, such as 10m. Without --seeds it takes fresh ones, or goes on with those of --hashes.
+    #[arg(long = "for", value_name = "TIME", value_parser = humantime::parse_duration, group = "many")]
+    pub time: Option<Duration>,
+    /// Run only the seeds that leave the remainder I when divided by N.
+    #[arg(long, value_name = "I/N", value_parser = part, requires = "many")]
+    pub part: Option<(u64, u64)>,
+    /// Print one JSON object for each seed, then one for the whole campaign.
+    #[arg(long, requires = "many")]
+    pub json: bool,
+    /// Shrink the first failure of each rule to RULE.sim in this directory. With --for, the default is `failures`.
+    #[arg(long, value_name = "DIR", requires = "many")]
+    pub out: Option<PathBuf>,
+    /// Append each seed's hash and verdict to this file. Seeds that this build has held there are not run again.
+    #[arg(long, requires = "many")]
+    pub hashes: Option<PathBuf>,
+    /// Compare with such a file: exit 3 if a hash or a verdict differs.
+    #[arg(long, requires = "seeds", conflicts_with = "hashes")]
+    pub expect: Option<PathBuf>,
+    /// Stop after so many seeds have failed. The default is 20, and no limit with --for.
+    #[arg(long)]
+    pub failures: Option<u64>,
+}
+
+fn part(text: &str) -> Result<(u64, u64), String> {
+    let both = text.split_once('/');
+    let both = both.and_then(|(index, count)| Some((index.parse().ok()?, count.parse().ok()?)));
+    let valid = both.filter(|(index, count): &(u64, u64)| index < count);
+    valid.ok_or_else(|| "I/N is wanted, with I from 0 to N - 1".to_string())
+}
+
+pub struct Campaign<'a> {
+    pub flags: &'a Flags,
+    /// The scenario to run under each seed. Without one, each seed draws its own plan.
+    pub story: Option<&'a Plan>,
+    pub options: Options,
+    pub no_madsim: bool,
+    pub jobs: u64,
+}
+
+/// What the workers share.
+#[derive(Default)]
+struct Tally {
+    /// The seeds that no worker has taken yet.
+    left: Range<u64>,
+    ran: u64,
+    held_before: u64,
+    differ: u64,
+    /// The seeds that have failed, by rule.
+    failed: BTreeMap<&'static str, Vec<u64>>,
+    counters: BTreeMap<&'static str, u64>,
+    /// The file of hashes could not be written.
+    error: Option<std::io::Error>,
+}
+
+impl Tally {
+    fn failures(&self) -> u64 {
+        self.failed.values().map(|it| it.len() as u64).sum()
+    }
+}
+
+/// What a campaign reads and writes while it runs.
+struct Progress {
+    hashes: Option<Hashes>,
+    expected: Option<BTreeMap<u64, String>>,
+    bar: ProgressBar,
+    started: Instant,
+    tally: Mutex<Tally>,
+}
+
+/// A seed that nobody has run, far from those that CI always runs. It fits a JSON number.
+fn fresh_seed() -> u64 {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    (now.as_nanos() as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 20 | 1 << 44
+}
+
+impl Campaign<'_> {
+    pub fn run(&self) -> Result<ExitCode, String> {
+        let progress = self.open()?;
+        std::thread::scope(|scope| {
+            for _ in 0..self.jobs.max(1) {
+                scope.spawn(|| self.work(&progress));
+            }
+        });
+        progress.bar.finish_and_clear();
+        let mut tally = progress.tally.into_inner().expect("no worker panics");
+        if let Some(error) = tally.error {
+            return Err(format!("the file of hashes: {error}"));
+        }
+        tally.failed.values_mut().for_each(|it| it.sort_unstable());
+        self.report(&tally)
+    }
+
+    fn open(&self) -> Result<Progress, String> {
+        let flags = self.flags;
+        let open = |path: &Path| {
+            Hashes::open(path, self.options).map_err(|error| format!("{}: {error}", path.display()))
+        };
+        let hashes = flags.hashes.as_deref().map(open).transpose()?;
+        let expected = flags.expect.as_deref().map(read_text).transpose()?;
+        let resumed = hashes.as_ref().and_then(Hashes::first_seed);
+        let (first, end) = flags
+            .seeds
+            .unwrap_or((resumed.unwrap_or_else(fresh_seed), u64::MAX));
+        let parts = flags.part.map_or(1, |it| it.1);
+        let length = flags
+            .time
+            .map_or((end - first).div_ceil(parts), |it| it.as_secs());
+        let style = ProgressStyle::with_template("{bar:40} {elapsed}, {eta} left: {msg}");
+        let bar = ProgressBar::new(length).with_style(style.expect("the template is valid"));
+        let tally = Tally {
+            left: first..end,
+            ..Tally::default()
+        };
+        Ok(Progress {
+            hashes,
+            expected: expected.as_deref().map(hashes::by_seed),
+            bar,
+            started: Instant::now(),
+            tally: Mutex::new(tally),
+        })
+    }
+
+    fn plan(&self, seed: u64) -> Plan {
+        self.story
+            .map_or_else(|| Plan::of_seed(seed), |it| it.with_seed(seed))
+    }
+
+    fn next_seed(&self, progress: &Progress) -> Option<u64> {
+        let (flags, mut tally) = (self.flags, progress.tally.lock().ok()?);
+        let most = flags
+            .failures
+            .unwrap_or(if flags.time.is_some() { u64::MAX } else { 20 });
+        let is_late = flags
+            .time
+            .is_some_and(|it| progress.started.elapsed() >= it);
+        if is_late || tally.failures() >= most.max(1) || tally.error.is_some() {
+            return None;
+        }
+        let (index, parts) = flags.part.unwrap_or((0, 1));
+        loop {
+            let seed = tally.left.find(|it| it % parts == index)?;
+            if !progress.hashes.as_ref().is_some_and(|it| it.has_held(seed)) {
+                return Some(seed);
+            }
+            tally.held_before += 1;
+        }
+    }
+
+    fn work(&self, progress: &Progress) {
+        while let Some(seed) = self.next_seed(progress) {
+            let plan = self.plan(seed);
+            let found = one::run(&plan, self.options, self.no_madsim);
+            let Ok(mut tally) = progress.tally.lock() else {
+                return;
+            };
+            progress
+                .bar
+                .suspend(|| self.count(&plan, &found, progress, &mut tally));
+            progress
+                .bar
+                .set_message(format!("{} seeds, {} failed", tally.ran, tally.failures()));
+            progress.bar.set_position(match self.flags.time {
+                Some(_) => progress.started.elapsed().as_secs(),
+                None => tally.ran + tally.held_before,
+            });
+        }
+    }
+
+    /// Prints a line for people. With `--json` it goes to standard error, which keeps standard output parseable.
+    fn tell(&self, line: &str) {
+        match self.flags.json {
+            true => eprintln!("{line}"),
+            false => say(&format!("{line}\n")),
+        }
+    }
+
+    fn count(&self, plan: &Plan, found: &Findings, progress: &Progress, tally: &mut Tally) {
+        let (seed, unmet) = (plan.seed, plan.unmet(found));
+        let failure = (!unmet.is_empty()).then(|| found.rule().unwrap_or(UNMET));
+        tally.ran += 1;
+        for (name, count) in &found.counters {
+            *tally.counters.entry(name).or_default() += count;
+        }
+        let seen = found
+            .violation
+            .as_ref()
+            .map_or_else(|| unmet.join("; "), |it| it.1.clone());
+        if let Some(rule) = failure {
+            tally.failed.entry(rule).or_default().push(seed);
+            let text = if rule == UNMET {
+                format!("misses {seen}")
+            } else {
+                outcome(found)
+            };
+            self.tell(&format!("seed {seed} {text:.300}"));
+        }
+        let line = hashes::line(seed, found);
+        let expected = progress.expected.as_ref().map(|it| it.get(&seed));
+        if let Some(other) = expected.filter(|it| *it != Some(&line)) {
+            self.tell(&format!("{line:?} was {other:?}"));
+            tally.differ += 1;
+        }
+        if let Some(Err(error)) = progress.hashes.as_ref().map(|it| it.append(&line)) {
+            tally.error = Some(error);
+        }
+        if self.flags.json {
+            let line = json!({
+                "type": "seed",
+                "seed": seed,
+                "hash": format!("{:016x}", found.hash),
+                "verdict": failure.unwrap_or("holds"),
+                "seen": failure.map(|_| seen),
+                "simulated_us": found.now_us,
+            });
+            say(&format!("{line}\n"));
+        }
+    }
+
+    /// Shrinks the first failure of a rule, prints its card, and returns the scenario that it has written.
+    fn keep(&self, rule: &str, seed: u64) -> Result<Option<String>, String> {
+        let default = self.flags.time.map(|_| Path::new("failures"));
+        let Some(folder) = self
+            .flags
+            .out
+            .as_deref()
+            .or(default)
+            .filter(|_| rule != UNMET)
+        else {
+            return Ok(None);
+        };
+        // Hundreds of runs may panic, and each would say so.
+        std::panic::set_hook(Box::new(|_| {}));
+        let Some((small, text)) =
+            one::small_scenario(&self.plan(seed), self.options, SHRINK_BUDGET)
+        else {
+            return Ok(None);
+        };
+        std::fs::create_dir_all(folder)
+            .map_err(|error| format!("{}: {error}", folder.display()))?;
+        let file = folder.join(format!("{rule}.sim"));
+        write_file(&file, &text)?;
+        let card = cluster::explain(&small, self.options)
+            .card()
+            .unwrap_or_default();
+        let words = Which::of_cluster(&file.display().to_string(), self.options).words();
+        self.tell(&format!("{card}  show     seedlog-sim show {words}"));
+        Ok(Some(text))
+    }
+
+    fn report(&self, tally: &Tally) -> Result<ExitCode, String> {
+        let mut by_rule = serde_json::Map::new();
+        for (rule, seeds) in &tally.failed {
+            let (count, first) = (seeds.len(), seeds[0]);
+            self.tell(&format!(
+                "{rule}: {count} failed, the first is seed {first}"
+            ));
+            let scenario = self.keep(rule, seeds[0])?;
+            by_rule.insert(
+                rule.to_string(),
+                json!({ "seeds": seeds, "scenario": scenario }),
+            );
+        }
+        // A part sees only some remainders of the seed, and some shapes depend on those.
+        let is_judged =
+            self.story.is_none() && self.flags.part.is_none() && tally.ran >= JUDGED_FROM;
+        let short = Vec::from_iter(
+            is_judged
+                .then(|| cluster::too_few(&tally.counters, tally.ran))
+                .into_iter()
+                .flatten(),
+        );
+        short
+            .iter()
+            .for_each(|it| self.tell(&format!("TOO FEW {it}")));
+        let Tally {
+            ran,
+            held_before,
+            differ,
+            counters,
+            ..
+        } = tally;
+        let (failed, cpu) = (tally.failures(), cpu_seconds().unwrap_or_default());
+        if self.flags.json {
+            let summary = json!({
+                "type": "summary",
+                "seeds": ran,
+                "failed": failed,
+                "held_before": held_before,
+                "failures": by_rule,
+                "too_few": short,
+                "counters": counters,
+            });
+            say(&format!("{summary}\n"));
+        } else if self.story.is_none() {
+            say(&format!("{counters:?}\n"));
+        }
+        self.tell(&format!("{ran} seeds, {failed} failed, {differ} differ, {held_before} held before, {cpu:.0} CPU s"));
+        Ok(ExitCode::from(match differ {
+            0 => u8::from(failed > 0 || !short.is_empty()),
+            _ => 3,
+        }))
+    }
+}

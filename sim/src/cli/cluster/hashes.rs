@@ -1,0 +1,63 @@
+//! A campaign's file of hashes: one line for each seed that has run. A campaign resumes from it.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::Path;
+
+use seedlog_sim::cluster::{Findings, Options};
+
+/// The line of a seed.
+pub fn line(seed: u64, found: &Findings) -> String {
+    let verdict = found.rule().unwrap_or("holds");
+    format!("{seed} {:016x} {verdict}\n", found.hash)
+}
+
+/// The whole lines of such a file, by seed.
+pub fn by_seed(text: &str) -> BTreeMap<u64, String> {
+    let lines = text.split_inclusive('\n').filter(|it| it.ends_with('\n'));
+    let with_seed = |line: &str| Some((line.split(' ').next()?.parse().ok()?, line.into()));
+    lines.filter_map(with_seed).collect()
+}
+
+pub struct Hashes {
+    file: File,
+    /// What the file held when it was opened.
+    before: BTreeMap<u64, String>,
+}
+
+impl Hashes {
+    /// Opens or creates the file. Its first line names the build and the options, which must be the same now.
+    pub fn open(path: &Path, options: Options) -> io::Result<Hashes> {
+        let build = crc32c::crc32c(&fs::read(std::env::current_exe()?)?);
+        let head = format!("# build {build:08x} {options:?}\n");
+        let mut file = File::options().append(true).create(true).open(path)?;
+        let text = fs::read_to_string(path)?;
+        if text.is_empty() {
+            file.write_all(head.as_bytes())?;
+        } else if !text.starts_with(&head) {
+            return Err(io::Error::other(
+                "it is of another build, or of other options",
+            ));
+        } else {
+            // A campaign that was killed may have left half a line.
+            file.set_len(text.rfind('\n').map_or(0, |at| at as u64 + 1))?;
+        }
+        let before = by_seed(&text);
+        Ok(Hashes { file, before })
+    }
+
+    pub fn first_seed(&self) -> Option<u64> {
+        self.before.keys().next().copied()
+    }
+
+    pub fn has_held(&self, seed: u64) -> bool {
+        self.before
+            .get(&seed)
+            .is_some_and(|it| it.ends_with(" holds\n"))
+    }
+
+    pub fn append(&self, line: &str) -> io::Result<()> {
+        (&self.file).write_all(line.as_bytes())
+    }
+}

@@ -1,0 +1,199 @@
+//! `seedlog-sim cluster`: many seeds, or a close look at one plan.
+
+mod campaign;
+mod hashes;
+pub mod one;
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use seedlog_sim::campaign::side_by_side;
+use seedlog_sim::cluster::{self, planted, Options, Plan, TRACE_KINDS};
+use seedlog_sim::scenario::read_text;
+
+use super::say::say;
+use super::which::Which;
+use campaign::{Campaign, Flags};
+use one::outcome;
+
+#[derive(Debug, clap::Args)]
+#[command(group(clap::ArgGroup::new("many").multiple(true).conflicts_with_all(["what", "plan", "shrink", "trace", "planted"])))]
+pub struct Asked {
+    /// A seed or a plan's file. If it fails, the state of every replica is printed.
+    #[arg(required_unless_present_any = ["many", "planted"])]
+    what: Option<String>,
+    #[command(flatten)]
+    campaign: Flags,
+    /// Seeds, or planted bugs, at a time.
+    #[arg(short, default_value_t = 1)]
+    jobs: u64,
+    /// Step the world plainly instead of inside madsim.
+    #[arg(long)]
+    no_madsim: bool,
+    /// Search seeds for each planted bug, or that of --bug, and print a row of the table. With --shrink, its fault lines too.
+    #[arg(long, conflicts_with = "what")]
+    planted: bool,
+    /// Only every tenth of them, from this number's last digit on.
+    #[arg(long, requires = "planted")]
+    tenth: Option<usize>,
+    /// Plant this bug, by name or number. `seedlog-sim bugs` lists them.
+    #[arg(long, default_value_t = 0, value_parser = known_bug)]
+    bug: u16,
+    /// Leave the white box out.
+    #[arg(long)]
+    clients_only: bool,
+    /// Print the plan.
+    #[arg(long)]
+    plan: bool,
+    /// Print a small plan that breaks the same rule.
+    #[arg(long)]
+    shrink: bool,
+    /// Print these kinds of events: phase, fault, life, note, role, image (the default); log, status, control, bulk,
+    /// client, disk; or all.
+    #[arg(long, num_args = 0..=1, default_missing_value = "phase,fault,life,note,role,image", value_parser = trace_kinds)]
+    trace: Option<String>,
+    /// Of those, only lines with this text, beside phases, faults and lives.
+    #[arg(long, default_value = "")]
+    only: String,
+}
+
+fn known_bug(text: &str) -> Result<u16, String> {
+    match text.parse() {
+        Ok(0u16) => Ok(0),
+        _ => super::bugs::find(text).map(|bug| bug.number()),
+    }
+}
+
+fn trace_kinds(text: &str) -> Result<String, String> {
+    match text
+        .split(',')
+        .find(|it| *it != "all" && !TRACE_KINDS.contains(it))
+    {
+        Some(kind) => Err(format!(
+            "'{kind}' is no kind of event: one of {}, all",
+            TRACE_KINDS.join(", ")
+        )),
+        None => Ok(text.into()),
+    }
+}
+
+/// `seedlog-sim judge`.
+pub fn judge(file: &Path) -> Result<ExitCode, String> {
+    let found = cluster::judge_history(&read_text(file)?);
+    say(&match &found.violation {
+        Some((rule, text)) => format!("fails {rule}: {text:.400}\n"),
+        None => format!("holds: {:?}\n", found.counters),
+    });
+    Ok(ExitCode::from(u8::from(found.violation.is_some())))
+}
+
+pub fn run(asked: &Asked) -> Result<ExitCode, String> {
+    let options = Options {
+        bug: asked.bug,
+        trace: asked.trace.is_some(),
+        clients_only: asked.clients_only,
+    };
+    let Some(what) = &asked.what else {
+        if asked.planted {
+            return Ok(search(asked, options));
+        }
+        let campaign = Campaign {
+            flags: &asked.campaign,
+            story: None,
+            options,
+            no_madsim: asked.no_madsim,
+            jobs: asked.jobs,
+        };
+        return campaign.run();
+    };
+    let plan = match what.parse() {
+        Ok(seed) => Plan::of_seed(seed),
+        Err(_) => read_text(what.as_ref())?
+            .parse()
+            .map_err(|why| format!("{what}: {why}"))?,
+    };
+    if asked.plan {
+        say(&plan.to_string());
+        return Ok(ExitCode::SUCCESS);
+    }
+    if asked.shrink {
+        let small = cluster::shrink_failure(plan, options).ok_or("it does not fail")?;
+        say(&format!(
+            "# {}\n{small}",
+            outcome(&cluster::run(&small, options))
+        ));
+        return Ok(ExitCode::SUCCESS);
+    }
+    let found = one::run(&plan, options, asked.no_madsim);
+    let kinds = asked.trace.as_deref().unwrap_or_default();
+    for line in found.trace.iter().flat_map(|it| it.split_inclusive('\n')) {
+        let kind = line.split(' ').nth(1).unwrap_or_default();
+        let is_meant = line.contains(&asked.only) || ["phase", "fault", "life"].contains(&kind);
+        if is_meant && kinds.split(',').any(|it| it == kind || it == "all") {
+            say(line);
+        }
+    }
+    say(&found.dump);
+    if found.violation.is_some() {
+        let which = Which::of_cluster(what, options);
+        one::print_card(&cluster::explain(&plan, options), &which.words());
+    }
+    Ok(one::conclude(&plan, &found))
+}
+
+/// `seedlog-sim replay FILE --seeds A..B`.
+pub fn replay_seeds(
+    which: &Which,
+    plan: &Plan,
+    seeds: (u64, u64),
+    jobs: u64,
+) -> Result<ExitCode, String> {
+    let flags = Flags {
+        seeds: Some(seeds),
+        ..Flags::default()
+    };
+    let campaign = Campaign {
+        flags: &flags,
+        story: Some(plan),
+        options: which.options()?,
+        no_madsim: which.no_madsim,
+        jobs,
+    };
+    campaign.run()
+}
+
+fn search(asked: &Asked, one: Options) -> ExitCode {
+    let bugs = match asked.tenth {
+        _ if one.bug != 0 => vec![one],
+        Some(first) => planted::all()
+            .into_iter()
+            .skip(first % 10)
+            .step_by(10)
+            .collect(),
+        None => planted::all(),
+    };
+    let found = side_by_side(&bugs, asked.jobs, |&options| {
+        let name = format!(
+            "{}{}",
+            options.bug,
+            if options.clients_only {
+                ", clients alone"
+            } else {
+                ""
+            }
+        );
+        let Some((plan, rule)) = planted::search(options) else {
+            say(&format!("| {name} | NO |\n"));
+            return false;
+        };
+        let seeds = plan.seed + 1;
+        let small = asked
+            .shrink
+            .then(|| cluster::shrink_failure(plan, options))
+            .flatten();
+        let lines = small.map_or(String::new(), |it| format!(" {} |", it.fault_lines()));
+        say(&format!("| {name} | yes | {rule} | {seeds} |{lines}\n"));
+        true
+    });
+    ExitCode::from(u8::from(found.contains(&false)))
+}

@@ -1,0 +1,398 @@
+//! One consumer in a declared group (KIP-848). It heartbeats, reads the partitions that it is assigned, and commits.
+//!
+//! Each has its own client and finds the coordinator by itself. A fault can crash it, or make it leave.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::*;
+use seedlog_core::error_code::ErrorCode;
+use seedlog_core::ids::{NodeId, PartitionId};
+
+use super::consumer::NEW_LEADER;
+use super::scene::{
+    unasked, Call, Route, Routes, Scene, Script, ELSEWHERE, LEASE_US, NO_COORDINATOR,
+};
+use crate::cluster::facts::Fact;
+use crate::cluster::findings::{require, Verdict, Violation};
+use crate::cluster::groups::Group;
+use crate::cluster::history::Phase;
+use crate::cluster::workload::{GroupPlan, HEARTBEAT_MS, SESSION_MS};
+
+/// A member stops using its partitions so long after it sent its last answered heartbeat. That is its session on the
+/// fastest clock, less the time for which a former coordinator may go on answering.
+const OWNS_US: u64 = SESSION_MS * 980 - LEASE_US;
+/// The errors after which a member heartbeats to learn its state.
+const OUT_OF_DATE: &[ErrorCode] = &[ErrorCode::StaleMemberEpoch, ErrorCode::UnknownMemberId];
+
+/// What a process knows. A restart begins with the default.
+#[derive(Clone, Default)]
+struct Session {
+    epoch: i32,
+    /// The assigned partitions, each with its position once the committed offset is known.
+    positions: BTreeMap<PartitionId, Option<i64>>,
+    owns_until_us: u64,
+    heartbeat_due_us: u64,
+    /// Forgotten with each call to it, until that is answered.
+    coordinator: Option<NodeId>,
+}
+
+#[derive(Clone, Default)]
+pub struct GroupConsumer {
+    group: String,
+    topic: String,
+    index: usize,
+    session: Session,
+    /// How often it has been restarted, which makes its member id new.
+    life: u64,
+    /// It does not run before this time.
+    down_until_us: u64,
+    /// The heartbeat with which it leaves, until that is sent.
+    farewell: Option<Call>,
+    /// Of the last call: its node, its time, its partition, and the offset that it fetches or commits.
+    asked: NodeId,
+    asked_us: u64,
+    partition: PartitionId,
+    offset: i64,
+    /// The node of that call was the last coordinator.
+    is_current: bool,
+    /// The group has committed everything, or this member never returns.
+    is_finished: bool,
+}
+
+impl GroupConsumer {
+    pub fn new(plan: &GroupPlan, index: usize) -> GroupConsumer {
+        GroupConsumer {
+            group: plan.name.clone(),
+            topic: plan.topic.clone(),
+            index,
+            down_until_us: plan.start_ms * 1_000,
+            ..GroupConsumer::default()
+        }
+    }
+
+    fn member_id(&self) -> String {
+        format!("{}-{}-{}", self.group, self.index, self.life)
+    }
+
+    fn group<'s>(&self, scene: &'s mut Scene) -> &'s mut Group {
+        scene.history.groups.entry(self.group.clone()).or_default()
+    }
+
+    fn heartbeat(&self, member_epoch: i32) -> Request {
+        let ids = self.session.positions.keys();
+        let owned = ids.clone().next().map(|first| PartitionsById {
+            topic_id: first.topic,
+            partitions: ids.map(|it| it.index as i32).collect(),
+        });
+        Request::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest {
+            group_id: self.group.clone(),
+            member_id: self.member_id(),
+            member_epoch,
+            rebalance_timeout_ms: 300_000,
+            topic_names: Some(vec![self.topic.clone()]),
+            owned: Some(Vec::from_iter(owned)),
+            names_itself: true,
+            ..Default::default()
+        })
+    }
+
+    fn fetch_offset(&self, route: &Route) -> Request {
+        let topic = TopicIndexes {
+            topic: route.by_name(),
+            partitions: vec![route.id.index as i32],
+        };
+        let group = GroupOffsetQuery {
+            group_id: self.group.clone(),
+            member_id: Some(self.member_id()),
+            member_epoch: self.session.epoch,
+            topics: Some(vec![topic]),
+        };
+        Request::OffsetFetch(OffsetFetchRequest {
+            groups: vec![group],
+            ..Default::default()
+        })
+    }
+
+    fn commit(&self, route: &Route) -> Request {
+        let partition = PartitionCommit {
+            index: route.id.index as i32,
+            offset: self.offset,
+            ..Default::default()
+        };
+        let topic = TopicCommit {
+            topic: route.by_name(),
+            partitions: vec![partition],
+        };
+        Request::OffsetCommit(OffsetCommitRequest {
+            group_id: self.group.clone(),
+            member_id: self.member_id(),
+            epoch: self.session.epoch,
+            knows_epochs: true,
+            topics: vec![topic],
+            ..Default::default()
+        })
+    }
+
+    fn fetch(&self, route: &Route) -> Request {
+        let partition = PartitionFetch {
+            index: route.id.index as i32,
+            current_leader_epoch: route.epoch,
+            fetch_offset: self.offset,
+            max_bytes: 20_000,
+            ..Default::default()
+        };
+        let topic = TopicFetch {
+            topic: route.by_id(),
+            partitions: vec![partition],
+        };
+        Request::Fetch(FetchRequest {
+            max_wait_ms: 100,
+            min_bytes: 1,
+            max_bytes: 20_000,
+            by_id: true,
+            topics: vec![topic],
+            ..Default::default()
+        })
+    }
+
+    /// Sends a request to the coordinator, or looks for the coordinator first.
+    fn ask_coordinator(&mut self, request: Request, scene: &mut Scene) -> Call {
+        let Some(node) = self.session.coordinator.take() else {
+            return scene.find_coordinator(&self.group);
+        };
+        (self.asked, self.asked_us) = (node, scene.findings.now_us);
+        self.is_current = scene.must_be_current(scene.home_of(&self.group), node);
+        (node, request)
+    }
+
+    /// The next step for one of its partitions: learn the committed offset, commit what was read, or read on.
+    fn consume(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        let positions = &self.session.positions;
+        let route = scene.any_of(routes.values().filter(|it| positions.contains_key(&it.id)))?;
+        self.partition = route.id;
+        let Some(position) = positions[&route.id] else {
+            return Some(self.ask_coordinator(self.fetch_offset(route), scene));
+        };
+        self.offset = position;
+        let progress = self.group(scene).partitions.entry(route.id).or_default();
+        if position <= progress.committed {
+            return Some((route.leader, self.fetch(route)));
+        }
+        progress.sent = progress.sent.max(position);
+        Some(self.ask_coordinator(self.commit(route), scene))
+    }
+
+    /// Gives up all partitions, and joins again with the next heartbeat.
+    fn rejoin(&mut self, scene: &mut Scene) {
+        self.group(scene).revoke(self.index);
+        self.session = Session::default();
+    }
+
+    fn heard_heartbeat(
+        &mut self,
+        told: ConsumerGroupHeartbeatResponse,
+        scene: &mut Scene,
+    ) -> Verdict {
+        let (now_us, until_us) = (scene.findings.now_us, self.asked_us + OWNS_US);
+        match told.error {
+            // The answer to its farewell, or of a former coordinator.
+            _ if told.member_epoch < 0 || !self.is_current => return Ok(()),
+            ErrorCode::None => {}
+            error => {
+                let is_forgotten = error == ErrorCode::UnknownMemberId;
+                require!(
+                    !is_forgotten || now_us >= self.session.owns_until_us,
+                    "member-lost",
+                    "group {} has forgotten member {} within its session",
+                    self.group,
+                    self.index
+                );
+                self.rejoin(scene);
+                return Ok(());
+            }
+        }
+        let session = &mut self.session;
+        (session.epoch, session.owns_until_us) = (told.member_epoch, until_us);
+        session.heartbeat_due_us = self.asked_us + HEARTBEAT_MS * 1_000;
+        if let Some(assignment) = told.assignment {
+            let before = std::mem::take(&mut session.positions);
+            for assigned in assignment.topics {
+                for index in assigned.partitions {
+                    let (topic, index) = (assigned.topic_id, index as u32);
+                    let id = PartitionId { topic, index };
+                    let position = before.get(&id).copied().flatten();
+                    session.positions.insert(id, position);
+                }
+            }
+            // The coordinator waits to hear that revoked partitions are free.
+            if !before.keys().eq(session.positions.keys()) {
+                session.heartbeat_due_us = 0;
+            }
+        }
+        self.claim_partitions(scene)
+    }
+
+    fn claim_partitions(&self, scene: &mut Scene) -> Verdict {
+        let owned = Vec::from_iter(self.session.positions.keys().copied());
+        let (group, member, now_us) = (&self.group, self.index, scene.findings.now_us);
+        if let Some((id, owner)) = self.group(scene).contested(member, &owned, now_us) {
+            scene.history.contradicted.0 = Some(Fact::Assignment(group.clone(), id));
+            let text = format!(
+                "{id:?} is assigned to {group}/{member}, and {group}/{owner} still owns it"
+            );
+            return Err(("two-owners", text));
+        }
+        let taken_over = self
+            .group(scene)
+            .assign(member, &owned, self.session.owns_until_us);
+        scene.findings.count_many("taken-over", taken_over);
+        Ok(())
+    }
+
+    fn heard_fetch(&mut self, told: &PartitionFetched, scene: &mut Scene) -> Verdict {
+        let (id, from) = (self.partition, self.offset);
+        let next = match told.error {
+            ErrorCode::None => {
+                let compacts = scene.plan.workload.is_compacted(&self.topic);
+                scene.history.read(id, from, &told.records, compacts)?
+            }
+            // Its position was committed, so only a deletion can have put it out of range.
+            ErrorCode::OffsetOutOfRange => {
+                let start = scene.history.log(id).start_asked;
+                let may_be = from < start || !self.is_current;
+                require!(may_be, "lost", "{id:?}: {from} is out of range");
+                from.max(start)
+            }
+            error => return scene.allows("Fetch", error, &[ELSEWHERE, NEW_LEADER]),
+        };
+        scene.findings.count_many("consumed", (next - from) as u64);
+        self.session.positions.insert(id, Some(next));
+        Ok(())
+    }
+
+    /// Takes an answer of the coordinator, and returns its error unless that is dealt with.
+    fn heard_coordinator(
+        &mut self,
+        response: Response,
+        scene: &mut Scene,
+    ) -> Result<ErrorCode, Violation> {
+        let id = self.partition;
+        Ok(match response {
+            Response::FindCoordinator(told) => {
+                (self.asked, self.is_current) = (told.coordinators[0].node, true);
+                told.coordinators[0].error
+            }
+            Response::ConsumerGroupHeartbeat(told) => match told.error {
+                ErrorCode::None | ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => self
+                    .heard_heartbeat(told, scene)
+                    .map(|()| ErrorCode::None)?,
+                error => error,
+            },
+            Response::OffsetFetch(told) => {
+                let group = &told.groups[0];
+                if group.error == ErrorCode::None && self.is_current {
+                    let offset = group.topics[0].partitions[0].offset;
+                    let verdict = self.group(scene).fetched(id, offset);
+                    let fact = || Fact::GroupOffset(self.group.clone(), id);
+                    scene.history.contradicted.unless(verdict.is_ok(), fact);
+                    verdict?;
+                    self.session.positions.insert(id, Some(offset.max(0)));
+                }
+                group.error
+            }
+            Response::OffsetCommit(told) => {
+                let error = told.topics[0].partitions[0].error;
+                if error == ErrorCode::None {
+                    let progress = self.group(scene).partitions.entry(id).or_default();
+                    progress.committed = progress.committed.max(self.offset);
+                }
+                error
+            }
+            other => return Err(unasked(&other)),
+        })
+    }
+
+    fn has_group_finished(&self, routes: &Routes, scene: &mut Scene) -> bool {
+        let mut ids = routes
+            .values()
+            .filter(|it| it.name == self.topic)
+            .peekable();
+        ids.peek().is_some()
+            && ids.all(|route| {
+                let end = scene.history.log(route.id).end();
+                let progress = self.group(scene).partitions.get(&route.id);
+                progress.is_some_and(|it| it.committed >= end)
+            })
+    }
+}
+
+impl Script for GroupConsumer {
+    fn ask(&mut self, routes: &Routes, scene: &mut Scene) -> Option<Call> {
+        let now_us = scene.findings.now_us;
+        if let Some(call) = self.farewell.take() {
+            self.group(scene).revoke(self.index);
+            self.is_current = false;
+            return Some(call);
+        }
+        self.is_finished =
+            scene.history.phase == Phase::Reading && self.has_group_finished(routes, scene);
+        if self.session.epoch > 0 && now_us >= self.session.owns_until_us {
+            self.rejoin(scene);
+        }
+        if now_us >= self.session.heartbeat_due_us {
+            return Some(self.ask_coordinator(self.heartbeat(self.session.epoch), scene));
+        }
+        let call = self.consume(routes, scene)?;
+        if matches!(call.1, Request::Fetch(_)) {
+            self.is_current = scene.must_be_current(self.partition, call.0);
+        }
+        Some(call)
+    }
+
+    fn hear(&mut self, response: Response, scene: &mut Scene) -> Result<bool, Violation> {
+        if let Response::Fetch(told) = &response {
+            scene.allows("Fetch", told.error, &[])?;
+            let told = &told.topics[0].partitions[0];
+            return self
+                .heard_fetch(told, scene)
+                .map(|()| told.error == ErrorCode::None);
+        }
+        let error = self.heard_coordinator(response, scene)?;
+        let is_out_of_date = OUT_OF_DATE.contains(&error);
+        if is_out_of_date {
+            self.session.heartbeat_due_us = 0;
+        }
+        let is_there = self.is_current && (error == ErrorCode::None || is_out_of_date);
+        self.session.coordinator = is_there.then_some(self.asked);
+        scene.allows("A group consumer", error, &[NO_COORDINATOR, OUT_OF_DATE])?;
+        Ok(is_there)
+    }
+
+    fn keeps_order(&self) -> bool {
+        true
+    }
+
+    fn is_running(&self, now_us: u64) -> bool {
+        now_us >= self.down_until_us || self.farewell.is_some()
+    }
+
+    fn end_process(&mut self, is_clean: bool, until_us: u64) {
+        let coordinator = self.session.coordinator.unwrap_or(self.asked);
+        if is_clean && self.session.epoch > 0 {
+            self.farewell = Some((coordinator, self.heartbeat(-1)));
+        }
+        self.session = Session::default();
+        self.life += 1;
+        self.down_until_us = self.down_until_us.max(until_us);
+        self.is_finished = self.down_until_us == u64::MAX;
+    }
+
+    fn is_done(&self, phase: Phase) -> bool {
+        match phase {
+            // A consumer polls without a pause.
+            Phase::Chaos => false,
+            Phase::Reading => self.is_finished,
+            _ => true,
+        }
+    }
+}

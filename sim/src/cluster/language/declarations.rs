@@ -1,0 +1,170 @@
+//! Reads the lines `topic`, `clients`, `group` and `expect`.
+
+use super::time;
+use crate::cluster::expect::{Expectation, COMPARISONS, COUNTS};
+use crate::cluster::plan::Plan;
+use crate::cluster::rules::RULES;
+use crate::cluster::workload::{GroupPlan, TopicPlan};
+use crate::plan::line::{Line, TextError};
+
+/// These bounds keep a run within the hundred clients that the world can tell apart.
+const TOPICS_MAX: usize = 8;
+const GROUPS_MAX: usize = 4;
+const CLIENTS_MAX: u64 = 8;
+const PARTITIONS_MAX: u64 = 16;
+
+/// The numeric topic configs that the checkers can judge, with their ranges.
+const CONFIGS: [(&str, u64, u64); 4] = [
+    ("min.insync.replicas", 1, 7),
+    ("segment.ms", 1, u32::MAX as u64),
+    ("internal.segment.bytes", 1_024, 1 << 30),
+    ("max.compaction.lag.ms", 1, u32::MAX as u64),
+];
+/// The groups of the standard clients.
+const STANDARD_GROUPS: [&str; 4] = ["a", "b", "c", "d"];
+const POLICIES: [&str; 2] = ["delete", "compact"];
+
+/// The `KEY=VALUE` words of one line.
+struct Pairs<'k> {
+    known: Vec<&'k str>,
+    seen: Vec<String>,
+}
+
+impl<'k> Pairs<'k> {
+    fn of(known: &[&'k str]) -> Pairs<'k> {
+        Pairs {
+            known: known.to_vec(),
+            seen: Vec::new(),
+        }
+    }
+
+    fn next<'a>(&mut self, line: &mut Line<'a>) -> Result<Option<(&'a str, &'a str)>, TextError> {
+        let Some(word) = line.next() else {
+            return Ok(None);
+        };
+        let (key, value) = word.split_once('=').unwrap_or((word, ""));
+        if !self.known.contains(&key) {
+            return Err(line.unknown(key, "key of this line", &self.known));
+        }
+        if value.is_empty() {
+            return Err(line.error(format!("write {key}=VALUE, without spaces")));
+        }
+        if self.seen.iter().any(|it| it == key) {
+            return Err(line.error(format!("{key} is there twice")));
+        }
+        self.seen.push(key.into());
+        Ok(Some((key, value)))
+    }
+}
+
+/// Reads the name of a new topic or group. A target such as `billing/2` must be able to name it.
+fn new_name(line: &mut Line, plan: &Plan, reserved: &[&str]) -> Result<String, TextError> {
+    let name = line.word("a name")?;
+    let is_legal = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+    let begins_well = name.starts_with(|it: char| it.is_ascii_alphabetic());
+    if !begins_well || name.len() > 40 || !name.chars().all(is_legal) {
+        return Err(line.error(
+            "a name comes first: a letter, then up to 39 letters, digits, '.', '_' or '-'",
+        ));
+    }
+    let workload = &plan.workload;
+    let topics = workload.topics.iter().map(|it| &it.name);
+    let mut names = topics.chain(workload.groups.iter().map(|it| &it.name));
+    // Kafka refuses topics whose names differ only in '.' and '_'.
+    if reserved.contains(&name) || names.any(|it| it.replace('.', "_") == name.replace('.', "_")) {
+        return Err(line.error(format!("the name {name} is taken")));
+    }
+    Ok(name.into())
+}
+
+pub fn topic(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
+    if plan.workload.topics.len() == TOPICS_MAX {
+        return Err(line.error(format!("a scenario has at most {TOPICS_MAX} topics")));
+    }
+    let mut topic = TopicPlan {
+        name: new_name(line, plan, &["meta"])?,
+        partitions: 1,
+        replicas: plan.holders().min(3) as u16,
+        configs: Vec::new(),
+    };
+    let mut pairs = Pairs::of(&["partitions", "replicas", "cleanup.policy"]);
+    pairs.known.extend(CONFIGS.map(|it| it.0));
+    while let Some((key, value)) = pairs.next(line)? {
+        match (key, CONFIGS.iter().find(|it| it.0 == key)) {
+            ("partitions", _) => {
+                topic.partitions = line.parse(value, key, 1, PARTITIONS_MAX)? as u32
+            }
+            ("replicas", _) => topic.replicas = line.parse(value, key, 1, plan.holders())? as u16,
+            (_, Some(&(_, low, high))) => {
+                let value = line.parse(value, key, low, high)?;
+                topic.configs.push((key.into(), value.to_string()));
+            }
+            _ if POLICIES.contains(&value) => topic.configs.push((key.into(), value.into())),
+            _ => return Err(line.unknown(value, "cleanup policy", &POLICIES)),
+        }
+    }
+    plan.workload.topics.push(topic);
+    Ok(())
+}
+
+pub fn clients(line: &mut Line, plan: &mut Plan) -> Result<(), TextError> {
+    let mut pairs = Pairs::of(&["producers", "consumers"]);
+    while let Some((key, value)) = pairs.next(line)? {
+        let count = line.parse(value, key, 1, CLIENTS_MAX)?;
+        match key {
+            "producers" => plan.workload.producers = count,
+            _ => plan.workload.consumers = count,
+        }
+    }
+    Ok(())
+}
+
+pub fn group(line: &mut Line, plan: &mut Plan, end_ms: u64) -> Result<(), TextError> {
+    if plan.workload.groups.len() == GROUPS_MAX {
+        return Err(line.error(format!("a scenario has at most {GROUPS_MAX} groups")));
+    }
+    let mut group = GroupPlan {
+        name: new_name(line, plan, &STANDARD_GROUPS)?,
+        topic: plan.workload.first_topic().into(),
+        members: 1,
+        start_ms: 0,
+    };
+    let (mut pairs, topics) = (
+        Pairs::of(&["topic", "members", "start"]),
+        plan.workload.topic_names(),
+    );
+    while let Some((key, value)) = pairs.next(line)? {
+        match key {
+            "topic" if topics.contains(&value) => group.topic = value.into(),
+            "topic" => return Err(line.unknown(value, "topic", &topics)),
+            "members" => group.members = line.parse(value, key, 1, CLIENTS_MAX)? as usize,
+            _ => group.start_ms = time::parse(line, value, end_ms)?,
+        }
+    }
+    plan.workload.groups.push(group);
+    Ok(())
+}
+
+/// Takes one of the `known` words, and returns it with their lifetime.
+fn choice(line: &mut Line, what: &str, known: &[&'static str]) -> Result<&'static str, TextError> {
+    let word = line.word(&format!("the {what}"))?;
+    let found = known.iter().copied().find(|it| *it == word);
+    found.ok_or_else(|| line.unknown(word, what, known))
+}
+
+pub fn expectation(line: &mut Line) -> Result<Expectation, TextError> {
+    let known = [&["holds", "fails"], &COUNTS[..]].concat();
+    let expectation = match choice(line, "expectation", &known)? {
+        "holds" => Expectation::Holds,
+        "fails" => {
+            let rules = Vec::from_iter(RULES.iter().map(|it| it.0));
+            Expectation::Fails(choice(line, "rule", &rules)?)
+        }
+        name => Expectation::Count {
+            name,
+            comparison: choice(line, "comparison", &COMPARISONS)?,
+            bound: line.number("a count", 0, u64::MAX)?,
+        },
+    };
+    line.end().map(|()| expectation)
+}

@@ -1,0 +1,105 @@
+//! Every rule that a run can break, stated in one sentence.
+
+#[rustfmt::skip]
+pub const RULES: &[(&str, &str)] = &[
+    ("abuse-taken", "A broker refuses a request that asks for something impossible."),
+    ("alarm", "A broker reports damage only where a fault has caused some."),
+    ("audit", "At the end, each replica's files hold exactly the committed records."),
+    ("busy-loop", "A broker does not repeat work that makes no progress."),
+    ("change-lost", "An acknowledged change of the voters stays in effect."),
+    ("changed", "An offset that was acknowledged or read always holds the same record."),
+    ("chatter", "An idle cluster sends little more than heartbeats."),
+    ("clean-stop", "A broker with a working disk stops within 10 s of being asked."),
+    ("closed", "A broker does not close the connection of a well-behaved client."),
+    ("commit-lost", "A group's committed offset is the last one acknowledged, or a later one that was sent."),
+    ("datagram", "A broker sends only well-formed messages, and only to nodes that exist."),
+    ("deposed-answers", "A controller answers no request that was sent after its successor's first commit."),
+    ("diverged", "All replicas hold the same batch at each committed offset."),
+    ("duplicated", "A record is stored at one offset only, however often its producer retries."),
+    ("earlier-epoch", "A controller commits a batch of an earlier epoch only with one of its own."),
+    ("early-ack", "A record is committed before it is acknowledged."),
+    ("early-change", "The voters change only after the previous change is committed."),
+    ("empty-epoch", "A log lists no leader epoch that starts beyond its records."),
+    ("end-back", "A log end offset that clients were told never goes back."),
+    ("garbled", "A fetch returns whole, valid batches in offset order."),
+    ("halt", "A broker stops by itself only after a fault that justifies it."),
+    ("image", "All brokers derive the same metadata from the same committed offset."),
+    ("implausible", "A response fits its request, and a fault explains each error."),
+    ("isr-lacks", "Each replica in the ISR or the ELR holds every committed record."),
+    ("isr-not-full", "After the faults end, every replica returns to the ISR."),
+    ("leader-lacks", "A new leader holds every committed record."),
+    ("leak", "At the end, a broker keeps no stray file or connection."),
+    ("long-lease", "A broker's lease ends 1.5 s after its last answered heartbeat."),
+    ("lost", "A record that was acknowledged or read stays readable until it is deleted."),
+    ("malformed", "A history from real clients is well formed."),
+    ("member-lost", "A coordinator remembers each member until its session expires."),
+    ("moved-too-soon", "A reassignment removes a copy only while enough others are in sync."),
+    ("never-sent", "Clients read only what some client has sent."),
+    ("no-controller", "A majority of voters that can talk elects a controller within 5 s."),
+    ("no-goodput", "After the faults end, nine writes of ten succeed under the same load."),
+    ("no-reads", "After the faults end, every partition can be read to its end."),
+    ("no-rest", "After the clients stop, the cluster becomes idle."),
+    ("no-task", "madsim runs the task of each shard whose turn is due."),
+    ("no-writes", "Each partition with enough working replicas accepts writes."),
+    ("not-compacted", "Compaction leaves one record per key in the range that it has cleaned."),
+    ("not-level", "After the faults end, every replica catches up with its leader."),
+    ("not-ready", "After the faults end, every broker serves clients."),
+    ("not-reassigned", "An acknowledged reassignment takes effect."),
+    ("not-repaired", "A damaged replica is repaired from a good copy."),
+    ("not-served", "After the faults end, every client gets its work done."),
+    ("overtaken", "A leader accepts the oldest unacknowledged batch of an idempotent producer."),
+    ("panic", "A broker's own assertions hold."),
+    ("producer-id", "No producer id is given out twice."),
+    ("producers", "A replica's producer state matches the batches in its log."),
+    ("refused-is-there", "A record that a broker has refused is not in the log."),
+    ("reordered", "A record is stored after those that were acknowledged before it was sent."),
+    ("scrub-rate", "The scrubber reads no faster than its setting allows."),
+    ("silent-damage", "A broker reports damage that it cannot repair."),
+    ("too-few-copies", "A record is committed only once enough replicas have synced it."),
+    ("too-few-votes", "A controller is elected by a majority of the voters."),
+    ("topic-change", "An acknowledged change of a topic takes effect exactly once."),
+    ("two-leaders", "A leader epoch has one leader, and that leader never resumes it after a restart."),
+    ("two-owners", "A partition has one owner in a group at a time."),
+    ("undeleted", "Records whose deletion was acknowledged do not come back."),
+    ("unfit-leads", "A leader that cannot read or write its log resigns if another replica can lead."),
+    ("unseated", "A slow disk alone does not cause an election."),
+    ("vote-changed", "A voter votes once per epoch, and its epoch never goes back."),
+    ("watermark-back", "A replica's high watermark never goes back while its broker runs."),
+    ("wiped-votes", "A node that has lost its directory does not vote until it is admitted again."),
+    ("zombie-commit", "A member of a past generation cannot commit offsets."),
+];
+
+/// The sentence that states a rule.
+pub fn statement(rule: &str) -> Option<&'static str> {
+    RULES.iter().find(|it| it.0 == rule).map(|it| it.1)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    fn sources(folder: &Path) -> String {
+        let entries = std::fs::read_dir(folder).expect("a folder").flatten();
+        let texts = entries.map(|it| match it.path() {
+            path if path.is_dir() => sources(&path),
+            path if path.ends_with("rules.rs") => String::new(),
+            path => std::fs::read_to_string(path).expect("text"),
+        });
+        texts.collect()
+    }
+
+    #[test]
+    fn the_list_has_the_rules_that_checkers_require_and_no_other() {
+        let all = sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src/cluster"));
+        for call in all.split("require!(").skip(1) {
+            let mut strings = call.split('"').skip(1).step_by(2);
+            let is_listed = strings.by_ref().take(2).any(|it| statement(it).is_some());
+            assert!(is_listed, "{call:.200}");
+        }
+        for (rule, _) in RULES {
+            assert!(all.contains(&format!("\"{rule}\"")), "{rule}");
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Puts the messages between brokers into words.
+
+use std::collections::BTreeMap;
+
+use seedlog_core::api::table;
+use seedlog_core::contract::peer::{Continuation, IsrChange, PeerMessage, Pull, Pulled, Status};
+use seedlog_core::ids::{PartitionId, Uuid};
+use seedlog_core::metadata::METADATA;
+
+use super::event::{name_of, Event, Kind};
+
+/// Phrases about partitions, each without the partition's name.
+type Phrases = Vec<(PartitionId, String)>;
+
+fn status(it: &Status) -> String {
+    let leader = match it.leader.0 {
+        ..0 => "no controller".into(),
+        node => format!("controller n{node}"),
+    };
+    let unfit = if it.is_unfit { ", unfit to lead" } else { "" };
+    format!(
+        "heartbeat in epoch {}, {leader}, log end {}{unfit}",
+        it.epoch, it.end
+    )
+}
+
+fn pull(it: &Pull) -> Phrases {
+    let positions = it.positions.iter().map(|it| {
+        let (end, last, epoch) = (it.end, it.last_epoch, it.leader_epoch);
+        (
+            it.id,
+            format!("fetch from {end} in epoch {epoch}, last batch of epoch {last}"),
+        )
+    });
+    let progress = it
+        .progress
+        .iter()
+        .map(|it| (it.id, format!("synced up to {}", it.end)));
+    positions.chain(progress).collect()
+}
+
+fn continuation(it: &Continuation) -> String {
+    match it.batches.len() {
+        _ if it.restart_at >= 0 => format!("restart the log at {}", it.restart_at),
+        _ if it.diverging_end >= 0 => format!(
+            "the logs diverge, epoch {} ends at {}",
+            it.diverging_epoch, it.diverging_end
+        ),
+        0 => format!("no batch from {}", it.position.end),
+        1 => format!("1 batch from {}", it.position.end),
+        count => format!("{count} batches from {}", it.position.end),
+    }
+}
+
+fn pulled(it: &Pulled) -> Phrases {
+    let batches = it
+        .continuations
+        .iter()
+        .map(|it| (it.position.id, continuation(it)));
+    let watermarks = it.watermarks.iter().map(|it| {
+        (
+            it.id,
+            format!("high watermark {} in epoch {}", it.offset, it.leader_epoch),
+        )
+    });
+    batches.chain(watermarks).collect()
+}
+
+fn isr_change(it: &IsrChange) -> String {
+    match (it.node.0, it.incarnation) {
+        (..0, _) => "review the eligible replicas".into(),
+        (node, 0) => format!("remove n{node} from the ISR"),
+        (node, _) => format!("add n{node} to the ISR"),
+    }
+}
+
+fn phrases(message: &PeerMessage) -> Phrases {
+    let api = |key| table::find(key).map_or("a request", |it| it.name);
+    let of_metadata = |text| vec![(METADATA, text)];
+    match message {
+        PeerMessage::Status(it) => of_metadata(status(it)),
+        PeerMessage::Leaving(_) => of_metadata("this broker is shutting down".into()),
+        PeerMessage::Request(it) => of_metadata(format!("forwarded {}", api(it.key))),
+        PeerMessage::Response(it) if it.key < 0 => of_metadata("not the controller".into()),
+        PeerMessage::Response(it) => of_metadata(format!("response to {}", api(it.key))),
+        PeerMessage::AlterIsr(it) => it
+            .changes
+            .iter()
+            .map(|it| (it.id, isr_change(it)))
+            .collect(),
+        PeerMessage::Pull(it) => pull(it),
+        PeerMessage::Pulled(it) => pulled(it),
+        PeerMessage::CopyWanted(it) => {
+            vec![(it.id, format!("send a good copy from {}", it.offset))]
+        }
+        PeerMessage::Copied(it) => {
+            let (count, from) = (it.batches.len(), it.asked.offset);
+            vec![(
+                it.asked.id,
+                format!("a copy of {count} batches from {from}"),
+            )]
+        }
+        PeerMessage::HighWatermarksWanted(it) => {
+            let ids = it.partitions.iter().map(|it| it.id);
+            ids.map(|id| (id, "send the high watermark".into()))
+                .collect()
+        }
+        PeerMessage::HighWatermarks(it) => {
+            let all = it.partitions.iter();
+            all.map(|it| (it.id, format!("high watermark {}", it.offset)))
+                .collect()
+        }
+    }
+}
+
+/// The event of sending `message`, without its time and its ends.
+pub fn sent(message: &PeerMessage, names: &BTreeMap<Uuid, String>) -> Event {
+    let mut by_partition = BTreeMap::<String, Vec<String>>::new();
+    for (id, phrase) in phrases(message) {
+        by_partition
+            .entry(name_of(id, names))
+            .or_default()
+            .push(phrase);
+    }
+    let parts = by_partition
+        .iter()
+        .map(|(name, it)| format!("{name}: {}", it.join(", ")));
+    let is_heartbeat = by_partition.is_empty() || matches!(message, PeerMessage::Status(_));
+    let text = match by_partition.is_empty() {
+        true => "nothing new".into(),
+        false => Vec::from_iter(parts).join("; "),
+    };
+    Event {
+        kind: if is_heartbeat {
+            Kind::Heartbeat
+        } else {
+            Kind::Replication
+        },
+        text,
+        subjects: by_partition.into_keys().collect(),
+        is_routine: !matches!(message, PeerMessage::AlterIsr(_)),
+        ..Event::default()
+    }
+}
