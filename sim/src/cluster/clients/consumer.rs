@@ -55,8 +55,10 @@ impl Consumer {
         if told.error != ErrorCode::None {
             return scene.allows("Fetch", told.error, &[ELSEWHERE, NEW_LEADER]);
         }
-        // Committed records need no lease, so a former leader may serve some that were deleted since.
-        if told.bytes() > 0 && !scene.is_last_leader(id, self.route.leader) {
+        // A fetch of committed records needs no lease. So a former leader may serve some that were deleted since, or
+        // send the consumer to a follower for them.
+        let is_sent_on = told.preferred_read_replica.0 >= 0 && from < told.high_watermark;
+        if (told.bytes() > 0 || is_sent_on) && !scene.is_last_leader(id, self.route.leader) {
             self.least_start = 0;
         }
         self.starts_at(told.log_start_offset, scene)?;
