@@ -110,7 +110,8 @@ fn broken_links(page: &Path, text: &str) -> Vec<String> {
 
 fn pages() -> Vec<PathBuf> {
     let entries = fs::read_dir(root().join("docs")).expect("the manual");
-    Vec::from_iter(entries.map(|entry| entry.expect("a page").path()))
+    let paths = entries.map(|entry| entry.expect("a page").path());
+    Vec::from_iter(paths.filter(|path| path.extension().is_some_and(|it| it == "md")))
 }
 
 #[test]
