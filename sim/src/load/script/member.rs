@@ -192,7 +192,7 @@ impl Member {
                         let text = format!("{asked:?} of {me:?} is accepted");
                         scene.history.violate("G2", text);
                     }
-                    ErrorCode::None => self.stands(&me, scene),
+                    ErrorCode::None => self.stands(&mut me, scene),
                     _ => {}
                 }
                 error
@@ -320,7 +320,10 @@ impl Member {
     }
 
     /// The coordinator has accepted what the process sent.
-    pub(super) fn stands(&self, me: &Process, scene: &mut Scene) {
+    pub(super) fn stands(&self, me: &mut Process, scene: &mut Scene) {
+        if me.is_classic {
+            me.is_accepted(scene.at.sent_us, scene.history.life, SESSION_US);
+        }
         let standing = Standing {
             sent_us: scene.at.sent_us,
             topics: me.topics.clone(),

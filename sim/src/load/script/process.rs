@@ -50,6 +50,8 @@ pub(super) struct Process {
     pub revoking: BTreeSet<Feed>,
     /// When it sent the last request that began its session anew, if nothing else can end that.
     pub alive_us: Option<u64>,
+    /// When it sent the last request that was accepted, and the broker's life then.
+    pub accepted: (u64, u64),
     /// Times that it has subscribed anew.
     pub subscriptions: u32,
     /// The broker's life when it was last given a deed.
@@ -87,6 +89,17 @@ impl Process {
             by_regex: self.by_regex,
             is_as_before: true,
             ..Process::default()
+        }
+    }
+
+    /// The coordinator has accepted a request of this classic member.
+    ///
+    /// As in Kafka, no record says that such a member has expired until the next generation is synced. A coordinator that
+    /// loads before then takes the member back, although the group's offsets may have been deleted in between.
+    pub fn is_accepted(&mut self, sent_us: u64, life: u64, session_us: u64) {
+        let (before_us, before_life) = std::mem::replace(&mut self.accepted, (sent_us, life));
+        if before_life != life && sent_us > before_us + session_us * 9 / 10 {
+            self.subscribed_us = self.subscribed_us.map(|it| it.max(sent_us));
         }
     }
 
