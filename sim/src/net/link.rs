@@ -6,6 +6,8 @@ use bytes::{Bytes, BytesMut};
 use seedlog_core::ids::ConnId;
 use seedlog_net::server::Connection as Server;
 
+use crate::choices::Choices;
+
 /// Bytes of answers that are in a client's socket at most.
 pub const SOCKET_BYTES: usize = 16 << 10;
 /// Another connection reads on if the one that may has read nothing for so long (`sockets.rs`).
@@ -110,6 +112,17 @@ impl Link {
     /// Answers wait for its socket.
     pub fn is_full(&self) -> bool {
         self.unsent > 0
+    }
+
+    /// The client reads bytes from its socket: mostly all, otherwise any number.
+    pub fn take_for_client(&mut self, choice: &mut Choices) -> Bytes {
+        self.carries_down = false;
+        let all = self.to_client.len();
+        let some = match choice.chance(2, 3) {
+            true => all,
+            false => choice.between(1, all.max(1) as u64) as usize,
+        };
+        self.to_client.split_to(some.min(all)).freeze()
     }
 
     /// The socket takes some of what was answered. Returns bytes as the core counts them, if any answer

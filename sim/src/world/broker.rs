@@ -1,6 +1,6 @@
 //! The broker's lives: start, stop, and what its disk does when it dies.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use seedlog_core::config::{Config, Knobs};
 use seedlog_core::contract::Effects;
@@ -14,6 +14,7 @@ use super::node::{Broker, Node};
 use super::view::View;
 use crate::disk::SimDisk;
 use crate::draws::Draws;
+use crate::net::{Sockets, SMALL_POOLS};
 use crate::plan::Choices;
 use crate::trace::{Actor, Kind};
 
@@ -46,8 +47,7 @@ impl View<'_> {
             spins: vec![0; count],
             heads: vec![0; count],
             in_vain: vec![0; count],
-            conns: BTreeMap::new(),
-            lent: vec![None; count],
+            sockets: Sockets::default(),
             failed: Vec::new(),
             rows_given: Vec::new(),
             moving: false,
@@ -130,27 +130,14 @@ pub(super) fn shards_to_run(wanted: u16, disk: &SimDisk) -> u16 {
 
 /// What clients may make a simulated shard hold: so little that it is used up.
 pub(super) const LIMITS: Limits = Limits {
-    request_max_bytes: 1 << 20,
-    produce_bytes: 8 << 10,
-    request_bytes: 1 << 10,
-    parked_bytes: 2 << 10,
-    frame_bytes: 8 << 10,
-    fetch_bytes: 96 << 10,
-    reply_bytes: 32 << 10,
-    small_answer_bytes: 512,
-    small_request_bytes: 512,
-    jobs_per_shard: 2,
     row_bytes: 4 << 10,
     key_bytes: 2 << 10,
     rows_per_page: 12,
     segments: 292,
     tail_batches: 60,
-    pressed_pace_bytes: 32,
-    unsent_per_connection: 24 << 10,
-    stalled_reader_ms: 1_000,
     // A run gives out a dozen: shards must ask for more than one block.
     producer_id_block: 3,
-    ..Limits::DEFAULT
+    ..SMALL_POOLS
 };
 
 /// The same for the copies that are read by the oracle alone, everything at once.

@@ -16,7 +16,7 @@ use crate::load::hello::Hello;
 use crate::load::moment::Moment;
 use crate::load::ops::{Known, Op};
 use crate::load::script;
-use crate::net::Link;
+use crate::net::{Host, Link};
 use crate::plan::Clock;
 use crate::trace::stray::{self, Stray};
 use crate::trace::{words, Actor, Kind};
@@ -228,7 +228,10 @@ impl View<'_> {
             shard = stray::by_hash((0..usize::from(self.node.wanted)).collect())[0];
         }
         let server = Server::new("sim".into(), 9092, LIMITS);
-        broker.conns.insert(conn, Link::new(number, shard, server));
+        broker
+            .sockets
+            .links
+            .insert(conn, Link::new(number, shard, server));
         self.clients[number].conn = Some(conn);
         self.clients[number].silent = None;
         self.clients[number].cut = false;

@@ -12,6 +12,7 @@ use super::event::Event;
 use super::view::{View, SLOWEST_US};
 use crate::disk::path_of;
 use crate::draws::number_of;
+use crate::net::Host;
 use crate::trace::stray::Stray;
 use crate::trace::{short, words, Actor, Kind};
 
@@ -191,7 +192,7 @@ impl View<'_> {
     /// An answer goes on its way to its client.
     fn reply(&mut self, (conn, call): (ConnId, CallId), response: Response) {
         let broker = self.node.broker.as_mut();
-        let Some(link) = broker.and_then(|broker| broker.conns.get_mut(&conn)) else {
+        let Some(link) = broker.and_then(|broker| broker.sockets.links.get_mut(&conn)) else {
             return;
         };
         let held = response.held_bytes();

@@ -13,7 +13,7 @@ use super::monitor::Monitor;
 use super::unlisted::Strays;
 use crate::check::troubles::Troubles;
 use crate::disk::SimDisk;
-use crate::net::{Lent, Link};
+use crate::net::Sockets;
 use crate::plan::{Clock, Plan};
 
 /// The broker's process: all that a crash takes.
@@ -34,9 +34,7 @@ pub struct Broker {
     pub heads: Vec<u64>,
     /// Turns in a row after which something waited for room that was there.
     pub in_vain: Vec<u32>,
-    pub conns: BTreeMap<ConnId, Link>,
-    /// Per shard: the connection that is read although no more may arrive.
-    pub lent: Vec<Option<Lent>>,
+    pub sockets: Sockets,
     /// Operations that a fault made fail, by who asked for them: a shard may halt for its own.
     pub failed: Vec<(usize, DiskRequest)>,
     /// Side files that were read, by who asked for them, until their rows are judged.

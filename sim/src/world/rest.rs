@@ -150,7 +150,7 @@ impl View<'_> {
         }
         let known = broker.shards.iter().map(Shard::connections).enumerate();
         let mut known = known.map(|(n, known)| {
-            let links = broker.conns.values().filter(|link| link.shard == n);
+            let links = broker.sockets.links.values().filter(|link| link.shard == n);
             (n, known, links.count())
         });
         if let Some((n, known, links)) = known.find(|(_, known, links)| known != links) {

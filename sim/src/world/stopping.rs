@@ -55,7 +55,7 @@ impl View<'_> {
             let takes = !link.is_full() && !link.reads_nothing(broker.asked_us);
             client.conn == Some(**conn) && !client.cut && takes
         };
-        let open = broker.conns.iter().filter(open);
+        let open = broker.sockets.links.iter().filter(open);
         let owed = open.map(|(_, link)| link.server.pending_calls() - link.too_late);
         let owed: usize = owed.sum();
         if owed > 0 && broker.served {

@@ -234,7 +234,7 @@ impl View<'_> {
 
     fn link_of(&self, number: usize) -> Option<&Link> {
         let conn = self.clients[number].conn?;
-        self.node.broker.as_ref()?.conns.get(&conn)
+        self.node.broker.as_ref()?.sockets.links.get(&conn)
     }
 
     /// A client has waited: too long, unless the world stood still meanwhile. Then it gives up.

@@ -7,6 +7,7 @@ use super::event::Event;
 use super::overdue;
 use super::view::View;
 use crate::check::watch::Watch;
+use crate::net::Host;
 use crate::trace::stray::Stray;
 use crate::trace::{short, Actor, Kind};
 
