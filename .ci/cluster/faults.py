@@ -22,21 +22,25 @@ FAULTS = ("kill -9", "SIGSTOP", "SIGTERM", "wipe")
 class Voter(Broker):
     """Its start does not wait: none is ready without the others."""
 
+    hosts = dict.fromkeys(NODES, "127.0.0.1")
+
     def __init__(self, binary, root, node, ports, options=()):
         self.binary, self.node, self.folder = binary, node, os.path.join(root, str(node))
-        self.addr, peer = (f"127.0.0.1:{port}" for port in ports[node])
-        voters = ",".join(f"{it}@127.0.0.1:{ports[it][1]}" for it in NODES)
+        self.addr, self.peer = (f"{self.hosts[node]}:{port}" for port in ports[node])
+        voters = ",".join(f"{it}@{self.hosts[it]}:{ports[it][1]}" for it in NODES)
         self.options = ["--node-id", str(node), "--data", self.path("data"), "--listen", self.addr,
-                        "--peer-listen", peer, "--voters", voters, "--cluster-id", root, "--format-if-empty",
+                        "--peer-listen", self.peer, "--voters", voters, "--cluster-id", root, "--format-if-empty",
                         "--cluster-key-file", os.path.join(root, "key"), "--shards", str(node),
                         "--config", "group.initial.rebalance.delay.ms=0", *options]
         os.makedirs(self.folder)
         self.start()
 
+    def command(self):
+        return [self.binary, "start", *self.options]
+
     def start(self):
         with open(self.path("out"), "wb") as out, open(self.path("err"), "ab") as err:
-            self.process = subprocess.Popen(
-                bound([self.binary, "start", *self.options]), stdin=subprocess.DEVNULL, stdout=out, stderr=err)
+            self.process = subprocess.Popen(bound(self.command()), stdin=subprocess.DEVNULL, stdout=out, stderr=err)
         atexit.register(self.process.kill)
 
     def topic(self, *words):
@@ -96,7 +100,7 @@ def suffer(fault, victim, brokers, traffic):
     return away, traffic.stall(PARTITIONS, began)
 
 
-def found(binary, root, options=()):
+def found(binary, root, options=(), kind=Voter):
     with open(os.path.join(root, "key"), "w") as key:
         key.write(os.urandom(16).hex())
     free = set()
@@ -104,7 +108,7 @@ def found(binary, root, options=()):
         free.add(free_port())
     ports = {node: (free.pop(), free.pop()) for node in NODES}
     began = time.monotonic()
-    brokers = [Voter(binary, root, node, ports, options) for node in NODES]
+    brokers = [kind(binary, root, node, ports, options) for node in NODES]
     wait_until("a cluster", lambda: all([it.is_ready() for it in brokers]))
     print(f"   three fresh brokers are ready in {time.monotonic() - began:.2f} s")
     return brokers
@@ -141,7 +145,7 @@ def story(binary, root, seconds):
         print(f"   {fault:7} | {len(pairs)} times | stall: {away} | at its return: {back} | held")
 
 
-def main():
+def main(story):
     root = tempfile.mkdtemp(prefix="seedlog-cluster-")
     logging.basicConfig(filename=os.path.join(root, "clients"), level=logging.INFO, format="%(asctime)s %(message)s")
     try:
@@ -154,4 +158,4 @@ def main():
 
 
 if __name__ == "__main__":
-    main()
+    main(story)

@@ -90,11 +90,11 @@ def records(data):
     return found
 
 
-def produce(topic, values, partitions, **head):
+def produce(topic, values, partitions, timeout_ms=30_000, **head):
     """The same batch of these values for each of the partitions."""
     data = batch(values, **head)
     parts = [struct.pack(">ii", partition, len(data)) + data for partition in partitions]
-    return 0, 3, text(None) + struct.pack(">hi", -1, 30_000) + array([text(topic) + array(parts)])
+    return 0, 3, text(None) + struct.pack(">hi", -1, timeout_ms) + array([text(topic) + array(parts)])
 
 
 def produced(reader):
@@ -158,8 +158,8 @@ def topics(reader):
 class Client:
     """One connection; `first` is the first correlation id, so that ids are unique over connections."""
 
-    def __init__(self, port, first=0):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=60)
+    def __init__(self, port, first=0, host="127.0.0.1"):
+        self.socket = socket.create_connection((host, port), timeout=60)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.next, self.rest = first, b""
 
